@@ -108,7 +108,14 @@ const FURTHER_ENTRIES = new Set([
  * The folders of the large layers, lowest first. A folder imports only those before it; folders in one string
  * do not import each other. The files directly in the layer come last.
  */
-const FOLDERS: Readonly<Record<string, readonly string[]>> = {};
+const FOLDERS: Readonly<Record<string, readonly string[]>> = {
+  client: ['connection', 'commands', 'reads', 'events'],
+  collections: [
+    'support',
+    'barriers channels counter cron elections locks map queue rate-limits results semaphores set value',
+    'adapters http',
+  ],
+};
 
 /** The only layers that may import each library or each kind of I/O. */
 const DOORS: Readonly<Record<string, readonly string[]>> = {
