@@ -1,17 +1,24 @@
 import { hunt, type SeedOutcome, seedsBetween } from './hunt.js';
-import { Mutant } from './mutant.js';
+import type { Mutant } from './mutant.js';
+import { runTests, type TestOutcome, type TestSelection } from './run-tests.js';
 import type { Theme } from './world/themes.js';
 
 const NO_LIMIT_MS = 3_600_000;
 
 /**
- * Runs the unmodified code with the same seeds. Without this control, a detected mutation would prove
- * nothing.
+ * Runs the unmodified code with the same seeds and tests. Without this control, a detected mutation would
+ * prove nothing.
  */
 export class Control {
-  readonly #mutant = new Mutant(undefined);
+  readonly #mutant: Mutant;
   /** Number of seeds that passed, by theme. */
   readonly #passed = new Map<Theme, number>();
+  /** By the JSON of their selection. */
+  readonly #testOutcomes = new Map<string, TestOutcome>();
+
+  constructor(mutant: Mutant) {
+    this.#mutant = mutant;
+  }
 
   /** Runs seeds up to `last`, each once. Returns the failure, or `undefined` if all pass. */
   async findFailureUpTo(theme: Theme, last: number): Promise<SeedOutcome | undefined> {
@@ -24,7 +31,11 @@ export class Control {
     return failure;
   }
 
-  remove(): void {
-    this.#mutant.remove();
+  /** Runs each selection of tests once. */
+  async runTests(selection: TestSelection): Promise<TestOutcome> {
+    const key = JSON.stringify(selection);
+    const outcome = this.#testOutcomes.get(key) ?? (await runTests(this.#mutant, selection));
+    this.#testOutcomes.set(key, outcome);
+    return outcome;
   }
 }

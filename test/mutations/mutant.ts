@@ -1,21 +1,23 @@
+import { execFileSync } from 'node:child_process';
 import {
   cpSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
+  realpathSync,
   rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, dirname, join, relative } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
 import type { Edit, Mutation } from './mutation.js';
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const PACKAGE = join(ROOT, 'packages', 'decoraft');
 const HUNTER = fileURLToPath(new URL('hunter', import.meta.url));
 const WORLD = fileURLToPath(new URL('world', import.meta.url));
 
@@ -27,19 +29,15 @@ export function countOccurrences({ file, find }: Edit): number {
 }
 
 /**
- * A copy of the built package with one broken line, and the simulation next to it. The repository is not
- * modified.
+ * A temporary copy of the built repository, in which one mutation at a time is applied. Only built files
+ * change, so a test cannot detect a mutation by reading the sources.
  */
 export class Mutant {
-  readonly directory: string;
+  readonly directory = realpathSync(mkdtempSync(join(tmpdir(), 'decoraft-mutant-')));
 
-  /** @param mutation The mutation to apply; `undefined` for the unmodified control. */
-  constructor(mutation: Mutation | undefined) {
-    this.directory = mkdtempSync(join(tmpdir(), 'decoraft-mutant-'));
-    copyPackage(this.directory);
-    for (const edit of [mutation, mutation?.also]) if (edit) breakLine(this.directory, edit);
+  constructor() {
+    copyRepository(this.directory);
     for (const source of [WORLD, HUNTER]) transpileFolder(source, join(this.directory, basename(source)));
-    writeFileSync(join(this.directory, 'package.json'), '{ "type": "module" }');
   }
 
   /** Path of the program that runs seeds in this copy. */
@@ -47,37 +45,52 @@ export class Mutant {
     return join(this.directory, 'hunter', 'main.js');
   }
 
+  /** Applies the mutation while `work` runs. At all other times, the copy has the unmodified code. */
+  async during<Result>(mutation: Mutation, work: () => Promise<Result>): Promise<Result> {
+    const originals = new Map<string, Buffer>();
+    try {
+      for (const edit of mutation.also ? [mutation, mutation.also] : [mutation]) {
+        const built = join(this.directory, edit.file.replace('/src/', '/dist/').replace(/\.ts$/, '.js'));
+        originals.set(built, readFileSync(built));
+        writeFileSync(built, breakLine(this.directory, edit));
+      }
+      return await work();
+    } finally {
+      for (const [built, original] of originals) writeFileSync(built, original);
+    }
+  }
+
   remove(): void {
     rmSync(this.directory, { recursive: true, force: true });
   }
 }
 
-/** Copies the package `decoraft`, and links the libraries. */
-function copyPackage(directory: string): void {
-  const modules = join(directory, 'node_modules');
-  const copy = join(modules, 'decoraft');
-  cpSync(join(PACKAGE, 'dist'), join(copy, 'dist'), {
-    recursive: true,
-    filter: (path) => !/\.(?:d\.ts|map|tsbuildinfo)$/.test(path),
-  });
-  cpSync(join(PACKAGE, 'package.json'), join(copy, 'package.json'));
+/** Copies the sources and the built files, and links the libraries. */
+function copyRepository(directory: string): void {
+  const paths = execFileSync('git', ['ls-files', '-z', '--cached', '--others', '--exclude-standard'], {
+    cwd: ROOT,
+    encoding: 'utf8',
+  }).split('\0');
+  const built = paths.filter((path) => path.endsWith('/package.json')).map((path) => `${dirname(path)}/dist`);
+  // The links to the workspaces are relative, so their copies point into the copy.
+  for (const path of [...paths, ...built, 'node_modules/decoraft', 'node_modules/@decoraft']) {
+    if (path !== '' && existsSync(join(ROOT, path)))
+      cpSync(join(ROOT, path), join(directory, path), { recursive: true, verbatimSymlinks: true });
+  }
   for (const name of readdirSync(join(ROOT, 'node_modules'))) {
-    if (!/^(?:\.|@?decoraft)/.test(name)) symlinkSync(join(ROOT, 'node_modules', name), join(modules, name));
+    if (!/^(?:\.|@?decoraft)/.test(name))
+      symlinkSync(join(ROOT, 'node_modules', name), join(directory, 'node_modules', name));
   }
 }
 
-function breakLine(directory: string, edit: Edit): void {
-  const { file, find, replace } = edit;
-  const count = countOccurrences(edit);
-  if (count !== 1) throw new Error(`${JSON.stringify(find)} occurs ${count} times in ${file}`);
-  // A function, because a string would interpret `$`.
-  const source = readFileSync(join(ROOT, file), 'utf8').replace(find, () => replace);
-  const output = join(
-    directory,
-    'node_modules/decoraft/dist',
-    relative(join(PACKAGE, 'src'), join(ROOT, file)),
-  );
-  writeFileSync(output.replace(/\.ts$/, '.js'), transpile(source, file));
+/** Returns the JavaScript of the edited file. */
+function breakLine(directory: string, { file, find, replace }: Edit): string {
+  const pieces = readFileSync(join(directory, file), 'utf8').split(find);
+  if (pieces.length !== 2)
+    throw new Error(
+      `${JSON.stringify(find)} occurs ${pieces.length - 1} times in ${file}; update the mutation`,
+    );
+  return transpile(pieces.join(replace), file);
 }
 
 function transpileFolder(from: string, to: string): void {

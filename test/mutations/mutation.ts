@@ -1,13 +1,17 @@
 import type { Theme } from './world/themes.js';
 
-/** A line of the product broken on purpose. The simulator must detect it. */
+/** A line of the product broken on purpose. The simulator, a named test, or both must detect it. */
 export interface Mutation extends Edit {
   /** Description of the fault; unique. */
   readonly name: string;
-  /** The entry in docs/contributing/raft-pitfalls.md, such as `C11`. */
-  readonly point: `C${number}`;
+  /** Path of a test file that fails with the mutation; one of the first tier if possible. */
+  readonly test?: `${string}.test.ts`;
+  /** Part of the title of the scenario in that file. If set, other tests do not count. */
+  readonly title?: string;
+  /** The entry in docs/contributing/raft-pitfalls.md, such as `C11`, if there is one. */
+  readonly point?: `C${number}`;
   /** Theme of the simulated worlds that should detect it. */
-  readonly theme: Theme;
+  readonly theme?: Theme;
   /** Removes a second safeguard that would hide the fault. Must be in another file. */
   readonly also?: Edit;
 }

@@ -1,8 +1,8 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { countOccurrences } from './mutant.js';
+import { countOccurrences, ROOT } from './mutant.js';
 import { MUTATIONS } from './mutations.js';
-
-const MIN_POINTS = 30;
 
 describe('the list of mutations', () => {
   test('has mutations that each match exactly one place in the sources', () => {
@@ -16,7 +16,15 @@ describe('the list of mutations', () => {
     expect(new Set(MUTATIONS.map(({ name }) => name)).size).toBe(MUTATIONS.length);
   });
 
-  test('covers at least thirty points of the checklist', () => {
-    expect(new Set(MUTATIONS.map(({ point }) => point)).size).toBeGreaterThanOrEqual(MIN_POINTS);
+  test('names a theme or a test for each mutation', () => {
+    expect(MUTATIONS.filter((mutation) => !mutation.theme && !mutation.test)).toEqual([]);
+  });
+
+  test('names tests that exist', () => {
+    const outOfDate = MUTATIONS.filter(({ test: file, title = '' }) => {
+      const path = file && join(ROOT, file);
+      return path && !(existsSync(path) && readFileSync(path, 'utf8').includes(title));
+    });
+    expect(outOfDate.map(({ name, test: file }) => `${name}: ${file}`)).toEqual([]);
   });
 });

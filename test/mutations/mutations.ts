@@ -10,7 +10,7 @@ import { SPLITS } from './list/splits.js';
 import { STORAGE } from './list/storage.js';
 import type { Mutation } from './mutation.js';
 
-/** All mutations that the simulator must detect, in the order of the checklist. */
+/** All mutations, in the order of the checklist. A mutation that survives stays here, and gets a test. */
 export const MUTATIONS: readonly Mutation[] = [
   ...ELECTIONS,
   ...LOG,

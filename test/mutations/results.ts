@@ -1,64 +1,60 @@
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { MUTATIONS } from './mutations.js';
 
-/** Result for one mutation. */
+/** The latest results for one mutation, as cells of the table. A cell is empty if nothing ran. */
 export interface Result {
-  readonly name: string;
-  readonly point: string;
-  /** Theme of the simulated worlds. */
-  readonly theme: string;
-  /** First seed that failed; `undefined` if none did. */
-  readonly seed: number | undefined;
+  /** First seed that failed, or {@link SURVIVES}. */
+  readonly seed: string;
   /** Failed check or error kind that revealed the mutation. */
   readonly caughtBy: string;
   /** Simulated seconds of all seeds up to the failed one. */
-  readonly simulatedSeconds: number;
+  readonly simulatedSeconds: string;
+  /** Tier of the named test that failed: `first` or `later`; or {@link SURVIVES}. */
+  readonly tier: string;
 }
+
+export const SURVIVES = 'survives';
 
 const FILE = fileURLToPath(new URL('RESULTS.md', import.meta.url));
 const HEAD = `# Mutations
 
-Written by \`npm run mutations\`: each mutation breaks one line of the product, then the simulator runs seeds 1, 2, 3, …
-of the mutation's theme until it notices. The unbroken product passed the same seeds.
-
+Written by \`npm run mutations\`: each mutation breaks one line of the product. If it has a theme, the simulator runs seeds
+1, 2, 3, … of that theme until it notices. If it names a test, that test must fail; the last column has its tier. The
+unbroken product passed the same seeds and tests. Each cell is from the last run that included it, and seeds shift when
+the code changes.
 `;
-const TABLE = `| mutation | point | theme | seed | caught by | simulated seconds |
-| --- | --- | --- | ---: | --- | ---: |
-`;
+const TABLE = `| mutation | point | theme | seed | caught by | simulated seconds | tier of its test |
+| --- | --- | --- | ---: | --- | ---: | --- |`;
 
 /** Reads the table by mutation name. */
 export function readResults(): ReadonlyMap<string, Result> {
-  if (!existsSync(FILE)) return new Map();
   const rows = readFileSync(FILE, 'utf8')
     .split('\n')
     .filter((line) => line.startsWith('|') && !/^\| (?:mutation |-)/.test(line));
-  const results = rows.map((row): Result => {
-    const [name = '', point = '', theme = '', seed = '', caughtBy = '', seconds = ''] = row
-      .split('|')
-      .slice(1)
-      .map((cell) => cell.trim());
-    return {
-      name,
-      point,
-      theme,
-      seed: /^\d+$/.test(seed) ? Number(seed) : undefined,
-      caughtBy,
-      simulatedSeconds: Number(seconds),
-    };
+  return new Map(
+    rows.map((row) => {
+      const [, name = '', ...cells] = row.split('|').map((cell) => cell.trim());
+      const [seed = '', caughtBy = '', simulatedSeconds = '', tier = ''] = cells.slice(2);
+      return [name, { seed, caughtBy, simulatedSeconds, tier }];
+    }),
+  );
+}
+
+/** Updates cells of one mutation, and removes mutations that no longer exist. */
+export function writeResult(changed: string, cells: Partial<Result>): void {
+  const known = readResults();
+  const rows = MUTATIONS.map(({ name, point, test, theme }) => {
+    const { caughtBy, seed, simulatedSeconds, tier } = { ...known.get(name), ...(name === changed && cells) };
+    return [name, point, theme, seed, caughtBy, simulatedSeconds, test && tier];
   });
-  return new Map(results.map((result) => [result.name, result]));
+  const summary = describeFirstTier(rows.filter((row) => row.at(-1) === 'first').length, rows.length);
+  writeFileSync(
+    FILE,
+    [HEAD, summary, '', TABLE, ...rows.map((row) => `| ${row.join(' | ')} |`), ''].join('\n'),
+  );
 }
 
-/** Updates the table with new results, and removes mutations that no longer exist. */
-export function writeResults(fresh: readonly Result[]): void {
-  const results = new Map([...readResults(), ...fresh.map((result) => [result.name, result] as const)]);
-  const rows = MUTATIONS.flatMap(({ name }) => results.get(name) ?? []).map(formatRow);
-  const text = `${HEAD}${TABLE}${rows.join('\n')}\n`;
-  writeFileSync(FILE, text);
-}
-
-function formatRow({ caughtBy, name, point, seed, simulatedSeconds, theme }: Result): string {
-  const cells = [name, point, theme, seed ?? 'survives', caughtBy, simulatedSeconds];
-  return `| ${cells.join(' | ')} |`;
+export function describeFirstTier(caught: number, total: number): string {
+  return `The first tier (\`npm test\`) catches at least ${caught} of ${total} mutations; only the named tests were run.`;
 }
