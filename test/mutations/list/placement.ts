@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-/** Moves of placed groups: C26, C45. */
+/** Moves of placed groups: C26, C27, C45. */
 export const PLACEMENT: readonly Mutation[] = [
   {
     name: 'the seat of a founder goes to a second disk',
@@ -35,5 +35,23 @@ export const PLACEMENT: readonly Mutation[] = [
     file: 'packages/decoraft/src/placement/planner.ts',
     find: "    const dead = hosts.find(({ state }) => state === 'dead');\n",
     replace: '    const dead = undefined;\n',
+  },
+  {
+    name: 'a restarted node only resumes the replicas that the table lists',
+    test: 'test/groups/placement.test.ts',
+    title: 'resume after a restart, and serve while main has no leader',
+    point: 'C27',
+    file: 'packages/decoraft/src/server/placement/replicas.ts',
+    find: '    const names = await this.#options.store.list();\n',
+    replace: '    const names: string[] = [];\n',
+  },
+  {
+    name: 'a relay never chooses another member',
+    test: 'test/groups/placement.test.ts',
+    title: 'replace the replicas of a node that stays dead',
+    point: 'C26',
+    file: 'packages/decoraft/src/host/services/group-relay.ts',
+    find: '    if (this.#address !== address) return;\n',
+    replace: '    if (this.#address) return;\n',
   },
 ];
