@@ -1,10 +1,12 @@
 import { CLIENTS } from './list/clients.js';
+import { CONNECTIONS } from './list/connections.js';
 import { DETERMINISM } from './list/determinism.js';
 import { ELECTIONS } from './list/elections.js';
 import { LOG } from './list/log.js';
 import { MEMBERSHIP } from './list/membership.js';
 import { PLACEMENT } from './list/placement.js';
 import { READS } from './list/reads.js';
+import { SIMULATOR } from './list/simulator.js';
 import { SNAPSHOTS } from './list/snapshots.js';
 import { SPLITS } from './list/splits.js';
 import { STORAGE } from './list/storage.js';
@@ -22,4 +24,6 @@ export const MUTATIONS: readonly Mutation[] = [
   ...CLIENTS,
   ...STORAGE,
   ...DETERMINISM,
+  ...CONNECTIONS,
+  ...SIMULATOR,
 ];

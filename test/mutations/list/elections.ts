@@ -109,4 +109,13 @@ export const ELECTIONS: readonly Mutation[] = [
     find: '    if (!connections.connect(to) && !SENT_RELIABLY.has(message.kind)) return;\n',
     replace: '    if (!connections.connect(to)) return;\n',
   },
+  {
+    name: 'a server that may not campaign protects a lost leader forever',
+    test: 'packages/decoraft/test/raft/election.test.ts',
+    title: 'also ends on a server that may not campaign',
+    point: 'C8',
+    file: 'packages/decoraft/src/raft/election.ts',
+    find: ' + delay || !isPromotable(state)) return;',
+    replace: ' + delay) return;',
+  },
 ];

@@ -106,6 +106,8 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'the commit index of a membership change is not stored',
+    test: 'test/membership/membership.test.ts',
+    title: 'members that restart after another has left',
     point: 'C22',
     theme: 'maintenance',
     file: 'packages/decoraft/src/raft/outbox.ts',
@@ -116,5 +118,22 @@ export const MEMBERSHIP: readonly Mutation[] = [
       find: 'await this.#options.propose(NO_BYTES);',
       replace: '',
     },
+  },
+  {
+    name: 'a follower cannot reply to a leader that joined while it was down',
+    test: 'test/membership/membership.test.ts',
+    title: 'from a leader that it does not know',
+    file: 'packages/decoraft/src/host/common/members.ts',
+    find: 'this.#hints.record(id, address);',
+    replace: 'void address;',
+  },
+  {
+    name: 'a node with an empty disk takes part unless a reachable node refuses it',
+    test: 'test/membership/membership.test.ts',
+    title: 'does not participate if it lost a disk that only absent nodes know',
+    point: 'C45',
+    file: 'packages/decoraft/src/host/members/bootstrap.ts',
+    find: 'isCountedOn || fresh + untouched > size - majority',
+    replace: 'answers.length > 0',
   },
 ];

@@ -121,7 +121,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/split/scenarios.test.ts',
     title: 'lets no command overtake one whose reply',
     point: 'C39',
-    file: 'packages/decoraft/src/client/command-executor.ts',
+    file: 'packages/decoraft/src/client/commands/command-executor.ts',
     find: '    if (this.#isHeld) return;\n',
     replace: '',
   },

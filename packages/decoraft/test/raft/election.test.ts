@@ -330,7 +330,7 @@ describe('the lease of a leader (thesis §4.2.3, §6.2)', () => {
     expect(leader.status).toMatchObject({ role: 'follower', term: 1, leader: '' });
   });
 
-  test('also ends on a server that may not campaign (chaos, seed 843)', () => {
+  test('also ends on a server that may not campaign', () => {
     const outsider = createOutsider('b', 'c');
     say(outsider, 'b->a', 'heartbeat', 'term=1');
     for (let tick = 0; tick < 10; tick++) outsider.raft.tick();

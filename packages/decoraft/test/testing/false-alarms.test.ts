@@ -1,0 +1,125 @@
+/** Situations in which the simulator must not blame a correct cluster. */
+import { describe, expect, it } from 'vitest';
+import { SimulatedCluster } from '../../src/testing/cluster.js';
+import { Operator } from '../../src/testing/operator.js';
+import { Progress } from '../../src/testing/progress.js';
+import { Randomness } from '../../src/testing/scheduler.js';
+import type { SimulatedClient } from '../../src/testing/simulated-client.js';
+import type { SimulatedNode } from '../../src/testing/simulated-node.js';
+import { World } from '../../src/testing/world.js';
+import { Counter } from './support/machines.js';
+
+describe('a flipped bit', () => {
+  it('spares the latest write to the log, where it would look like a torn write', () =>
+    runScript(1, async ({ node, pass }) => {
+      const disk = node.disk.forProcess(node.process!);
+      const write = async (): Promise<void> => {
+        const file = await disk.open('/data/z.segment', 'create');
+        for (const position of [0, 100]) await file.write(new Uint8Array(100).fill(1), position);
+      };
+      await Promise.all([write(), pass(10)]);
+      // Selects the last file, and the last byte that may be damaged.
+      expect(node.disk.damage(() => 0.999)).toMatchObject({ path: '/data/z.segment', byte: 99 });
+    }));
+
+  it('is not restored in a file that was deleted', () =>
+    runScript(1, async ({ node }) => {
+      const damage = node.disk.damage(() => 0)!;
+      node.wipe();
+      expect(() => node.disk.mend(damage)).not.toThrow();
+    }));
+
+  it('is restored when a node reads it after the end of the fault', () =>
+    runScript(1, async ({ cluster, node, pass }) => {
+      cluster.excuse(node);
+      cluster.hold(node, 'killed');
+      node.disk.mendWhenNoticed(node.disk.damage(() => 0.2)!);
+      cluster.release(node);
+      await pass(4_000);
+      expect([cluster.endedByDisk, cluster.leader?.id]).toEqual([1, node.id]);
+    }));
+});
+
+it('a new node may stop because its disk is full, and joins when there is space', () =>
+  runScript(1, async ({ cluster, pass }) => {
+    const added = cluster.add({});
+    added.disk.isFull = true;
+    await pass(200);
+    expect(added.isUp).toBe(false);
+    added.disk.isFull = false;
+    await pass(3_000);
+    expect(added.hasStarted).toBe(true);
+  }));
+
+describe('the check of progress', () => {
+  it('lets a client time out on two dead hosts in turn, however short the election timeout is', () =>
+    runScript(1, async (script) => {
+      await expect(checkClient(script, 6_000)).resolves.toBeUndefined();
+      await expect(checkClient(script, Infinity)).rejects.toThrow('did not commit within 10000 ms');
+    }));
+
+  it('expects no command of a client whose only node is stopped', () =>
+    runScript(3, async (script) => {
+      script.cluster.hold(script.node, 'killed');
+      await expect(checkClient(script, Infinity)).resolves.toBeUndefined();
+    }));
+});
+
+interface Script {
+  readonly world: World;
+  readonly cluster: SimulatedCluster;
+  /** The first node. */
+  readonly node: SimulatedNode;
+  readonly pass: (durationMs: number) => Promise<void>;
+}
+
+/** Starts a cluster without clients or faults, and runs the script when it has settled. */
+async function runScript(nodes: number, run: (script: Script) => Promise<void>): Promise<void> {
+  const randomness = new Randomness(1);
+  const world = new World(randomness);
+  const cluster = new SimulatedCluster({
+    world,
+    randomness,
+    nodes,
+    machines: { counter: () => new Counter() },
+    membership: false,
+    access: undefined,
+    settings: {},
+    limits: {},
+  });
+  const pass = (durationMs: number): Promise<void> => {
+    let hasPassed = false;
+    world.after(durationMs, 'end', () => void (hasPassed = true));
+    return world.run(() => hasPassed);
+  };
+  const restoreGlobals = world.enter();
+  try {
+    cluster.startAll();
+    await pass(2_000);
+    await run({ world, cluster, node: cluster.nodes[0]!, pass });
+  } finally {
+    restoreGlobals();
+  }
+}
+
+/** Checks the progress of a client that only reaches the first node, and commits after a delay. */
+function checkClient({ cluster, node, world }: Script, delayMs: number): Promise<void> {
+  const commitMs = world.nowMs + delayMs;
+  const monitor = {
+    probe: () => undefined,
+    get hasCommitted() {
+      return world.nowMs >= commitMs;
+    },
+    hasReceived: true,
+    hasLiveSubscriptions: true,
+  };
+  const client = { addresses: [node.address], monitor, describe: () => 'the client' };
+  return new Progress({
+    world,
+    cluster,
+    operator: new Operator(world, cluster),
+    clients: [client as unknown as SimulatedClient],
+    settings: { electionTicks: 10, tickMs: 20 },
+    until: (isDone) => world.run(isDone),
+  }).checkMajority();
+}
