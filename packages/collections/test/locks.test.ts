@@ -100,13 +100,6 @@ describe('a lock', () => {
     expect(() => acquire(bob, 'a', 100)).toThrow('10000 requests wait for a already');
     expect(log.query('waitingFor', ['a'])).toBe(10_100);
   });
-
-  it('replays the refusals of version 1, which keeps no places', () => {
-    log = new MachineLog(() => new Locks(), 1);
-    const ann = arrive();
-    for (let requestId = 0; requestId <= 10_000; requestId++) acquire(ann, 'a', requestId);
-    expect(() => acquire(arrive(), 'a', 1)).toThrow('10000 requests wait for a already');
-  });
 });
 
 /** A model of locks: for each name, its holder followed by the waiters. */

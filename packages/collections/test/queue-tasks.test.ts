@@ -13,8 +13,8 @@ import { useProductionMode } from './support/scenario.js';
 const DAY_MS = 86_400_000;
 
 /** One client of a `Queues` machine, whose replicas are compared after every entry. */
-function start(version?: number) {
-  const log = new MachineLog(() => new Queues(), version);
+function start() {
+  const log = new MachineLog(() => new Queues());
   const session = log.open();
   const call = (name: string, ...args: readonly unknown[]): unknown => log.command(session, name, ...args);
   const waiter = call('register');
@@ -56,15 +56,12 @@ describe('the tasks of queues', () => {
     log.assertAgreement();
   });
 
-  it('of version 1 still run, and can be cancelled, after the upgrade', () => {
-    const { call, enqueue, log, receive, summarize } = start(1);
+  it('still run, and can be cancelled, on a replica that starts from a snapshot', () => {
+    const { call, enqueue, log, receive } = start();
     const [removed] = [enqueue('q', 'removed', 500), enqueue('q', 'delayed', 500), enqueue('q', 'expires')];
     receive('q');
     call('repeat', 'q', 'key', 'repeated', 2_000);
-    expect(log.timers).toBe(4);
-    expect(summarize('q').activity).toBeUndefined();
 
-    log.activate();
     log.join();
     expect(call('remove', 'q', removed)).toBe(true);
     enqueue('q', 'new', 700);

@@ -117,15 +117,14 @@ it.each([
   }),
 );
 
-it('scopes count from version 2 on, also on a replica that starts from a snapshot', () => {
-  const log = new MachineLog(() => new ResultStore(), 1);
+it('scopes are limited, also on a replica that starts from a snapshot', () => {
+  const log = new MachineLog(() => new ResultStore());
   const policy = { ttlMs: 9_000, maxEntries: 4, maxBytes: 999, mayEvict: false };
   const claim = (key: string) => log.command(session, 'claim', key, addScope('', 'eve'), 100, policy);
   const session = log.open();
-  for (const key of ['a', 'b', 'c']) claim(key);
+  for (const key of ['a', 'b']) claim(key);
   log.join();
-  log.activate(2);
-  expect(() => claim('d')).toThrow('the scope has 3 keys');
+  expect(() => claim('c')).toThrow('the scope has 2 keys');
 });
 
 it('only the latest claim stores a value', () => {

@@ -125,7 +125,7 @@ export class CronJobs extends StateMachine {
 
   private readonly jobs = new Map<string, Job>();
   private lastToken = 0;
-  /** By job name. Not part of {@link Job}, which older builds must be able to reproduce. */
+  /** By job name. */
   private readonly totals = new Map<string, CronTotals>();
 
   /** Notifies of the name of a job whose next step may have changed. */

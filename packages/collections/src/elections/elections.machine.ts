@@ -68,9 +68,6 @@ export interface Campaign {
  * `new LeaderElection(cluster, 'elections', 'scheduler')`.
  */
 export class Elections extends StateMachine {
-  /** Version 2 keeps places in a full line for sessions with few requests. */
-  static override readonly version: number = 2;
-
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
   static override readonly commandsThatAddData: readonly string[] = [];
@@ -101,7 +98,7 @@ export class Elections extends StateMachine {
     const queue = getPermitQueue(queues, name, 1);
     const claim = { waiter, requestId, permits: 1, value };
     if (!shouldWait && !isFree(queue, 1)) return { kind: 'busy' };
-    addClaim(queues, name, queue, { waiter: known, version: context.version }, claim);
+    addClaim(queues, name, queue, known, claim);
     if (grantPermits(queues, queue, context).length > 0) this.notifyLeader(name, queue);
     const holder = findHolder(queue, claim);
     return holder ? { kind: 'elected', term: holder.token } : { kind: 'waiting' };

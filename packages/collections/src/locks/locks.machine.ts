@@ -80,9 +80,6 @@ interface LockRequest {
  * which wraps the generated client.
  */
 export class Locks extends StateMachine {
-  /** Version 2 keeps places in a full line for sessions with few requests. */
-  static override readonly version: number = 2;
-
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
   static override readonly commandsThatAddData: readonly string[] = [];
@@ -127,7 +124,7 @@ export class Locks extends StateMachine {
     if (!known) return { kind: 'unknown-waiter' };
     const isFree = names.every((name) => !this.lines.has(name));
     if (!isFree && !shouldWait) return { kind: 'busy' };
-    const claimant = { waiter: known, waiters: this.waiters, version: this.context.version };
+    const claimant = { waiter: known, waiters: this.waiters };
     for (const name of names) checkClaim(claimant, requestId, name, (this.lines.get(name)?.size ?? 1) - 1);
 
     const key = getClaimKey(waiter, requestId);

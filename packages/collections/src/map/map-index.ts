@@ -148,18 +148,11 @@ export class WatchedPrefixes {
 /** A session with fewer watches may add one to a full map, so that other sessions cannot lock it out. */
 const RESERVED_WATCHES = 100;
 
-/**
- * @param version The machine's version. Version 1 reserves no watches.
- * @throws DecoraftError `Overloaded`
- */
-export function assertWatchLimit(
-  watches: ReadonlyMap<number, PrefixWatch>,
-  session: number,
-  version: number,
-): void {
+/** @throws DecoraftError `Overloaded` */
+export function assertWatchLimit(watches: ReadonlyMap<number, PrefixWatch>, session: number): void {
   if (watches.size < MAX_WATCHES) return;
   let count = 0;
   for (const watch of watches.values()) if (watch.session === session) count++;
-  if (version >= 2 && count < RESERVED_WATCHES) return;
+  if (count < RESERVED_WATCHES) return;
   throw new DecoraftError('Overloaded', `too many prefix subscriptions: the map allows ${MAX_WATCHES}`);
 }

@@ -55,12 +55,6 @@ import {
  * invalid key, time to live or page limit, and `Overloaded` if a limit of the map is reached.
  */
 export class ReplicatedMap extends StateMachine {
-  /**
-   * Version 2 takes its timer from the reserve, so that other machines cannot starve it, and keeps watches
-   * for sessions with few.
-   */
-  static override readonly version: number = 2;
-
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
   static override readonly commandsThatAddData: readonly string[] = ['set', 'compareAndSet', 'setIfVersion'];
@@ -271,7 +265,7 @@ export class ReplicatedMap extends StateMachine {
     const { session } = this.context;
     if (session === undefined) throw new DecoraftError('InvalidArgument', 'watch requires a client session');
     checkKey(prefix);
-    assertWatchLimit(this.watches, session, this.context.version);
+    assertWatchLimit(this.watches, session);
     this.lastWatch += 1;
     this.watches.set(this.lastWatch, { prefix, session });
     this.prefixes.added(prefix);
@@ -357,9 +351,7 @@ export class ReplicatedMap extends StateMachine {
     // Cancels first: this frees a timer, so that `schedule` cannot fail for lack of one.
     if (this.expiryTimer) this.cancel(this.expiryTimer.timer);
     this.expiryTimer = undefined;
-    const { time, version } = this.context;
-    const delayMs = Math.max(0, dueMs - time);
-    const timer = version < 2 ? this.schedule(delayMs, 'expire') : this.scheduleReserved(delayMs, 'expire');
+    const timer = this.scheduleReserved(Math.max(0, dueMs - this.context.time), 'expire');
     this.expiryTimer = { dueMs, timer };
   }
 

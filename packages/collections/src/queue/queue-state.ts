@@ -75,13 +75,10 @@ export interface Completion {
   readonly forward?: readonly { readonly queue: string; readonly item: Data }[];
 }
 
-/**
- * Identifies a {@link Task} if it is negative. Otherwise it is a `TimerId`: version 1 of `Queues` had one
- * timer for each task, and those stay valid after the upgrade.
- */
+/** Identifies a {@link Task}. Counts from 1. */
 export type TaskId = number;
 
-/** A transition that takes place later. `kind` is the command that version 1 scheduled for it. */
+/** A transition that takes place later. */
 export type Task =
   | { readonly kind: 'endDelay'; readonly queue: string; readonly id: number }
   | { readonly kind: 'expire'; readonly queue: string; readonly receipt: number }

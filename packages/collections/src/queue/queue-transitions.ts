@@ -2,7 +2,7 @@ import { cmd, DecoraftError, derived, event, StateMachine, sub, type TimerId } f
 import { checkDuration } from '../support/checks.js';
 import { copyWith } from '../support/copy-with.js';
 import { countBytes, MAX_PAGE_BYTES } from '../support/count-bytes.js';
-import { type Data, truncateReason } from '../support/data.js';
+import { truncateReason } from '../support/data.js';
 import { ExpiryIndex } from '../support/entry-ends.js';
 import {
   createWaiters,
@@ -15,7 +15,6 @@ import { type Activity, countActivity, type Throughput } from './activity.js';
 import { QueueIndex } from './queue-index.js';
 import {
   addReady,
-  checkDeliverable,
   describeFull,
   getDelivery,
   isDead,
@@ -53,12 +52,11 @@ export abstract class QueueTransitions extends StateMachine {
   protected readonly receipts = new Map<number, Map<number, string>>();
   protected lastItem = 0;
   private lastReceipt = 0;
-  /** Empty in version 1. */
   protected readonly tasks = new Map<TaskId, Task & { readonly dueMs: number }>();
   private lastTask = 0;
   /** The timer that calls `runDueTasks`; `undefined` while there is no task. */
   private taskTimer: { readonly dueMs: number; readonly timer: TimerId } | undefined;
-  /** By queue name. Empty in version 1. */
+  /** By queue name. */
   protected readonly activity = new Map<string, Activity>();
 
   @derived protected readonly index = new QueueIndex();
@@ -96,12 +94,14 @@ export abstract class QueueTransitions extends StateMachine {
 
   /** Called by the timer of the earliest task. Runs up to 1,000 tasks. */
   @cmd runDueTasks(): void {
-    this.assertCalledByTimer();
+    if (this.context.session !== undefined) {
+      throw new DecoraftError('PermissionDenied', 'only timers may call this command');
+    }
     const { time } = this.context;
     try {
       for (let count = 0; count < MAX_BATCH; count++) {
         const [key] = this.dueTimes.through(time);
-        const task = key === undefined ? undefined : this.takeTask(-Number(key));
+        const task = key === undefined ? undefined : this.takeTask(Number(key));
         if (!task) break;
         this.runTask(task);
       }
@@ -112,8 +112,7 @@ export abstract class QueueTransitions extends StateMachine {
   }
 
   /** The task that ends the delay of an item. */
-  @cmd endDelay(name: string, id: number): void {
-    this.assertCalledByTimer();
+  private endDelay(name: string, id: number): void {
     const queue = this.queues.get(name);
     if (queue?.delayed.delete(id)) this.makeReady(name, queue, id);
   }
@@ -121,8 +120,7 @@ export abstract class QueueTransitions extends StateMachine {
   /**
    * The task of a repetition. Skips a turn while its last item is unfinished or the queue is full.
    */
-  @cmd enqueueRepeated(name: string, key: string): void {
-    this.assertCalledByTimer();
+  private enqueueRepeated(name: string, key: string): void {
     const queue = this.findOrCreateQueue(name);
     const repetition = queue.repetitions.get(key);
     if (!repetition) return;
@@ -134,16 +132,14 @@ export abstract class QueueTransitions extends StateMachine {
   }
 
   /** The task that ends a window of the rate limit. */
-  @cmd endRateWindow(name: string): void {
-    this.assertCalledByTimer();
+  private endRateWindow(name: string): void {
     const queue = this.findOrCreateQueue(name);
     queue.rateWindow = undefined;
     this.dispatch(name, queue);
   }
 
   /** The task that ends a delivery that was not acknowledged in time. */
-  @cmd expire(name: string, receipt: number): void {
-    this.assertCalledByTimer();
+  private expire(name: string, receipt: number): void {
     const queue = this.queues.get(name);
     if (!queue?.inFlight.has(receipt)) return;
     this.redeliver(name, queue, this.endDelivery(queue, receipt), 'the visibility timeout ended');
@@ -177,10 +173,6 @@ export abstract class QueueTransitions extends StateMachine {
     return id;
   }
 
-  protected checkBody(body: Data): void {
-    if (this.context.version >= 2) checkDeliverable(body);
-  }
-
   protected addItem(name: string, queue: QueueState, item: QueueItem): void {
     queue.items.set(item.id, item);
     this.index.add(name, item);
@@ -193,8 +185,7 @@ export abstract class QueueTransitions extends StateMachine {
   }
 
   protected countItem(name: string, what: keyof Throughput): void {
-    const { time, version } = this.context;
-    if (version >= 2) countActivity(this.activity, name, what, time);
+    countActivity(this.activity, name, what, this.context.time);
   }
 
   protected endItem(name: string, queue: QueueState, status: ItemStatus): void {
@@ -239,7 +230,7 @@ export abstract class QueueTransitions extends StateMachine {
   /**
    * Delivers ready items, as many as were requested and fit in one reply.
    *
-   * @param mustThrow Whether version 1 throws if the group has too many timers for the first item. Waiting
+   * @param mustThrow Whether to throw if the reserve of timers is used up before the first item. Waiting
    *   receivers have no pending call that could fail.
    */
   protected deliver(
@@ -303,7 +294,7 @@ export abstract class QueueTransitions extends StateMachine {
   }
 
   protected recordError(queue: QueueState, id: number, reason: string): void {
-    if (this.context.version >= 2) updateItem(queue, id, { error: truncateReason(reason) });
+    updateItem(queue, id, { error: truncateReason(reason) });
   }
 
   protected moveToDeadLetters(name: string, queue: QueueState, item: QueueItem, reason: string): void {
@@ -324,9 +315,8 @@ export abstract class QueueTransitions extends StateMachine {
   }
 
   protected makeReady(name: string, queue: QueueState, id: number): void {
-    const { time, version } = this.context;
-    if (version >= 2 && time !== queue.items.get(id)?.enqueuedAtMs)
-      updateItem(queue, id, { readyAtMs: time });
+    const { time } = this.context;
+    if (time !== queue.items.get(id)?.enqueuedAtMs) updateItem(queue, id, { readyAtMs: time });
     addReady(queue, this.index, id);
     this.dispatch(name, queue);
   }
@@ -342,22 +332,20 @@ export abstract class QueueTransitions extends StateMachine {
     }
   }
 
-  /** Call it before any change: it throws for an invalid delay, and if no timer is free in version 1. */
+  /** Call it before any change: it throws for an invalid delay, and if the reserve of timers is used up. */
   protected addTask(delayMs: number, task: Task): TaskId {
-    const { time, version } = this.context;
-    if (version < 2) return this.scheduleTask(delayMs, task);
+    const { time } = this.context;
     checkDuration('delayMs', delayMs);
     const dueMs = Math.min(Math.ceil(time + delayMs), Number.MAX_SAFE_INTEGER);
     if (dueMs < (this.taskTimer?.dueMs ?? Infinity)) this.setTaskTimer(dueMs);
-    const id = --this.lastTask;
+    const id = ++this.lastTask;
     this.tasks.set(id, copyWith(task, { dueMs }));
     this.dueTimes.add(toTaskKey(id), dueMs);
     return id;
   }
 
   protected cancelTask(id: TaskId): void {
-    if (id > 0) this.cancel(id as TimerId);
-    else if (this.takeTask(id) && this.tasks.size === 0) this.setTaskTimer(Infinity);
+    if (this.takeTask(id) && this.tasks.size === 0) this.setTaskTimer(Infinity);
   }
 
   private takeTask(id: TaskId): Task | undefined {
@@ -382,25 +370,11 @@ export abstract class QueueTransitions extends StateMachine {
     else if (task.kind === 'enqueueRepeated') this.enqueueRepeated(task.queue, task.key);
     else this.endRateWindow(task.queue);
   }
-
-  /** Version 1 has one timer for each task. */
-  private scheduleTask(delayMs: number, task: Task): TimerId {
-    if (task.kind === 'endDelay') return this.schedule(delayMs, 'endDelay', task.queue, task.id);
-    if (task.kind === 'expire') return this.schedule(delayMs, 'expire', task.queue, task.receipt);
-    if (task.kind === 'endRateWindow') return this.schedule(delayMs, 'endRateWindow', task.queue);
-    return this.schedule(delayMs, 'enqueueRepeated', task.queue, task.key);
-  }
-
-  private assertCalledByTimer(): void {
-    if (this.context.session !== undefined) {
-      throw new DecoraftError('PermissionDenied', 'only timers may call this command');
-    }
-  }
 }
 
 /** Tasks that are due together run in the order of these keys: the earlier task first. */
 function toTaskKey(id: TaskId): string {
-  return String(-id).padStart(DIGITS, '0');
+  return String(id).padStart(DIGITS, '0');
 }
 
 function toDelivered(

@@ -76,9 +76,6 @@ export const queuesDashboard: Dashboard<Queues> = createDashboard<Queues>({
     withdraw: true,
     extend: true,
     runDueTasks: true,
-    endDelay: true,
-    endRateWindow: true,
-    enqueueRepeated: true,
     receive: ({ kind }) => kind !== 'delivered',
   },
   async *survey(queues, nowMs) {

@@ -4,6 +4,7 @@ import type { Data } from '../support/data.js';
 import { listByName, type Listing, type ListOptions } from '../support/listing.js';
 import { addWaiter, findWaiter, getClaimKey } from '../support/wait-line.js';
 import {
+  checkDeliverable,
   checkItemOptions,
   checkRoom,
   checkSmall,
@@ -59,9 +60,6 @@ const LISTED_MINUTES = 10;
  * `new Queue<Task>(cluster, 'queues', 'mail')`.
  */
 export class Queues extends QueueTransitions {
-  /** Version 2 needs one timer instead of one for each delay and delivery, and counts throughput. */
-  static override readonly version: number = 2;
-
   /** A consumer can read the deliveries of all queues, so the token of a user is not enough. */
   static override readonly roles: readonly string[] = ['backend'];
 
@@ -86,7 +84,7 @@ export class Queues extends QueueTransitions {
     const queue = this.findOrCreateQueue(name);
     const named = Object.entries(settings).filter(([, value]) => value !== undefined);
     for (const [key, value] of named) if (typeof value === 'number') checkInteger(key, value);
-    if (this.context.version >= 2) this.checkDeadLetters(name, settings.deadLetters);
+    this.checkDeadLetters(name, settings.deadLetters);
     const { rateWindowMs } = queue.settings;
     queue.settings = { ...queue.settings, ...Object.fromEntries(named) };
     if (
@@ -108,7 +106,7 @@ export class Queues extends QueueTransitions {
   @cmd enqueue(name: string, request: EnqueueRequest): Enqueued {
     const { deduplicationId } = request;
     checkItemOptions(request.options ?? {});
-    this.checkBody(request.body);
+    checkDeliverable(request.body);
     const { time } = this.context;
     const queue = this.findOrCreateQueue(name);
     if (deduplicationId !== undefined) {
@@ -130,7 +128,7 @@ export class Queues extends QueueTransitions {
   @cmd put(name: string, item: Data, options: PutOptions = {}): void {
     const { delayMs = 0, ...kept } = options;
     checkItemOptions(kept);
-    this.checkBody(item);
+    checkDeliverable(item);
     if (this.context.session !== undefined) checkRoom(this.queues, name);
     this.add(name, this.findOrCreateQueue(name), {
       body: item,
@@ -142,7 +140,7 @@ export class Queues extends QueueTransitions {
   /** Enqueues an item every `everyMs`, at least 100. Keeps the phase if `key` has this interval already. */
   @cmd repeat(name: string, key: string, body: Data, everyMs: number): void {
     checkInteger('everyMs', everyMs, 100);
-    this.checkBody(body);
+    checkDeliverable(body);
     const queue = this.findOrCreateQueue(name);
     const before = queue.repetitions.get(key);
     if (before?.everyMs === everyMs) return void (before.body = body);
@@ -273,7 +271,7 @@ export class Queues extends QueueTransitions {
     const queue = this.findOrCreateQueue(name);
     getDelivery(queue, receipt);
     checkSmall('result', result);
-    for (const { item } of forward) this.checkBody(item);
+    for (const { item } of forward) checkDeliverable(item);
     for (const next of forward) if (next.queue !== name) checkRoom(this.queues, next.queue);
     const item = this.endDelivery(queue, receipt);
     if (item.options?.keepResult) keepResult(queue, item.id, result);

@@ -54,9 +54,6 @@ export class RateLimits extends StateMachine {
   /** Callers choose key and policy, so the token of a user is not enough. */
   static override readonly roles: readonly string[] = ['backend'];
 
-  /** Version 2 keeps room for every limiter, and counts large token buckets exactly. */
-  static override readonly version: number = 2;
-
   /** Every command checks its conditions before its first visible change. */
   static override readonly transactional: boolean = false;
   static override readonly commandsThatAddData: readonly string[] = [];
@@ -138,9 +135,7 @@ export class RateLimits extends StateMachine {
   }
 
   private isLargeBucket({ algorithm, limit, windowMs }: RatePolicy): boolean {
-    return (
-      algorithm === 'token-bucket' && limit * windowMs > Number.MAX_SAFE_INTEGER && this.context.version >= 2
-    );
+    return algorithm === 'token-bucket' && limit * windowMs > Number.MAX_SAFE_INTEGER;
   }
 
   private count(key: string, change: number): void {
@@ -174,9 +169,6 @@ export class RateLimits extends StateMachine {
   }
 
   private checkRoom(limiter: string): void {
-    if (this.context.version < 2) {
-      throw new DecoraftError('Overloaded', `${MAX_KEYS} rate limit keys are active; use shorter windows`);
-    }
     const count = this.keyCounts.get(limiter) ?? 0;
     const hasExpiredKeys = this.expiries.after(0) <= this.context.time;
     if (count < KEYS_PER_LIMITER || hasExpiredKeys) return;

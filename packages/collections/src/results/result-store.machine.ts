@@ -48,9 +48,6 @@ export class ResultStore extends StateMachine {
   /** Callers can read and replace every result, so the token of a user is not enough. */
   static override readonly roles: readonly string[] = ['backend'];
 
-  /** Version 2 takes its timer from the reserve, which other machines cannot use up, and limits scopes. */
-  static override readonly version: number = 2;
-
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
   static override readonly commandsThatAddData: readonly string[] = ['set', 'claim'];
@@ -185,7 +182,7 @@ export class ResultStore extends StateMachine {
 
   /** No scope may hold more than is still free, like the quotas of users. */
   private checkScope(fingerprint: string, { maxBytes, maxEntries }: StorePolicy): void {
-    const own = this.context.version < 2 ? undefined : this.scopes.get(fingerprint);
+    const own = this.scopes.get(fingerprint);
     if (!own || own.entries === 0) return;
     if (own.entries < maxEntries - this.entries.size && own.bytes < maxBytes - this.bytes) return;
     const message = `the scope has ${own.entries} keys of ${own.bytes} bytes; raise maxEntries or maxBytes`;
@@ -230,9 +227,7 @@ export class ResultStore extends StateMachine {
     if (this.expiryTimer && this.expiryTimer.dueMs <= dueMs) return;
     if (this.expiryTimer) this.cancel(this.expiryTimer.timer);
     this.expiryTimer = undefined;
-    const { time, version } = this.context;
-    const delayMs = dueMs - time;
-    const timer = version < 2 ? this.schedule(delayMs, 'expire') : this.scheduleReserved(delayMs, 'expire');
+    const timer = this.scheduleReserved(dueMs - this.context.time, 'expire');
     this.expiryTimer = { dueMs, timer };
   }
 }

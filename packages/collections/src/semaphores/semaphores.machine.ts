@@ -62,9 +62,6 @@ export interface SemaphoreState {
  * 'semaphores', 'downloads', { permits: 3 })`.
  */
 export class Semaphores extends StateMachine {
-  /** Version 2 keeps places in a full line for sessions with few requests. */
-  static override readonly version: number = 2;
-
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
   static override readonly commandsThatAddData: readonly string[] = [];
@@ -99,7 +96,7 @@ export class Semaphores extends StateMachine {
     }
     if (!shouldWait && !isFree(queue, permits)) return { kind: 'busy' };
     const claim = { waiter, requestId, permits };
-    addClaim(queues, name, queue, { waiter: known, version: context.version }, claim);
+    addClaim(queues, name, queue, known, claim);
     grantPermits(queues, queue, context);
     const holder = findHolder(queue, claim);
     return holder ? { kind: 'granted', token: holder.token } : { kind: 'waiting' };

@@ -45,9 +45,6 @@ const MAX_VALUES = 1_000_000;
  * key, so the set is best for small values.
  */
 export class ReplicatedSet extends StateMachine {
-  /** Version 2 takes its timer from the reserve, so that other machines cannot starve it. */
-  static override readonly version: number = 2;
-
   /** Every command checks its conditions before its first change. */
   static override readonly transactional: boolean = false;
   static override readonly commandsThatAddData: readonly string[] = ['add'];
@@ -158,8 +155,7 @@ export class ReplicatedSet extends StateMachine {
   }
 
   private scheduleBatch(): void {
-    if (this.context.version < 2) this.schedule(REMOVAL_INTERVAL_MS, 'finishClear');
-    else this.scheduleReserved(REMOVAL_INTERVAL_MS, 'finishClear');
+    this.scheduleReserved(REMOVAL_INTERVAL_MS, 'finishClear');
   }
 
   private notifyBatch(): void {

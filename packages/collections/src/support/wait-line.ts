@@ -140,15 +140,13 @@ export function isFree(queue: PermitQueue, permits: number): boolean {
 export interface Claimant {
   readonly waiter: Waiter;
   readonly waiters: Waiters;
-  /** The machine's version. Version 1 reserves no requests. */
-  readonly version: number;
 }
 
-function hasReserve({ version, waiter, waiters }: Claimant): boolean {
+function hasReserve({ waiter, waiters }: Claimant): boolean {
   let count = 0;
   for (const id of waiters.bySession.get(waiter.session) ?? [])
     count += waiters.byId.get(id)?.requests.size ?? 0;
-  return version >= 2 && count < RESERVED_REQUESTS;
+  return count < RESERVED_REQUESTS;
 }
 
 /**
@@ -174,10 +172,10 @@ export function addClaim(
   { byName, waiters }: PermitQueues,
   name: string,
   queue: PermitQueue,
-  { version, waiter }: Omit<Claimant, 'waiters'>,
+  waiter: Waiter,
   claim: PermitClaim,
 ): void {
-  checkClaim({ version, waiter, waiters }, claim.requestId, name, queue.waiting.size);
+  checkClaim({ waiter, waiters }, claim.requestId, name, queue.waiting.size);
   byName.set(name, queue);
   queue.waiting.set(getClaimKey(claim.waiter, claim.requestId), claim);
   waiter.requests.set(claim.requestId, name);

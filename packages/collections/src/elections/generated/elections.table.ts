@@ -3,7 +3,7 @@
 
 /** The operations of `Elections` and their types, for its client and for nodes. */
 export const TABLE = `
-machine Elections version 2
+machine Elections
 sub onElected(waiter: number): Election
 sub onLeaderChanged(name: string): LeaderChange
 cmd register(): number

@@ -3,7 +3,7 @@
 
 /** The operations of `Locks` and their types, for its client and for nodes. */
 export const TABLE = `
-machine Locks version 2
+machine Locks
 sub onGranted(waiter: number): LockGrant
 cmd register(): number
 cmd acquire(names: string[], waiter: number, requestId: number, shouldWait: boolean): LockResponse

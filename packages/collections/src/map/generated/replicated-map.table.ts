@@ -3,7 +3,7 @@
 
 /** The operations of `ReplicatedMap` and their types, for its client and for nodes. */
 export const TABLE = `
-machine ReplicatedMap version 2
+machine ReplicatedMap
 sub onChanged(key: string): MapChange
 sub onPrefixChanged(prefix: string): MapChange
 qry get(key: string): Data | undefined

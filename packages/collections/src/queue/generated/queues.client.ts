@@ -377,38 +377,6 @@ export class QueuesClient extends MachineClient {
     return this.command('runDueTasks', []);
   }
 
-  /**
-   * The task that ends the delay of an item.
-   * @see {@link Queues.endDelay}
-   */
-  endDelay(name: string, id: number): Promise<void> {
-    return this.command('endDelay', [name, id]);
-  }
-
-  /**
-   * The task of a repetition. Skips a turn while its last item is unfinished or the queue is full.
-   * @see {@link Queues.enqueueRepeated}
-   */
-  enqueueRepeated(name: string, key: string): Promise<void> {
-    return this.command('enqueueRepeated', [name, key]);
-  }
-
-  /**
-   * The task that ends a window of the rate limit.
-   * @see {@link Queues.endRateWindow}
-   */
-  endRateWindow(name: string): Promise<void> {
-    return this.command('endRateWindow', [name]);
-  }
-
-  /**
-   * The task that ends a delivery that was not acknowledged in time.
-   * @see {@link Queues.expire}
-   */
-  expire(name: string, receipt: number): Promise<void> {
-    return this.command('expire', [name, receipt]);
-  }
-
   /** The queries as live queries: the current value, then each change. */
   get live(): LiveQueries<
     QueuesClient,

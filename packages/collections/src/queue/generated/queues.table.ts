@@ -3,7 +3,7 @@
 
 /** The operations of `Queues` and their types, for its client and for nodes. */
 export const TABLE = `
-machine Queues version 2
+machine Queues
 cmd register(): number
 cmd configure(name: string, settings: { maxItems?: number; maxAttempts?: number; deadLetters?: string;
   deduplicationMs?: number; onSessionEnd?: "redeliver" | "wait"; isPaused?: boolean; maxInFlight?: number;
@@ -39,10 +39,6 @@ sub onDelivered(waiter: number): QueueDeliveryNotice
 sub onChanged(name: string): ItemStatus
 sub onEnded(name: string, id: number): ItemStatus
 cmd runDueTasks(): void
-cmd endDelay(name: string, id: number): void
-cmd enqueueRepeated(name: string, key: string): void
-cmd endRateWindow(name: string): void
-cmd expire(name: string, receipt: number): void
 type Activity = { total: Throughput; minutes: { enqueued: number; completed: number; failed: number;
   startMs: number }[] }
 type Completion = { result?: Data | undefined; forward?: { queue: string; item: Data }[] }

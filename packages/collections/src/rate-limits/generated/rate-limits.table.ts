@@ -3,7 +3,7 @@
 
 /** The operations of `RateLimits` and their types, for its client and for nodes. */
 export const TABLE = `
-machine RateLimits version 2
+machine RateLimits
 cmd take(key: string, policy: RatePolicy, cost: number, extra: number): RateGrant
 cmd countFree(key: string, policy: RatePolicy): number
 cmd block(key: string, durationMs: number): void

@@ -3,7 +3,7 @@
 
 /** The operations of `ResultStore` and their types, for its client and for nodes. */
 export const TABLE = `
-machine ResultStore version 2
+machine ResultStore
 qry get(key: string): Data | undefined
 qry getUsage(): { entries: number; bytes: number }
 cmd set(key: string, value: Data, policy: StorePolicy): void

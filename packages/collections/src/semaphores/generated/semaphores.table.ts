@@ -3,7 +3,7 @@
 
 /** The operations of `Semaphores` and their types, for its client and for nodes. */
 export const TABLE = `
-machine Semaphores version 2
+machine Semaphores
 sub onGranted(waiter: number): PermitGrant
 cmd register(): number
 cmd acquire(name: string, request: PermitRequest): PermitResponse

@@ -3,7 +3,7 @@
 
 /** The operations of `ReplicatedSet` and their types, for its client and for nodes. */
 export const TABLE = `
-machine ReplicatedSet version 2
+machine ReplicatedSet
 sub onAdded(): Data
 sub onRemoved(): Data
 qry has(value: Data): boolean
