@@ -136,7 +136,7 @@ export class NamedSubscription<
    * Makes the group keep the events of all later commands. If the subscription exists, only sets `whenFull`.
    *
    * @throws DecoraftError `InvalidArgument` if the name has other events; `SubscriptionOverflow` if it has lost
-   *   events; `SchemaMismatch` if the events do not fit this client, or a member runs an older release;
+   *   events; `SchemaMismatch` if the events do not fit this client;
    *   `Overloaded` if the group has 64 others, or if one of them holds more than its new share of the
    *   limits; `PermissionDenied`; the errors of commands.
    */

@@ -3,7 +3,6 @@ import {
   createRefusal,
   DecoraftError,
   getErrorMessage,
-  hasCode,
   hash128,
   type Logger,
   onAbort,
@@ -22,7 +21,6 @@ import {
   getHttpMethods,
   type GroupLimits,
   IDEMPOTENCY_KEY,
-  KEYS_MACHINE,
   KEYS_NAME,
   LIST_ENTITIES,
   listApiOperations,
@@ -378,20 +376,13 @@ async function runKeyed(call: ApiCall, key: string): Promise<unknown> {
     call: encodeCall(call),
     fingerprint: hash128(canonicalEncode(call.args)),
   });
-  try {
-    return await call.cluster.command({
-      machine: KEYS_NAME,
-      operation: ONCE.id,
-      name: ONCE.name,
-      args,
-      key: call.entity,
-    });
-  } catch (thrown) {
-    if (!hasCode(thrown, 'NotFound') || !getErrorMessage(thrown).includes(`id ${KEYS_MACHINE} `))
-      throw thrown;
-    const message = 'the leader runs a release of Decoraft without idempotency keys; retry after its upgrade';
-    throw createRefusal('SchemaMismatch', message);
-  }
+  return call.cluster.command({
+    machine: KEYS_NAME,
+    operation: ONCE.id,
+    name: ONCE.name,
+    args,
+    key: call.entity,
+  });
 }
 
 function toMachineCall({ args, entity, operation: { id, name }, target }: ApiCall): MachineCall {

@@ -313,7 +313,7 @@ export function decodeSessionPositions(bytes: Uint8Array): SessionPositions {
 
 /**
  * A key in the metadata of `keepAlive`: the leader responds only after a majority has confirmed that it still
- * leads. Metadata, because earlier releases forward and ignore it.
+ * leads.
  */
 export const CONFIRM_SESSION = 'decoraft-confirm-session';
 
@@ -322,9 +322,8 @@ export function encodeSessionTimeout(timeoutMs: number): Uint8Array {
   return new ByteWriter(4).u32(Math.min(Math.floor(timeoutMs), MAX_INT32)).finish();
 }
 
-/** `undefined` from an earlier release, whose reply is empty. */
-export function decodeSessionTimeout(bytes: Uint8Array): number | undefined {
-  return bytes.length === 0 ? undefined : new ByteReader(bytes).u32();
+export function decodeSessionTimeout(bytes: Uint8Array): number {
+  return new ByteReader(bytes).u32();
 }
 
 /** Reply to `info`, from the point of view of the server. */

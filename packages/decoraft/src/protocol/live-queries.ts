@@ -7,9 +7,6 @@ import { readMany } from './log-entries.js';
 /** The largest encoded arguments of a live query. A node keeps them in memory. */
 export const MAX_LIVE_ARGUMENT_BYTES = 16_384;
 
-/** The payload of `live` from a client that can apply deltas. Earlier releases ignore it, and send none. */
-export const ACCEPTS_DELTAS = Uint8Array.of(1);
-
 export interface WatchRequest {
   /** The first item of the stream. */
   readonly stream: Uint8Array;
@@ -42,21 +39,20 @@ export interface LiveUpdate {
   /** Output of `encodeResponse`, with one reply. */
   readonly response: Uint8Array;
   /** Whether the value of the reply is a delta to the previous value of this query. */
-  readonly isDelta?: boolean;
+  readonly isDelta: boolean;
 }
 
 export function encodeLiveUpdates(updates: readonly LiveUpdate[]): Uint8Array {
   const writer = new ByteWriter().u32(updates.length);
-  for (const { id, response } of updates) writer.u53(id).bytes(response);
-  // At the end, which earlier releases do not expect.
-  if (updates.some(({ isDelta }) => isDelta)) for (const { isDelta } of updates) writer.u8(isDelta ? 1 : 0);
+  for (const { id, isDelta, response } of updates)
+    writer
+      .u53(id)
+      .u8(isDelta ? 1 : 0)
+      .bytes(response);
   return writer.finish();
 }
 
 export function decodeLiveUpdates(bytes: Uint8Array): readonly LiveUpdate[] {
   const reader = new ByteReader(bytes);
-  const updates = readMany(reader, () => ({ id: reader.u53(), response: reader.bytes() }));
-  return reader.remaining === 0
-    ? updates
-    : updates.map((update) => ({ ...update, isDelta: reader.u8() === 1 }));
+  return readMany(reader, () => ({ id: reader.u53(), isDelta: reader.u8() === 1, response: reader.bytes() }));
 }

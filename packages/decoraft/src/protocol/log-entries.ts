@@ -215,9 +215,6 @@ const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
   delivered: 18,
 }) satisfies Record<Proposal['kind'], number>;
 
-/** Follows the timeout of a new session: its requests are applied in the order of their sequence numbers. */
-const ORDERED = 1;
-
 const KIND_BY_CODE: ReadonlyMap<number, Proposal['kind']> = /* @__PURE__ */ new Map(
   /* @__PURE__ */ Object.entries(KIND).map(([kind, code]) => [code, kind as Proposal['kind']]),
 );
@@ -237,7 +234,7 @@ export function encodeClientProposal(proposal: ClientProposal): Uint8Array {
       writeOrigin(writer, proposal.origin);
       return writer.u32(proposal.machine).u32(proposal.operation).raw(proposal.args).finish();
     case 'open-session':
-      return writer.u32(proposal.timeoutMs).u8(ORDERED).finish();
+      return writer.u32(proposal.timeoutMs).finish();
     case 'close-session':
       return writer.u53(proposal.session).finish();
     case 'unsubscribe':
@@ -314,7 +311,7 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
         args: reader.rest(),
       };
     case 'open-session':
-      return readOpenSession(reader.u32(), reader);
+      return { kind, timeoutMs: reader.u32() };
     case 'close-session':
       return { kind, session: reader.u53() as SessionId };
     case 'expire-sessions':
@@ -353,11 +350,6 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
     default:
       return readShardProposal(kind, reader);
   }
-}
-
-function readOpenSession(timeoutMs: number, reader: ByteReader): OpenSessionProposal {
-  if (reader.remaining > 0 && reader.u8() === ORDERED) return { kind: 'open-session', timeoutMs };
-  throw new DecoraftError('InvalidArgument', 'unsupported open-session proposal: sessions must be ordered');
 }
 
 /** Returns the calls of machines in a proposal. */

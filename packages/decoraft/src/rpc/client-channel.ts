@@ -57,7 +57,7 @@ interface ChannelLoad {
 type ChannelLimits = Pick<
   RpcLimits,
   'maxInFlightCalls' | 'maxStreams' | 'maxMessageBytes' | 'maxMetadataBytes' | 'maxBufferedBytes'
-> & { readonly acceptsItems: boolean };
+>;
 
 interface ClientChannelOptions {
   readonly connection: Connection;
@@ -113,8 +113,7 @@ export class ClientChannel implements Channel, ChannelLoad {
     this.#backpressure = new WriteBackpressure(
       () => !this.#end && this.bufferedBytes > limits.highWaterBytes,
     );
-    this.#batcher.limitTo(hello.maxMessageBytes);
-    if (hello.acceptsParts) this.#batcher.sendInParts();
+    this.#batcher.open(hello.maxMessageBytes);
     this.#deadlines = new DeadlineTimer(clock, (nowMs) => this.#expire(nowMs));
     this.#keepAlive = new KeepAlive({
       clock,
@@ -494,7 +493,6 @@ function negotiateLimits(limits: RpcLimits, hello: Hello): ChannelLimits {
     maxMessageBytes: hello.maxMessageBytes,
     maxMetadataBytes: limits.maxMetadataBytes,
     maxBufferedBytes: limits.maxBufferedBytes,
-    acceptsItems: hello.acceptsItems,
   };
 }
 
@@ -514,9 +512,6 @@ function getRequestRefusal(
   const messageBytes = payload.length + metadataBytes + FRAME_OVERHEAD_BYTES;
   if (messageBytes > limits.maxMessageBytes) {
     return createTooLargeError('message', messageBytes, 'maxMessageBytes', limits.maxMessageBytes);
-  }
-  if ((kind === 'gather' || kind === 'converse') && !limits.acceptsItems) {
-    return new DecoraftError('Unimplemented', 'the server does not support request streams; upgrade it');
   }
   if (kind === 'call' && load.callCount >= limits.maxInFlightCalls) {
     return new DecoraftError(

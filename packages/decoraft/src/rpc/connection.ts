@@ -195,18 +195,15 @@ export class FrameBatcher implements FrameSink {
     return this.#flushCount;
   }
 
-  /** Limits the size of batches to what the other side accepts in one message. */
-  limitTo(maxMessageBytes: number): void {
-    this.#maxMessageBytes = Math.min(MAX_BATCHED_MESSAGE_BYTES, maxMessageBytes);
-    this.#messageBytes = Math.min(this.#messageBytes, this.#maxMessageBytes);
-  }
-
   /**
-   * Sends large messages in parts from now on. The other side must have announced that it joins them.
+   * Call after the hello of the other side. From now on, batches fit its limit, and large messages travel in
+   * parts.
    *
    * @param windowBytes See {@link PartSender}. If given, {@link drained} must be called.
    */
-  sendInParts(windowBytes = Infinity): void {
+  open(maxMessageBytes: number, windowBytes = Infinity): void {
+    this.#maxMessageBytes = Math.min(MAX_BATCHED_MESSAGE_BYTES, maxMessageBytes);
+    this.#messageBytes = Math.min(this.#messageBytes, this.#maxMessageBytes);
     this.#parts = new PartSender(this.#connection, windowBytes);
   }
 

@@ -40,7 +40,7 @@ export type Frame = HelloFrame | RequestFrame | PayloadFrame | CreditFrame | Bar
 
 interface HelloFrame {
   readonly kind: 'hello';
-  /** Feature bits, see {@link ACCEPTS_ITEMS}. */
+  /** Feature bits, see {@link HAS_TOKEN}. */
   readonly features: number;
   readonly body: Uint8Array;
 }
@@ -310,19 +310,15 @@ function readEnd(reader: ByteReader, end: number): void {
 /** "DRPC" as a little-endian number. */
 const MAGIC = 0x43_50_52_44;
 
-/** Incremented with every incompatible change of the frame format. */
-const PROTOCOL_VERSION = 1;
+/** Incremented with every incompatible change of the frames, or of the messages that they carry. */
+const PROTOCOL_VERSION = 2;
 
 /**
- * Feature bit: supports request streams. Unknown bits are ignored, and features are only used if the other
- * side announces them, so a new feature needs no new protocol version.
+ * Feature bits: the optional fields of a hello. Unknown bits are ignored, so a side can announce a new feature
+ * without a new protocol version.
  */
-const ACCEPTS_ITEMS = 1;
-/** Feature bit: joins the parts of large messages. */
-const ACCEPTS_PARTS = 8;
-/** Bits for the optional fields of a hello. */
-const HAS_TOKEN = 2;
-const HAS_EXPIRY = 4;
+const HAS_TOKEN = 1;
+const HAS_EXPIRY = 2;
 
 /** A client renews its token with another hello, and the server responds with one. */
 interface HelloAuthentication {
@@ -332,15 +328,11 @@ interface HelloAuthentication {
   readonly expiresInMs?: number | undefined;
 }
 
-/** Limits and features that each side announces in its first message. */
+/** Limits that each side announces in its first message. */
 export interface Hello extends HelloAuthentication {
   readonly maxMessageBytes: number;
   readonly maxInFlightCalls: number;
   readonly maxStreams: number;
-  /** Whether this side supports request streams: `gather` and `converse`. */
-  readonly acceptsItems: boolean;
-  /** Whether this side joins the parts of large messages. */
-  readonly acceptsParts: boolean;
 }
 
 export function writeHello(
@@ -356,7 +348,7 @@ export function writeHello(
     .u32(limits.maxStreams);
   if (token) body.text(token);
   if (expiresInMs) body.u32(Math.min(Math.ceil(expiresInMs), MAX_U32 - 1));
-  const features = ACCEPTS_ITEMS | ACCEPTS_PARTS | (token ? HAS_TOKEN : 0) | (expiresInMs ? HAS_EXPIRY : 0);
+  const features = (token ? HAS_TOKEN : 0) | (expiresInMs ? HAS_EXPIRY : 0);
   writePayload(sink, 'hello', features, body.finish());
 }
 
@@ -383,8 +375,6 @@ export function decodeHello(frame: HelloFrame): Hello {
     maxMessageBytes: reader.u32(),
     maxInFlightCalls: reader.u32(),
     maxStreams: reader.u32(),
-    acceptsItems: (frame.features & ACCEPTS_ITEMS) !== 0,
-    acceptsParts: (frame.features & ACCEPTS_PARTS) !== 0,
     ...(frame.features & HAS_TOKEN ? { token: reader.text() } : {}),
     ...(frame.features & HAS_EXPIRY ? { expiresInMs: reader.u32() } : {}),
   };

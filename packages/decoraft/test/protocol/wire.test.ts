@@ -211,10 +211,7 @@ describe('malformed bytes', () => {
     expect(() => decodeTimestampedProposal(Uint8Array.of(9, 0))).toThrow('format 9');
   });
 
-  it('rejects the unused kind 7 and sessions that are not ordered', () => {
+  it('rejects the unused kind 7', () => {
     expect(() => decodeProposal(Uint8Array.of(7))).toThrow('unknown proposal kind 7');
-    const open = encodeProposal({ kind: 'open-session', timeoutMs: 9 });
-    expect([...open]).toEqual([2, 9, 0, 0, 0, 1]);
-    expect(() => decodeProposal(open.subarray(0, -1))).toThrow('sessions must be ordered');
   });
 });

@@ -102,7 +102,7 @@ describe('a connection that violates the protocol is closed with a code and a re
       writePayload(sink, 'hello', 0, new ByteWriter().u32(7).u16(1).finish()),
     );
     const otherVersion = message((sink) =>
-      writePayload(sink, 'hello', 0, new ByteWriter().u32(0x43505244).u16(9).u32(1).finish()),
+      writePayload(sink, 'hello', 0, new ByteWriter().u32(0x43505244).u16(1).u32(1).finish()),
     );
     const twoFrames = message((sink) => {
       writeHello(sink, defaultLimits);
@@ -118,7 +118,7 @@ describe('a connection that violates the protocol is closed with a code and a re
         '1002 the first frame must be hello, got call',
       ],
       [wrongMagic, '1002 the first frame belongs to another protocol'],
-      [otherVersion, '1002 unsupported protocol version 9, expected 1; upgrade the older side'],
+      [otherVersion, '1002 unsupported protocol version 1, expected 2; upgrade the older side'],
       [twoFrames, '1002 9 bytes too many'],
     ] as const) {
       const client = await RawClient.connect(server.address, { greet: false });
@@ -653,47 +653,11 @@ describe('a server that violates the protocol loses its channel, and the client 
   });
 });
 
-describe('an older build', () => {
-  /** The hello of a build without request items: 0 instead of the features. */
-  const olderHello = () => {
-    const ours = readFrame(new ByteReader(message((sink) => writeHello(sink, defaultLimits))));
-    if (ours.kind !== 'hello') throw new Error('no hello');
-    return message((sink) => writePayload(sink, 'hello', 0, ours.body));
-  };
-
-  test('is never sent frames that it does not support, if it is the server', async () => {
-    const address = await rogue([olderHello(), message((sink) => writePayload(sink, 'reply', 3, bytes(5)))]);
-    const channel = await openChannel(address);
-    onTestFinished(() => channel.close());
-    const items = async function* () {
-      yield bytes(1);
-    };
-    expect(await rejection(channel.clientStream(1, 1, bytes(), items()))).toMatchObject({
-      code: 'Unimplemented',
-      mayHaveHappened: false,
-    });
-    const answers = channel.bidirectionalStream(1, 1, bytes(), items())[Symbol.asyncIterator]();
-    expect(await rejection(answers.next())).toMatchObject({ code: 'Unimplemented', mayHaveHappened: false });
-    expect(await channel.call(1, 1, bytes())).toEqual(bytes(5));
-  });
-
-  test('is served as before, if it is the client: the protocol version is still 1', async () => {
-    const { server } = await victim();
-    const client = await RawClient.connect(server.address, { greet: false });
-    client.socket.send(olderHello());
-    await until(() => client.frames.length === 1, 'the hello');
-    client.send((sink) => writeRequest(sink, request('call', 1)));
-    await until(() => client.frames.length === 2, 'the reply');
-    expect(client.frames[1]?.kind).toBe('reply');
-  });
-
-  test('may be ours one day: unknown feature bits are ignored', () => {
-    const ours = readFrame(new ByteReader(message((sink) => writeHello(sink, defaultLimits))));
-    if (ours.kind !== 'hello') throw new Error('no hello');
-    const later = message((sink) => writePayload(sink, 'hello', 0xffff_fff9, ours.body));
-    expect(readHello(later)).toEqual(readHello(message((sink) => writeHello(sink, defaultLimits))));
-    expect(readHello(olderHello())).toMatchObject({ acceptsItems: false });
-  });
+test('unknown feature bits are ignored', () => {
+  const ours = readFrame(new ByteReader(message((sink) => writeHello(sink, defaultLimits))));
+  if (ours.kind !== 'hello') throw new Error('no hello');
+  const later = message((sink) => writePayload(sink, 'hello', 0xffff_fffc, ours.body));
+  expect(readHello(later)).toEqual(readHello(message((sink) => writeHello(sink, defaultLimits))));
 });
 
 test('errors of every kind in a handler do not end the process', async () => {

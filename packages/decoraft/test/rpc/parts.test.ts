@@ -69,8 +69,10 @@ test.each([
   expect(await client.ended()).toBe(`1002 ${reason}`);
 });
 
-test('a client of an earlier release receives whole messages', async () => {
+test('a large reply arrives in parts', async () => {
   const client = await RawClient.connect(await serve());
+  let parts = 0;
+  client.socket.on('message', (data: Buffer) => void (parts += Number(isPart(data))));
   client.send((sink) =>
     writeRequest(sink, {
       kind: 'call',
@@ -85,4 +87,5 @@ test('a client of an earlier release receives whole messages', async () => {
   );
   await until(() => client.frames.length === 2, 'the reply');
   expect(client.frames[1]).toMatchObject({ kind: 'reply', payload: { length: 100_000 } });
+  expect(parts).toBe(4);
 });

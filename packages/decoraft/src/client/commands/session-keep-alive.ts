@@ -191,7 +191,7 @@ export class SessionKeepAlive {
     }
   }
 
-  #setTimeout(timeoutMs = this.#timeoutMs): void {
+  #setTimeout(timeoutMs: number): void {
     const isSooner = MAX_TIMEOUT_SHARE * timeoutMs < this.#limit(HEARTBEAT_INTERVAL_MS);
     this.#timeoutMs = timeoutMs;
     if (!isSooner || !this.#timer) return;

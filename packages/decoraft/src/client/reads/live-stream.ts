@@ -9,7 +9,6 @@ import {
   type Wait,
 } from '../../base/index.js';
 import {
-  ACCEPTS_DELTAS,
   applyDelta,
   type Call,
   type Consistency,
@@ -220,14 +219,9 @@ export class LiveStream {
     return new Promise((resolve, reject) => {
       const read = async (): Promise<void> => {
         let sending: Promise<void> | undefined;
-        const items = route.channel.stream(
-          this.#caller.service,
-          methodId(GROUP_METHOD.live),
-          ACCEPTS_DELTAS,
-          {
-            signal,
-          },
-        );
+        const items = route.channel.stream(this.#caller.service, methodId(GROUP_METHOD.live), NO_BYTES, {
+          signal,
+        });
         for await (const item of items) {
           if (sending) for (const update of decodeLiveUpdates(item)) this.#receive(update);
           else sending = this.#sendChanges(route, item, signal).then(resolve, reject);

@@ -14,7 +14,6 @@ import {
   type Timer,
 } from '../../base/index.js';
 import {
-  ACCEPTS_DELTAS,
   type Call,
   countOutcomeBytes,
   decodeQuery,
@@ -49,7 +48,7 @@ const CHECK_MS = 1_000;
 const SLICE_MS = 2;
 const ITEM_BYTES = 32_768;
 /** Upper bound of the bytes that an item adds to one response. */
-const UPDATE_HEAD_BYTES = 16;
+const UPDATE_HEAD_BYTES = 17;
 const CODEC = { encode: encodeValue, decode: decodeValue };
 
 /** A smaller value is sent whole. */
@@ -129,15 +128,13 @@ class LiveStream {
   readonly #host: GroupHost;
   readonly #budget: Budget;
   readonly #account: Account | undefined;
-  readonly #acceptsDeltas: boolean;
   readonly #queries = new Map<number, LiveQuery>();
   /** The longest outdated query first. */
   readonly #outdated = new Set<LiveQuery>();
   #wake: (() => void) | undefined;
   #error: DecoraftError | undefined;
 
-  constructor(host: GroupHost, context: CallContext, budget: Budget, acceptsDeltas: boolean) {
-    this.#acceptsDeltas = acceptsDeltas;
+  constructor(host: GroupHost, context: CallContext, budget: Budget) {
     this.#host = host;
     this.context = context;
     this.#budget = budget;
@@ -231,7 +228,7 @@ class LiveStream {
     for (const query of this.#outdated) {
       const outcome = this.#run(node, query);
       if (!query.sent || !areEqualOutcomes(query.sent, outcome)) {
-        const delta = this.#acceptsDeltas ? findDelta(query.sent, outcome, maxBytes) : undefined;
+        const delta = findDelta(query.sent, outcome, maxBytes);
         const replies = [{ index: replica.visibleIndex, term: state.term, outcome: delta ?? outcome }];
         const response = encodeResponse({ cluster, leaderAddress: undefined, replies }, 'query', maxBytes);
         bytes += UPDATE_HEAD_BYTES + response.length;
@@ -296,7 +293,7 @@ export class LiveQueryService {
     this.#queries = queries;
     this.#budget = new Budget(host.ports);
     this.methods = [
-      { kind: 'stream', name: GROUP_METHOD.live, handle: (payload, call) => this.#open(payload, call) },
+      { kind: 'stream', name: GROUP_METHOD.live, handle: (_, call) => this.#open(call) },
       {
         kind: 'unary',
         name: GROUP_METHOD.watch,
@@ -311,10 +308,10 @@ export class LiveQueryService {
     for (const id of this.#streams.keys()) this.#end(id, error);
   }
 
-  async *#open(payload: Uint8Array, call: CallContext): AsyncGenerator<Uint8Array> {
+  async *#open(call: CallContext): AsyncGenerator<Uint8Array> {
     this.#queries.assertHasLeader(getStartedNode(this.#host));
     const id = ++this.#lastStream;
-    const stream = new LiveStream(this.#host, call, this.#budget, payload[0] === ACCEPTS_DELTAS[0]);
+    const stream = new LiveStream(this.#host, call, this.#budget);
     this.#streams.set(id, stream);
     this.#scheduleCheck();
     const end = (): void => this.#end(id, createEndedError());
@@ -378,7 +375,7 @@ export class LiveQueryService {
 function encodeRefusals({ cluster }: RaftNode, ids: readonly number[], outcome: Outcome): Uint8Array {
   const replies = [{ index: NOT_LOGGED, term: 0, outcome }];
   const response = encodeResponse({ cluster, leaderAddress: undefined, replies }, 'query', Infinity);
-  return encodeLiveUpdates(ids.map((id) => ({ id, response })));
+  return encodeLiveUpdates(ids.map((id) => ({ id, response, isDelta: false })));
 }
 
 function createEndedError(): DecoraftError {

@@ -342,12 +342,11 @@ export class ServerConnection implements ConnectionEvents {
     this.#batcher.flush();
   }
 
-  #open({ acceptsParts, maxMessageBytes }: Hello, caller: AuthenticatedCaller | undefined): void {
+  #open({ maxMessageBytes }: Hello, caller: AuthenticatedCaller | undefined): void {
     const { clock, limits } = this.#scope;
     this.#helloTimer.cancel();
     this.#scope.openConnections += 1;
-    this.#batcher.limitTo(maxMessageBytes);
-    if (acceptsParts) this.#batcher.sendInParts(PART_WINDOW_BYTES);
+    this.#batcher.open(maxMessageBytes, PART_WINDOW_BYTES);
     this.#dispatcher = new Dispatcher({
       scope: this.#scope,
       caller,

@@ -5,6 +5,7 @@ import { WebSocket } from 'ws';
 import { ByteWriter } from '../../../src/base/index.js';
 import { defaultLimits } from '../../../src/rpc/index.js';
 import { type Frame, type FrameSink, readFrames, writeHello } from '../../../src/rpc/frames.js';
+import { isPart, PartJoiner } from '../../../src/rpc/parts.js';
 import { until } from './rig.js';
 
 /** A message with the frames that `write` produces. */
@@ -23,8 +24,12 @@ export class RawClient {
     socket.binaryType = 'nodebuffer';
     socket.on('error', () => undefined);
     socket.on('close', (code, reason) => void (this.end = `${code} ${reason.toString()}`));
+    const parts = new PartJoiner();
     socket.on('message', (data: Buffer) => {
-      readFrames(new Uint8Array(data), (frame) => {
+      const bytes = new Uint8Array(data);
+      const whole = isPart(bytes) ? parts.add(bytes, Infinity) : bytes;
+      if (!whole) return;
+      readFrames(whole, (frame) => {
         this.frames.push(frame);
         return true;
       });
@@ -36,10 +41,7 @@ export class RawClient {
     onTestFinished(() => client.socket.terminate());
     await new Promise((resolve) => client.socket.once('open', resolve));
     if (!greet) return client;
-    const hello = message((sink) => writeHello(sink, defaultLimits));
-    // Like an earlier release, this client does not announce that it joins parts.
-    hello.set([hello.at(5)! & ~8], 5);
-    client.socket.send(hello);
+    client.send((sink) => writeHello(sink, defaultLimits));
     await until(() => client.frames.length === 1, 'the hello');
     return client;
   }
