@@ -157,7 +157,7 @@ describe('a command that succeeds', () => {
   });
 });
 
-describe('a machine with an asynchronous restore()', () => {
+describe('a machine that streams its state', () => {
   it('is rolled back while its snapshot is streamed', () => {
     const { machine, replica, run } = createScripted(new Streamed());
     const [before, view] = [replica.snapshot(), replica.view()];
@@ -173,15 +173,6 @@ describe('a machine with an asynchronous restore()', () => {
     const { machine, run } = createScripted(new Streamed());
     expect(run(freezeAndFail).outcome).toMatchObject({ message: 'machine.run: no' });
     expect(machine.items).toEqual(new Scripted().items);
-  });
-
-  it('is refused at registration if it has hidden state', () => {
-    class Indexed extends Streamed {
-      @derived index = new WeakMap();
-    }
-    expect(() => createScripted(new Indexed())).toThrow(
-      /Indexed.* must be synchronous to roll back hidden state/,
-    );
   });
 });
 
@@ -320,8 +311,8 @@ class Streamed extends Scripted {
     yield* [{ total: this.total }, { items: new Map(this.items) }];
   }
 
-  override async restore(chunks: AsyncIterable<object>): Promise<void> {
-    for await (const chunk of chunks) Object.assign(this, chunk);
+  override restore(chunks: Iterable<object>): void {
+    for (const chunk of chunks) Object.assign(this, chunk);
   }
 }
 

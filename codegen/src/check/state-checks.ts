@@ -46,22 +46,25 @@ function checkPair(machine: string, { hooks }: StateModel): readonly Finding[] {
 }
 
 const HOOK_FORMS: Readonly<Record<HookName, (hook: HookModel) => Omit<Message, 'code'> | undefined>> = {
-  snapshot: ({ isAsync, isGenerator }) =>
-    isAsync && !isGenerator
+  snapshot: ({ isAsync }) =>
+    isAsync
       ? {
           message: 'is asynchronous, but the state may change before it finishes',
-          remedy: 'Return the state, or yield it in chunks: `*snapshot()` or `async *snapshot()`.',
+          remedy: 'Return the state, or yield it in chunks: `*snapshot()`.',
         }
       : undefined,
-  restore: ({ isGenerator }) =>
-    isGenerator
-      ? { message: 'is a generator, but it receives chunks and yields none', remedy: 'Remove the `*`.' }
+  restore: ({ isAsync, isGenerator }) =>
+    isAsync || isGenerator
+      ? {
+          message: 'must finish before it returns',
+          remedy: 'Remove `async` and `*`, and read chunks with `for … of`.',
+        }
       : undefined,
   restored: ({ isAsync, isGenerator }) =>
     isAsync || isGenerator
       ? {
           message: 'must finish before it returns',
-          remedy: 'Rebuild the derived fields synchronously. Only restore() may be asynchronous.',
+          remedy: 'Rebuild the derived fields synchronously.',
         }
       : undefined,
   sessionEnded: ({ isAsync, isGenerator }) =>

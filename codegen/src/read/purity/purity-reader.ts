@@ -35,15 +35,8 @@ export interface PurityModel {
 
 export const PURE: PurityModel = { impurities: [], effects: [], allowances: [] };
 
-/** Hooks that Decoraft calls. Hooks that stream a snapshot may be async. */
-const HOOKS: readonly { readonly name: string; readonly mayBeAsync: boolean }[] = [
-  { name: 'sessionEnded', mayBeAsync: false },
-  { name: 'restored', mayBeAsync: false },
-  { name: 'previous', mayBeAsync: false },
-  { name: 'migrate', mayBeAsync: false },
-  { name: 'snapshot', mayBeAsync: true },
-  { name: 'restore', mayBeAsync: true },
-];
+/** Hooks that Decoraft calls. */
+const HOOKS = ['sessionEnded', 'restored', 'previous', 'migrate', 'snapshot', 'restore'];
 
 /**
  * Finds impure code that the operations and hooks of a machine reach, as far as names and types show which
@@ -93,9 +86,7 @@ export class PurityReader {
     };
     const entries = [...getEntries(machine, publicMembers)];
     const traversal = new CallGraphTraversal(machine, options);
-    // Synchronous code first: code that both kinds reach must not be async.
-    traversal.traverse(entries.filter(({ mayBeAsync }) => !mayBeAsync));
-    traversal.traverse(entries.filter(({ mayBeAsync }) => mayBeAsync));
+    traversal.traverse(entries);
     return {
       impurities: traversal.found.map((found) => this.#createImpurity(found)),
       effects: this.#readEffects(machine, entries, publicMembers, options),
@@ -176,9 +167,8 @@ function* getEntries(machine: Classes, publicMembers: readonly PublicMember[]): 
     if (ts.isConstructorDeclaration(code) || code.initializer)
       yield createEntry({ role: 'constructor', name }, code);
   }
-  for (const { mayBeAsync, name } of HOOKS) {
-    for (const code of getHooks(machine, name))
-      yield { ...createEntry({ role: 'hook', name }, code), mayBeAsync };
+  for (const name of HOOKS) {
+    for (const code of getHooks(machine, name)) yield createEntry({ role: 'hook', name }, code);
   }
 }
 
@@ -199,7 +189,7 @@ function getHooks(machine: Classes, name: string): readonly ts.FunctionLikeDecla
 }
 
 function createEntry(model: EntryModel, code: ts.Node): Entry {
-  return { model, code, mayBeAsync: false };
+  return { model, code };
 }
 
 /** Returns the first line of a node's text, at most 80 characters. */

@@ -19,8 +19,6 @@ export type Classes = readonly ts.ClassLikeDeclaration[];
 export interface Entry {
   readonly model: EntryModel;
   readonly code: ts.Node;
-  /** True for hooks that stream. */
-  readonly mayBeAsync: boolean;
 }
 
 /** Code reached by the traversal. */
@@ -109,7 +107,7 @@ export class CallGraphTraversal {
   #explore(visited: VisitedCode): void {
     const { references, impurities } = this.#options.getSummary(visited.code);
     // For async functions, the call is reported, not the `await` inside.
-    const mayBeAsync = visited.entry.mayBeAsync || (visited.path.length > 0 && isAsync(visited.code));
+    const mayBeAsync = visited.path.length > 0 && isAsync(visited.code);
     for (const impurity of impurities)
       if (!mayBeAsync || impurity.kind !== 'await') this.#report(visited, impurity);
     for (const reference of references)
@@ -165,7 +163,7 @@ export class CallGraphTraversal {
     node: ts.Node,
   ): void {
     if (!target.body) return;
-    if (isAsync(target) && !visited.entry.mayBeAsync) this.#report(visited, { kind: 'await', node });
+    if (isAsync(target)) this.#report(visited, { kind: 'await', node });
     this.#enqueue({
       ...visited,
       code: target,

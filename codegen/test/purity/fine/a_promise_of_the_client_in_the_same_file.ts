@@ -7,11 +7,11 @@ export class FineAwait1 extends StateMachine {
     this.value = value;
   }
 
-  override async restore(state: AsyncIterable<number>): Promise<void> {
-    for await (const value of state) this.value = value;
+  override restore(state: Iterable<number>): void {
+    for (const value of state) this.value = value;
   }
 
-  override async *snapshot(): AsyncGenerator<number> {
+  override *snapshot(): Generator<number> {
     yield this.value;
   }
 }

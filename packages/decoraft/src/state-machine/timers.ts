@@ -47,8 +47,6 @@ interface DueTogether {
 export class Timers {
   readonly #limits: AgreedLimits;
   readonly #byMachine = new Map<MachineId, Schedule>();
-  /** Machines that are registered on this node. Timers of others wait until theirs is. */
-  readonly #hosted = new Set<MachineId>();
   #count = 0;
 
   constructor(limits: AgreedLimits) {
@@ -63,9 +61,7 @@ export class Timers {
   /** The log time at which the next timer fires; Infinity if there is none. */
   get nextDueMs(): number {
     let nextMs = Infinity;
-    for (const [machine, { nextDueMs }] of this.#byMachine) {
-      if (nextDueMs < nextMs && this.#hosted.has(machine)) nextMs = nextDueMs;
-    }
+    for (const { nextDueMs } of this.#byMachine.values()) if (nextDueMs < nextMs) nextMs = nextDueMs;
     return nextMs;
   }
 
@@ -118,20 +114,12 @@ export class Timers {
    * Takes the timers that are due at `timeMs`, ordered by due time, then by machine and ID. Each one can be
    * cancelled until it is taken. Timers scheduled meanwhile are left for the next call.
    *
-   * @param limit The number of timers to take per machine. The limit is not shared between machines, so a
-   *   replica on which one is not registered fires the same timers for all others.
+   * @param limit The number of timers to take per machine.
    */
   *takeDue(timeMs: number, limit: number): Generator<Timer, void> {
     const due: Timer[] = [];
-    for (const [machine, schedule] of this.#byMachine) {
-      if (this.#hosted.has(machine)) due.push(...schedule.dequeue(timeMs, limit));
-    }
+    for (const schedule of this.#byMachine.values()) due.push(...schedule.dequeue(timeMs, limit));
     for (const timer of due.toSorted(compareTurns)) if (this.cancel(timer.machine, timer.id)) yield timer;
-  }
-
-  /** Marks a machine as registered: its due timers fire at the next entry. */
-  hosted(machine: MachineId): void {
-    this.#hosted.add(machine);
   }
 
   /** The timers of every machine that has ever scheduled one, by machine ID. */

@@ -12,7 +12,6 @@ import {
   decodeMembershipSnapshot,
   decodeMembershipUpdate,
   type MachineHash,
-  type MachineId,
 } from '../../protocol/index.js';
 import {
   changeConfiguration,
@@ -284,11 +283,6 @@ export class GroupStateView {
   /** Resolves when the view is no longer read. */
   get closed(): Promise<void> {
     return this.#closed.promise;
-  }
-
-  /** See `ReplicaView.awaitedMachine`. */
-  get awaitedMachine(): MachineId | undefined {
-    return this.#replica.awaitedMachine;
   }
 
   /**

@@ -330,13 +330,6 @@ export class RaftNode implements NodeView {
     return this.#snapshots.isTaking;
   }
 
-  /** The name of the machine whose asynchronous `snapshot()` this node is waiting for. */
-  get awaitedMachine(): string | undefined {
-    for (const { awaitedMachine } of this.#group.openViews)
-      if (awaitedMachine !== undefined) return this.replica.machines.findName(awaitedMachine);
-    return undefined;
-  }
-
   /** The size that a snapshot would have. */
   readonly snapshotGauge: SpaceGauge = {
     read: () => ({ measuredBytes: this.#group.snapshotBytes, maxBytes: this.#snapshots.maxBytes }),

@@ -24,10 +24,6 @@ export function groupWaits(options: GroupWaitsOptions): readonly Wait[] {
   for (const { description } of options.usages.filter(({ isFull }) => isFull))
     waits.push({ what: 'space for more data', details: description });
   if (node.state.leader === NO_NODE) waits.push({ what: 'a leader', details: describeVoters(options) });
-  if (node.awaitedMachine !== undefined) {
-    const details = 'the log is not compacted meanwhile; if that method hangs, restart this node';
-    waits.push({ what: `snapshot() of machine ${node.awaitedMachine}`, details });
-  }
   if (node.isLeader) waits.push(...membershipWaits(options));
   return [...waits, ...node.locator.waits, ...versionWaits(options), ...callWaits(options)];
 }

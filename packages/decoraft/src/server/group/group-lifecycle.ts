@@ -336,7 +336,7 @@ export class GroupLifecycle implements GroupHost {
       const log = await this.#opening;
       this.#assertOpen();
       this.#log = log;
-      if (this.replica.machines.entities.size > 0)
+      if (this.replica.entities.stores.size > 0)
         this.#createScratchTable = await this.#options.storage.prepareScratch?.();
       const prepared = await prepare(log);
       this.#assertOpen();
@@ -364,7 +364,7 @@ export class GroupLifecycle implements GroupHost {
     if (this.backup) await this.backup.close();
     // If the log is still opening, wait for it; otherwise its directory would stay locked.
     const log = this.#log ?? (await this.#opening?.catch(() => undefined));
-    this.replica.machines.close();
+    this.replica.entities.close();
     await log?.close();
   }
 

@@ -66,7 +66,7 @@ export class Entity implements TimerStore {
       instance,
       pending,
       name: `${name}['${key}']`,
-    }) as Uint8Array;
+    });
     header.deletedFields = (table.fields ?? []).filter(
       (field) => !Object.hasOwn(instance, field) && !pending.names.has(field),
     );
@@ -143,6 +143,6 @@ export class Entity implements TimerStore {
           stored![field] = initial![field];
       }
     }
-    void restoreMachineState(machine, part);
+    restoreMachineState(machine, part);
   }
 }
