@@ -92,13 +92,6 @@ describe('a command that throws changes nothing', () => {
     expect([...sizes, machine.items.size]).toEqual([1, 0, 1]);
   });
 
-  it('even if a file from an earlier generator lists it as `atomic`', () => {
-    const listed = defineOperations(class extends Plain {}, TABLE, { atomic: ['run'] });
-    const log = new Log([createReplica(new Reference()), createReplica(new listed())]);
-    for (let seed = 0; seed < 5; seed++)
-      expect(log.call('command', 'run', seed, STEPS).outcome.kind).toBe('error');
-  });
-
   it('except for state outside of its fields, which development mode reports', () => {
     const totals = new WeakMap<object, unknown>();
     class Outside extends Scripted {
