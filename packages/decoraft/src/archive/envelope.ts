@@ -10,7 +10,7 @@ import {
 } from '../base/index.js';
 
 const MAGIC = new TextEncoder().encode('DECOARCH');
-const FORMAT_VERSION = 1;
+const FORMAT_VERSION = 2;
 const KEY_ID_BYTES = 8;
 const SALT_BYTES = 32;
 const HEADER_BYTES = MAGIC.length + 4 + KEY_ID_BYTES + SALT_BYTES + 4;

@@ -436,11 +436,10 @@ export function readMany<Item>(reader: ByteReader, readItem: () => Item): readon
   return items;
 }
 
-/** Format of log entries. Every version reads this format and all earlier ones. */
-const ENTRY_FORMAT = 1;
-/** Format 1 with a principal after the time. */
-const PRINCIPAL_FORMAT = 2;
+/** An entry is this byte, the time, 0 or else 1 and a principal, and the proposal. */
+const ENTRY_FORMAT = 3;
 const HEADER_BYTES = 9;
+const NO_PRINCIPAL = /* @__PURE__ */ Uint8Array.of(0);
 
 /** A proposal in the log, with the time assigned by the leader. */
 export interface TimestampedProposal {
@@ -457,25 +456,21 @@ export function encodeTimestampedProposal(
   proposal: Uint8Array,
   principal?: Principal,
 ): Uint8Array {
-  if (principal) {
-    const header = new ByteWriter(64).u8(PRINCIPAL_FORMAT).f64(time);
-    writePrincipal(header, principal);
-    return new ByteWriter(header.length + proposal.length).raw(header.finish()).raw(proposal).finish();
-  }
-  return new ByteWriter(HEADER_BYTES + proposal.length).u8(ENTRY_FORMAT).f64(time).raw(proposal).finish();
+  const caller = principal ? writePrincipal(new ByteWriter(64).u8(1), principal).finish() : NO_PRINCIPAL;
+  const writer = new ByteWriter(HEADER_BYTES + caller.length + proposal.length);
+  return writer.u8(ENTRY_FORMAT).f64(time).raw(caller).raw(proposal).finish();
 }
 
 /** @throws DecoraftError `Corrupted` for an unknown format; `InvalidArgument` for a malformed proposal. */
 export function decodeTimestampedProposal(data: Uint8Array): TimestampedProposal {
   const reader = new ByteReader(data);
   const format = reader.u8();
-  if (format === PRINCIPAL_FORMAT) {
-    return { time: reader.f64(), principal: readPrincipal(reader), proposal: decodeProposal(reader.rest()) };
-  }
   if (format !== ENTRY_FORMAT) {
     throw new DecoraftError('Corrupted', `unknown log entry format ${format}`);
   }
-  return { time: reader.f64(), proposal: decodeProposal(reader.raw(reader.remaining)) };
+  const time = reader.f64();
+  if (reader.u8() === 0) return { time, proposal: decodeProposal(reader.rest()) };
+  return { time, principal: readPrincipal(reader), proposal: decodeProposal(reader.rest()) };
 }
 
 /** Returns the time of an encoded {@link TimestampedProposal}, without decoding the rest. */
@@ -483,9 +478,10 @@ export function readEntryTime(data: Uint8Array): number {
   return new ByteReader(data.subarray(1)).f64();
 }
 
-export function writePrincipal(writer: ByteWriter, { id, roles }: Principal): void {
+export function writePrincipal(writer: ByteWriter, { id, roles }: Principal): ByteWriter {
   writer.text(id).u32(roles.length);
   for (const role of roles) writer.text(role);
+  return writer;
 }
 
 export function readPrincipal(reader: ByteReader): Principal {
