@@ -143,8 +143,8 @@ interface AdvanceTimeProposal {
 export interface UpgradeMachinesProposal {
   readonly kind: 'agree-machines';
   /**
-   * If true, ignored unless it is the group's first entry: the code of one server never overrides the
-   * activated versions.
+   * If true, ignored once the group has activated anything: the code of one server never overrides the
+   * activated versions. A hold of upgrades does not delay it.
    */
   readonly onlyFirst: boolean;
   /** Machines that are not named stay unchanged. Versions never decrease. */
@@ -189,8 +189,8 @@ export function compareEventPositions(left: EventPosition, right: EventPosition)
 
 /**
  * One byte on the wire and on disk. Never renumber, and do not reuse 1 or 7. A node stops at an entry that it
- * cannot decode, so a release that adds a kind or a field must not log it before all members run that
- * release.
+ * cannot decode, so a release that adds a kind or a field must not log it before the group has activated a
+ * new `SEMANTICS_VERSION`.
  */
 const CLIENT_KIND = {
   command: 15,

@@ -1,8 +1,18 @@
-import type { MachineId } from './ids.js';
+import { type MachineId, machineId } from './ids.js';
 import { KEYS_MACHINE } from './keyed-calls.js';
 import { SUBSCRIPTIONS_MACHINE } from './named-subscriptions.js';
 
-/** Whether a machine comes with Decoraft. A group activates it at its first use, and listings omit it. */
+/**
+ * The version of Decoraft's own semantics: all rules and numbers by which a log becomes a state. Raise it
+ * whenever an existing log would give another state, reply or event. See `test/semantics`.
+ */
+export const SEMANTICS_VERSION = 1;
+
+/** A group activates {@link SEMANTICS_VERSION} as the version of this machine, which has no state. */
+export const SEMANTICS_NAME = 'decoraft.semantics';
+export const SEMANTICS_MACHINE = /* @__PURE__ */ machineId(SEMANTICS_NAME);
+
+/** Whether a machine comes with Decoraft. Every group activates it at its first entry, and listings omit it. */
 export function isSystemMachine(id: MachineId): boolean {
-  return id === KEYS_MACHINE || id === SUBSCRIPTIONS_MACHINE;
+  return id === SEMANTICS_MACHINE || id === KEYS_MACHINE || id === SUBSCRIPTIONS_MACHINE;
 }

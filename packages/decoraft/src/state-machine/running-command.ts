@@ -78,7 +78,7 @@ export class RunningCommand implements Running {
   #createContext(): CommandContext {
     const { machine, position } = this.run;
     const { index, ordinal, session, term, time } = position;
-    const version = this.#activations.of(machine.id)?.activated.version ?? 1;
+    const version = this.#activations.of(machine.id)!.activated.version;
     // A copy, because a command may store or change it.
     const { id, roles } = position.principal ?? ANONYMOUS;
     const principal = { id, roles: [...roles] };

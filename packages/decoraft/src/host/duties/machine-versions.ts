@@ -14,7 +14,6 @@ import {
   getDueVersions,
   getLocalSupportedVersions,
   hashOperationTable,
-  isNeededUnused,
   type LocalSupportedVersion,
   queryMember,
   type QueryMemberOptions,
@@ -151,7 +150,7 @@ export class MachineUpgradeCoordinator {
     if (this.#round || nowMs < this.#nextMs) return;
     this.#nextMs = nowMs + this.#retryMs;
     this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
-    if (node.isLeader || !node.replica.machines.activations.isEmpty) void this.#startRound(node);
+    if (node.isLeader || !isNewGroup(node)) void this.#startRound(node);
   }
 
   /**
@@ -186,8 +185,6 @@ export class MachineUpgradeCoordinator {
     } catch (rejection) {
       await this.upgradeFor(node, call, rejection, checkAccess);
     }
-    if (!machines.activations.of(KEYS_MACHINE))
-      await this.#upgrade(node, KEYS_MACHINE, 'the first idempotency key');
   }
 
   async #upgrade(node: RaftNode, machine: MachineId, call: string): Promise<void> {
@@ -273,14 +270,14 @@ export class MachineUpgradeCoordinator {
   }
 }
 
-/** Whether the group has applied no command yet, as far as this server knows. */
+/** Whether the group has activated nothing yet, as far as this server knows. */
 function isNewGroup({ replica }: RaftNode): boolean {
-  return replica.time === 0 && replica.machines.activations.isEmpty;
+  return replica.machines.activations.semanticsVersion === undefined;
 }
 
 function getNewestVersions(replica: Replica): readonly MachineDefinition[] {
-  const due = getLocalSupportedVersions(replica).filter(({ machine }) => isNeededUnused(replica, machine));
-  return [...new Map(due.map(({ activated }) => [activated.machine, activated])).values()];
+  const all = getLocalSupportedVersions(replica);
+  return [...new Map(all.map(({ activated }) => [activated.machine, activated])).values()];
 }
 
 function getActivatedVersions({ replica }: RaftNode): (machine: MachineId) => ActivatedVersion | undefined {

@@ -27,7 +27,7 @@ function readDefinitions(log: LogStore, replica: Replica): readonly MachineDefin
   const [from, to] = [replica.appliedIndex + 1, Math.min(log.hardState().commit, log.lastIndex()) + 1];
   const definitions: MachineDefinition[] = [];
   let { isHeld } = replica.machines.activations;
-  let isFresh = replica.time === 0;
+  let isNewGroup = replica.machines.activations.semanticsVersion === undefined;
   try {
     for (const { data, kind } of from < to
       ? log.entries(toIndex(from), toIndex(to), MAX_CHECKED_BYTES)
@@ -35,9 +35,9 @@ function readDefinitions(log: LogStore, replica: Replica): readonly MachineDefin
       if (kind !== 'normal' || data.length === 0) continue;
       const { proposal } = decodeTimestampedProposal(data);
       if (proposal.kind === 'hold-upgrades') ({ isHeld } = proposal);
-      if (proposal.kind === 'agree-machines' && !isHeld && (isFresh || !proposal.onlyFirst))
-        definitions.push(...proposal.machines);
-      isFresh = false;
+      if (proposal.kind !== 'agree-machines' || (proposal.onlyFirst ? !isNewGroup : isHeld)) continue;
+      definitions.push(...proposal.machines);
+      isNewGroup = false;
     }
   } catch {
     // The replay reports an entry that cannot be read.

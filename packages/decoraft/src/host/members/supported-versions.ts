@@ -2,8 +2,6 @@ import { ByteReader, ByteWriter, DecoraftError, getErrorMessage, hash128 } from 
 import {
   encodeOperationTable,
   GROUP_METHOD,
-  isSystemMachine,
-  KEYS_MACHINE,
   type MachineDefinition,
   type MachineId,
   type OperationTable,
@@ -66,7 +64,7 @@ export function getDueVersions(
   const { machines } = replica;
   const others = [...machines.runnable()].filter((own) => {
     const activated = machines.activations.of(own.id)?.activated;
-    if (!activated) return isNeededUnused(replica, own.id) || used.has(own.id);
+    if (!activated) return true;
     if (activated.version !== own.version) return own.version > activated.version;
     return activated.table !== getTableText(own.table).text;
   });
@@ -74,14 +72,6 @@ export function getDueVersions(
     others.some((own) => used.has(own.id) || !machines.canWaitForUse(own)) ||
     mustRecordTypes(machines.activations, others);
   return getLocalSupportedVersions(replica, isDue ? others : []);
-}
-
-/**
- * System machines come with a release of Decoraft, which an unrelated upgrade must not make permanent. But
- * the child of a split receives the idempotency keys of its parent.
- */
-export function isNeededUnused({ shard }: Replica, machine: MachineId): boolean {
-  return !isSystemMachine(machine) || (machine === KEYS_MACHINE && shard.isChild);
 }
 
 export const hashOperationTable = (text: string): string => hash128(new TextEncoder().encode(text));

@@ -1,4 +1,5 @@
 import { DecoraftError, getErrorMessage, type Logger, ThrottledLogger } from '../../base/index.js';
+import { isSystemMachine, machineId } from '../../protocol/index.js';
 import type {
   DivergenceFound,
   Effect,
@@ -92,7 +93,7 @@ export class EffectHandler {
     }
     // Later code may migrate differently, so a restart must not replay this migration.
     if (from !== undefined && from !== to) this.#parts.snapshots.requireCoverage(index);
-    onVersion(change);
+    if (!isSystemMachine(machineId(machine))) onVersion(change);
   }
 
   #reportDivergence(found: DivergenceFound): void {

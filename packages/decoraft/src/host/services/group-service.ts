@@ -217,7 +217,7 @@ export class GroupService implements Service {
       appliedIndex: node.replica.appliedIndex,
       lastIndex,
       members: listMembers(node.members, configuration),
-      machines: node.replica.machines.activations.all.map(({ name, version }) => ({ name, version })),
+      machines: node.replica.machines.activations.listed.map(({ name, version }) => ({ name, version })),
       areUpgradesHeld: node.replica.machines.activations.isHeld,
       hasPendingUpgrades: this.#upgrades.waiting.length > 0,
       waiting: this.#host.ports.waits.list(),

@@ -39,7 +39,7 @@ export class ShardService {
     const node = getLeaderNode(this.#host);
     if (decodeProposal(payload).kind !== 'deliver')
       throw new DecoraftError('InvalidArgument', 'deliver only takes proposals of that kind');
-    if (node.replica.machines.activations.isEmpty)
+    if (node.replica.machines.activations.semanticsVersion === undefined)
       throw createRefusal('Unavailable', 'the group has not agreed on its machines yet; retry');
     const { outcome } = await node.proposeStamped(payload);
     if (outcome.kind === 'value') return outcome.value;

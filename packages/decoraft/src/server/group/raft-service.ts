@@ -294,8 +294,8 @@ export class RaftService extends RaftEventEmitter {
 
   /** Activated versions of the machines by name, as applied by this node. */
   get versions(): Readonly<Record<string, number>> {
-    const { all } = this.#lifecycle.replica.machines.activations;
-    return Object.fromEntries(all.map(({ name, version }) => [name, version]));
+    const { listed } = this.#lifecycle.replica.machines.activations;
+    return Object.fromEntries(listed.map(({ name, version }) => [name, version]));
   }
 
   /**

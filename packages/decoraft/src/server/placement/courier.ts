@@ -65,7 +65,7 @@ export class Courier {
     const { group } = this.#group;
     const { machines, shard } = node.replica;
     const { unfinishedSplits } = this.#view.table;
-    if (shard.isImporting || machines.activations.isEmpty) return undefined;
+    if (shard.isImporting || machines.activations.semanticsVersion === undefined) return undefined;
     if (unfinishedSplits.some(({ name }) => name === group))
       return async () => (await this.#view.connectToTable()).finishSplit(group);
     const child = unfinishedSplits.find(({ split }) => split.parent === group);

@@ -73,7 +73,6 @@ async function checkSnapshot(
   } catch (thrown) {
     throw violate('readable-snapshots', getErrorMessage(thrown), id, snapshot.index);
   }
-  if (group.replica.machines.activations.isEmpty) return;
   hashes.applied(`the snapshot of ${id}`, snapshot.index, group.stateHash);
   if ((await hashMachines(restored)) !== (await hashMachines(group.replica)))
     throw violate('readable-snapshots', 'the machines of a restored backup differ', id, snapshot.index);
