@@ -80,7 +80,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
     name: 'pending events are left out of the snapshot',
     point: 'C32',
     theme: 'events',
-    file: 'packages/decoraft/src/state-machine/subscriptions.ts',
+    file: 'packages/decoraft/src/state-machine/replica/events/subscriptions.ts',
     find: '  return { key: topic.key, events: topic.from(first), subscriptions };\n',
     replace:
       '  return { key: topic.key, events: [], subscriptions: subscriptions.map((one) => ({ ...one, seen: 0 })) };\n',

@@ -8,7 +8,7 @@ export const SPLITS: readonly Mutation[] = [
     name: 'an entity that changes during the copy is not sent again',
     point: 'C39',
     theme: 'hand-overs',
-    file: 'packages/decoraft/src/state-machine/entities/entity-store.ts',
+    file: 'packages/decoraft/src/state-machine/features/entities/entity-store.ts',
     find: '    this.#options.shard.noteChange(this.machine.id, key);\n',
     replace: '',
   },

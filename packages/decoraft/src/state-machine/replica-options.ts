@@ -1,7 +1,7 @@
 import type { CreateScratchTable } from '../base/index.js';
 import type { MachineHash } from '../protocol/index.js';
-import type { LargeEntity } from './entities/entity-store.js';
-import type { CommandListeners } from './run-command.js';
+import type { LargeEntity } from './features/entities/entity-store.js';
+import type { CommandListeners } from './replica/calls/run-command.js';
 
 export interface ReplicaOptions extends CommandListeners {
   /**

@@ -8,13 +8,16 @@ import {
   type Schema,
 } from '../../src/protocol/index.js';
 import type { ValueCodec } from '../../src/state-machine/index.js';
-import { encodeHead, type ReplicaSnapshotHeader } from '../../src/state-machine/snapshot/replica-snapshot.js';
+import {
+  encodeHead,
+  type ReplicaSnapshotHeader,
+} from '../../src/state-machine/replica/snapshot/replica-snapshot.js';
 import {
   BlockWriter,
   headBytes,
   snapshotEnd,
   partHead,
-} from '../../src/state-machine/snapshot/snapshot-stream.js';
+} from '../../src/state-machine/replica/snapshot/snapshot-stream.js';
 
 /** A JSON codec for tests without a serialization library; `undefined` is encoded as no bytes. */
 export const jsonCodec: ValueCodec = {

@@ -12,8 +12,8 @@ import {
   type SubscriptionId,
 } from '../../src/protocol/index.js';
 import { Replica } from '../../src/state-machine/index.js';
-import type { Session } from '../../src/state-machine/sessions.js';
-import type { TopicSnapshot } from '../../src/state-machine/topic.js';
+import type { Session } from '../../src/state-machine/replica/sessions.js';
+import type { TopicSnapshot } from '../../src/state-machine/replica/events/topic.js';
 import { call, encodeImage, jsonCodec } from './fixtures.js';
 import { applyTo, createReplica, history, Ledger, Shelf, visible } from './ledger.js';
 

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { SubscriptionId } from '../../src/protocol/index.js';
 import { Replica } from '../../src/state-machine/index.js';
-import { subscriptionKey } from '../../src/state-machine/event-keys.js';
+import { subscriptionKey } from '../../src/state-machine/replica/events/event-keys.js';
 import { Alarm, AlarmLog, alarmReplica, getValue } from './alarm.js';
 import { call, jsonCodec } from './fixtures.js';
 

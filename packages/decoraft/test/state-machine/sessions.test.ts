@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { DecoraftError } from '../../src/base/index.js';
 import type { Outcome, RequestId, SessionId } from '../../src/protocol/index.js';
-import { AgreedLimits, type Session, Sessions } from '../../src/state-machine/sessions.js';
+import { AgreedLimits, type Session, Sessions } from '../../src/state-machine/replica/sessions.js';
 
 const id = 1 as SessionId;
 const VALUE: Outcome = { kind: 'value', value: Uint8Array.of(1, 2, 3) };

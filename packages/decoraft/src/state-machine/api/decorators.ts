@@ -1,0 +1,251 @@
+import { toRoles } from '../../base/index.js';
+import 'reflect-metadata';
+import {
+  type Consistency,
+  type InputSchema,
+  type InputSchemas,
+  type OperationKind,
+  toInputSchemas,
+} from '../../protocol/index.js';
+
+export interface RoleOptions {
+  /**
+   * The caller needs one of these roles, or `admin`; otherwise the call fails with `PermissionDenied`.
+   * `['*']` allows every authenticated user. Defaults to the roles of the overridden member, then the static
+   * `roles` of the class, then the node's `roles` and `defaultRoles`. Without any, only `admin` may call it.
+   * Timers and calls within the class are not checked, and a node without authentication checks nothing.
+   */
+  readonly roles?: readonly string[];
+}
+
+export interface InputOptions {
+  /**
+   * A [Standard Schema](https://standardschema.dev) for the first argument, such as one of Zod, Valibot or
+   * ArkType, or an array with one for each parameter; `undefined` skips a parameter. The schema of a rest
+   * parameter receives an array, that of a stream each item. An override inherits the option.
+   *
+   * The node that admits a call runs the schemas after it has checked roles and types. The method,
+   * `authorize` and the log receive their output, which must have the type of the parameter. Replicas,
+   * timers, `this.send` and calls within the class do not run them.
+   *
+   * Issues fail the call with `InvalidArgument` and `error.issues`. A schema that throws or returns a promise
+   * fails it with `InvalidArgument` alone.
+   */
+  readonly input?: InputSchema | readonly (InputSchema | undefined)[];
+}
+
+/**
+ * Options that keep an operation compatible with existing logs, snapshots and clients. The generator reads
+ * them from the source, so `was` and `retired` must be literals. An override inherits the options that it
+ * does not set.
+ */
+export interface OperationOptions extends RoleOptions {
+  /**
+   * The operation's original name, if it was renamed. It keeps its ID, which logs, snapshots and older
+   * clients refer to. Names in between are not needed.
+   */
+  readonly was?: string;
+  /**
+   * If true, the operation exists only to replay old logs. Clients do not have it, and new calls are rejected
+   * with `Unimplemented` before anything is logged.
+   */
+  readonly retired?: boolean;
+}
+
+export interface QueryOptions extends OperationOptions, InputOptions {
+  /**
+   * The minimum consistency of the query. A call may request a stronger level, never a weaker one.
+   *
+   * - `linearizable`: sees everything that was acknowledged to any client.
+   * - `lease`: the same, as long as the clocks of the nodes run at the same speed.
+   * - `session`: never older than what this client has already seen.
+   * - `local`: sees whatever the responding node has applied.
+   *
+   * If undeclared, the call chooses the level, `session` by default.
+   */
+  readonly consistency?: Consistency;
+}
+
+export interface CommandOptions extends OperationOptions, InputOptions {}
+
+export type SubscriptionOptions = OperationOptions;
+
+/** `@derived` has no options; this type only allows writing `@derived()`. */
+export type DerivedOptions = Readonly<Record<string, never>>;
+
+/**
+ * The kind of a decorated member: an operation, a derived field, or a method of a service. Machines cannot
+ * have the last one; it is listed so that the mistake can be reported.
+ */
+export type TagKind = OperationKind | 'derived' | 'rpc';
+
+/** The tag that a decorator has recorded for a member. */
+export interface MemberTag extends OperationOptions {
+  readonly kind: TagKind;
+  readonly member: string;
+  readonly input?: InputSchemas;
+}
+
+/**
+ * A method decorator for both conventions: legacy (target, key, descriptor) and standard (value, context).
+ */
+export interface MethodTag {
+  (target: object, member: string, descriptor: PropertyDescriptor): void;
+  <This>(method: (this: This, ...args: never[]) => unknown, context: ClassMethodDecoratorContext<This>): void;
+}
+
+/** A field decorator for both conventions: legacy (target, key) and standard (undefined, context). */
+export interface FieldTag {
+  (target: object, member: string): void;
+  <This, Value>(value: undefined, context: ClassFieldDecoratorContext<This, Value>): void;
+}
+
+/**
+ * A method that changes the machine's state. It runs once on every replica, in log order, and must be
+ * synchronous and deterministic: time, randomness and identity come from `this.context`.
+ *
+ * Its return value is the caller's result. If it throws, the caller receives a `CommandRejected` error, and
+ * fields, events and timers are as before the call. This is the same on every replica.
+ */
+export const cmd = memberDecorator<MethodTag, CommandOptions>('cmd');
+
+/** A method that reads the machine's state and never changes it. It runs only on the node that responds. */
+export const qry = memberDecorator<MethodTag, QueryOptions>('qry');
+
+/**
+ * A field that holds an {@link event}: clients subscribe to it, and commands notify it.
+ *
+ * @example
+ * ```ts
+ * @sub onKeyInserted = event<(key: string) => string>();
+ * ```
+ */
+export const sub = memberDecorator<FieldTag, SubscriptionOptions>('sub');
+
+/**
+ * A field that is computed from other fields: an index, a cache, a total. It may hold anything and is not
+ * part of snapshots or state hashes. The class needs `restored()` to recompute it, or its own `restore()`.
+ *
+ * Before `restored()` runs, a derived field that holds data is reset to its initial value, so a `restored()`
+ * that only adds entries is enough. Fields that hold anything else, or whose names start with `#`, are not
+ * reset: `restored()` must clear them first.
+ *
+ * @example
+ * ```ts
+ * private readonly owners = new Map<string, string>();
+ * @derived private readonly byOwner = new Map<string, Set<string>>();
+ *
+ * override restored(): void {
+ *   for (const [key, owner] of this.owners) this.note(key, owner);
+ * }
+ * ```
+ */
+export const derived = memberDecorator<FieldTag, DerivedOptions>('derived');
+
+/** A decorator that can be used bare (`@qry`) or called with options (`@qry({…})`). */
+export type OptionalCallDecorator<Decorator, Options> = Decorator & ((options?: Options) => Decorator);
+
+/** Creates a decorator that only records a member's kind and options; see {@link getMemberTags}. */
+export function memberDecorator<Decorator, Options>(
+  kind: TagKind,
+): OptionalCallDecorator<Decorator, Options> {
+  const decorator = (...args: unknown[]): unknown =>
+    isCall(args)
+      ? createTagDecorator({ kind, ...toOptions(args[0]) })
+      : createTagDecorator({ kind })(...args);
+  return decorator as OptionalCallDecorator<Decorator, Options>;
+}
+
+/** `@qry()` and `@qry({…})` pass at most one argument; both decorator conventions pass two or more. */
+function isCall(args: readonly unknown[]): boolean {
+  return args.length <= 1;
+}
+
+/** Standard decorators store tags on the class's metadata object; older engines lack its symbol. */
+const METADATA: symbol = ((Symbol as { metadata?: symbol }).metadata ??= Symbol.for('Symbol.metadata'));
+
+const TAGS = 'decoraft:tags';
+
+/**
+ * Picks the roles, the schemas, and the options needed to detect an outdated operation table.
+ */
+function toOptions(options: unknown): Omit<MemberTag, 'kind' | 'member'> {
+  const given = Object(options) as Readonly<Record<string, unknown>>;
+  const { was, retired } = given;
+  return {
+    // Rejects `undefined` too: a missing constant must not open a method to all callers.
+    ...('roles' in given ? { roles: toRoles(given['roles'], 'the option roles') } : {}),
+    ...('input' in given ? { input: toInputSchemas(given['input']) } : {}),
+    ...(typeof was === 'string' ? { was } : {}),
+    ...(typeof retired === 'boolean' ? { retired } : {}),
+  };
+}
+
+function createTagDecorator(tagOptions: Omit<MemberTag, 'member'>) {
+  return (...args: unknown[]): void => {
+    const [targetOrValue, memberOrContext] = args;
+    const context = isStandardContext(memberOrContext) ? memberOrContext : undefined;
+    const target = context ? context.metadata : targetOrValue;
+    const member = String(context ? context.name : memberOrContext);
+    addTag(target as object, { ...tagOptions, member });
+  };
+}
+
+interface StandardContext {
+  readonly kind: string;
+  readonly name: string | symbol;
+  readonly metadata: object;
+}
+
+function isStandardContext(value: unknown): value is StandardContext {
+  return typeof value === 'object' && value !== null && 'kind' in value && 'metadata' in value;
+}
+
+function addTag(target: object, tag: MemberTag): void {
+  const own = ownTags(target);
+  Reflect.defineMetadata(TAGS, [...own, tag], target);
+}
+
+function ownTags(target: object): readonly MemberTag[] {
+  return (Reflect.getOwnMetadata(TAGS, target) as readonly MemberTag[] | undefined) ?? [];
+}
+
+/** Returns the tags of an instance's class, followed by those of each superclass. */
+export function getMemberTags(instance: object): readonly (readonly MemberTag[])[] {
+  const classes: (readonly MemberTag[])[] = [];
+  for (let prototype = getPrototype(instance); prototype; prototype = getPrototype(prototype)) {
+    const metadata = ownMetadata(prototype);
+    classes.push([...ownTags(prototype), ...(metadata ? ownTags(metadata) : [])]);
+  }
+  return classes;
+}
+
+/**
+ * Returns the roles that a member or its class declares, if any.
+ *
+ * @throws DecoraftError `InvalidArgument` for invalid roles of the class.
+ */
+export function getRoles(instance: object, member: string): readonly string[] | undefined {
+  const tag = getMemberTags(instance)
+    .flat()
+    .find((each) => each.member === member && each.roles);
+  const { name, roles } = instance.constructor as { readonly name: string; readonly roles?: unknown };
+  return tag?.roles ?? (roles === undefined ? undefined : toRoles(roles, `${name}.roles`));
+}
+
+/** Returns the schemas that a member, or the member that it overrides, declares for its arguments. */
+export function getInputSchemas(instance: object, member: string): InputSchemas | undefined {
+  return getMemberTags(instance)
+    .flat()
+    .find((each) => each.member === member && each.input)?.input;
+}
+
+function ownMetadata(prototype: object): object | undefined {
+  const constructor: unknown = Object.hasOwn(prototype, 'constructor') ? prototype.constructor : undefined;
+  if (typeof constructor !== 'function' || !Object.hasOwn(constructor, METADATA)) return undefined;
+  return (constructor as unknown as Record<symbol, object | undefined>)[METADATA];
+}
+
+function getPrototype(value: object): object | null {
+  return Object.getPrototypeOf(value) as object | null;
+}

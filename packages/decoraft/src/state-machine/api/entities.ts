@@ -1,0 +1,65 @@
+import { DecoraftError, is, parseOptions } from '../../base/index.js';
+import type { StateMachine } from './machine.js';
+
+/** Options of {@link entities}. They may differ between nodes. */
+export interface EntityOptions {
+  /**
+   * The size of the entities that stay awake, in bytes: their encoded state, plus 1 kB each. They take two to
+   * five times as much heap. 32 MiB by default; with 0, only the latest one stays awake.
+   */
+  readonly cacheBytes?: number;
+}
+
+declare const CLASS: unique symbol;
+
+/** The result of {@link entities}: it takes the place of a machine. */
+export type Entities<Machine extends StateMachine> = StateMachine & { readonly [CLASS]: Machine };
+
+const OPTIONS = is.options<EntityOptions>({ cacheBytes: is.withDefault(is.integer(0), 32 * 2 ** 20) });
+
+const optionsByTemplate = new WeakMap<StateMachine, Required<EntityOptions>>();
+
+/**
+ * Hosts one instance of a class per key, such as a room, a cart or a document. All share the log of their
+ * group. The first successful command creates an entity, and `this.destroy()` removes it. Idle entities sleep
+ * on disk, which no command can notice.
+ *
+ * @param type A machine class whose constructor needs no arguments. It runs whenever an entity wakes, so a
+ *   changed initial value needs a new `version`.
+ * @throws DecoraftError `InvalidArgument` for an instance instead of a class, or an invalid option.
+ * @example
+ * ```ts
+ * await startNode({ machines: { rooms: entities(Room) } });
+ * ```
+ */
+export function entities<Machine extends StateMachine>(
+  type: new () => Machine,
+  options: EntityOptions = {},
+): Entities<Machine> {
+  if (typeof type !== 'function') {
+    throw new DecoraftError(
+      'InvalidArgument',
+      `entities takes a class, got ${typeof type}; write entities(Room), not entities(new Room())`,
+    );
+  }
+  // Registration validates this instance like any machine. It never runs a call.
+  const template: StateMachine = new type();
+  optionsByTemplate.set(template, parseOptions('entities', OPTIONS, options) as Required<EntityOptions>);
+  return template as Entities<Machine>;
+}
+
+/** Returns `undefined` for a single machine. */
+export function getEntityOptions(machine: StateMachine): Required<EntityOptions> | undefined {
+  return optionsByTemplate.get(machine);
+}
+
+/** Returns new instances of the entities among these machines, for the child of a split. */
+export function selectEntities(
+  machines: Readonly<Record<string, StateMachine>>,
+): Record<string, StateMachine> {
+  const selected = Object.entries(machines).flatMap(([name, machine]) => {
+    const options = getEntityOptions(machine);
+    return options ? [[name, entities(machine.constructor as new () => StateMachine, options)] as const] : [];
+  });
+  return Object.fromEntries(selected);
+}

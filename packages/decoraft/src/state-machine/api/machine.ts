@@ -1,0 +1,456 @@
+import { DecoraftError, type Principal, type Random } from '../../base/index.js';
+import type { SessionId, TimerId } from '../../protocol/index.js';
+
+/** Types that {@link DeepMutable} does not descend into. */
+type Opaque =
+  | string
+  | number
+  | bigint
+  | boolean
+  | null
+  | undefined
+  | Date
+  | ReadonlyMap<unknown, unknown>
+  | ReadonlySet<unknown>
+  | ArrayBuffer
+  | ArrayBufferView;
+
+/** The type of copied arguments: the receiver may change the copy even if the original was readonly. */
+export type DeepMutable<Value> = unknown extends Value
+  ? Value
+  : Value extends Opaque
+    ? Value
+    : { -readonly [Key in keyof Value]: DeepMutable<Value[Key]> };
+
+/** The context of a running command; the same on every replica. */
+export interface CommandContext {
+  /**
+   * The time in milliseconds since 1970. The leader stamps it into the entry, and it never decreases along
+   * the log. For a timer, this is the time of the entry at which it fires, at or after its due time.
+   */
+  readonly time: number;
+  /**
+   * The log index of the command's entry; for a timer, of the entry at which it fires. Not unique: commands
+   * that a client calls in one turn of its event loop share an entry.
+   */
+  readonly index: number;
+  /** Numbers the commands that run at one entry, from 0. Together with `index`, it identifies the command. */
+  readonly ordinal: number;
+  readonly term: number;
+  /**
+   * The version of the machine that is active in the group at this entry, see {@link StateMachine.version}.
+   */
+  readonly version: number;
+  /**
+   * The session of the client that sent the command; in `sessionEnded()`, the session that has ended.
+   * `undefined` when a timer runs the command.
+   */
+  readonly session: SessionId | undefined;
+  /**
+   * The authenticated caller, as the leader has stored it in the entry. For a timer, the principal that
+   * scheduled it; in `sessionEnded()`, the one that opened the session. Without authentication,
+   * `decoraft:anonymous` without roles.
+   */
+  readonly principal: Principal;
+  /**
+   * Returns a number in [0, 1). Seeded by the entry and, if they run the command, by the timer or ended
+   * session.
+   */
+  readonly random: Random;
+}
+
+/** The arguments of `StateMachine.schedule`. */
+export interface RequestedTimer {
+  readonly delayMs: number;
+  readonly method: string;
+  readonly args: readonly unknown[];
+  /** Whether the timer may use the reserve, see `StateMachine.scheduleReserved`. */
+  readonly isReserved?: boolean;
+  /** The receiver of a message, see `StateMachine.send`. By default, the machine itself. */
+  readonly to?: { readonly machine: string; readonly key: string | undefined };
+}
+
+/** The timers of one machine, used by its commands. */
+export interface TimerScheduler {
+  /**
+   * See `StateMachine.schedule`.
+   *
+   * @param nowMs The current log time.
+   */
+  schedule(nowMs: number, timer: RequestedTimer): TimerId;
+  /** See `StateMachine.cancel`. */
+  cancel(id: TimerId): boolean;
+}
+
+/** Available while a command runs. */
+export interface Running {
+  readonly context: CommandContext;
+  readonly timers: TimerScheduler;
+  /** See `StateMachine.destroy`. */
+  destroy(): void;
+}
+
+/** The commands of a machine as messages, see `StateMachine.send`. Other methods do not exist at run time. */
+export type MessageSender<Machine> = {
+  readonly [
+    Name in Exclude<keyof Machine, keyof StateMachine> as Machine[Name] extends (...args: never[]) => unknown
+      ? Name
+      : never
+  ]: Machine[Name] extends (...args: infer Args) => unknown ? (...args: Args) => void : never;
+};
+
+/** Sets the key of an entity. Not enumerable, so that it is not part of the state. */
+export function setKey(machine: StateMachine, key: string): void {
+  Object.defineProperty(machine, 'key', { value: key });
+}
+
+/**
+ * Makes the context and timers of a command available to its machine, or removes them. Assigned in the static
+ * block of the class, because only the class can access its private field.
+ */
+export let setRunning: (machine: StateMachine, running: Running | undefined) => void;
+
+/**
+ * Base class of replicated state machines. The fields are the state; `@cmd` methods change it, `@qry` methods
+ * read it, and `@sub` fields are events.
+ *
+ * Snapshots contain all own enumerable fields except events and `@derived` fields. They can hold any data:
+ * primitives, plain objects, arrays, Map, Set, Date, bigint, ArrayBuffer and typed arrays, including shared
+ * references and cycles. Other values (functions, class instances, promises) are rejected by the generator
+ * and again at registration. So are fields whose names start with `#`, which snapshots cannot read: use
+ * `private` instead, or write your own {@link snapshot}.
+ */
+export abstract class StateMachine {
+  /**
+   * The version of the class, a positive integer. Raise it whenever commands behave differently or the state
+   * has another shape. During a rolling upgrade, all replicas run the version that the group has activated.
+   * The group switches to a newer version at one log entry, the same on every replica, once every member
+   * supports it.
+   *
+   * For a small change, one class can serve both versions: `if (this.context.version >= 2)`, see
+   * {@link CommandContext.version}. For larger ones, keep the old class and return it from {@link previous}.
+   * New commands, events and optional parameters need no new version: they become available once every member
+   * has them.
+   */
+  static readonly version: number = 1;
+
+  /**
+   * The oldest version that this class serves by itself, without {@link previous}; 1 by default. Raise it
+   * when you remove code for older versions. A node whose log or snapshot still contains an older version
+   * then refuses to start and changes nothing.
+   */
+  static readonly oldestVersion: number = 1;
+
+  /** The roles of all operations that declare none, including inherited ones: see `RoleOptions.roles`. */
+  static readonly roles: readonly string[] | undefined = undefined;
+
+  /**
+   * Whether a command that throws is rolled back. Set it to false only if every command checks all conditions
+   * before its first change, as the built-in collections do. Commands then run without any cost for the
+   * rollback; fields and timers that were changed before an error stay changed on every replica, and events
+   * are dropped.
+   *
+   * Not inherited by subclasses. The value is part of the behaviour of commands: to change it for a deployed
+   * machine, raise {@link version} and keep the old class in {@link previous}.
+   */
+  static readonly transactional: boolean = true;
+
+  /**
+   * The commands that a full node refuses with `NoSpace`. By default, the leader finds out whether a call
+   * adds data by running it and rolling it back. That is impossible for a class that is not {@link
+   * transactional} or has `#` fields: without this list, all of its commands are refused. It does not cover
+   * the commands that a subclass adds or overrides.
+   */
+  static readonly commandsThatAddData: readonly string[] | undefined = undefined;
+
+  /**
+   * Returns a new instance of the old class, as it was before this {@link version}. Keep the old class and
+   * its operation table in the code as long as a log or snapshot may be at its version. It runs all commands
+   * until the group activates the new version. The old class may have a `previous` itself.
+   *
+   * @example
+   * ```ts
+   * static override readonly version = 2;
+   *
+   * override previous(): StateMachine {
+   *   return new LedgerVersion1();
+   * }
+   *
+   * override migrate(_from: number, state: { total: number }): { totals: Map<string, number> } {
+   *   return { totals: new Map([['all', state.total]]) };
+   * }
+   * ```
+   */
+  previous?(): StateMachine;
+
+  /**
+   * Converts the state of the {@link previous} class when the group switches to this version. Without it, the
+   * state is kept as it is.
+   *
+   * Must be synchronous, deterministic and depend only on its arguments. If it throws, the group keeps the
+   * old version on every replica, and every node logs an error.
+   *
+   * @param from The version of the previous class.
+   * @param state A plain object with the fields of the previous class, or the result of its {@link snapshot}:
+   *   an array of chunks if that streams. You may change it.
+   * @returns The argument for {@link restore} if the class has it, otherwise a plain object with the fields.
+   *   Missing fields keep their initial values. {@link restored} is called afterwards in either case.
+   */
+  migrate?(from: number, state: unknown): unknown;
+
+  /**
+   * Returns the state to store in snapshots, instead of the fields. It can be any data that fields may hold.
+   * Must not change anything, and must return equal states for equal histories. Requires {@link restore}.
+   *
+   * A generator, `*snapshot()`, streams the state: each yielded value is one chunk,
+   * and commands continue while the snapshot is read. The body up to the first `yield` runs at the
+   * moment of the snapshot. Take a stable view there, such as a copy of a Map's entries, and build all chunks
+   * from it; later commands must not change yielded values. Chunk boundaries are part of the snapshot, so
+   * they must depend on the state only. An object referenced by two chunks is duplicated. Chunks of a few
+   * hundred entries work well, since each is written in one go.
+   *
+   * Without a generator, commands continue too: an object is copied before its first change. For machines
+   * whose changes are invisible, see {@link shallowCollections}.
+   *
+   * @example
+   * ```ts
+   * override *snapshot(): Generator<readonly (readonly [string, Item])[]> {
+   *   const entries = [...this.items]; // Items are never changed, only replaced.
+   *   for (let at = 0; at < entries.length; at += 500) yield entries.slice(at, at + 500);
+   * }
+   *
+   * override restore(chunks: Iterable<readonly (readonly [string, Item])[]>): void {
+   *   this.items = new Map();
+   *   for (const chunk of chunks) for (const [key, item] of chunk) this.items.set(key, item);
+   * }
+   * ```
+   */
+  snapshot?(): unknown;
+
+  /**
+   * Returns the Maps, Sets and arrays of the state whose keys and elements never change in place: commands
+   * only add, replace and remove them. Declare the elements as `readonly`. An element that does change is
+   * stored with its newer value, so that replicas diverge.
+   *
+   * Only needed by a large machine that is not {@link transactional}, or has `#` fields. The changes of its
+   * commands are invisible, so they must wait until a snapshot has encoded the state. With this method, they
+   * only wait for a copy of these collections and of the other objects: about 30 ms per million elements.
+   */
+  shallowCollections?(): Iterable<object>;
+
+  /**
+   * Replaces the machine's state by one that {@link snapshot} returned, whatever the current state is. The
+   * machine may keep `state`. For a streamed snapshot, `state` is an iterable of the chunks. For a snapshot
+   * taken before the class had these methods, it is a plain object with the fields. Must be synchronous.
+   */
+  restore?(state: unknown): void;
+
+  /**
+   * Called after the whole group was restored from a snapshot, with or without {@link restore}, and to roll
+   * back hidden state, such as `#` fields, after a command has thrown. Recompute `@derived` fields here. Must
+   * be synchronous and must not notify events. Other fields are state: do not change them, unless replicas
+   * that were not restored hold the same values. Fields added to the class after the snapshot was taken are
+   * missing here.
+   */
+  restored?(): void;
+
+  /**
+   * Called when a client's session has ended, to release what the machine holds for it: a lock, a place in a
+   * queue, an entry that lives as long as its owner. Runs like a command, once on every replica, at the entry
+   * that ends the session, whether the client closed it or it timed out. May change state, notify events, and
+   * schedule and cancel timers. {@link context} is that of the entry; its `session` is the ended one.
+   *
+   * Called for every session that ends, even if it never called this machine, so return quickly if there is
+   * nothing to release. Machines of a group are called in order of their IDs, after the timers that are due
+   * at the entry. The session and its subscriptions are already gone, so its own client receives no events.
+   * When a group is restored from a backup, the sessions of the old clients end at the first entries after
+   * the restored state.
+   *
+   * A machine that may hold thousands of items for one session should release them in parts, so that no entry
+   * takes long: return `'more'` while items are left, and it is called again at a later entry. Commands of
+   * other sessions run in between. If many sessions or subscriptions end together, some of the calls also
+   * happen at later entries.
+   *
+   * Must be synchronous and deterministic, like a command. If it throws, the leader logs a warning; the
+   * session still ends, other machines are still called, and the call changes no field, event or timer.
+   *
+   * @param limit How many items to release in one call; at least 1.
+   * @returns `'more'` to be called again; anything else if nothing is left.
+   *
+   * @example
+   * ```ts
+   * private readonly owners = new Map<string, SessionId>();
+   *
+   * override sessionEnded(session: SessionId): void {
+   *   for (const [name, owner] of this.owners) if (owner === session) this.release(name);
+   * }
+   * ```
+   */
+  sessionEnded?(session: SessionId, limit: number): void | 'more';
+
+  /**
+   * The key of this entity, see `entities`. Readable in commands, queries and hooks, but not in the
+   * constructor or in the initial value of a field. `undefined` in a single machine.
+   */
+  declare protected readonly key: string;
+
+  /** A `#` field, so that it is not part of the machine's state. */
+  #running: Running | undefined;
+
+  static {
+    setRunning = (machine, running) => {
+      machine.#running = running;
+    };
+  }
+
+  /**
+   * Time, randomness and identity for the running command.
+   *
+   * @throws DecoraftError `InvalidArgument` outside of a command.
+   */
+  protected get context(): CommandContext {
+    return this.#getRunning('context').context;
+  }
+
+  /**
+   * Schedules a command of this machine to run once after `delayMs`: to expire a lease, retry, or start work
+   * later. Timers are replicated state: they survive leader changes, restarts and snapshots, and fire on
+   * every replica at the same log entry, exactly once. They belong to the machine, not to a session.
+   *
+   * Timers use log time, see {@link CommandContext.time}. Before an entry is applied, the timers due at its
+   * time run in order of their due times, then in the order in which they were scheduled. If no entry
+   * arrives, the leader appends one about 50 ms after the due time. Without a leader, timers wait.
+   *
+   * If thousands of timers are due together, at most 20 per machine run before a client's command. The others
+   * run at entries that the leader appends at once, up to 500 per machine each. So a command may find an
+   * expired item whose timer has not run yet; if that matters, store the expiry time and compare it with
+   * `context.time`. Timers scheduled while others fire wait for the next entry, even with a delay of 0.
+   *
+   * Log time advances with the leader's monotonic clock, so a wall clock that jumps fires no timer. Only the
+   * downtime of a whole group is measured with wall clocks: those of a majority.
+   *
+   * The command's result is discarded. If it throws, the leader logs a warning; like any command, it then
+   * changes nothing. The timer does not fire again.
+   *
+   * If the method no longer exists or takes other arguments when the timer fires, the timer fails as if the
+   * command had thrown.
+   *
+   * @param delayMs A finite number, at least 0. The timer is due at `context.time + delayMs`.
+   * @param method The name of a public `@cmd` method of this class.
+   * @param args Its arguments, copied immediately.
+   * @returns The timer's ID: store it in a field to {@link cancel} the timer.
+   * @throws DecoraftError `InvalidArgument` outside of a command and for an invalid delay, name or argument;
+   *   `Overloaded` if the group's limit of pending timers is reached, 100,000 by default. Uncaught, these
+   *   errors become the command's error.
+   *
+   * @example
+   * ```ts
+   * @cmd acquire(name: string, ttlMs: number): void {
+   *   this.leases.set(name, this.schedule(ttlMs, 'expire', name));
+   * }
+   *
+   * @cmd expire(name: string): void {
+   *   this.leases.delete(name);
+   * }
+   * ```
+   */
+  protected schedule<Method extends string, const Args extends readonly unknown[]>(
+    this: { readonly [Name in Method]: (...args: NoInfer<DeepMutable<Args>>) => unknown },
+    delayMs: number,
+    method: Method,
+    ...args: Args
+  ): TimerId {
+    // `this` is declared this way only so that the compiler can check the method name and arguments.
+    const { context, timers } = (this as unknown as StateMachine).#getRunning('schedule');
+    return timers.schedule(context.time, { delayMs, method, args });
+  }
+
+  /**
+   * Like {@link schedule}, but also succeeds while other machines have taken all timers of the group: it may
+   * use a reserve of 1,000 timers above the limit. For a machine that stores its due times in its state, and
+   * keeps a single timer for the earliest one, as the collections do.
+   *
+   * @throws DecoraftError Like {@link schedule}; `Overloaded` only if the reserve is used up too.
+   */
+  protected scheduleReserved<Method extends string, const Args extends readonly unknown[]>(
+    this: { readonly [Name in Method]: (...args: NoInfer<DeepMutable<Args>>) => unknown },
+    delayMs: number,
+    method: Method,
+    ...args: Args
+  ): TimerId {
+    const { context, timers } = (this as unknown as StateMachine).#getRunning('scheduleReserved');
+    return timers.schedule(context.time, { delayMs, method, args, isReserved: true });
+  }
+
+  /**
+   * Cancels a timer unless it has fired. A timer that is due at this entry but has not run yet can still be
+   * cancelled.
+   *
+   * @param timer A timer of this machine: IDs are only unique within one machine.
+   * @returns Whether the timer was pending.
+   * @throws DecoraftError `InvalidArgument` outside of a command.
+   */
+  protected cancel(timer: TimerId): boolean {
+    return this.#getRunning('cancel').timers.cancel(timer);
+  }
+
+  /**
+   * Sends a message to a machine or entity of this group: `this.send(Account, 'accounts',
+   * to).deposit(amount)`. The message exists only if the running command succeeds. It runs at a later entry
+   * as a command of its own: exactly once, in the order in which the messages to that machine were sent, with
+   * the principal of this command and without a session. Roles are not checked. Its result is discarded. If
+   * it throws, the leader logs a warning, and it does not run again.
+   *
+   * A message is a timer without a delay, and counts towards the group's limit of timers until it has run.
+   * After a split, it reaches all parts of the group, and keeps its order only among the messages from one
+   * sender to one receiver.
+   *
+   * @param _type The class of the receiver. Only gives the types.
+   * @param machine The name under which the receiver is registered.
+   * @param key The key of the receiver, if it is an entity.
+   * @returns The commands of the receiver. They copy their arguments immediately, and throw `NotFound` for an
+   *   unknown machine, `InvalidArgument` for an invalid key, method or argument, and `Overloaded` like
+   *   {@link schedule}.
+   * @throws DecoraftError `InvalidArgument` outside of a command.
+   */
+  protected send<Machine extends StateMachine>(
+    _type: abstract new (...args: never[]) => Machine,
+    machine: string,
+    key?: string,
+  ): MessageSender<Machine> {
+    this.#getRunning('send');
+    const get =
+      (_target: object, method: string | symbol) =>
+      (...args: unknown[]): void => {
+        const { context, timers } = this.#getRunning('send');
+        timers.schedule(context.time, { delayMs: 0, method: String(method), args, to: { machine, key } });
+      };
+    return new Proxy({}, { get }) as MessageSender<Machine>;
+  }
+
+  /**
+   * Removes this entity with its fields and timers when the running command has succeeded. Its events and
+   * messages are still sent. A later command finds the initial state.
+   *
+   * @throws DecoraftError `InvalidArgument` outside of a command, or in a single machine.
+   */
+  protected destroy(): void {
+    this.#getRunning('destroy').destroy();
+  }
+
+  #getRunning(member: string): Running {
+    if (this.#running) return this.#running;
+    throw new DecoraftError('InvalidArgument', `this.${member} is only available while a command runs`);
+  }
+}
+
+/**
+ * Encodes values as bytes. A port, so that this layer does not depend on a codec library.
+ *
+ * Both functions must be synchronous and pure. `encode` throws a `DecoraftError` for values that are not
+ * data, `decode` for invalid bytes. Decoded values share no memory with the input.
+ */
+export interface ValueCodec {
+  encode(value: unknown): Uint8Array;
+  decode(bytes: Uint8Array): unknown;
+}

@@ -1,0 +1,531 @@
+import {
+  areEqualBytes,
+  compareText,
+  concatBytes,
+  DecoraftError,
+  getErrorMessageWithoutCode,
+} from '../../../base/index.js';
+import type { TimerId } from '../../../protocol/index.js';
+import { event, isEvent } from '../../api/event.js';
+import {
+  type RequestedTimer,
+  setKey,
+  StateMachine,
+  type TimerScheduler,
+  type ValueCodec,
+} from '../../api/machine.js';
+import type { CommandRun, Notification } from '../../replica/calls/running-command.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import { describeStep, type Step } from '../../state/format.js';
+import { isState, openMachineState, resetMachineState } from '../../state/machine-state.js';
+import { getClassSources, hasPrivateState } from '../../state/private-fields.js';
+
+/** Calls `run` once and returns a function that repeats its result or error. */
+export function memoizeOutcome<Result>(run: () => Result): () => Result {
+  try {
+    const result = run();
+    return () => result;
+  } catch (thrown) {
+    return () => {
+      throw thrown;
+    };
+  }
+}
+
+/** A request of a command to its timers, as data. */
+type TimerRequest =
+  | { readonly schedule: string; readonly delayMs: number; readonly args: unknown }
+  | { readonly cancel: TimerId };
+
+/** A timer request and its result. */
+interface RecordedRequest {
+  readonly request: TimerRequest;
+  readonly answer: () => TimerId | boolean;
+}
+
+/**
+ * Records the timer requests of a command, so that the command can run again without repeating their effects.
+ */
+class RecordedTimers implements TimerScheduler {
+  readonly #timers: TimerScheduler;
+  readonly #codec: ValueCodec;
+  readonly #recorded: RecordedRequest[] = [];
+
+  constructor(timers: TimerScheduler, codec: ValueCodec) {
+    this.#timers = timers;
+    this.#codec = codec;
+  }
+
+  schedule(nowMs: number, timer: RequestedTimer): TimerId {
+    const { args, delayMs, method, to } = timer;
+    const request = { schedule: method, delayMs, args: copyValue(this.#codec, args), ...to };
+    return this.#record(request, () => this.#timers.schedule(nowMs, timer)) as TimerId;
+  }
+
+  cancel(id: TimerId): boolean {
+    return this.#record({ cancel: id }, () => this.#timers.cancel(id)) as boolean;
+  }
+
+  #record(request: TimerRequest, execute: () => TimerId | boolean): TimerId | boolean {
+    const answer = memoizeOutcome(execute);
+    this.#recorded.push({ request, answer });
+    return answer();
+  }
+
+  clear(): void {
+    this.#recorded.length = 0;
+  }
+
+  get requests(): readonly TimerRequest[] {
+    return this.#recorded.map(({ request }) => request);
+  }
+
+  /** Returns timers that replay the recorded results in order and have no effect. */
+  replay(): ReplayedTimers {
+    return new ReplayedTimers(this.#recorded, this.#codec);
+  }
+}
+
+class ReplayedTimers implements TimerScheduler {
+  readonly requests: TimerRequest[] = [];
+  readonly #recorded: readonly RecordedRequest[];
+  readonly #codec: ValueCodec;
+
+  constructor(recorded: readonly RecordedRequest[], codec: ValueCodec) {
+    this.#recorded = recorded;
+    this.#codec = codec;
+  }
+
+  schedule(_nowMs: number, { args, delayMs, method, to }: RequestedTimer): TimerId {
+    return this.#replayResult(
+      { schedule: method, delayMs, args: copyValue(this.#codec, args), ...to },
+      0 as TimerId,
+    );
+  }
+
+  cancel(id: TimerId): boolean {
+    return this.#replayResult({ cancel: id }, false);
+  }
+
+  /**
+   * Replays the recorded result. A request of the same kind with other values also gets that result, so that
+   * one difference does not cause others.
+   */
+  #replayResult<Answer extends TimerId | boolean>(request: TimerRequest, fallback: Answer): Answer {
+    const recorded = this.#recorded[this.requests.length];
+    this.requests.push(request);
+    if (!recorded || 'cancel' in recorded.request !== 'cancel' in request) return fallback;
+    return recorded.answer() as Answer;
+  }
+}
+
+/**
+ * Copies a value, because the caller may change it later. Values that are not data are rejected elsewhere.
+ */
+function copyValue(codec: ValueCodec, value: unknown): unknown {
+  try {
+    return codec.decode(codec.encode(value));
+  } catch {
+    return 'not data';
+  }
+}
+
+/** States up to this size are compared every time, larger ones less often. */
+const ALWAYS_COMPARED_BYTES = 16 * 1024;
+/** States above this size are not compared. */
+const MAX_COMPARED_BYTES = 1024 * 1024;
+/** How many commands to skip after a state was found to be too large. */
+const TOO_LARGE_SKIPS = 10_000;
+
+/**
+ * Decides when to compare the state of a machine before and after a call, in development: always if it is
+ * small, rarely or never if it is large.
+ */
+export class StateComparisonSampler {
+  /** How many calls to skip before comparing a machine again. */
+  readonly #skips = new WeakMap<object, number>();
+
+  /** Returns the encoded state, or `undefined` if this call is skipped. */
+  maybeEncode(machine: RegisteredMachine): Uint8Array | undefined {
+    const { instance } = machine;
+    const skip = this.#skips.get(instance) ?? 0;
+    if (skip > 0) {
+      this.#skips.set(instance, skip - 1);
+      return undefined;
+    }
+    const state = encodeForComparison(machine);
+    const skips = state ? Math.floor(state.length / ALWAYS_COMPARED_BYTES) : TOO_LARGE_SKIPS;
+    if (skips > 0) this.#skips.set(instance, skips);
+    return state;
+  }
+}
+
+/** Returns the encoded state, or `undefined` if it is too large, streamed or invalid. */
+export function encodeForComparison(machine: RegisteredMachine): Uint8Array | undefined {
+  const pieces: Uint8Array[] = [];
+  // A streaming `snapshot()` first copies the whole state, which is expensive for large states.
+  if (machine.instance.snapshot && machine.instance.snapshot.constructor.name !== 'Function')
+    return undefined;
+  try {
+    const source = openMachineState(machine);
+    let size = 0;
+    for (let piece = source.next(); piece; piece = source.next()) {
+      pieces.push(piece);
+      size += piece.length;
+      if (size > MAX_COMPARED_BYTES) {
+        source.close();
+        return undefined;
+      }
+    }
+  } catch {
+    // Snapshots report states that cannot be encoded.
+    return undefined;
+  }
+  return concatBytes(pieces);
+}
+
+/** The first difference between two values that should be equal. */
+interface Difference {
+  /**
+   * The path to the difference as a JavaScript expression: `.items.get("a")[2]`; empty for the values
+   * themselves.
+   */
+  readonly path: string;
+  readonly first: string;
+  readonly second: string;
+}
+
+const MAX_TEXT_LENGTH = 80;
+
+/**
+ * Finds the first difference between two values, in the order of a snapshot. Values must be data, like the
+ * state of a machine. Does not detect differences in shared references.
+ */
+function findFirstDifference(first: unknown, second: unknown): Difference | undefined {
+  return compareAt(first, second, '', new Map());
+}
+
+function compareAt(
+  first: unknown,
+  second: unknown,
+  path: string,
+  known: Map<object, unknown>,
+): Difference | undefined {
+  if (Object.is(first, second)) return undefined;
+  const differ = (): Difference => ({ path, first: shorten(first), second: shorten(second) });
+  if (typeof first !== 'object' || typeof second !== 'object' || !first || !second) return differ();
+  if (Object.getPrototypeOf(first) !== Object.getPrototypeOf(second)) return differ();
+  if (known.get(first) === second) return undefined;
+  known.set(first, second);
+  // Listing the parts of a megabyte would take seconds.
+  if (first instanceof Uint8Array && areEqualBytes(first, second as Uint8Array)) return undefined;
+  // Two invalid dates are equal: both have the time NaN.
+  if (first instanceof Date)
+    return Object.is(first.getTime(), (second as Date).getTime()) ? undefined : differ();
+  const [ours, theirs] = [getParts(first), getParts(second)];
+  for (const [at, [step, part]] of ours.entries()) {
+    const other = theirs[at];
+    if (other?.[0] !== step) return differ();
+    const found = compareAt(part, other[1], path + describeStep(first, step), known);
+    if (found) return found;
+  }
+  return ours.length === theirs.length ? undefined : differ();
+}
+
+/** The elements or properties of an object with their keys. Keys and values of a Map alternate. */
+function getParts(value: object): readonly (readonly [Step, unknown])[] {
+  if (value instanceof Map) return [...(value as Map<unknown, unknown>)].flat().map((part, at) => [at, part]);
+  if (value instanceof Set) return [...(value as Set<unknown>)].map((part, at) => [at, part]);
+  if (value instanceof ArrayBuffer) return getParts(new Uint8Array(value));
+  if (Array.isArray(value))
+    return Object.entries(value).map(([key, part]) => [/^\d+$/.test(key) ? Number(key) : key, part]);
+  return Object.entries(value);
+}
+
+function shorten(value: unknown): string {
+  const text = describeValue(value);
+  return text.length > MAX_TEXT_LENGTH ? `${text.slice(0, MAX_TEXT_LENGTH)}…` : text;
+}
+
+function describeValue(value: unknown): string {
+  if (typeof value === 'bigint') return `${value}n`;
+  if (typeof value === 'number') return Object.is(value, -0) ? '-0' : String(value);
+  if (value instanceof Map) return `Map(${value.size}) ${toJson([...(value as Map<unknown, unknown>)])}`;
+  if (value instanceof Set) return `Set(${value.size}) ${toJson([...(value as Set<unknown>)])}`;
+  return typeof value === 'object' && value !== null
+    ? toJson(value)
+    : (JSON.stringify(value) ?? String(value));
+}
+
+function toJson(value: object): string {
+  try {
+    return JSON.stringify(value, (_key, part: unknown) => (typeof part === 'bigint' ? `${part}n` : part));
+  } catch {
+    return 'an object with a circular reference';
+  }
+}
+
+/**
+ * A second machine of the same class, used to replay a command on a copy of the state, like a replica
+ * restored from a snapshot.
+ *
+ * If the constructor has no parameters, it creates the copy, once. Otherwise the copy only has what
+ * `StateMachine` creates and what the state contains. Machines that need more cannot have a copy: those with
+ * derived fields that only the constructor can create, or with `#` members.
+ */
+export class ShadowMachine {
+  readonly machine: RegisteredMachine;
+  readonly #isConstructed: boolean;
+
+  private constructor(first: RegisteredMachine, instance: StateMachine, isConstructed: boolean) {
+    if (first.key !== undefined) setKey(instance, first.key);
+    this.machine = { ...first, instance };
+    this.#isConstructed = isConstructed;
+  }
+
+  /**
+   * Creates a copy, or returns `undefined` if the machine cannot have one. Throws whatever the user's
+   * constructor throws.
+   */
+  static of(first: RegisteredMachine): ShadowMachine | undefined {
+    const { instance } = first;
+    const type = instance.constructor as new () => StateMachine;
+    if (type.prototype !== Object.getPrototypeOf(instance)) return undefined;
+    if ([...getClassSources(instance)].every(hasNoParameters)) {
+      const second = new type();
+      const isAlike = Object.getPrototypeOf(second) === type.prototype && second !== instance;
+      return isAlike ? new ShadowMachine(first, second, true) : undefined;
+    }
+    if (hasPrivateState(instance)) return undefined;
+    const copy = Reflect.construct(StateMachine, [], type) as StateMachine;
+    for (const [name, value] of Object.entries(instance)) {
+      if (isEvent(value)) Object.assign(copy, { [name]: event() });
+    }
+    return new ShadowMachine(first, copy, false);
+  }
+
+  /**
+   * Restores `state` into the copy.
+   *
+   * @returns Whether the copy has the same fields as the original.
+   * @throws DecoraftError If restoring fails.
+   */
+  restore(first: RegisteredMachine, state: Uint8Array): boolean {
+    const { machine } = this;
+    resetMachineState(machine, state);
+    if (this.#isConstructed) return true;
+    const [ours, theirs] = [machine, first].map(({ instance }) => Object.getOwnPropertyNames(instance));
+    return ours?.toSorted().join() === theirs?.toSorted().join();
+  }
+}
+
+/**
+ * Whether the source text of a class has no constructor, one without parameters, or one that passes all of
+ * them on.
+ */
+function hasNoParameters(text: string): boolean {
+  const parameters = /\bconstructor\s*\(\s*([^)]*)\)/.exec(text)?.[1] ?? '';
+  return parameters === '' || parameters.startsWith('...');
+}
+
+/** The result of a command, with the events that it notified and that have subscribers. */
+export interface CommandExecution {
+  readonly result: Uint8Array;
+  readonly notifications: readonly Notification[];
+  /** Whether the command has destroyed its entity. */
+  readonly isDestroyed: boolean;
+}
+
+/** Runs a command; may be called repeatedly. Throws what the command throws. */
+type ExecuteCommand = (run: CommandRun) => CommandExecution;
+
+/**
+ * A nondeterministic command: it behaved differently when it ran a second time from an equal state, with the
+ * same arguments and context. Replicas that run it will diverge.
+ */
+export interface NondeterministicCommand {
+  /** The registered name of the machine. */
+  readonly machine: string;
+  /** The name of the method. */
+  readonly command: string;
+  /** The log index of the entry at which it ran. */
+  readonly index: number;
+  /**
+   * The part of the behaviour that differs. `rollback`: the command threw but changed the state, usually
+   * because `snapshot()` reads state outside of the fields; `first` is then the value after the command, and
+   * `second` the value before.
+   */
+  readonly what: 'result' | 'events' | 'timers' | 'state' | 'rollback';
+  /** The path to the difference: `.total` is the field of that name; empty for the whole value. */
+  readonly path: string;
+  /** The value in the first run, whose results are used. Truncated if long. */
+  readonly first: string;
+  readonly second: string;
+}
+
+/** Offset of the clock in the second run: two readings within a millisecond would otherwise be equal. */
+const CLOCK_OFFSET_MS = 3_600_000;
+
+/**
+ * Runs every command twice: on the machine, then on a copy restored to the state from before. Result or
+ * error, events, timers and state must be equal. Only the first run counts, so nodes with and without this
+ * verifier stay equal.
+ *
+ * Small states are compared every time, larger ones rarely. Machines are not verified if their state is
+ * larger than a megabyte, if they stream it, or if they cannot be copied, see {@link ShadowMachine}. Side
+ * effects outside of the machine happen twice. In the second run, `Date.now()` is an hour ahead; `new Date()`
+ * is not.
+ */
+export class DoubleExecutionVerifier {
+  readonly #codec: ValueCodec;
+  readonly #onDiffered: (differed: NondeterministicCommand) => void;
+  readonly #bind: (machine: RegisteredMachine) => void;
+  readonly #states = new StateComparisonSampler();
+  readonly #copies = new WeakMap<object, { readonly copy: ShadowMachine | undefined }>();
+  /** Differences that were already reported: they would occur again. */
+  readonly #reported = new Set<string>();
+
+  /** @param bind Connects the events of the copy. */
+  constructor(
+    codec: ValueCodec,
+    onDiffered: (differed: NondeterministicCommand) => void,
+    bind: (machine: RegisteredMachine) => void,
+  ) {
+    this.#codec = codec;
+    this.#onDiffered = onDiffered;
+    this.#bind = bind;
+  }
+
+  /** Returns or throws what `perform` does. */
+  run(command: string, run: CommandRun, perform: ExecuteCommand): CommandExecution {
+    const { machine, position } = run;
+    const before = this.#states.maybeEncode(machine);
+    if (!before) return perform(run);
+    const ordinals = { ...position.ordinals };
+    const timers = new RecordedTimers(run.timers, this.#codec);
+    const first = this.#observe({ ...run, timers, onRestarted: () => timers.clear() }, perform);
+    const after = encodeForComparison(machine);
+    const second = after && this.#restoreCopy(machine, before);
+    // Only the first machine is rolled back, not its copy.
+    const isRolledBack = first.hasThrown && machine.isTransactional;
+    if (second && isRolledBack && !areEqualBytes(after, before)) {
+      const difference = stateDifference(machine, second);
+      this.#report({
+        machine: machine.name,
+        command,
+        index: position.index,
+        what: 'rollback',
+        ...difference,
+      });
+    } else if (second) {
+      const replay = timers.replay();
+      const secondRun = withClockOffset(() =>
+        this.#observe({ machine: second, timers: replay, position: { ...position, ordinals } }, perform),
+      );
+      const differed =
+        createDifference('result', findFirstDifference(first.reply, secondRun.reply)) ??
+        createDifference('events', findFirstDifference(first.notified, secondRun.notified)) ??
+        createDifference('timers', findFirstDifference(timers.requests, replay.requests)) ??
+        createDifference(
+          'state',
+          isRolledBack || areEqualBytes(after, encodeForComparison(second))
+            ? undefined
+            : stateDifference(machine, second),
+        );
+      if (differed) this.#report({ machine: machine.name, command, index: position.index, ...differed });
+    }
+    return first.outcome();
+  }
+
+  #observe(run: CommandRun, perform: ExecuteCommand) {
+    const notified: unknown[] = [];
+    let hasThrown = true;
+    const outcome = memoizeOutcome(() => {
+      const execution = perform({
+        ...run,
+        onNotified: (topic, parameters, value) =>
+          notified.push(copyValue(this.#codec, { event: topic, parameters, value })),
+        onRestarted: () => {
+          notified.length = 0;
+          run.onRestarted?.();
+        },
+      });
+      hasThrown = false;
+      return execution;
+    });
+    return { outcome, hasThrown, notified, reply: this.#getReply(outcome) };
+  }
+
+  /** Returns the result or error as the caller would receive it. */
+  #getReply(outcome: () => CommandExecution): unknown {
+    try {
+      return this.#codec.decode(outcome().result);
+    } catch (thrown) {
+      const error = DecoraftError.from(thrown);
+      return {
+        threw: error.code,
+        message: getErrorMessageWithoutCode(error),
+        data: copyValue(this.#codec, error.data),
+      };
+    }
+  }
+
+  /** Returns the copy with the state of the first machine, or `undefined` if that is not possible. */
+  #restoreCopy(first: RegisteredMachine, state: Uint8Array): RegisteredMachine | undefined {
+    const { instance } = first;
+    try {
+      let known = this.#copies.get(instance);
+      if (!known) {
+        known = { copy: ShadowMachine.of(first) };
+        if (known.copy) this.#bind(known.copy.machine);
+        this.#copies.set(instance, known);
+      }
+      return known.copy?.restore(first, state) ? known.copy.machine : undefined;
+    } catch {
+      // Restoring a snapshot will report this error. The copy is only partly restored, so never use it again.
+      this.#copies.set(instance, { copy: undefined });
+      return undefined;
+    }
+  }
+
+  #report(differed: NondeterministicCommand): void {
+    const { command, machine, path, what } = differed;
+    const key = JSON.stringify([machine, command, what, path]);
+    if (this.#reported.has(key)) return;
+    this.#reported.add(key);
+    this.#onDiffered(differed);
+  }
+}
+
+function createDifference(what: NondeterministicCommand['what'], difference: Difference | undefined) {
+  return difference && { what, ...difference };
+}
+
+function stateDifference(first: RegisteredMachine, second: RegisteredMachine): Difference {
+  const difference = findFirstDifference(getState(first), getState(second));
+  // The values are equal, but a snapshot would differ.
+  const sharing = { path: '', first: 'one shared object', second: 'separate equal objects' };
+  return difference ?? sharing;
+}
+
+/** Returns the state for comparing values. */
+function getState(machine: RegisteredMachine): unknown {
+  const { instance } = machine;
+  if (instance.snapshot) return instance.snapshot();
+  const fields = Object.entries(instance).filter(
+    ([name, value]) => isState(machine, name) && !isEvent(value),
+  );
+  return Object.fromEntries(fields.toSorted(([left], [right]) => compareText(left, right)));
+}
+
+function withClockOffset<Result>(run: () => Result): Result {
+  const property = Object.getOwnPropertyDescriptor(Date, 'now');
+  const { now } = Date;
+  if (!property?.configurable) return run();
+  Object.defineProperty(Date, 'now', { ...property, value: () => now() + CLOCK_OFFSET_MS });
+  try {
+    return run();
+  } finally {
+    Object.defineProperty(Date, 'now', property);
+  }
+}

@@ -1,0 +1,71 @@
+import type { MachineId } from '../../../protocol/index.js';
+import type { Instances } from '../../replica/machines/instances.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { CommandExecution } from '../checks/determinism-check.js';
+import type { EntityStore } from './entity-store.js';
+
+/** A machine with one instance per key. */
+export function createEntityInstances(
+  store: EntityStore,
+  assertHolds: (key: string) => void,
+  beforeChange: ((machine: MachineId, key: string) => void) | undefined,
+): Instances {
+  return {
+    keys: {
+      get count() {
+        return store.status.count;
+      },
+      exists: (key) => store.load(key).exists,
+      assertHolds,
+      listKeys: (prefix, after) => store.listKeys(prefix, after),
+      getBytes: (key) => store.getBytes(key),
+    },
+    read: (key, version) => store.wakeLocally(store.load(key), version),
+    run(bound, args, position, execute) {
+      // Read for the key, and used by the first attempt. Each attempt needs its own copy.
+      const unused = [bound.read(args)];
+      const run = (self: RegisteredMachine): Uint8Array => bound.call(self, unused.pop() ?? bound.read(args));
+      const { machine, name, observer } = bound;
+      return this.change(unused[0]![0], execute, { machine, name, observer, run }, args, position);
+    },
+    change(key, execute, { name, observer, run }, args, position) {
+      if (typeof key === 'string') beforeChange?.(store.machine.id, key);
+      const entity = store.load(key);
+      const machine = store.wake(entity);
+      store.prepareChange(entity);
+      let execution: CommandExecution | undefined;
+      try {
+        return (execution = execute({ machine, name, observer, run }, args, position));
+      } finally {
+        const session = machine.instance.sessionEnded && position.session;
+        const isDestroyed = execution?.isDestroyed ?? false;
+        if (execution ?? !machine.isTransactional)
+          store.commit(entity, { session, addedBytes: args.length, isDestroyed });
+      }
+    },
+    *endSession(id, limit, release) {
+      const keys = store.listOfSession(id, limit);
+      const share = Math.ceil(limit / keys.length);
+      let hasMore = keys.length === limit;
+      for (const key of keys) {
+        if (store.discardIfMoved(key)) continue;
+        if (store.machine.instance.sessionEnded && release(share, key)) hasMore = true;
+        else store.forgetSession(key, id);
+        yield;
+      }
+      return hasMore;
+    },
+    openView() {
+      const source = store.openView();
+      return { machine: store.machine.id, source, close: () => source.close() };
+    },
+    createDecoder: () => store.createDecoder(),
+    decode(_version, _table, stored) {
+      if (stored) store.checkRestored(stored);
+      return () => store.install(stored !== undefined);
+    },
+    prepareSwitch: (shouldPause) => store.sleepSome(shouldPause),
+    beforeSwitch: () => store.sleepAll(),
+    versionChanged: () => store.beginMigration(),
+  };
+}

@@ -1,0 +1,446 @@
+/**
+ * # Entities
+ *
+ * One instance of a class per key. The replicated state is one record per entity (`record.ts`). The place of
+ * a record differs between replicas, and no command can notice it:
+ *
+ * - `rows.ts`: all records and their indexes, in a scratch table that every restore rebuilds.
+ * - `entity.ts`, `entity-cache.ts`: recently used entities, whose rows are written when they leave the cache.
+ * - `entity-snapshot.ts`: snapshots copy the rows, and encode only changed entities.
+ *
+ * Calls, events and live queries are those of a single machine, with the key as the first argument.
+ */
+import {
+  type CreateScratchTable,
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  NO_BYTES,
+} from '../../../base/index.js';
+import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
+import {
+  type MachineVersion,
+  migrateState,
+  type RunnableVersion,
+  type VersionedMachine,
+} from '../../replica/machines/machine-versions.js';
+import type { Steps } from '../../replica/pausable.js';
+import type { Timer } from '../../replica/timers.js';
+import { PartDecoder } from '../../state/part-decoder.js';
+import { type MachineStateSource, StreamSource } from '../../state/state-source.js';
+import type { Shard } from '../split/shard.js';
+import { Entity } from './entity.js';
+import { EntityCache } from './entity-cache.js';
+import { EntityView, type Migration, RestoredEntities } from './entity-snapshot.js';
+import { decodeRecord } from './record.js';
+import { EntityRows, NOT_INDEXED } from './rows.js';
+
+/** Waking a larger entity takes more than about 5 ms. */
+const LARGE_BYTES = 1_000_000;
+/** Commands wait for at most one step of a migration. Part of the log's semantics: never change these values. */
+const MIGRATED_PER_STEP = 100;
+const MIGRATION_INTERVAL_MS = 20;
+
+/** An entity whose size deserves a warning. */
+export interface LargeEntity {
+  readonly machine: string;
+  readonly key: string;
+  readonly bytes: number;
+}
+
+export interface EntityStoreOptions {
+  readonly machine: VersionedMachine;
+  readonly shard: Pick<Shard, 'assertHolds' | 'holds' | 'noteChange' | 'state'>;
+  readonly cacheBytes: number;
+  readonly createTable: CreateScratchTable;
+  /** Must stop the node after the current entry. */
+  readonly onFatal: (failure: DecoraftError) => void;
+  /** Returns the version that the group has activated. */
+  readonly getVersion: () => number;
+  /** Connects the events and timers of a new instance. */
+  readonly connect: (machine: MachineVersion, entity: Entity) => RunnableVersion;
+  /** Called for the first such entity, and for each that is twice as large as the last. */
+  readonly onLarge: ((entity: LargeEntity) => void) | undefined;
+}
+
+/** How a command has ended, if it has changed its entity. */
+export interface EntityChange {
+  /** The caller, if its end must call `sessionEnded()`. */
+  readonly session: SessionId | undefined;
+  /** An estimate of how much the entity has grown. */
+  readonly addedBytes: number;
+  readonly isDestroyed: boolean;
+}
+
+/** The entities of one machine. */
+export class EntityStore {
+  readonly #options: EntityStoreOptions;
+  #rows: EntityRows;
+  #cache: EntityCache;
+  /** The number of entities by the version of their records. */
+  #counts = new Map<number, number>();
+  #migration: Migration | undefined;
+  readonly #views = new Set<EntityView>();
+  /** The entities of a snapshot that is being read. */
+  #restored: RestoredEntities | undefined;
+  #largeBytes = LARGE_BYTES;
+
+  constructor(options: EntityStoreOptions) {
+    this.#options = options;
+    this.#rows = new EntityRows(options.createTable);
+    this.#cache = new EntityCache(options.cacheBytes);
+  }
+
+  get machine(): RunnableVersion {
+    return this.#options.machine.active;
+  }
+
+  /** The number of entities, of those in the heap, and of those that still have an older version. */
+  get status(): { readonly count: number; readonly awake: number; readonly outdated: number } {
+    const count = [...this.#counts.values()].reduce((sum, each) => sum + each, 0);
+    const outdated = count - (this.#counts.get(this.#options.getVersion()) ?? 0);
+    return { count, awake: this.#cache.size, outdated };
+  }
+
+  /** No timer and no step of a migration is due before this log time. */
+  get nextDueMs(): number {
+    return Math.min(this.#rows.nextDueMs, this.#migration?.dueMs ?? Infinity);
+  }
+
+  /**
+   * Returns an entity, which need not exist. Valid until the next call: it may then leave the cache.
+   *
+   * @throws DecoraftError `InvalidArgument` for an invalid key; like `Shard.assertHolds`.
+   */
+  load(key: unknown): Entity {
+    if (typeof key === 'string') this.#options.shard.assertHolds(key);
+    const cached = this.#cache.get(key as string);
+    if (cached) {
+      cached.isUsed = true;
+      return cached;
+    }
+    checkEntityKey(this.machine.name, key);
+    this.#cache.evict((entity) => this.#trySave(entity));
+    const entity = new Entity(key, this.#rows.get(key));
+    if (entity.exists) this.#cache.add(entity);
+    return entity;
+  }
+
+  /**
+   * Returns the entity as a machine that can run a command. Migrates its fields if necessary.
+   *
+   * @throws DecoraftError If `migrate` throws, which happens on every replica. Also if the hooks of an
+   *   existing entity throw, which stops the node: where the entity has stayed awake, the command succeeds.
+   */
+  wake(entity: Entity): RunnableVersion {
+    if (entity.machine) return entity.machine;
+    let chain: readonly MachineVersion[];
+    try {
+      chain = entity.instantiate(this.#options.machine.versions, this.machine);
+    } catch (cause) {
+      const message = `cannot wake the entity ${JSON.stringify(entity.key)}: ${getErrorMessageWithoutCode(cause)}; make the hook accept this state, then restart the node`;
+      if (entity.exists) this.#options.onFatal(new DecoraftError('Internal', message, { cause }));
+      throw cause;
+    }
+    return this.#connect(entity, chain);
+  }
+
+  /**
+   * Like {@link wake}, for work outside of the log, whose failure only affects its caller.
+   *
+   * @param active The class to run. A machine that the group has not activated yet runs queries on its
+   *   newest.
+   */
+  wakeLocally(entity: Entity, active: MachineVersion): RunnableVersion {
+    return (
+      entity.machine ?? this.#connect(entity, entity.instantiate(this.#options.machine.versions, active))
+    );
+  }
+
+  /** Must be called before an entity or its header may change. */
+  prepareChange({ key }: Entity): void {
+    for (const view of this.#views) view.preserve(key);
+    this.#options.shard.noteChange(this.machine.id, key);
+  }
+
+  /** Makes the fields that a command has left part of the record. */
+  commit(entity: Entity, { addedBytes, isDestroyed, session }: EntityChange): void {
+    if (isDestroyed) return this.#destroy(entity);
+    const { header } = entity;
+    const version = this.#options.getVersion();
+    if (header.version !== version) {
+      if (entity.exists) this.#count(header.version, -1);
+      this.#count((header.version = version), 1);
+    }
+    if (!entity.exists) this.#create(entity);
+    entity.state = undefined;
+    if (session !== undefined && !header.sessions.includes(session))
+      header.sessions = [...header.sessions, session];
+    this.#cache.resize(entity, entity.bytes + addedBytes);
+    this.#markChanged(entity);
+  }
+
+  /** Returns the size of a record; an estimate if the entity has changed since it was encoded. */
+  getBytes(key: string): number {
+    return this.#cache.get(key)?.bytes ?? this.#rows.get(key)?.length ?? 0;
+  }
+
+  /** See `LIST_KEYS`. */
+  listKeys(prefix: string, after: string): readonly string[] {
+    for (const text of [prefix, after]) if (text !== '') checkEntityKey(this.machine.name, text);
+    const { shard } = this.#options;
+    const keys: string[] = [];
+    // Entities that have moved stay stored for a while.
+    for (let last = after; keys.length < MAX_LISTED_KEYS && shard.state.from < shard.state.to;) {
+      const page = this.#rows.listKeys(last, MAX_LISTED_KEYS, prefix);
+      keys.push(...page.filter((key) => shard.holds(key)));
+      if (page.length < MAX_LISTED_KEYS) break;
+      last = page.at(-1)!;
+    }
+    return keys.slice(0, MAX_LISTED_KEYS);
+  }
+
+  /** Returns the first keys that follow `after`, including those that have moved to another group. */
+  listStored(after: string, limit: number): readonly string[] {
+    return this.#rows.listKeys(after, limit);
+  }
+
+  /** Returns `undefined` if the entity does not exist. @throws DecoraftError See {@link Entity.encode}. */
+  readRecord(key: string): Uint8Array | undefined {
+    const entity = this.#cache.get(key);
+    return (entity && this.#save(entity)) ?? this.#rows.get(key);
+  }
+
+  /** Replaces an entity by a record from another group, or removes it. Runs none of its code. */
+  replace(key: string, record: Uint8Array | undefined): void {
+    for (const view of this.#views) view.preserve(key);
+    this.#destroy(this.#cache.get(key) ?? new Entity(key, this.#rows.get(key)));
+    if (!record) return;
+    const { header } = decodeRecord(record);
+    this.#rows.set(key, record);
+    this.#rows.updateIndexes(key, NOT_INDEXED, header);
+    this.#count(header.version, 1);
+  }
+
+  /** Removes an entity that another group holds now. Returns false if it is still here. */
+  discardIfMoved(key: string): boolean {
+    if (this.#options.shard.holds(key)) return false;
+    this.replace(key, undefined);
+    return true;
+  }
+
+  /** Starts a new file for the entities that stay after a split. */
+  beginPurge(): void {
+    this.#rows.beginRewrite();
+  }
+
+  /** Removes an entity that has moved, or else writes its rows again. */
+  purge(key: string): void {
+    if (this.discardIfMoved(key)) return;
+    const record = this.#rows.get(key)!;
+    this.#rows.set(key, record);
+    this.#rows.updateIndexes(key, NOT_INDEXED, this.#cache.get(key)?.indexed ?? decodeRecord(record).header);
+  }
+
+  /** Frees the old file, once {@link purge} was called for all keys. */
+  endPurge(): void {
+    this.#rows.endRewrite();
+  }
+
+  /** Like `Timers.takeDue`. Entities take turns by their earliest due time, then by key. */
+  *takeDue(timeMs: number, limit: number): Generator<Timer & { readonly key: string }, void> {
+    if (this.#rows.nextDueMs > timeMs) return;
+    const { id: machine } = this.machine;
+    let left = limit;
+    for (const key of this.#rows.listDue(timeMs, limit)) {
+      if (left === 0) break;
+      if (this.discardIfMoved(key)) continue;
+      const due = this.load(key).header.timers.filter(({ dueMs }) => dueMs <= timeMs);
+      for (const timer of due.toSorted((one, other) => one.dueMs - other.dueMs).slice(0, left)) {
+        left -= 1;
+        if (this.#takeTimer(this.load(key), timer.id)) yield { ...timer, machine, key };
+      }
+    }
+    this.#rows.listDue(timeMs, 1);
+  }
+
+  /** Returns the first entities that have run a command of this session. */
+  listOfSession(session: SessionId, limit: number): readonly string[] {
+    return this.#rows.listOfSession(session, limit);
+  }
+
+  forgetSession(key: string, session: SessionId): void {
+    const entity = this.load(key);
+    if (!entity.exists) return;
+    this.prepareChange(entity);
+    entity.header.sessions = entity.header.sessions.filter((other) => other !== session);
+    this.#markChanged(entity);
+  }
+
+  /**
+   * Must be called before the group activates other fields or another version: a record must not depend on
+   * when it is encoded.
+   *
+   * @throws DecoraftError See {@link Entity.encode}.
+   */
+  sleepAll(): void {
+    for (const entity of this.#cache.values()) this.#save(entity);
+    this.#cache = new EntityCache(this.#options.cacheBytes);
+  }
+
+  /** Does the work of {@link sleepAll} in advance, in steps. Returns false after a pause. */
+  sleepSome(shouldPause: () => boolean): boolean {
+    for (const entity of this.#cache.values()) {
+      if (!this.#trySave(entity)) continue;
+      this.#cache.delete(entity);
+      if (shouldPause()) return false;
+    }
+    return true;
+  }
+
+  /** Migrates all entities at later entries, so that the old class can be removed one day. */
+  beginMigration(): void {
+    if (this.status.count > 0) this.#migration = { after: '', dueMs: 0 };
+  }
+
+  /** Does the next step of a migration, if it is due. An entity whose migration throws stays as it is. */
+  *migrateSome(timeMs: number, onFailed: (key: string, thrown: unknown) => void): Steps {
+    if (!this.#migration || this.#migration.dueMs > timeMs) return;
+    const keys = this.#rows.listKeys(this.#migration.after, MIGRATED_PER_STEP);
+    for (const key of keys) {
+      if (!this.discardIfMoved(key)) this.#migrate(this.load(key), onFailed);
+      yield;
+    }
+    const hasMore = keys.length === MIGRATED_PER_STEP;
+    this.#migration = hasMore ? { after: keys.at(-1)!, dueMs: timeMs + MIGRATION_INTERVAL_MS } : undefined;
+  }
+
+  /** Returns the entities as they are now, for a snapshot. */
+  openView(): MachineStateSource {
+    const { createTable } = this.#options;
+    const view = new EntityView({
+      rows: this.#rows,
+      read: (key) => this.readRecord(key),
+      migration: this.#migration,
+      createTable,
+    });
+    this.#views.add(view);
+    const source = new StreamSource(view.chunks(), this.machine.name);
+    return {
+      next: () => source.next(),
+      close: () => {
+        source.close();
+        if (this.#views.delete(view)) view.close();
+      },
+    };
+  }
+
+  /** Returns the decoder for the entities of a snapshot. Nothing changes before {@link install}. */
+  createDecoder(): PartDecoder {
+    this.#restored?.rows.close();
+    const restored = (this.#restored = new RestoredEntities(this.#options.createTable));
+    return new PartDecoder(false, (chunk) => restored.add(chunk));
+  }
+
+  /** @throws DecoraftError `Corrupted`; `SchemaMismatch` unless this build can wake all decoded entities. */
+  checkRestored(decoder: PartDecoder): void {
+    const [oldest] = this.#options.machine.versions;
+    decoder.end(`machine ${oldest.name}`);
+    this.#restored?.assertRunnable(oldest);
+  }
+
+  /** Replaces all entities: by the decoded ones, or by none. */
+  install(isDecoded: boolean): void {
+    const restored = isDecoded ? this.#restored : undefined;
+    if (restored) this.#restored = undefined;
+    this.close();
+    this.#rows = restored?.rows ?? new EntityRows(this.#options.createTable);
+    this.#counts = restored?.counts ?? new Map();
+    this.#migration = restored?.migration;
+  }
+
+  /** Discards all entities, and frees their files. */
+  close(): void {
+    for (const view of this.#views)
+      view.fail(new DecoraftError('Cancelled', 'the entities were replaced or closed'));
+    this.#rows.close();
+    this.#restored?.rows.close();
+    this.#restored = undefined;
+    this.#cache = new EntityCache(this.#options.cacheBytes);
+  }
+
+  #connect(entity: Entity, chain: readonly MachineVersion[]): RunnableVersion {
+    migrateState(chain);
+    return (entity.machine = this.#options.connect(chain.at(-1)!, entity));
+  }
+
+  #migrate(entity: Entity, onFailed: (key: string, thrown: unknown) => void): void {
+    if (entity.header.version === this.#options.getVersion()) return;
+    try {
+      this.wake(entity);
+    } catch (thrown) {
+      return onFailed(entity.key, thrown);
+    }
+    this.prepareChange(entity);
+    this.commit(entity, { session: undefined, addedBytes: 0, isDestroyed: false });
+  }
+
+  #create(entity: Entity): void {
+    // An empty row lists the key. The entity is in the cache until it has a record.
+    this.#rows.set(entity.key, NO_BYTES);
+    entity.exists = true;
+    this.#cache.add(entity);
+  }
+
+  #destroy(entity: Entity): void {
+    if (!entity.exists) return;
+    this.#rows.updateIndexes(entity.key, entity.indexed, NOT_INDEXED);
+    this.#rows.delete(entity.key);
+    this.#cache.delete(entity);
+    this.#count(entity.header.version, -1);
+  }
+
+  #count(version: number, change: number): void {
+    this.#counts.set(version, (this.#counts.get(version) ?? 0) + change);
+  }
+
+  #takeTimer(entity: Entity, id: Timer['id']): boolean {
+    const { id: machine } = this.machine;
+    if (!entity.isPending(machine, id)) return false;
+    this.prepareChange(entity);
+    entity.cancel(machine, id);
+    this.#markChanged(entity);
+    return true;
+  }
+
+  #markChanged(entity: Entity): void {
+    const { header, indexed, key } = entity;
+    entity.isChanged = true;
+    if (indexed.timers === header.timers && indexed.sessions === header.sessions) return;
+    this.#rows.updateIndexes(key, indexed, header);
+    entity.indexed = { sessions: header.sessions, timers: header.timers };
+  }
+
+  /** Writes the row of a changed entity, and returns its record. */
+  #save(entity: Entity): Uint8Array | undefined {
+    if (!entity.isChanged) return undefined;
+    const record = entity.encode();
+    this.#rows.set(entity.key, record);
+    entity.isChanged = false;
+    this.#cache.resize(entity, record.length);
+    if (record.length > this.#largeBytes) {
+      this.#largeBytes = 2 * record.length;
+      this.#options.onLarge?.({ machine: this.machine.name, key: entity.key, bytes: record.length });
+    }
+    return record;
+  }
+
+  /** An entity that cannot be encoded stays awake. The next snapshot reports it. */
+  #trySave(entity: Entity): boolean {
+    try {
+      this.#save(entity);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+}

@@ -1,0 +1,94 @@
+import { ByteReader, ByteWriter, DecoraftError, type Principal } from '../../../base/index.js';
+import {
+  type OperationId,
+  readPrincipal,
+  type SessionId,
+  type TimerId,
+  writePrincipal,
+} from '../../../protocol/index.js';
+
+/** A timer of one entity. Its arguments start with the key. */
+export interface EntityTimer {
+  readonly id: TimerId;
+  readonly dueMs: number;
+  readonly operation: OperationId;
+  readonly args: Uint8Array;
+  readonly principal?: Principal;
+}
+
+/** Everything about an entity except its fields. */
+export interface EntityHeader {
+  /** The version of the machine that wrote the fields. */
+  version: number;
+  nextTimer: TimerId;
+  /** In order of their IDs. */
+  timers: readonly EntityTimer[];
+  /** The sessions whose end calls `sessionEnded()`. */
+  sessions: readonly SessionId[];
+  /** Declared fields that a command has deleted. Other missing fields are newer than the record. */
+  deletedFields: readonly string[];
+}
+
+/** An entity as it sleeps, and as snapshots contain it. */
+export interface EntityRecord {
+  readonly header: EntityHeader;
+  /** Encoded like the state of a single machine. */
+  readonly state: Uint8Array;
+}
+
+const FORMAT = 1;
+
+export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
+  const { deletedFields, nextTimer, sessions, timers, version } = header;
+  const writer = new ByteWriter(state.length + 32).u8(FORMAT).u32(version).u53(nextTimer);
+  writer.u32(timers.length);
+  for (const { args, dueMs, id, operation, principal } of timers) {
+    writer
+      .u53(id)
+      .f64(dueMs)
+      .u32(operation)
+      .bytes(args)
+      .u8(principal ? 1 : 0);
+    if (principal) writePrincipal(writer, principal);
+  }
+  writer.u32(sessions.length);
+  for (const session of sessions) writer.u53(session);
+  writer.u32(deletedFields.length);
+  for (const field of deletedFields) writer.text(field);
+  return writer.raw(state).finish();
+}
+
+/** The result shares memory with `bytes`. @throws DecoraftError For invalid bytes. */
+export function decodeRecord(bytes: Uint8Array): EntityRecord {
+  const reader = new ByteReader(bytes);
+  const format = reader.u8();
+  if (format !== FORMAT) throw new DecoraftError('Corrupted', `an entity has the unknown format ${format}`);
+  const readList = <Item>(read: () => Item): Item[] => {
+    const items: Item[] = [];
+    for (let left = reader.u32(); left > 0; left--) items.push(read());
+    return items;
+  };
+  const header = {
+    version: reader.u32(),
+    nextTimer: reader.u53() as TimerId,
+    timers: readList(() => readTimer(reader)),
+    sessions: readList(() => reader.u53() as SessionId),
+    deletedFields: readList(() => reader.text()),
+  };
+  return { header, state: reader.rest() };
+}
+
+function readTimer(reader: ByteReader): EntityTimer {
+  const timer = {
+    id: reader.u53() as TimerId,
+    dueMs: reader.f64(),
+    operation: reader.u32() as OperationId,
+    args: reader.bytes(),
+  };
+  return reader.u8() === 0 ? timer : { ...timer, principal: readPrincipal(reader) };
+}
+
+/** Returns when the next timer is due; Infinity if there is none. */
+export function getNextDueMs({ timers }: Pick<EntityHeader, 'timers'>): number {
+  return timers.reduce((earliestMs, { dueMs }) => Math.min(earliestMs, dueMs), Infinity);
+}

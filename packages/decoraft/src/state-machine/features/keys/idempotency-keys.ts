@@ -1,0 +1,196 @@
+/**
+ * The outcomes of commands with idempotency keys: see `keyed-calls.ts` of `protocol/`. The fields and numbers
+ * in this file are part of the log's semantics: a change needs a new `version`.
+ */
+import { createRefusal, DecoraftError } from '../../../base/index.js';
+import { bytesToKey, type KeyedCall, keyToBytes, ONCE, type Outcome } from '../../../protocol/index.js';
+import { cmd } from '../../api/decorators.js';
+import { StateMachine, type ValueCodec } from '../../api/machine.js';
+import { defineOperations } from '../../replica/machines/registration.js';
+
+const MAX_AGE_MS = 24 * 3_600_000;
+/** A younger key is never removed to make room: its principal must wait instead. */
+const MIN_AGE_MS = 5 * 60_000;
+const MAX_BYTES = 128 * 2 ** 20;
+/** With less room than this, the keys of other principals are removed too. */
+const LOW_BYTES = MAX_BYTES / 16;
+const MAX_RESULT_BYTES = 16_384;
+/** The memory of a key in addition to its texts. */
+const KEY_BYTES = 256;
+/** Per command. Frees more than the largest result takes. */
+const MAX_REMOVALS = 128;
+
+export interface Kept {
+  readonly principal: string;
+  readonly key: string;
+  /** Identifies the operation and its arguments. */
+  readonly request: string;
+  readonly time: number;
+  readonly status: 'value' | 'too-large' | Extract<Outcome, { kind: 'error' }>['code'];
+  /** The encoded result, or the encoded code that the method has thrown. One character per byte. */
+  readonly result: string;
+  /** The number of the principal's next key. */
+  next: number;
+}
+
+interface Owner {
+  bytes: number;
+  /** The numbers of its oldest and newest key. */
+  first: number;
+  last: number;
+}
+
+/** A command with its key, at its entry. */
+export interface KeyedCommand extends KeyedCall {
+  readonly principal: string;
+  readonly time: number;
+}
+
+/** Keeps each key for a day if there is room. A principal never holds more than is free. */
+export class IdempotencyKeys extends StateMachine {
+  /** By number, which rises with the time. */
+  private kept = new Map<number, Kept>();
+  /** By {@link getId}. */
+  private numbers = new Map<string, number>();
+  private owners = new Map<string, Owner>();
+  private bytes = 0;
+  /** No key has a lower number. */
+  private oldest = 0;
+  private count = 0;
+
+  /** `CommandRunner` runs the command inside the arguments instead. */
+  @cmd once(): void {}
+
+  /** Removes some keys that have expired, or whose room is needed. */
+  makeRoom({ principal, time }: KeyedCommand): void {
+    for (let left = MAX_REMOVALS; left > 0 && this.oldest < this.count; left--) {
+      const oldest = this.kept.get(this.oldest);
+      const ageMs = MAX_BYTES - this.bytes < LOW_BYTES ? MIN_AGE_MS : MAX_AGE_MS;
+      if (oldest && time - oldest.time < ageMs) break;
+      if (oldest) this.removeOldest(oldest.principal);
+      this.oldest += 1;
+    }
+    for (let left = MAX_REMOVALS; left > 0 && this.isFull(principal); left--) {
+      if (this.getWaitMs(principal, time) > 0) break;
+      this.removeOldest(principal);
+    }
+  }
+
+  has(command: Pick<KeyedCommand, 'key' | 'principal'>): boolean {
+    return this.numbers.has(getId(command));
+  }
+
+  /**
+   * Returns the outcome of the first command with this key; `undefined` if the key is new.
+   *
+   * @throws DecoraftError `CommandRejected` if that was another command, or has failed; `ResultTooLarge`;
+   *   `Overloaded` if there is no room for a new key.
+   */
+  find(command: KeyedCommand, codec: ValueCodec): Outcome | undefined {
+    const { key, principal, time } = command;
+    const kept = this.kept.get(this.numbers.get(getId(command)) ?? -1);
+    if (!kept && !this.isFull(principal)) return undefined;
+    if (!kept) {
+      const retryAfterMs = Math.max(1, this.getWaitMs(principal, time));
+      const message = `${JSON.stringify(principal)} has used its share of the idempotency keys; retry in ${retryAfterMs} ms`;
+      throw createRefusal('Overloaded', message, { retryAfterMs });
+    }
+    const first = `the first command with the idempotency key ${JSON.stringify(key)}`;
+    if (kept.request !== getRequest(command)) {
+      const message = `${first} had another name or other arguments; use a new key for each command`;
+      throw new DecoraftError('CommandRejected', message, {
+        data: { message, code: 'IdempotencyKeyReused' },
+      });
+    }
+    if (kept.status === 'value') return { kind: 'value', value: keyToBytes(kept.result) };
+    if (kept.status === 'too-large') {
+      const message = `${first} was executed, but only results up to ${MAX_RESULT_BYTES} bytes are kept; query the state`;
+      throw new DecoraftError('ResultTooLarge', message);
+    }
+    const message = `${first} has failed; use a new key to try again`;
+    const code = kept.result === '' ? undefined : codec.decode(keyToBytes(kept.result));
+    throw new DecoraftError(kept.status, message, { data: { message, ...(code !== undefined && { code }) } });
+  }
+
+  /** Keeps the outcome of a new key, unless it tells the caller to repeat the command. */
+  keep(command: KeyedCommand, outcome: Outcome, codec: ValueCodec): void {
+    if (outcome.kind === 'error' && ['SchemaMismatch', 'Overloaded', 'Moved'].includes(outcome.code)) return;
+    const { key, principal, time } = command;
+    this.insert({ principal, key, request: getRequest(command), time, ...reduce(outcome, codec), next: -1 });
+  }
+
+  /** Returns the keys among `limit` numbers from `first` on, and the number after them. */
+  list(first: number, limit: number): { kept: readonly Kept[]; next: number; isComplete: boolean } {
+    const start = Math.max(first, this.oldest);
+    const next = Math.min(start + limit, this.count);
+    const kept = Array.from({ length: next - start }, (_, at) => this.kept.get(start + at) ?? []).flat();
+    return { kept, next, isComplete: next === this.count };
+  }
+
+  /** Keeps a key from the parent of this group: a retry may reach either. */
+  adopt(kept: Kept): void {
+    if (!this.has(kept)) this.insert({ ...kept, next: -1 });
+  }
+
+  private insert(kept: Kept): void {
+    const { principal } = kept;
+    const number = this.count++;
+    const owner = this.owners.get(principal);
+    const bytes = countBytes(kept);
+    if (owner) {
+      this.kept.get(owner.last)!.next = number;
+      owner.last = number;
+      owner.bytes += bytes;
+    } else {
+      this.owners.set(principal, { bytes, first: number, last: number });
+    }
+    this.kept.set(number, kept);
+    this.numbers.set(getId(kept), number);
+    this.bytes += bytes;
+  }
+
+  private isFull(principal: string): boolean {
+    return (this.owners.get(principal)?.bytes ?? 0) >= MAX_BYTES - this.bytes;
+  }
+
+  /** Returns the time until the oldest key of a principal may be removed. */
+  private getWaitMs(principal: string, time: number): number {
+    const owner = this.owners.get(principal);
+    return owner ? Math.ceil(this.kept.get(owner.first)!.time + MIN_AGE_MS - time) : MIN_AGE_MS;
+  }
+
+  private removeOldest(principal: string): void {
+    const owner = this.owners.get(principal)!;
+    const kept = this.kept.get(owner.first)!;
+    this.kept.delete(owner.first);
+    this.numbers.delete(getId(kept));
+    this.bytes -= countBytes(kept);
+    owner.bytes -= countBytes(kept);
+    owner.first = kept.next;
+    if (owner.bytes === 0) this.owners.delete(principal);
+  }
+}
+
+defineOperations(IdempotencyKeys, { format: 1, machine: 'IdempotencyKeys', operations: [ONCE], types: {} });
+
+const getId = ({ key, principal }: Pick<Kept, 'key' | 'principal'>): string =>
+  `${principal.length}/${principal}${key}`;
+
+const getRequest = ({ call, fingerprint }: KeyedCall): string =>
+  `${call.machine}/${call.operation}/${fingerprint}`;
+
+const countBytes = ({ key, principal, request, result }: Kept): number =>
+  KEY_BYTES + 2 * (key.length + principal.length) + request.length + result.length;
+
+/** Drops the text and the data of an error: they may differ between builds, and the state must not. */
+function reduce(outcome: Outcome, codec: ValueCodec): Pick<Kept, 'status' | 'result'> {
+  if (outcome.kind === 'value') {
+    const fits = outcome.value.length <= MAX_RESULT_BYTES;
+    return fits
+      ? { status: 'value', result: bytesToKey(outcome.value) }
+      : { status: 'too-large', result: '' };
+  }
+  const code: unknown = outcome.data.length > 0 ? Object(codec.decode(outcome.data)).code : undefined;
+  const isCode = typeof code === 'number' || (typeof code === 'string' && code.length <= KEY_BYTES);
+  return { status: outcome.code, result: isCode ? bytesToKey(codec.encode(code)) : '' };
+}

@@ -1,0 +1,416 @@
+/**
+ * Subscriptions that outlive sessions: see `named-subscriptions.ts` of `protocol/`. The numbers in this file
+ * are part of the log's semantics.
+ */
+import { compareText, DecoraftError } from '../../../base/index.js';
+import {
+  bytesToKey,
+  checkNamedSelection,
+  CONSUME_NAMED,
+  CREATE_NAMED,
+  createContract,
+  DELETE_NAMED,
+  type EventContracts,
+  type EventPosition,
+  formatPosition,
+  keyToBytes,
+  machineId,
+  MAX_NAMED_SUBSCRIPTIONS,
+  type NamedSelection,
+  type NamedSubscriptionRecord,
+  type OperationId,
+  type SessionId,
+  type StoredEvent,
+  type SubscriptionId,
+  SUBSCRIPTIONS_MACHINE,
+  type WhenFull,
+} from '../../../protocol/index.js';
+import { cmd, sub } from '../../api/decorators.js';
+import { StateMachine, type ValueCodec } from '../../api/machine.js';
+import type { DeliveryNotice } from '../../replica/entry-result.js';
+import {
+  eventPrefix,
+  getEventPrefix,
+  parseEventPrefix,
+  subscriptionKey,
+} from '../../replica/events/event-keys.js';
+import type { PublishedEvent, Subscription } from '../../replica/events/topic.js';
+import type { ActivatedOperations, ActivatedVersions } from '../../replica/machines/machine-versions.js';
+import { defineOperations, type RegisteredMachine } from '../../replica/machines/registration.js';
+import type { AgreedLimits } from '../../replica/sessions.js';
+import { NamedBacklogs } from './named-backlogs.js';
+import { NamedTopic, type PendingLimits } from './named-topic.js';
+
+/**
+ * A subscription that refuses commands ends at this multiple of its limit. Timers and `sessionEnded()` are
+ * never refused, because no caller would repeat them, so only they take it that far.
+ */
+const MAX_USED_FRACTION = 2;
+
+/** How many subscriptions may each use the limits in full. More share this total equally. */
+const FULL_SHARES = 4;
+
+/** Declares the operations and their roles, and streams the events. `NamedSubscriptions` does the rest. */
+export class SubscriptionsMachine extends StateMachine {
+  static override readonly roles = ['backend'];
+  /** A full node must admit both: consuming begins with `create`, and frees memory. */
+  static override readonly commandsThatAddData = [];
+
+  readonly #backlogs: NamedBacklogs;
+
+  @sub consume = event<() => unknown>();
+
+  constructor(backlogs = new NamedBacklogs()) {
+    super();
+    this.#backlogs = backlogs;
+  }
+
+  @cmd create(): void {}
+  @cmd delete(): void {}
+
+  override snapshot(): Generator<Uint8Array> {
+    return this.#backlogs.write();
+  }
+
+  override restore(chunks: Iterable<Uint8Array>): void {
+    this.#backlogs.read(chunks);
+  }
+}
+
+defineOperations(SubscriptionsMachine, {
+  format: 1,
+  machine: 'SubscriptionsMachine',
+  operations: [CONSUME_NAMED, CREATE_NAMED, DELETE_NAMED],
+  types: {},
+});
+
+/** A subscription without its events: see {@link NamedBacklogs}. */
+export interface NamedSnapshot extends Pick<
+  NamedTopic,
+  'acknowledged' | 'hasOverflowed' | 'selection' | 'whenFull'
+> {
+  /** By ID. */
+  readonly consumers: readonly { readonly id: SubscriptionId; readonly session: SessionId }[];
+}
+
+export interface NamedSubscriptionsOptions {
+  readonly codec: ValueCodec;
+  readonly limits: AgreedLimits;
+  readonly activations: ActivatedVersions;
+  readonly backlogs: NamedBacklogs;
+  /** Ends the consumers of a topic. */
+  readonly endConsumers: (topic: NamedTopic, error: DecoraftError) => readonly DeliveryNotice[];
+}
+
+/** An event of a command. */
+export interface NewEvent {
+  /** See {@link subscriptionKey}. */
+  readonly key: string;
+  readonly value: Uint8Array;
+}
+
+/** In the child of a split group: stands in for the named subscriptions of the root. */
+export interface EventRelay {
+  readonly isActive: boolean;
+  takes(prefix: string): boolean;
+  assertRoom(where: string, machine: number, events: readonly NewEvent[] | undefined): void;
+  publish(event: NewEvent, timeMs: number): void;
+}
+
+/** The named subscriptions of a group. Part of the replicated state: only `apply` changes it. */
+export class NamedSubscriptions {
+  relay: EventRelay | undefined;
+  /** Called when the result of {@link listEvents} may have changed, but not by a restore. */
+  onChanged: (() => void) | undefined;
+  readonly #options: NamedSubscriptionsOptions;
+  #byKey = new Map<string, NamedTopic>();
+  /** By {@link eventPrefix}, without those that have overflowed. */
+  #byEvent = new Map<string, NamedTopic[]>();
+
+  constructor(options: NamedSubscriptionsOptions) {
+    this.#options = options;
+  }
+
+  get all(): readonly NamedTopic[] {
+    return this.#options.backlogs.topics;
+  }
+
+  /** The limits of each subscription. They do not depend on what the others hold. */
+  get share(): PendingLimits {
+    return this.#getShare(this.all.length);
+  }
+
+  topic(key: string): NamedTopic | undefined {
+    return this.#byKey.get(key);
+  }
+
+  /** Whether any subscription takes events. */
+  get isActive(): boolean {
+    return this.#byEvent.size > 0 || this.relay?.isActive === true;
+  }
+
+  takes(prefix: string): boolean {
+    return this.#byEvent.has(prefix) || this.relay?.takes(prefix) === true;
+  }
+
+  /** Returns the prefixes of all events that are taken, and whether a subscription refuses commands for each. */
+  listEvents(): readonly (readonly [string, boolean])[] {
+    return Array.from(this.#byEvent, ([prefix, topics]) => [
+      prefix,
+      topics.some(({ whenFull }) => whenFull === 'refuse'),
+    ]);
+  }
+
+  /** The subscriptions that take the events of a key, or of its prefix. */
+  ofEvent(key: string): readonly NamedTopic[] {
+    return this.#byEvent.get(getEventPrefix(key)) ?? [];
+  }
+
+  /**
+   * Runs {@link CREATE_NAMED}.
+   *
+   * @throws DecoraftError `InvalidArgument` if the name has other events; `SubscriptionOverflow`; `NotFound`;
+   *   `Unimplemented` for an unknown event; `Overloaded` if the group has no room for another.
+   */
+  create(selection: NamedSelection, whenFull: WhenFull | null): EventContracts {
+    checkNamedSelection(selection);
+    const known = this.#findOpen(selection);
+    if (!known && !whenFull) throw createDeletedError(selection);
+    const table = this.#getTable(selection);
+    if (!known) this.#assertRoomForAnother();
+    const topic = known ?? createTopic(selection);
+    topic.whenFull = whenFull ?? topic.whenFull;
+    if (!known) this.#replaceAll([...this.all, topic]);
+    this.onChanged?.();
+    const contracts = selection[2].map((id) => createContract(table.operations.get(id)!, table.types));
+    return { version: table.activated.version, contracts };
+  }
+
+  /** Runs {@link DELETE_NAMED}. Returns `undefined` if there is no such subscription. */
+  delete(selection: NamedSelection): readonly DeliveryNotice[] | undefined {
+    const topic = this.#find(selection);
+    if (!topic) return undefined;
+    this.#replaceAll(this.all.filter((other) => other !== topic));
+    this.onChanged?.();
+    return this.#options.endConsumers(topic, createDeletedError(selection));
+  }
+
+  /** Returns the topic for the arguments of {@link CONSUME_NAMED}. Throws like {@link create}. */
+  getTopic(selection: NamedSelection, version: number): NamedTopic {
+    const [name, machine] = selection;
+    const topic = this.#findOpen(selection);
+    if (!topic) throw createDeletedError(selection);
+    if (this.#getTable(selection).activated.version === version) return topic;
+    throw new DecoraftError('Unavailable', `subscription ${name}: ${machine} was just upgraded; retry`);
+  }
+
+  /**
+   * Must be called before a client's command commits. Without `events`, refuses it if any event of the machine
+   * might not fit: for commands that cannot be rolled back, before they run.
+   *
+   * @throws DecoraftError `Overloaded`
+   */
+  assertRoom(machine: RegisteredMachine, method: string, events?: readonly NewEvent[]): void {
+    if (this.relay?.isActive) this.relay.assertRoom(`${machine.name}.${method}`, machine.id, events);
+    const { share } = this;
+    for (const topic of this.all) {
+      if (topic.machine !== machine.id || topic.whenFull !== 'refuse' || topic.hasOverflowed) continue;
+      const own = events?.filter(({ key }) => this.ofEvent(key).includes(topic));
+      if (own?.length === 0) continue;
+      const bytes = own?.reduce((sum, { key, value }) => sum + key.length + value.length, 0) ?? 1;
+      if (topic.getUsedFraction(share, own?.length ?? 1, bytes) <= 1) continue;
+      throw createFullError(topic, 'is full', `${machine.name}.${method}: `);
+    }
+  }
+
+  /** Returns a subscription that refuses commands, and has no room for an event from another group. */
+  findFull({ key }: NewEvent): NamedTopic | undefined {
+    return this.ofEvent(key).find(
+      (topic) => topic.whenFull === 'refuse' && topic.getUsedFraction(this.share) >= 1,
+    );
+  }
+
+  /** Ends the subscriptions that take an event which another group has lost. */
+  lose(prefix: string): readonly DeliveryNotice[] {
+    return this.ofEvent(prefix).flatMap((topic) => this.#overflow(topic));
+  }
+
+  /**
+   * Adds an event to the subscriptions that take it.
+   *
+   * @param notifiedBy The version of the machine, if the event comes from another group.
+   */
+  publish(
+    { key, value }: NewEvent,
+    position: EventPosition,
+    timeMs: number,
+    notifiedBy?: number,
+  ): readonly DeliveryNotice[] {
+    if (this.relay?.isActive) this.relay.publish({ key, value }, timeMs);
+    const topics = this.ofEvent(key);
+    if (topics.length === 0) return [];
+    const { activations, codec } = this.#options;
+    const { machine, operation } = parseEventPrefix(key);
+    const parameters = keyToBytes(key.slice(getEventPrefix(key).length));
+    const version = notifiedBy ?? activations.of(machine)!.activated.version;
+    const stored = codec.encode([timeMs, version, operation, parameters, value] satisfies StoredEvent);
+    return topics.flatMap((topic): readonly DeliveryNotice[] => {
+      topic.publish(position, stored);
+      const isFull = topic.getUsedFraction(this.share) > (topic.whenFull === 'end' ? 1 : MAX_USED_FRACTION);
+      return isFull ? this.#overflow(topic) : [{ kind: 'events', key: topic.key }];
+    });
+  }
+
+  /**
+   * Must be called when the group has activated a table. An event that it has removed may return in a build that
+   * only some replicas run.
+   */
+  updateEvents(): void {
+    this.#byEvent = new Map();
+    for (const topic of this.all.filter(({ hasOverflowed }) => !hasOverflowed)) {
+      const table = this.#options.activations.of(topic.machine);
+      for (const id of topic.selection[2].filter((one) => table?.operations.has(one))) {
+        const prefix = eventPrefix(topic.machine, id);
+        this.#byEvent.set(prefix, [...this.ofEvent(prefix), topic]);
+      }
+    }
+  }
+
+  /** Returns the {@link subscriptionKey} that an event of a topic was notified with. */
+  getEventKey(topic: NamedTopic, stored: PublishedEvent): string {
+    const [, , operation, parameters] = this.#decode(stored);
+    return eventPrefix(topic.machine, operation) + bytesToKey(parameters);
+  }
+
+  list(): readonly NamedSubscriptionRecord[] {
+    const { activations } = this.#options;
+    return this.all.map((topic) => {
+      const { acknowledged, first, hasOverflowed, name, selection, whenFull } = topic;
+      const operations = activations.of(topic.machine)?.operations;
+      return {
+        name,
+        machine: selection[1],
+        events: selection[2].map((id) => ({ id, name: operations?.get(id)?.name ?? `#${id}` })),
+        whenFull,
+        hasOverflowed,
+        consumers: topic.subscriptions.size,
+        ...(acknowledged && { acknowledged: formatPosition(acknowledged) }),
+        pendingEvents: topic.count,
+        pendingBytes: topic.bytes,
+        ...(first && { oldestTimeMs: this.#decode(first)[0] }),
+        usedFraction: topic.getUsedFraction(this.share),
+      };
+    });
+  }
+
+  snapshot(): readonly NamedSnapshot[] {
+    return this.all.map((topic) => {
+      const { acknowledged, hasOverflowed, selection, subscriptions, whenFull } = topic;
+      const consumers = Array.from(subscriptions, ({ id, session }) => ({ id, session }));
+      return { selection, whenFull, hasOverflowed, acknowledged, consumers };
+    });
+  }
+
+  /** Replaces all subscriptions, after `SubscriptionsMachine` was restored. Returns their consumers. */
+  restore(snapshots: readonly NamedSnapshot[]): readonly Subscription[] {
+    const topics = snapshots.map(({ consumers, selection, ...state }) => {
+      const topic = Object.assign(createTopic(selection), state);
+      for (const { id, session } of consumers) topic.subscribe(id, session);
+      return topic;
+    });
+    this.#replaceAll(topics);
+    this.#options.backlogs.install();
+    return topics.flatMap(({ subscriptions }) => [...subscriptions]);
+  }
+
+  #getShare(count: number): PendingLimits {
+    const { pendingEventBytes, pendingEvents } = this.#options.limits.current;
+    const divide = (limit: number) => Math.ceil((limit * FULL_SHARES) / Math.max(count, FULL_SHARES));
+    return { pendingEvents: divide(pendingEvents), pendingEventBytes: divide(pendingEventBytes) };
+  }
+
+  /** A new subscription must not push another over its share: that one would lose events, or refuse. */
+  #assertRoomForAnother(): void {
+    const count = this.all.length + 1;
+    if (count > MAX_NAMED_SUBSCRIPTIONS) {
+      const message = `the group has reached its limit of ${MAX_NAMED_SUBSCRIPTIONS} named subscriptions`;
+      throw new DecoraftError('Overloaded', `${message}; delete one`);
+    }
+    if (count <= FULL_SHARES) return;
+    const share = this.#getShare(count);
+    const full = this.all.find((topic) => topic.getUsedFraction(share) > 1);
+    if (full) throw createFullError(full, `would exceed its share among ${count} named subscriptions`);
+  }
+
+  #decode({ value }: PublishedEvent): StoredEvent {
+    return this.#options.codec.decode(value) as StoredEvent;
+  }
+
+  #overflow(topic: NamedTopic): readonly DeliveryNotice[] {
+    topic.overflow();
+    this.updateEvents();
+    this.onChanged?.();
+    const error = createOverflowError(topic);
+    return [{ kind: 'overflow', reason: error.message }, ...this.#options.endConsumers(topic, error)];
+  }
+
+  #find(selection: NamedSelection): NamedTopic | undefined {
+    const [name] = selection;
+    const topic = this.all.find((other) => other.name === name);
+    if (!topic || topic.key === getKey(selection)) return topic;
+    const message = `subscription ${name} exists with another machine or other events`;
+    throw new DecoraftError('InvalidArgument', `${message}; choose another name, or delete it by its name`);
+  }
+
+  #findOpen(selection: NamedSelection): NamedTopic | undefined {
+    const topic = this.#find(selection);
+    if (topic?.hasOverflowed) throw createOverflowError(topic);
+    return topic;
+  }
+
+  #getTable([name, machine, events]: NamedSelection): ActivatedOperations {
+    const table = this.#options.activations.of(machineId(machine));
+    const missing = events.find((id) => table?.operations.get(id)?.kind !== 'sub');
+    if (table && missing === undefined) return table;
+    throw new DecoraftError(
+      'Unimplemented',
+      `subscription ${name}: ${machine} has no @sub with id ${missing}`,
+    );
+  }
+
+  #replaceAll(topics: readonly NamedTopic[]): void {
+    this.#options.backlogs.topics = topics.toSorted((left, right) => compareText(left.name, right.name));
+    this.#byKey = new Map(topics.map((topic) => [topic.key, topic]));
+    this.updateEvents();
+  }
+}
+
+function getKey(selection: NamedSelection): string {
+  return subscriptionKey(SUBSCRIPTIONS_MACHINE, CONSUME_NAMED.id as OperationId, selection);
+}
+
+function createTopic(selection: NamedSelection): NamedTopic {
+  return new NamedTopic(getKey(selection), selection);
+}
+
+function createDeletedError([name]: NamedSelection): DecoraftError {
+  return new DecoraftError('NotFound', `subscription ${name} was deleted, with its events`);
+}
+
+function createFullError({ bytes, count, name }: NamedTopic, problem: string, place = ''): DecoraftError {
+  return new DecoraftError(
+    'Overloaded',
+    `${place}subscription ${name} ${problem}, with ${count} events of ${bytes} bytes; ` +
+      'start its consumer, raise the limits pendingEvents and pendingEventBytes, or delete it',
+    { data: { subscription: name } },
+  );
+}
+
+function createOverflowError({ acknowledged, name }: NamedTopic): DecoraftError {
+  const lost = acknowledged ? `the events after ${formatPosition(acknowledged)}` : 'all its events';
+  return new DecoraftError(
+    'SubscriptionOverflow',
+    `subscription ${name} has exceeded its share of pendingEvents or pendingEventBytes, and has lost ${lost}; ` +
+      'delete it, create it again, and copy the current state to its receiver',
+  );
+}

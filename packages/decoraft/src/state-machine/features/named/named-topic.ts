@@ -1,0 +1,87 @@
+import {
+  type EventPosition,
+  type GroupLimits,
+  type MachineId,
+  machineId,
+  type NamedSelection,
+  type SessionId,
+  type SubscriptionId,
+  type WhenFull,
+} from '../../../protocol/index.js';
+import { type Subscription, Topic } from '../../replica/events/topic.js';
+
+export type PendingLimits = Pick<GroupLimits, 'pendingEventBytes' | 'pendingEvents'>;
+
+/**
+ * The events of a named subscription, which stay without subscribers. Its subscriptions are its consumers:
+ * they share one position, and only the oldest receives and acknowledges events. So the IDs of active
+ * consumers rise, and are fencing tokens.
+ */
+export class NamedTopic extends Topic {
+  readonly selection: NamedSelection;
+  readonly machine: MachineId;
+  whenFull: WhenFull = 'end';
+  /** If true, the topic is empty and stays so. */
+  hasOverflowed = false;
+  /** The last acknowledged event. */
+  acknowledged: EventPosition | undefined;
+  /** The number of the first event that is not acknowledged. No earlier one is stored. */
+  #seen = 0;
+
+  constructor(key: string, selection: NamedSelection) {
+    super(key);
+    this.selection = selection;
+    this.machine = machineId(selection[1]);
+  }
+
+  get name(): string {
+    return this.selection[0];
+  }
+
+  get active(): Subscription | undefined {
+    return this.subscriptions.values().next().value;
+  }
+
+  /** The oldest stored event. */
+  get first() {
+    return this.at(this.#seen);
+  }
+
+  /** Returns the used part of the nearer limit, after further events of this number and total size. */
+  getUsedFraction({ pendingEventBytes, pendingEvents }: PendingLimits, count = 0, bytes = 0): number {
+    return Math.max((this.count + count) / pendingEvents, (this.bytes + bytes) / pendingEventBytes);
+  }
+
+  override subscribe(id: SubscriptionId, session: SessionId): Subscription {
+    const subscription = super.subscribe(id, session);
+    subscription.seen = this.#seen;
+    return subscription;
+  }
+
+  override isServed(subscription: Subscription): boolean {
+    return subscription === this.active;
+  }
+
+  override acknowledge(subscription: Subscription, position: EventPosition): void {
+    const seen = this.numberAfter(position);
+    if (seen <= this.#seen || !this.isServed(subscription)) return;
+    this.acknowledged = this.at(seen - 1)!.position;
+    this.#advance(seen);
+  }
+
+  /** Drops all events. */
+  overflow(): void {
+    this.hasOverflowed = true;
+    this.#advance(this.end);
+  }
+
+  protected override getFirstNeeded(): number {
+    return this.#seen;
+  }
+
+  #advance(seen: number): void {
+    this.#seen = seen;
+    for (const subscription of this.subscriptions) subscription.seen = seen;
+    this.trim();
+  }
+}

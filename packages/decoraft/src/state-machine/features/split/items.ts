@@ -1,0 +1,71 @@
+/** The items that neighbours exchange. They are encoded as MessagePack, and part of the log's format. */
+import type { Principal } from '../../../base/index.js';
+import type {
+  Call,
+  GroupLimits,
+  MachineDefinition,
+  MachineId,
+  SessionId,
+  SlotRange,
+} from '../../../protocol/index.js';
+import type { Kept } from '../keys/idempotency-keys.js';
+
+export type Item = CopyItem | RootItem | MessageItem | EventItem;
+
+/** From a parent to its new child, in this order. */
+export type CopyItem =
+  /** The child discards everything that it has received before. */
+  | ({ readonly kind: 'begin' } & SlotRange)
+  /** The record of an entity, or `null` if it was destroyed. A later one replaces it. */
+  | {
+      readonly kind: 'entity';
+      readonly machine: MachineId;
+      readonly key: string;
+      readonly record: Uint8Array | null;
+    }
+  | { readonly kind: 'idempotency-key'; readonly kept: Kept }
+  /** The parent has stopped serving the slots, at this log time. See `encodeTopics`. */
+  | { readonly kind: 'hand-over'; readonly timeMs: number; readonly topics: Uint8Array };
+
+/** From the root to all its descendants. */
+export type RootItem =
+  | { readonly kind: 'settings'; readonly index: number; readonly settings: Uint8Array }
+  | { readonly kind: 'session-opened'; readonly session: SharedSession }
+  | { readonly kind: 'session-ended'; readonly id: SessionId }
+  /** All sessions, by ID; the others have ended. Each is encoded alone, because one value has limited items. */
+  | { readonly kind: 'sessions'; readonly sessions: Uint8Array };
+
+export type SharedSession = readonly [id: SessionId, timeoutMs: number, principal: Principal | null];
+
+/** The state of the root that its descendants follow. */
+export interface Settings {
+  readonly limits: GroupLimits;
+  readonly areUpgradesHeld: boolean;
+  /** The machines that are not entities. They stay in the root, and receive messages there. */
+  readonly singles: readonly MachineDefinition[];
+  /** The prefixes of the events that named subscriptions take, and whether one of them refuses when full. */
+  readonly events: readonly (readonly [prefix: string, refuses: boolean])[];
+}
+
+/** See `StateMachine.send`. Passes from neighbour to neighbour until it reaches the group of its receiver. */
+export interface MessageItem extends Call {
+  readonly kind: 'message';
+  /** `null` for a single machine. */
+  readonly slot: number | null;
+  /** The version of the machine in which the call is valid; -1 if it is not. */
+  readonly version: number;
+  readonly principal: Principal | null;
+}
+
+/** From a descendant to the named subscriptions of the root. */
+export type EventItem =
+  | {
+      readonly kind: 'event';
+      /** See `subscriptionKey`. */
+      readonly key: string;
+      readonly value: Uint8Array;
+      readonly timeMs: number;
+      readonly version: number;
+    }
+  /** The descendant had no room for an event with this prefix. */
+  | { readonly kind: 'event-lost'; readonly prefix: string };

@@ -1,0 +1,165 @@
+import { createRefusal, DecoraftError } from '../../../base/index.js';
+import {
+  type ChildGroup,
+  compareKeys,
+  createMovedError,
+  getRootGroup,
+  getSlot,
+  hasSlot,
+  type Lane,
+  type MachineId,
+  MAX_PART_BYTES,
+  type SessionId,
+} from '../../../protocol/index.js';
+import type { ValueCodec } from '../../api/machine.js';
+import type { Ownership } from '../../replica/seams.js';
+import type { AgreedLimits } from '../../replica/sessions.js';
+import type { Item, RootItem } from './items.js';
+import { createShardState, type Link, type ShardState } from './shard-state.js';
+
+/** With more changed entities, the copy starts again: its child is down. Part of the log's semantics. */
+const MAX_CHANGED = 100_000;
+
+/** Says which keys a group holds, and queues items for its neighbours. See `split.ts` for the overview. */
+export class Shard implements Ownership {
+  forward: Ownership['forward'] = () => false;
+  /** Only `apply` and a restore may change it. */
+  state: ShardState = createShardState();
+  readonly #codec: ValueCodec;
+  readonly #limits: AgreedLimits;
+
+  constructor(codec: ValueCodec, limits: AgreedLimits) {
+    this.#codec = codec;
+    this.#limits = limits;
+  }
+
+  /** Whether the group has a parent, or has ever begun a split. */
+  get isSplit(): boolean {
+    const { children, copy, parent } = this.state;
+    return parent !== '' || children.length > 0 || copy !== undefined;
+  }
+
+  get isChild(): boolean {
+    return this.state.parent !== '';
+  }
+
+  get isImporting(): boolean {
+    return this.state.isImporting;
+  }
+
+  get children(): readonly ChildGroup[] {
+    return this.state.children;
+  }
+
+  holds(key: string): boolean {
+    return !this.isSplit || hasSlot(this.state, getSlot(key));
+  }
+
+  /** @throws DecoraftError `Moved`; `InvalidArgument` if the key was never here; like {@link assertReady}. */
+  assertHolds(key: string): void {
+    if (!this.isSplit) return;
+    this.assertReady();
+    const slot = getSlot(key);
+    if (hasSlot(this.state, slot)) return;
+    const child = this.#findChild(slot);
+    throw child ? createMovedError(child) : this.createRootError('hold this key');
+  }
+
+  /** @throws DecoraftError `Unavailable` until the group has received its slots, and the session. */
+  assertReady(session?: SessionId): void {
+    const { isImporting, lastSession, parent } = this.state;
+    if (parent === '') return;
+    if (isImporting) throw createRefusal('Unavailable', `the split of ${parent} has not finished; retry`);
+    if (session !== undefined && session > lastSession)
+      throw createRefusal('Unavailable', `session ${session} has not arrived from ${parent} yet; retry`);
+  }
+
+  /** @param what Completes "it does not …". */
+  createRootError(what: string): DecoraftError {
+    const root = getRootGroup(this.state.parent);
+    const message = `this group is a part of ${root}, and does not ${what}; use the group ${root}`;
+    return new DecoraftError('InvalidArgument', message);
+  }
+
+  /**
+   * Returns the neighbour on the path to a slot; `undefined` if the slot is here.
+   *
+   * @param slot `null` for the root.
+   */
+  findNextHop(slot: number | null): string | undefined {
+    if (slot !== null && hasSlot(this.state, slot)) return undefined;
+    return (slot !== null && this.#findChild(slot)?.group) || this.state.parent || undefined;
+  }
+
+  /** Returns whether the queue to a neighbour has room for another item. */
+  hasRoom(group: string, lane: Lane): boolean {
+    return (this.findLink(group, lane)?.outgoing.length ?? 0) < this.#limits.current.timers;
+  }
+
+  /** See `SchedulingGroup.assertCanSend`. */
+  readonly assertCanSend = (key: string | undefined): void => {
+    const next = this.isSplit ? this.findNextHop(key === undefined ? null : getSlot(key)) : undefined;
+    if (next === undefined || this.hasRoom(next, 'messages')) return;
+    const message = `send: ${this.#limits.current.timers} messages wait for the group ${next}; check that group, or raise the limit \`timers\``;
+    throw new DecoraftError('Overloaded', message);
+  };
+
+  /** Must be called before an entity changes. */
+  noteChange(machine: MachineId, key: string): void {
+    const { copy } = this.state;
+    if (!copy?.hasBegun || !hasSlot(copy.child, getSlot(key))) return;
+    const { changed, cursor } = copy;
+    if (cursor && (machine - cursor.machine || compareKeys(key, cursor.after)) > 0) return;
+    if (changed.add(`${machine}/${key}`).size <= MAX_CHANGED) return;
+    copy.hasBegun = false;
+    changed.clear();
+  }
+
+  findLink(group: string, lane: Lane = 'state'): Link | undefined {
+    return this.state.links.find((link) => link.group === group && link.lane === lane);
+  }
+
+  /** Like {@link findLink}, but adds a missing link to the state. */
+  getLink(group: string, lane: Lane = 'state'): Link {
+    const known = this.findLink(group, lane);
+    if (known) return known;
+    const link = {
+      group,
+      lane,
+      outgoing: [],
+      outgoingBytes: 0,
+      isOutdated: false,
+      received: 0,
+      incomplete: [],
+    };
+    this.state.links.push(link);
+    return link;
+  }
+
+  /** Queues an item. The neighbour takes each item of a lane exactly once, and in order. */
+  send(group: string, item: Item, lane?: Lane): void {
+    const link = this.getLink(group, lane);
+    const encoded = this.#codec.encode(item);
+    for (let offset = 0; offset < encoded.length; offset += MAX_PART_BYTES) {
+      const bytes = new Uint8Array(encoded.subarray(offset, offset + MAX_PART_BYTES));
+      const isLast = offset + bytes.length === encoded.length;
+      link.outgoing.push({ number: ++this.state.lastNumber, offset, isLast, bytes });
+    }
+    link.outgoingBytes += encoded.length;
+  }
+
+  /** Sends an item to all children, including one that is being copied to. */
+  sendDown(item: RootItem): void {
+    const { children, copy } = this.state;
+    for (const { group } of copy?.hasBegun ? [...children, copy.child] : children) {
+      const link = this.getLink(group);
+      // A child that is down must not fill the memory of its parent.
+      link.isOutdated ||= !this.hasRoom(group, 'state');
+      if (!link.isOutdated) this.send(group, item);
+    }
+  }
+
+  #findChild(slot: number): ChildGroup | undefined {
+    return this.state.children.find((child) => hasSlot(child, slot));
+  }
+}

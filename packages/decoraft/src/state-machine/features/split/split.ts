@@ -1,0 +1,222 @@
+/**
+ * # Splitting a group
+ *
+ * The child is an ordinary new group, on any nodes. Its state passes through both logs, as items in
+ * a queue that is part of the parent's state. So a crash, a snapshot or a change of members needs no special case.
+ *
+ * 1. **Copy.** The parent serves on, and sends the entities of the upper slots in steps. An entity that changes
+ *    afterwards is sent again.
+ * 2. **Hand-over.** In one entry, the parent sends the last changes, the pending messages and the subscriptions
+ *    with their unread events. From that entry on, it replies `Moved`. The child serves nothing until it has
+ *    applied the last of these items, so no key ever has two owners.
+ * 3. **Purge.** The parent deletes the entities in steps, then takes a snapshot.
+ *
+ * The child's log starts far above the parent's index, so event positions and fencing tokens never go back.
+ *
+ * The queues stay. `messages.ts` passes messages through them, and `root.ts` sessions and settings down, and
+ * the events of named subscriptions up. `exchange.ts` applies the entries. The leader's part, which only carries
+ * bytes, is `server/placement/courier.ts`.
+ *
+ * The numbers in this folder are part of the log's semantics: never change them.
+ */
+import { DecoraftError } from '../../../base/index.js';
+import {
+  type ChildGroup,
+  getSlot,
+  hasSlot,
+  type MachineId,
+  MAX_PART_BYTES,
+} from '../../../protocol/index.js';
+import { parseEventParameters, parseEventPrefix } from '../../replica/events/event-keys.js';
+import { decodeTopics, encodeTopics } from '../../replica/snapshot/replica-snapshot.js';
+import type { EntityStore } from '../entities/entity-store.js';
+import type { CopyItem } from './items.js';
+import type { MessageRouter } from './messages.js';
+import type { ShardParts } from './parts.js';
+import type { RootState } from './root.js';
+import type { Copy, Cursor } from './shard-state.js';
+
+/** The keys that one step of a copy or purge visits. */
+const KEYS_PER_STEP = 500;
+/** Higher, so that a copy keeps up with the commands between two steps. */
+const CHANGES_PER_STEP = 4_096;
+/** A step stops adding changes at this size of the queue, and other entities at twice that. */
+const STEP_BYTES = MAX_PART_BYTES;
+/** With more changes, the hand-over waits: every replica holds the queue in memory, and moved keys wait for it. */
+const HAND_OVER_BYTES = 64 * 2 ** 20;
+const PURGE_INTERVAL_MS = 20;
+
+const createCursor = (): Cursor => ({ machine: 0 as MachineId, after: '' });
+
+/** Both sides of a split. */
+export class Splitter {
+  readonly #parts: ShardParts;
+  readonly #messages: MessageRouter;
+  readonly #root: RootState;
+
+  constructor(parts: ShardParts, messages: MessageRouter, root: RootState) {
+    this.#parts = parts;
+    this.#messages = messages;
+    this.#root = root;
+  }
+
+  /** Has no effect if the group already has that child. @throws DecoraftError `InvalidArgument` */
+  start(group: string, from: number): void {
+    const { shard } = this.#parts;
+    const { state } = shard;
+    if (state.copy?.child.group === group || state.children.some((child) => child.group === group)) return;
+    if (state.isImporting || state.copy || !hasSlot(state, from)) {
+      const message = `cannot split at slot ${from}: the group holds ${state.from} to ${state.to}, or is in another split`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    const child = { group, from, to: state.to };
+    state.copy = { child, hasBegun: false, cursor: undefined, changed: new Set(), nextKept: 0 };
+    shard.getLink(group);
+  }
+
+  /**
+   * Continues the copy after the child has confirmed a delivery.
+   *
+   * @param mayHandOver Whether the child runs the same versions of the classes.
+   * @throws DecoraftError If an entity cannot be encoded. The next step tries again.
+   */
+  step(copy: Copy, mayHandOver: boolean, timeMs: number): void {
+    const { keyed, shard } = this.#parts;
+    if (!copy.hasBegun) return this.#begin(copy);
+    const link = shard.getLink(copy.child.group);
+    // The sessions must arrive before their subscriptions.
+    if (link.isOutdated || link.outgoingBytes >= STEP_BYTES || link.outgoing.length >= KEYS_PER_STEP) return;
+    this.#sendChanges(copy, CHANGES_PER_STEP, () => link.outgoingBytes < STEP_BYTES);
+    if (copy.cursor) {
+      const hasMore = this.#visit(copy.cursor, (store, key) => {
+        if (hasSlot(copy.child, getSlot(key))) this.#sendEntity(copy.child, store, key);
+        return link.outgoingBytes < 2 * STEP_BYTES;
+      });
+      if (!hasMore) copy.cursor = undefined;
+      return;
+    }
+    const { isComplete, kept, next } = keyed.state.list(copy.nextKept, KEYS_PER_STEP);
+    for (const one of kept) shard.send(copy.child.group, { kind: 'idempotency-key', kept: one });
+    copy.nextKept = next;
+    if (isComplete && mayHandOver) this.#handOver(copy, timeMs);
+  }
+
+  /** Deletes some entities that a child has received, if that is due. */
+  purgeSome(timeMs: number, index: number): void {
+    const { effects, shard } = this.#parts;
+    const { state } = shard;
+    if (!state.purge || state.purge.dueMs > timeMs) return;
+    const hasMore = this.#visit(state.purge.cursor, (store, key) => {
+      store.purge(key);
+      return true;
+    });
+    state.purge.dueMs = timeMs + PURGE_INTERVAL_MS;
+    if (hasMore) return;
+    state.purge = undefined;
+    for (const store of this.#parts.entities.values()) store.endPurge();
+    effects.addEffects([{ kind: 'entities-purged', index }]);
+  }
+
+  /** The child's side. @returns The condition that the item waits for, if it was not taken. */
+  receive(item: CopyItem): string | undefined {
+    const { advanceTime, keyed, machines, sessions, shard, subscriptions, timers } = this.#parts;
+    const { state } = shard;
+    if (!state.isImporting) return 'a group that holds no entities, but this one has finished its split';
+    if (item.kind === 'begin') {
+      Object.assign(state, { from: item.from, to: item.to, lastSession: 0 });
+      for (const store of this.#parts.entities.values()) if (store.status.count > 0) store.install(false);
+      sessions.restore([]);
+      timers.restore([]);
+    } else if (item.kind === 'entity') {
+      const store = machines.activations.of(item.machine) && this.#parts.entities.get(item.machine);
+      if (!store) return `a build with the entities of ID ${item.machine}`;
+      store.replace(item.key, item.record ? new Uint8Array(item.record) : undefined);
+    } else if (item.kind === 'idempotency-key') {
+      keyed.change((keys) => keys.adopt(item.kept));
+    } else {
+      state.isImporting = false;
+      advanceTime(item.timeMs);
+      subscriptions.restore({ topics: decodeTopics(item.topics), ended: [] });
+      // A restore from a backup ends all sessions, but keeps the queues.
+      for (const { id, session } of Array.from(subscriptions.all()))
+        if (!sessions.get(session)) subscriptions.remove(id, session);
+      for (const store of this.#parts.entities.values())
+        if (store.status.outdated > 0) store.beginMigration();
+    }
+    return undefined;
+  }
+
+  #begin(copy: Copy): void {
+    const { shard } = this.#parts;
+    const { from, group, to } = copy.child;
+    this.#root.announceSettings();
+    Object.assign(shard.getLink(group), { outgoing: [], outgoingBytes: 0 });
+    Object.assign(copy, { hasBegun: true, cursor: createCursor(), nextKept: 0 });
+    copy.changed.clear();
+    shard.send(group, { kind: 'begin', from, to });
+    this.#root.update(group);
+  }
+
+  #handOver(copy: Copy, timeMs: number): void {
+    const { effects, machines, shard, subscriptions } = this.#parts;
+    const { child } = copy;
+    const link = shard.getLink(child.group);
+    // The only part that may throw.
+    this.#sendChanges(copy, Infinity, () => link.outgoingBytes < HAND_OVER_BYTES);
+    if (copy.changed.size > 0) return;
+    this.#messages.sendPending(child);
+    const { notices, topics } = subscriptions.extract((key) => {
+      if (!this.#parts.entities.has(parseEventPrefix(key).machine)) return false;
+      return hasSlot(child, getSlot(parseEventParameters(key)[0] as string));
+    });
+    shard.send(child.group, { kind: 'hand-over', timeMs, topics: encodeTopics(topics) });
+    shard.state.children.push(child);
+    Object.assign(shard.state, {
+      to: child.from,
+      copy: undefined,
+      purge: { cursor: createCursor(), dueMs: 0 },
+    });
+    for (const store of this.#parts.entities.values()) store.beginPurge();
+    effects.addNotices(notices);
+    machines.invalidateLiveQueries();
+  }
+
+  #sendChanges({ changed, child }: Copy, limit: number, hasRoom: () => boolean): void {
+    let left = limit;
+    for (const entity of changed) {
+      if (left-- === 0 || !hasRoom()) return;
+      const end = entity.indexOf('/');
+      const store = this.#parts.entities.get(Number(entity.slice(0, end)) as MachineId)!;
+      this.#sendEntity(child, store, entity.slice(end + 1));
+      changed.delete(entity);
+    }
+  }
+
+  #sendEntity({ group }: ChildGroup, store: EntityStore, key: string): void {
+    const record = store.readRecord(key) ?? null;
+    this.#parts.shard.send(group, { kind: 'entity', machine: store.machine.id, key, record });
+  }
+
+  /**
+   * Advances a cursor over the stored entities, until `visit` returns false or a step is full.
+   *
+   * @returns False at the end.
+   */
+  #visit(cursor: Cursor, visit: (store: EntityStore, key: string) => boolean): boolean {
+    const { activations } = this.#parts.machines;
+    const { entities } = this.#parts;
+    for (const [machine, store] of entities) {
+      // Only some replicas may have a machine that is not activated.
+      if (machine < cursor.machine || !activations.of(machine)) continue;
+      if (machine > cursor.machine) Object.assign(cursor, { machine, after: '' });
+      const keys = store.listStored(cursor.after, KEYS_PER_STEP);
+      for (const key of keys) {
+        const hasRoom = visit(store, key);
+        cursor.after = key;
+        if (!hasRoom) return true;
+      }
+      if (keys.length === KEYS_PER_STEP) return true;
+    }
+    return false;
+  }
+}

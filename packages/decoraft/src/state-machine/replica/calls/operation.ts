@@ -1,0 +1,240 @@
+import {
+  DecoraftError,
+  forbidContext,
+  getErrorMessage,
+  getErrorMessageWithoutCode,
+  isThenable,
+} from '../../../base/index.js';
+import {
+  type ArgumentsEncoder,
+  type CallTarget,
+  checkArguments,
+  createArgumentsEncoder,
+  type InputParameter,
+  type Operation,
+  parseInput,
+  prependContractHash,
+  readCall,
+  readContractHash,
+} from '../../../protocol/index.js';
+import type { ValueCodec } from '../../api/machine.js';
+import { ABORTED } from '../../state/undo-log.js';
+import type { Instances } from '../machines/instances.js';
+import type { ActivatedOperations, RunnableVersion } from '../machines/machine-versions.js';
+import type { CallTable, RegisteredMachine } from '../machines/registration.js';
+
+/** Measures the runs of a command or query method. Must not throw or touch the state. */
+export interface CommandObserver {
+  started(): void;
+  ended(hasFailed: boolean): void;
+}
+
+/** Code of a machine that runs as a transaction: a `@cmd` method, or `sessionEnded()`. */
+export interface CommandMethod {
+  readonly machine: RunnableVersion;
+  readonly name: string;
+  readonly observer: CommandObserver | undefined;
+  /**
+   * Calls the method of `self`, which is the machine or a copy of it. May be called again for the same
+   * command.
+   *
+   * @returns The encoded result.
+   */
+  run(self: RegisteredMachine, args: Uint8Array): Uint8Array;
+}
+
+export interface BoundOperationOptions {
+  readonly machine: RunnableVersion;
+  readonly instances: Instances;
+  /** The table that the group has activated. `undefined` for a query, which uses that of its class. */
+  readonly activated: ActivatedOperations | undefined;
+  readonly operation: Operation;
+  readonly codec: ValueCodec;
+  readonly observer: CommandObserver | undefined;
+}
+
+interface Input {
+  readonly parameters: readonly InputParameter[];
+  readonly encode: ArgumentsEncoder | undefined;
+  /** The output or the error, by the arguments of each pending request. */
+  readonly results: WeakMap<Uint8Array, Uint8Array | DecoraftError>;
+}
+
+/**
+ * An operation of a registered machine, with everything that is the same for all its calls. Valid until the
+ * group activates another table or restores a snapshot.
+ */
+export class BoundOperation implements CommandMethod, CallTarget {
+  readonly machine: RunnableVersion;
+  readonly instances: Instances;
+  readonly operation: Operation;
+  readonly types: CallTable['types'];
+  /** The activated name, for messages: they must be equal on all replicas. */
+  readonly name: string;
+  readonly where: string;
+  readonly observer: CommandObserver | undefined;
+  /** The same operation in the class of this build, which may have renamed or retired it. */
+  readonly own: Operation;
+  readonly #readOptions: Parameters<typeof readCall>[2];
+  readonly #codec: ValueCodec;
+  /** Set if the method has `input` schemas. */
+  readonly #input: Input | undefined;
+
+  constructor({ activated, codec, instances, machine, observer, operation }: BoundOperationOptions) {
+    this.instances = instances;
+    this.machine = machine;
+    this.operation = operation;
+    this.types = (activated ?? machine).types;
+    this.name = operation.name;
+    this.where = `${machine.name}.${operation.name}`;
+    this.observer = observer;
+    this.own = machine.operations.get(operation.id) ?? operation;
+    this.#readOptions = { decode: this.#decode, keepsUndeclared: operation.kind !== 'qry' };
+    this.#codec = codec;
+    // The group may not have activated the latest parameters of this build yet.
+    const parameters = machine.inputs
+      .get(operation.id)
+      ?.filter(({ at, isRest }) => (isRest ? operation.rest : at < operation.parameters.length));
+    this.#input = parameters && {
+      parameters,
+      encode: createArgumentsEncoder(operation, this.types),
+      results: new WeakMap(),
+    };
+  }
+
+  /**
+   * Runs the `input` schemas on the arguments of a new call, and returns their encoded output; without
+   * schemas, `args` itself. Runs them only once for each request, however often it is checked.
+   *
+   * @param onRefused Returns the result for arguments that the schemas refuse. By default, that throws.
+   * @throws DecoraftError Like {@link readNew} and `parseInput`.
+   */
+  parse(args: Uint8Array, onRefused?: () => Uint8Array): Uint8Array {
+    const input = this.#input;
+    if (!input) return args;
+    let result = input.results.get(args);
+    if (!result) {
+      try {
+        result = this.#encodeOutput(
+          input,
+          parseInput(input.parameters, this.readNew(args), this.where),
+          args,
+        );
+      } catch (thrown) {
+        result = DecoraftError.from(thrown);
+      }
+      input.results.set(args, result);
+    }
+    if (result instanceof Uint8Array) return result;
+    if (onRefused) return onRefused();
+    throw result;
+  }
+
+  /** Checks that every replica can decode the output, and keeps the contract of the caller. */
+  #encodeOutput({ encode }: Input, output: readonly unknown[], args: Uint8Array): Uint8Array {
+    try {
+      const declared = checkArguments(this.operation, this.types, output, this.where);
+      const encoded = encode?.(declared) ?? this.#codec.encode(declared);
+      const hash = readContractHash(args);
+      return this.check(hash === undefined ? encoded : prependContractHash(hash, encoded));
+    } catch (cause) {
+      const message = `${getErrorMessageWithoutCode(cause)}, in the output of the input schema; make the schema return the type of the parameter`;
+      throw new DecoraftError('InvalidArgument', message, { cause });
+    }
+  }
+
+  /**
+   * Decodes and validates the arguments of a call that has just arrived, and drops their undeclared
+   * properties.
+   *
+   * @throws DecoraftError `SchemaMismatch` or `InvalidArgument`
+   */
+  readNew(args: Uint8Array): readonly unknown[] {
+    return readCall(this, args, { decode: this.#decode });
+  }
+
+  /**
+   * Like {@link readNew}, but returns the bytes to log: `args` itself, unless it has undeclared properties.
+   */
+  check(args: Uint8Array): Uint8Array {
+    // Only MessagePack can hold undeclared properties.
+    let decoded: unknown;
+    const decode = (bytes: Uint8Array): unknown => (decoded = this.#codec.decode(bytes));
+    const declared = readCall(this, args, { decode, isCheckOnly: true });
+    if (decoded === undefined || decoded === declared) return args;
+    const hash = readContractHash(args);
+    const encoded = this.#codec.encode(declared);
+    return hash === undefined ? encoded : prependContractHash(hash, encoded);
+  }
+
+  /** Like {@link readNew}, for a call that was accepted earlier. */
+  read(args: Uint8Array): readonly unknown[] {
+    return readCall(this, args, this.#readOptions);
+  }
+
+  /** A method may keep or change its arguments, so each run decodes its own. */
+  run(self: RegisteredMachine, args: Uint8Array): Uint8Array {
+    return this.call(self, this.read(args));
+  }
+
+  /** Like {@link run}, with decoded arguments. Throws like {@link callMethod}. */
+  call(self: RegisteredMachine, args: readonly unknown[]): Uint8Array {
+    const result = callMethod(self, this.own.name, this.instances.keys ? args.slice(1) : args, this.where);
+    if (isThenable(result)) throw createPromiseError(this.where, `a @${this.operation.kind}`);
+    return this.#codec.encode(result);
+  }
+
+  readonly #decode = (bytes: Uint8Array): unknown => this.#codec.decode(bytes);
+}
+
+/**
+ * Calls `sessionEnded()` of a machine. Throws like {@link callMethod}.
+ *
+ * @returns Whether the machine holds more items for the session.
+ */
+export function callSessionEnded(self: RegisteredMachine, session: number, limit: number): boolean {
+  const where = `${self.name}.sessionEnded`;
+  const result = callMethod(self, 'sessionEnded', [session, limit], where);
+  if (isThenable(result)) throw createPromiseError(where, 'it');
+  return result === 'more';
+}
+
+/** Returns the method or event of that name. */
+export function getMachineMember({ instance }: RegisteredMachine, name: string): unknown {
+  return (instance as unknown as Record<string, unknown>)[name];
+}
+
+type Method = (...args: readonly unknown[]) => unknown;
+
+/**
+ * Calls a user's method. Errors that it throws keep their message, code and data.
+ *
+ * @throws DecoraftError `CommandRejected`
+ */
+function callMethod(self: RegisteredMachine, name: string, args: readonly unknown[], where: string): unknown {
+  try {
+    const method = getMachineMember(self, name) as Method;
+    return forbidContext(where, () => method.apply(self.instance, args as unknown[]));
+  } catch (thrown) {
+    if (thrown === ABORTED) throw thrown;
+    throw new DecoraftError('CommandRejected', `${where}: ${getErrorMessage(thrown)}`, {
+      cause: thrown,
+      data: getErrorData(thrown),
+    });
+  }
+}
+
+/** The parts of an error that are sent to the caller: its message and, if present, `code` and `data`. */
+function getErrorData(thrown: unknown): Readonly<Record<string, unknown>> {
+  if (!(thrown instanceof Error)) return { message: String(thrown) };
+  const { code, data } = thrown as { code?: unknown; data?: unknown };
+  return {
+    message: thrown.message,
+    ...(typeof code === 'string' || typeof code === 'number' ? { code } : {}),
+    ...(data === undefined ? {} : { data }),
+  };
+}
+
+function createPromiseError(where: string, what: string): DecoraftError {
+  return new DecoraftError('CommandRejected', `${where} returned a promise: ${what} must be synchronous`);
+}

@@ -1,0 +1,365 @@
+import { DecoraftError, NO_BYTES, type Principal, stableHash } from '../../../base/index.js';
+import {
+  type Call,
+  type EventPosition,
+  isSystemMachine,
+  type MachineId,
+  type Operation,
+  type OperationId,
+  type Outcome,
+  type SessionId,
+} from '../../../protocol/index.js';
+import { bindEvent } from '../../api/event.js';
+import { setRunning, type ValueCodec } from '../../api/machine.js';
+import {
+  type CommandExecution,
+  DoubleExecutionVerifier,
+  type NondeterministicCommand,
+} from '../../features/checks/determinism-check.js';
+import { ABORTED, type UndoLog } from '../../state/undo-log.js';
+import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from '../entry-result.js';
+import { subscriptionKey } from '../events/event-keys.js';
+import type { Subscriptions } from '../events/subscriptions.js';
+import type { Execute } from '../machines/instances.js';
+import type { RunnableVersion } from '../machines/machine-versions.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { Steps } from '../pausable.js';
+import type { EventSink, Ownership, RunCommand } from '../seams.js';
+import type { Session } from '../sessions.js';
+import type { Timer, Timers } from '../timers.js';
+import type { MachineDispatcher } from './machine-dispatcher.js';
+import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
+import { type CommandPosition, type CommandRun, RunningCommand } from './running-command.js';
+import { type ChangeObservers, runTransaction } from './transaction.js';
+
+/** Receives each command of a client or timer after its run. Must not throw or touch the state. */
+export type CommandListener = (call: Call, position: CommandPosition, outcome: Outcome) => void;
+
+type CommandBody = (bound: BoundOperation, args: Uint8Array, position: CommandPosition) => Uint8Array;
+
+export interface CommandRunnerOptions {
+  readonly codec: ValueCodec;
+  readonly machines: MachineDispatcher;
+  readonly subscriptions: Subscriptions;
+  readonly timers: Timers;
+  readonly effects: ApplyEffects;
+  readonly listeners: CommandListeners;
+  readonly ownership: Ownership;
+  readonly sink: EventSink;
+}
+
+export interface CommandListeners {
+  readonly onCommand?: CommandListener;
+  /** Called before a command runs on a machine, or on its entity with this key. Must not throw. */
+  readonly beforeChange?: (machine: MachineId, key: string | undefined) => void;
+  /**
+   * Runs every command a second time on a copy of its machine and reports differences. For development:
+   * commands take at least four times as long, more for large states, but their effects do not change. Must
+   * not throw. See `determinism-check.ts`.
+   */
+  readonly onNondeterminism?: (differed: NondeterministicCommand) => void;
+}
+
+/**
+ * Runs the commands of one entry: those of due timers first, then those in the entry or the `sessionEnded()`
+ * methods. Each is a transaction: if it throws, fields, events and timers are as before.
+ */
+export class CommandRunner {
+  /** See `Feature.commands`. */
+  readonly handlers = new Map<MachineId, RunCommand>();
+  readonly #options: CommandRunnerOptions;
+  readonly #verifier: DoubleExecutionVerifier | undefined;
+  #entry: Pick<CommandPosition, 'index' | 'term' | 'time' | 'ordinals'> = {
+    index: 0,
+    term: 0,
+    time: 0,
+    ordinals: { next: 0 },
+  };
+  /** Number of commands that have run at this entry. */
+  #count = 0;
+  #running: RunningCommand | undefined;
+
+  constructor(options: CommandRunnerOptions) {
+    const { codec, listeners } = options;
+    const { onNondeterminism } = listeners;
+    this.#options = options;
+    this.#verifier =
+      onNondeterminism &&
+      new DoubleExecutionVerifier(codec, onNondeterminism, (copy) => this.bindEvents(copy));
+  }
+
+  /** Connects the events of a machine to this runner. */
+  bindEvents(machine: RegisteredMachine): void {
+    for (const operation of machine.operations.values()) {
+      if (operation.kind === 'sub') this.#bindEvent(machine, operation);
+    }
+  }
+
+  /** The index of the entry being applied. */
+  get index(): number {
+    return this.#entry.index;
+  }
+
+  /** Starts an entry: sets the position for its commands. */
+  begin({ index, term }: LogEntry, time: number): void {
+    this.#entry = { index, term, time, ordinals: { next: 0 } };
+    this.#count = 0;
+  }
+
+  /** Takes the next position of this entry, for an event from another group. */
+  nextEventPosition(): EventPosition {
+    return { index: this.#entry.index, ordinal: this.#entry.ordinals.next++ };
+  }
+
+  /** Fires due timers, at most `limit` per machine. */
+  *fireTimers(limit: number): Steps {
+    const { ownership, timers } = this.#options;
+    const { time } = this.#entry;
+    if (timers.nextDueMs > time) return;
+    for (const timer of timers.takeDue(time, limit)) {
+      if (!ownership.forward(timer)) this.fire(timer);
+      yield;
+    }
+  }
+
+  /** Runs the command of a client or timer. Its errors are part of the outcome. */
+  run(call: Call, session: SessionId | undefined, principal: Principal | undefined, seed?: number): Outcome {
+    const handle = this.handlers.get(call.machine);
+    return handle
+      ? handle(call, session, principal, seed)
+      : this.runWith(this.#call, call, session, principal, seed);
+  }
+
+  /** Like {@link run}, with `body` in place of the machine's method. */
+  runWith(body: CommandBody, call: Call, session?: SessionId, principal?: Principal, seed?: number): Outcome {
+    const { codec, listeners, machines } = this.#options;
+    const position = this.nextPosition(session, principal, seed);
+    let outcome: Outcome;
+    try {
+      const bound = machines.resolve('cmd', call);
+      outcome = { kind: 'value', value: body(bound, call.args, position) };
+    } catch (thrown) {
+      outcome = toErrorOutcome(codec, thrown);
+    }
+    listeners.onCommand?.(call, position, outcome);
+    return outcome;
+  }
+
+  readonly #call: CommandBody = (bound, args, position) => {
+    const { instances, machine, name } = bound;
+    if (!machine.isTransactional && this.#mayRefuse(position)) this.#options.sink.assertRoom(machine, name);
+    return instances.run(bound, args, position, this.execute).result;
+  };
+
+  /** Whether a full named subscription would refuse the command. Only a client can repeat one. */
+  #mayRefuse({ seed }: CommandPosition): boolean {
+    return seed === undefined && this.#options.sink.isActive;
+  }
+
+  /**
+   * Calls `sessionEnded()` of every machine, starting with the first one that has not released everything.
+   * Their errors become effects.
+   *
+   * @param limit How many items each machine should release.
+   * @returns Whether all machines have released everything. If not, a later entry continues.
+   */
+  *endSession(ended: Session, limit: number): Steps<boolean> {
+    for (const machine of this.#options.machines.sessionListeners) {
+      if (machine.id <= ended.acknowledged) continue;
+      const release = (share: number, key?: string): boolean => this.#release(machine, ended, share, key);
+      if (yield* this.#options.machines.instancesOf(machine.id).endSession(ended.id, limit, release))
+        return false;
+      ended.acknowledged = machine.id;
+    }
+    return true;
+  }
+
+  /** Returns whether the machine, or its entity with this key, holds more. */
+  #release(
+    machine: RunnableVersion,
+    { id: session, principal }: Session,
+    limit: number,
+    key?: string,
+  ): boolean {
+    const { codec, effects, machines } = this.#options;
+    const method: CommandMethod = {
+      machine,
+      name: 'sessionEnded',
+      observer: machines.getObserver?.(machine, 'sessionEnded'),
+      run: (self) => codec.encode(callSessionEnded(self, session, limit) ? 'more' : undefined),
+    };
+    const seed = this.#createSeed(`end/${machine.id}/${session}${key === undefined ? '' : `/${key}`}`);
+    const position = this.nextPosition(session, principal, seed);
+    try {
+      const { result } = machines
+        .instancesOf(machine.id)
+        .change(key, this.execute, method, NO_BYTES, position);
+      return codec.decode(result) === 'more';
+    } catch (thrown) {
+      const { code, message } = toErrorOutcome(codec, thrown);
+      const { index } = position;
+      effects.addEffects([
+        { kind: 'session-end-failed', index, machine: machine.name, session, code, message },
+      ]);
+      return false;
+    }
+  }
+
+  /** @param owner Tells the timers of different entities apart, whose IDs may be equal. */
+  fire(timer: Timer, owner = ''): void {
+    const { effects, machines } = this.#options;
+    const outcome = this.run(
+      timer,
+      undefined,
+      timer.principal,
+      this.#createSeed(`${timer.machine}/${timer.id}${owner}`),
+    );
+    if (outcome.kind === 'value') return;
+    const { code, message } = outcome;
+    const machine = (machines.findName(timer.machine) ?? '') + owner;
+    effects.addEffects([
+      { kind: 'timer-failed', index: this.#entry.index, machine, timer: timer.id, code, message },
+    ]);
+  }
+
+  nextPosition(
+    session: SessionId | undefined,
+    principal: Principal | undefined,
+    seed: number | undefined,
+  ): CommandPosition {
+    const { index, ordinals, term, time } = this.#entry;
+    return { index, ordinal: this.#count++, ordinals, term, time, seed, session, principal };
+  }
+
+  /** Returns a position that no command has had, because commands derive new keys from it. */
+  peekPosition(session: SessionId, principal: Principal | undefined): CommandPosition {
+    const { index, term, time } = this.#entry;
+    const next = { index: index + 1, term, time: time + 1, ordinal: 0, ordinals: { next: 0 } };
+    return { ...next, seed: this.#createSeed('trial'), session, principal };
+  }
+
+  #createSeed(what: string): number {
+    return stableHash(`${this.#entry.index}/${this.#entry.term}/${what}`);
+  }
+
+  /** Runs a command, updates the live queries that it affects, and publishes its events. */
+  readonly execute: Execute = (method, args, position) => {
+    const { effects, listeners, machines, sink, subscriptions } = this.#options;
+    const { machine } = method;
+    if (machine.key === undefined) listeners.beforeChange?.(machine.id, undefined);
+    const { views, watched } = machines.prepareChange(machine);
+    const execution = watched
+      ? watched.runCommand(machine, (writes) => this.#transact(method, args, position, { views, writes }))
+      : this.#transact(method, args, position, { views });
+    for (const event of execution.notifications) {
+      const at = { index: position.index, ordinal: event.ordinal };
+      effects.addNotices(subscriptions.publish(event.key, at, event.value));
+      if (sink.isActive) effects.addNotices(sink.publish(event, at, position.time));
+    }
+    return execution;
+  };
+
+  /** Keeps the timers and events of a command only if it succeeds. */
+  #transact(
+    method: CommandMethod,
+    args: Uint8Array,
+    position: CommandPosition,
+    observers: ChangeObservers,
+  ): CommandExecution {
+    const { machine, name, observer } = method;
+    const { isTransactional, timers } = machine;
+    const firstOrdinal = position.ordinals.next;
+    const run = { machine, timers, position };
+    machine.pending.reset(machine.instance);
+    observer?.started();
+    try {
+      // Only the user's code needs the check, which copies the state.
+      const execution =
+        this.#verifier && !isSystemMachine(machine.id)
+          ? this.#verifier.run(name, run, (each) => this.#protectFields(method, args, each, observers))
+          : this.#protectFields(method, args, run, observers);
+      observer?.ended(false);
+      return execution;
+    } catch (thrown) {
+      observer?.ended(true);
+      if (isTransactional) {
+        timers.discard();
+        position.ordinals.next = firstOrdinal;
+      }
+      throw thrown;
+    } finally {
+      timers.commit(position.principal);
+    }
+  }
+
+  /** Rolls the fields back if the command throws, and records its writes. */
+  #protectFields(
+    method: CommandMethod,
+    args: Uint8Array,
+    run: CommandRun,
+    observers: ChangeObservers,
+  ): CommandExecution {
+    const { machine } = method;
+    const isCopy = run.machine !== machine;
+    if (isCopy || !machine.isTransactional) return this.attempt(method, args, run);
+    const { ordinals } = run.position;
+    const firstOrdinal = ordinals.next;
+    const attempt = (log?: UndoLog): CommandExecution => {
+      machine.timers.discard();
+      ordinals.next = firstOrdinal;
+      run.onRestarted?.();
+      try {
+        return this.attempt(method, args, run, log);
+      } catch (thrown) {
+        throw thrown === ABORTED ? thrown : detachError(this.#options.codec, thrown);
+      }
+    };
+    return runTransaction(machine, attempt, observers);
+  }
+
+  attempt(method: CommandMethod, args: Uint8Array, run: CommandRun, log?: UndoLog): CommandExecution {
+    const running = new RunningCommand(run, this.#options.machines.activations, log);
+    setRunning(run.machine.instance, (this.#running = running));
+    try {
+      const result = method.run(run.machine, args);
+      const { isDestroyed, notifications } = running;
+      // After the method, which could catch the error.
+      if (notifications.length > 0 && run.machine.isTransactional && this.#mayRefuse(run.position))
+        this.#options.sink.assertRoom(run.machine, method.name, notifications);
+      return { result, notifications, isDestroyed };
+    } finally {
+      setRunning(run.machine.instance, (this.#running = undefined));
+    }
+  }
+
+  #bindEvent(machine: RegisteredMachine, { id, name }: Operation): void {
+    const { codec, machines, subscriptions } = this.#options;
+    bindEvent(getMachineMember(machine, name), (parameters, value) => {
+      if (!this.#running) {
+        throw new DecoraftError(
+          'InvalidArgument',
+          `${machine.name}.${name}: notify() was called outside of a command`,
+        );
+      }
+      const { log, notifications, run } = this.#running;
+      // Reading the event may abort the run. That must not depend on the listeners and checks of this node.
+      for (const parameter of parameters) log?.assertReadable(parameter);
+      log?.assertReadable(value);
+      // Replicas without this event do not count it, so no replica may until the group has activated it.
+      // Until then it has no subscribers, but may have local observers.
+      const isCounted = machines.activations.of(machine.id)?.operations.has(id) !== false;
+      const { ordinals } = run.position;
+      run.onNotified?.(name, parameters, value);
+      const ordinal = isCounted ? ordinals.next++ : ordinals.next + notifications.length;
+      const notification = subscriptions.encodeIfObserved(machine.id, id as OperationId, () => {
+        const key = subscriptionKey(
+          machine.id,
+          id as OperationId,
+          machine.key === undefined ? parameters : [machine.key, ...parameters],
+        );
+        return { key, ordinal, value: codec.encode(value) };
+      });
+      if (notification) notifications.push(notification);
+    });
+  }
+}

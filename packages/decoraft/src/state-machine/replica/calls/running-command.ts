@@ -1,0 +1,88 @@
+import { ANONYMOUS, DecoraftError, type Principal, seededRandom } from '../../../base/index.js';
+import type { SessionId } from '../../../protocol/index.js';
+import type { CommandContext, Running, TimerScheduler } from '../../api/machine.js';
+import type { UndoLog } from '../../state/undo-log.js';
+import type { ActivatedVersions } from '../machines/machine-versions.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+
+/** The position and identity of a running command. */
+export interface CommandPosition {
+  readonly index: number;
+  /** See `CommandContext.ordinal`. */
+  readonly ordinal: number;
+  readonly term: number;
+  readonly time: number;
+  readonly session: SessionId | undefined;
+  readonly principal: Principal | undefined;
+  /** The seed of its random numbers. A client's command has none: its position is the seed. */
+  readonly seed: number | undefined;
+  /** Numbers the events of an entry across all commands that run at it. */
+  readonly ordinals: { next: number };
+}
+
+/** The machine, timers and position that a command runs with. */
+export interface CommandRun {
+  readonly machine: RegisteredMachine;
+  readonly timers: TimerScheduler;
+  readonly position: CommandPosition;
+  /** Called for every notified event, with or without subscribers. */
+  readonly onNotified?: (event: string, parameters: readonly unknown[], value: unknown) => void;
+  /** Called when the command starts again: its events and timer requests so far are discarded. */
+  readonly onRestarted?: () => void;
+}
+
+/** An event notified by a command. */
+export interface Notification {
+  readonly key: string;
+  readonly ordinal: number;
+  readonly value: Uint8Array;
+}
+
+/** Keeps the seeds of one batch far from those of nearby entries: 2³² divided by the golden ratio. */
+const SEED_STRIDE = 0x9e3779b9;
+
+/** One attempt to run a command, as its machine sees it. */
+export class RunningCommand implements Running {
+  readonly run: CommandRun;
+  readonly log: UndoLog | undefined;
+  readonly notifications: Notification[] = [];
+  isDestroyed = false;
+  readonly #activations: ActivatedVersions;
+  #context: CommandContext | undefined;
+
+  constructor(run: CommandRun, activations: ActivatedVersions, log: UndoLog | undefined) {
+    this.run = run;
+    this.log = log;
+    this.#activations = activations;
+  }
+
+  get timers(): Running['timers'] {
+    return this.run.timers;
+  }
+
+  destroy(): void {
+    const { key, name } = this.run.machine;
+    if (key === undefined)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `destroy() removes an entity, but ${name} is a single machine; register it with entities(…)`,
+      );
+    this.isDestroyed = true;
+  }
+
+  /** Created on first use: most commands never read it. */
+  get context(): CommandContext {
+    return (this.#context ??= this.#createContext());
+  }
+
+  #createContext(): CommandContext {
+    const { machine, position } = this.run;
+    const { index, ordinal, session, term, time } = position;
+    const version = this.#activations.of(machine.id)!.activated.version;
+    // A copy, because a command may store or change it.
+    const { id, roles } = position.principal ?? ANONYMOUS;
+    const principal = { id, roles: [...roles] };
+    const seed = position.seed ?? index * 31 + term + ordinal * SEED_STRIDE;
+    return { index, ordinal, term, time, version, session, principal, random: seededRandom(seed) };
+  }
+}

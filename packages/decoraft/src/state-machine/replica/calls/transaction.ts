@@ -1,0 +1,93 @@
+/**
+ * Restores the fields of a machine after a command has thrown: with the undo log, or else with a checkpoint
+ * from just before that command.
+ *
+ * Replicas may choose differently, because derived fields differ and snapshots do not keep objects frozen. So
+ * both methods give the same state, and neither adds an error of its own to the outcome.
+ */
+import { memoizeOutcome } from '../../features/checks/determinism-check.js';
+import {
+  callRestoredHook,
+  encodeMachineState,
+  resetDerived,
+  resetMachineState,
+} from '../../state/machine-state.js';
+import { type AccessObserver, Checkpoint } from '../../state/object-graph.js';
+import { UndoLog } from '../../state/undo-log.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { CopyOnWrite } from '../snapshot/replica-view.js';
+import type { WriteSet } from './live-queries.js';
+
+/** The parts of a node that follow the changes of a command. */
+export interface ChangeObservers {
+  /** Set if the machine has live queries. */
+  readonly writes?: WriteSet | undefined;
+  /** Set while a snapshot reads the machine. */
+  readonly views?: CopyOnWrite | undefined;
+}
+
+/**
+ * Runs a command. If it throws, so does this function, and the fields are as before.
+ *
+ * @param attempt Runs the command, and discards the events and timers of an earlier attempt.
+ */
+export function runTransaction<Result>(
+  machine: RegisteredMachine,
+  attempt: (log?: UndoLog) => Result,
+  { views, writes }: ChangeObservers = {},
+): Result {
+  if (!machine.hasPrivateFields) {
+    const log = new UndoLog(
+      machine.instance,
+      writes && views ? combineObservers(writes, views) : (writes ?? views),
+    );
+    try {
+      return log.run(() => attempt(log));
+    } catch (thrown) {
+      if (!log.isAborted) throw thrown;
+    } finally {
+      if (writes) writes.isComplete = !log.isAborted;
+    }
+    views?.settle();
+    // Commands are deterministic, so this one will succeed again.
+    if (log.hasSucceeded) return attempt();
+  }
+  const checkpoint = new Checkpoint(machine.instance);
+  const restoreHidden =
+    machine.hasPrivateFields || checkpoint.hasOpaqueObjects ? saveHiddenState(machine) : undefined;
+  try {
+    return attempt();
+  } catch (thrown) {
+    checkpoint.restore();
+    try {
+      restoreHidden?.();
+    } catch {
+      // The machine's hooks are broken, which snapshots report. Undo what they did to the visible fields.
+      checkpoint.restore();
+    }
+    throw thrown;
+  }
+}
+
+/**
+ * Returns a function that restores what only the machine's own hooks can reach. Only that function throws.
+ */
+function saveHiddenState(machine: RegisteredMachine): (() => void) | undefined {
+  if (machine.instance.snapshot) {
+    const getState = memoizeOutcome(() => encodeMachineState(machine));
+    return () => resetMachineState(machine, getState());
+  }
+  return () => {
+    resetDerived(machine.instance, machine.derived);
+    callRestoredHook(machine);
+  };
+}
+
+/** Passes the changes of a command to several observers. */
+export function combineObservers(...observers: readonly AccessObserver[]): AccessObserver {
+  return {
+    read() {},
+    write: (target, key) => observers.forEach((observer) => observer.write(target, key)),
+    expose: (value) => observers.forEach((observer) => observer.expose(value)),
+  };
+}

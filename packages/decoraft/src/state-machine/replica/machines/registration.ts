@@ -1,0 +1,474 @@
+import { DecoraftError } from '../../../base/index.js';
+import {
+  findStaleField,
+  getInputParameters,
+  type InputParameter,
+  isReservedMachine,
+  LIST_KEYS,
+  type MachineId,
+  machineId,
+  type Operation,
+  operationId,
+  type OperationTable,
+  parseTable,
+  type Schema,
+  type StateTypes,
+  toEntityTable,
+} from '../../../protocol/index.js';
+import { getMemberTags, getRoles, type MemberTag } from '../../api/decorators.js';
+import { type EntityOptions, getEntityOptions } from '../../api/entities.js';
+import { isEvent } from '../../api/event.js';
+import type { StateMachine } from '../../api/machine.js';
+import {
+  type DerivedFields,
+  encodeMachineState,
+  getStateFields,
+  NO_DERIVED_FIELDS,
+  PendingFields,
+  readDerived,
+} from '../../state/machine-state.js';
+import { getPrivateFields } from '../../state/private-fields.js';
+
+type MachineClass = abstract new (...args: never[]) => StateMachine;
+
+const tables = new WeakMap<object, OperationTable>();
+
+/**
+ * Registers the generated table of a machine class. Called by generated `operations.ts` files, not by users.
+ *
+ * @param table The table, or its generated text.
+ * @param state The types of its fields.
+ * @returns The class.
+ */
+export function defineOperations<Class extends MachineClass>(
+  machine: Class,
+  table: OperationTable | string,
+  state?: StateTypes,
+): Class {
+  const parsed = typeof table === 'string' ? (parseTable(table) as OperationTable) : table;
+  tables.set(machine, state ? { ...parsed, state } : parsed);
+  return machine;
+}
+
+/** @throws DecoraftError `InvalidArgument` that names the missing import. */
+export function getOperations(machine: StateMachine): OperationTable {
+  const table = tables.get(machine.constructor);
+  if (table) return table;
+  if (typeof machine === 'function') {
+    const { name } = machine as MachineClass;
+    throw new DecoraftError('InvalidArgument', `${name} is a class, not an instance; write new ${name}()`);
+  }
+  const { name } = machine.constructor;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `${name} has no operation table; run \`decoraft generate\` and import the class from the generated file: ` +
+      `import { ${name} } from './generated/operations.js'`,
+  );
+}
+
+export function indexOperations(table: OperationTable): ReadonlyMap<number, Operation> {
+  return new Map(table.operations.map((operation) => [operation.id, operation]));
+}
+
+/** The operations that calls of a machine are validated against. */
+export interface CallTable {
+  /** The machine's name, for messages. */
+  readonly name: string;
+  readonly operations: ReadonlyMap<number, Operation>;
+  readonly types: Readonly<Record<string, Schema>>;
+}
+
+/** The versions of a machine that one class serves. */
+export interface ClassVersions {
+  readonly version: number;
+  /** The oldest version that the class serves without `previous()`. */
+  readonly oldest: number;
+}
+
+/** @throws DecoraftError `InvalidArgument` for an invalid version. */
+export function getClassVersions(instance: StateMachine): ClassVersions {
+  const { name, oldestVersion, version } = instance.constructor as typeof StateMachine;
+  if (!isVersion(version)) {
+    throw new DecoraftError(
+      'InvalidArgument',
+      `${name}.version must be a positive integer, got ${String(version)}`,
+    );
+  }
+  if (isVersion(oldestVersion) && oldestVersion <= version) return { version, oldest: oldestVersion };
+  const message = `${name}.oldestVersion must be an integer from 1 to its version ${version}, got ${String(oldestVersion)}`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
+function isVersion(value: unknown): value is number {
+  return Number.isSafeInteger(value) && (value as number) > 0 && (value as number) <= 0xffff_ffff;
+}
+
+/** A validated machine, with everything needed to call it. */
+export interface RegisteredMachine {
+  readonly id: MachineId;
+  readonly name: string;
+  readonly instance: StateMachine;
+  /** Set for entities. {@link instance} is then only a template, unless {@link key} is set too. */
+  readonly entityOptions: Required<EntityOptions> | undefined;
+  readonly key: string | undefined;
+  /** See `StateMachine.version`. */
+  readonly version: number;
+  /** The generated operation table, with the names of the state fields. */
+  readonly table: OperationTable;
+  readonly operations: ReadonlyMap<number, Operation>;
+  readonly types: Readonly<Record<string, Schema>>;
+  /** Fields that are computed from the state and not part of it. */
+  readonly derived: DerivedFields;
+  readonly pending: PendingFields;
+  /** The encoded initial state, used if a snapshot does not contain the machine. */
+  readonly initial: Uint8Array;
+  readonly hasPrivateFields: boolean;
+  /** Whether a command adds data, by name, as far as `StateMachine.commandsThatAddData` says so. */
+  readonly addsData: ReadonlyMap<string, boolean>;
+  /** See `StateMachine.transactional`. */
+  readonly isTransactional: boolean;
+  /** The declared roles by operation ID. Local to this build, because applying an entry never checks them. */
+  readonly roles: ReadonlyMap<number, readonly string[] | undefined>;
+  /** The parameters with an `input` schema, by operation ID. Local to this build, like the roles. */
+  readonly inputs: ReadonlyMap<number, readonly InputParameter[]>;
+}
+
+/**
+ * Validates a machine at startup. Finds the mistakes that types and generator can miss, and names class and
+ * member.
+ *
+ * @throws DecoraftError `InvalidArgument`
+ */
+export function validateMachine(
+  name: string,
+  instance: StateMachine,
+  entityOptions?: Required<EntityOptions>,
+): RegisteredMachine {
+  const className = instance.constructor.name;
+  const tags = mergeTags(className, getMemberTags(instance));
+  for (const tag of tags.values()) checkMember(className, tag, instance);
+  assertEventsDecorated(className, tags, instance);
+  const generated = getOperations(instance);
+  assertTableUpToDate(className, tags, generated.operations);
+  const table = entityOptions ? toEntityTable(generated) : generated;
+  checkHooks(className, tags, instance);
+  checkState(className, tags, instance);
+  const names = [...tags.values()].filter(({ kind }) => kind === 'derived').map(({ member }) => member);
+  const derived = names.length === 0 ? NO_DERIVED_FIELDS : readDerived(instance, names);
+  const named = { name, instance, derived, pending: new PendingFields() };
+  const initial = encodeMachineState(named);
+  const isTransactional =
+    Object.getOwnPropertyDescriptor(instance.constructor, 'transactional')?.value !== false;
+  const hasPrivateFields = getPrivateFields(instance).length > 0;
+  if (entityOptions) checkEntityClass(instance);
+  const stale = table.state && findStaleField(table.state, instance);
+  if (stale !== undefined) {
+    const message = `does not have its generated type ${table.state?.fields[stale]}; run \`decoraft generate\``;
+    throw mistake(className, stale, message);
+  }
+  const operations = indexOperations(table);
+  const { version } = getClassVersions(instance);
+  return {
+    ...named,
+    id: machineId(name),
+    entityOptions,
+    key: undefined,
+    version,
+    table: instance.snapshot ? table : { ...table, fields: getStateFields(named) },
+    operations,
+    types: table.types,
+    initial,
+    isTransactional,
+    hasPrivateFields,
+    addsData: readCommandsThatAddData(instance, tags),
+    roles: new Map(
+      table.operations.map((operation) => [
+        operation.id,
+        operation === LIST_KEYS ? ['backend'] : getRoles(instance, operation.name),
+      ]),
+    ),
+    inputs: new Map(
+      table.operations.flatMap((operation) => {
+        const { id, name: member } = operation;
+        const schemas = tags.get(member)?.input;
+        const first = entityOptions ? 1 : 0;
+        return schemas ? [[id, getInputParameters(operation, schemas, `${className}.${member}`, first)]] : [];
+      }),
+    ),
+  };
+}
+
+/** Returns the operations of a machine as clients call them: those of entities take a key. */
+export function getHostedOperations(machine: StateMachine): OperationTable {
+  const table = getOperations(machine);
+  return getEntityOptions(machine) ? toEntityTable(table) : table;
+}
+
+/** The list of a class does not cover the commands that a subclass adds or overrides. */
+function readCommandsThatAddData(
+  instance: StateMachine,
+  tags: ReadonlyMap<string, MemberTag>,
+): Map<string, boolean> {
+  const addsData = new Map<string, boolean>();
+  let commands = [...tags.keys()].filter((name) => tags.get(name)?.kind === 'cmd');
+  for (let owner = Reflect.getPrototypeOf(instance); owner; owner = Reflect.getPrototypeOf(owner)) {
+    const { constructor } = owner;
+    const listed = Object.getOwnPropertyDescriptor(constructor, 'commandsThatAddData')?.value as
+      | string[]
+      | undefined;
+    const unknown = listed?.find((name) => tags.get(name)?.kind !== 'cmd');
+    if (unknown !== undefined)
+      throw mistake(
+        constructor.name,
+        'commandsThatAddData',
+        `lists ${unknown}, which is not a @cmd of the class`,
+      );
+    for (const name of listed ? commands : []) addsData.set(name, listed!.includes(name));
+    commands = listed ? [] : commands.filter((name) => !Object.hasOwn(owner, name));
+  }
+  return addsData;
+}
+
+function checkEntityClass(instance: StateMachine): void {
+  const { name } = instance.constructor;
+  if ('key' in instance) throw mistake(name, 'key', 'is the key of an entity; give the member another name');
+}
+
+/**
+ * Merges the tags of a class and its superclasses. An override may be decorated again, but only with the same
+ * decorator.
+ */
+function mergeTags(
+  className: string,
+  classes: readonly (readonly MemberTag[])[],
+): ReadonlyMap<string, MemberTag> {
+  const unique = new Map<string, MemberTag>();
+  for (const tags of classes) {
+    const ownMembers = new Set<string>();
+    for (const tag of tags) {
+      const override = unique.get(tag.member);
+      if (override && (ownMembers.has(tag.member) || override.kind !== tag.kind)) {
+        throw mistake(className, tag.member, `is decorated twice: @${override.kind} and @${tag.kind}`);
+      }
+      ownMembers.add(tag.member);
+      // An override inherits the options that it does not set.
+      unique.set(tag.member, { ...tag, ...override });
+    }
+  }
+  return unique;
+}
+
+function checkMember(className: string, { input, kind, member }: MemberTag, instance: StateMachine): void {
+  const value = (instance as unknown as Record<string, unknown>)[member];
+  if (kind === 'rpc') {
+    throw mistake(
+      className,
+      member,
+      'is decorated with @rpc, which is for services; use @cmd or @qry in a machine',
+    );
+  }
+  if (kind === 'sub') {
+    if (!isEvent(value)) {
+      throw mistake(className, member, 'is decorated with @sub but is not an event; assign event<…>()');
+    }
+    if (input) throw mistake(className, member, 'is an event, which has no option input; remove it');
+    return;
+  }
+  if (kind === 'derived') {
+    if (!(member in (Object.getPrototypeOf(instance) as object))) return;
+    throw mistake(className, member, 'is decorated with @derived but is not a field');
+  }
+  if (typeof value !== 'function')
+    throw mistake(className, member, `is decorated with @${kind} but is not a method`);
+  if (isAsync(value)) {
+    throw mistake(
+      className,
+      member,
+      `is async: a @${kind} must be synchronous; do asynchronous work in the client, before the call`,
+    );
+  }
+}
+
+function isAsync(method: object): boolean {
+  return ['AsyncFunction', 'AsyncGeneratorFunction', 'GeneratorFunction'].includes(method.constructor.name);
+}
+
+type Hook =
+  | 'snapshot'
+  | 'restore'
+  | 'restored'
+  | 'sessionEnded'
+  | 'previous'
+  | 'migrate'
+  | 'shallowCollections';
+
+/** The allowed kinds of function for each hook, by constructor name. */
+const HOOK_FUNCTION_KINDS: Readonly<Record<Hook, readonly string[]>> = {
+  snapshot: ['Function', 'GeneratorFunction'],
+  restore: ['Function'],
+  restored: ['Function'],
+  sessionEnded: ['Function'],
+  previous: ['Function'],
+  migrate: ['Function'],
+  shallowCollections: ['Function', 'GeneratorFunction'],
+};
+
+const WRONG_KIND_MESSAGE = {
+  snapshot: 'is async: it must be synchronous, or a generator that yields the state in chunks',
+  restore: 'is async or a generator: it must be synchronous, and read chunks with for … of',
+  restored: 'is async: it must be synchronous',
+  sessionEnded: 'is async: it must be synchronous',
+  previous: 'is async: it must be synchronous',
+  migrate: 'is async: it must be synchronous',
+  shallowCollections: 'is async: it must be synchronous',
+} as const;
+
+/** When Decoraft calls each hook, for messages. */
+const HOOK_OCCASION = {
+  snapshot: 'when it takes a snapshot',
+  restore: 'when it restores a snapshot',
+  restored: 'after it has restored a snapshot',
+  sessionEnded: 'when a session ends',
+  previous: 'to load older versions',
+  migrate: 'when the version changes',
+  shallowCollections: 'when it takes a snapshot',
+} as const;
+
+/** Validates the methods that only Decoraft calls. */
+function checkHooks(className: string, tags: ReadonlyMap<string, MemberTag>, instance: StateMachine): void {
+  for (const hook of Object.keys(HOOK_FUNCTION_KINDS) as readonly Hook[]) {
+    const method: unknown = instance[hook];
+    const tag = tags.get(hook);
+    if (tag)
+      throw mistake(
+        className,
+        hook,
+        `is called by Decoraft ${HOOK_OCCASION[hook]}; give the @${tag.kind} another name`,
+      );
+    if (method !== undefined && typeof method !== 'function') {
+      throw mistake(
+        className,
+        hook,
+        `is called by Decoraft ${HOOK_OCCASION[hook]}, but is not a method; give the field another name`,
+      );
+    }
+    if (typeof method === 'function' && !HOOK_FUNCTION_KINDS[hook].includes(method.constructor.name)) {
+      throw mistake(className, hook, WRONG_KIND_MESSAGE[hook]);
+    }
+  }
+  if (instance.snapshot && !instance.restore)
+    throw mistake(className, 'snapshot', 'needs a matching restore() method');
+  if (instance.restore && !instance.snapshot)
+    throw mistake(className, 'restore', 'needs a matching snapshot() method');
+  if (instance.migrate && !instance.previous) {
+    throw mistake(
+      className,
+      'migrate',
+      'needs a previous() method that returns the machine whose state it converts',
+    );
+  }
+}
+
+/**
+ * Rejects fields that snapshots cannot read and derived fields that are never recomputed. A class with its
+ * own `snapshot()` is responsible for both.
+ */
+function checkState(className: string, tags: ReadonlyMap<string, MemberTag>, instance: StateMachine): void {
+  if (instance.snapshot) return;
+  const [hidden] = getPrivateFields(instance).filter((field) => tags.get(field)?.kind !== 'derived');
+  if (hidden !== undefined) {
+    const remedy = `write \`private ${hidden.slice(1)}\`, or mark it with @derived and recompute it in restored()`;
+    throw mistake(className, hidden, `cannot be stored in snapshots: ${remedy}`);
+  }
+  const derived = [...tags.values()].find(({ kind }) => kind === 'derived');
+  if (!derived || instance.restored) return;
+  throw mistake(
+    className,
+    derived.member,
+    'is derived, but the class has no restored() method to recompute it',
+  );
+}
+
+function assertEventsDecorated(
+  className: string,
+  tags: ReadonlyMap<string, MemberTag>,
+  instance: StateMachine,
+): void {
+  for (const [member, value] of Object.entries(instance)) {
+    if (isEvent(value) && tags.get(member)?.kind !== 'sub') {
+      throw mistake(className, member, 'holds an event but is not decorated with @sub');
+    }
+  }
+}
+
+function assertTableUpToDate(
+  className: string,
+  tags: ReadonlyMap<string, MemberTag>,
+  operations: readonly Operation[],
+): void {
+  const generated = new Map(operations.map((operation) => [operation.name, operation]));
+  for (const tag of tags.values()) {
+    const stale = tag.kind === 'derived' ? undefined : describeStaleness(tag, generated.get(tag.member));
+    if (stale) throw mistake(className, tag.member, `${stale}; run \`decoraft generate\``);
+  }
+  for (const { name } of operations) {
+    if ((tags.get(name) ?? { kind: 'derived' }).kind === 'derived') {
+      throw mistake(className, name, 'is in the generated table but not decorated; run `decoraft generate`');
+    }
+  }
+}
+
+/** Describes how a decorator and the generated table differ, if they do. */
+function describeStaleness(
+  { kind, member, retired = false, was = member }: MemberTag,
+  operation: Operation | undefined,
+): string | undefined {
+  if (operation?.kind !== kind) return `is @${kind} here but not in the generated table`;
+  if (operation.id !== operationId(was)) return `does not have the ID of ${was} in the generated table`;
+  if ((operation.retired ?? false) === retired) return undefined;
+  return retired
+    ? 'is retired here but not in the generated table'
+    : 'is retired in the generated table but not here';
+}
+
+function mistake(className: string, member: string, message: string): DecoraftError {
+  return new DecoraftError('InvalidArgument', `${className}.${member} ${message}`);
+}
+
+/**
+ * Validates a built-in machine. It may only have queries: built-in machines show what the replica knows, and
+ * the group does not activate their operations.
+ *
+ * @throws DecoraftError `InvalidArgument`
+ */
+export function validateBuiltInMachine(name: string, instance: StateMachine): RegisteredMachine {
+  const machine = validateMachine(name, instance);
+  if (!isReservedMachine(machine.id)) {
+    throw new DecoraftError(
+      'InvalidArgument',
+      `the ID of machine ${name} is not reserved for built-in machines`,
+    );
+  }
+  const other = [...machine.operations.values()].find(({ kind }) => kind !== 'qry');
+  if (!other) return machine;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `${name}.${other.name} is a @${other.kind}, but built-in machines may only have queries`,
+  );
+}
+
+/**
+ * Rejects new calls of retired operations. Logged commands are still replayed and scheduled ones still run.
+ *
+ * @throws DecoraftError `Unimplemented` if the operation is retired.
+ */
+export function assertNotRetired(
+  machine: Pick<RegisteredMachine, 'name'>,
+  { name, retired }: Operation,
+): void {
+  if (retired !== true) return;
+  throw new DecoraftError(
+    'Unimplemented',
+    `${machine.name}.${name} is retired: it only replays old logs and accepts no new calls`,
+  );
+}

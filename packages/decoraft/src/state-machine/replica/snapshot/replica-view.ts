@@ -1,0 +1,261 @@
+import { DecoraftError, getErrorMessageWithoutCode, Hasher128 } from '../../../base/index.js';
+import { type MachineHash, type MachineId, MASTER_MACHINE } from '../../../protocol/index.js';
+import { openMachineState, type YieldToEventLoop } from '../../state/machine-state.js';
+import type { AccessObserver } from '../../state/object-graph.js';
+import { PartDecoder } from '../../state/part-decoder.js';
+import { type MachineStateSource, PIECE_BYTES } from '../../state/state-source.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import {
+  BlockWriter,
+  CHUNK_BYTES,
+  FixedSizeChunker,
+  headBytes,
+  partHead,
+  snapshotEnd,
+  SnapshotReader,
+} from './snapshot-stream.js';
+
+/** The state of one machine in a view. */
+export interface PartView {
+  readonly machine: MachineId;
+  readonly source: MachineStateSource;
+  readonly close: () => void;
+}
+
+export interface ReplicaViewOptions {
+  readonly index: number;
+  /** The encoded state outside of machines. */
+  readonly head: Uint8Array;
+  /** The same state as replicas compare it: see `withoutErrorTexts`. */
+  readonly comparedHead: Uint8Array;
+  /** Sorted by machine ID. */
+  readonly parts: readonly PartView[];
+  /** Hashes of replicated state that is held elsewhere. */
+  readonly externalHashes: readonly MachineHash[];
+}
+
+type Step = { readonly kind: 'chunk'; readonly chunk: Uint8Array } | { readonly kind: 'pause' };
+
+/**
+ * The whole state of a replica at one log index, readable while later entries are applied. Can be read only
+ * once. Close it unless you read it to its end: until then, commands copy what they change.
+ */
+export class ReplicaView {
+  /** The log index of the last entry included. */
+  readonly index: number;
+  readonly #parts: readonly PartView[];
+  readonly #hashes: MachineHash[];
+  readonly #steps: Generator<Step, void>;
+  #isComplete = false;
+  #isClosed = false;
+  /** Why the view was closed before its end, if that is known. */
+  #failure: DecoraftError | undefined;
+
+  constructor({ comparedHead, externalHashes, head, index, parts }: ReplicaViewOptions) {
+    this.index = index;
+    this.#parts = parts;
+    this.#hashes = [...externalHashes];
+    this.#steps = this.#read(head, comparedHead);
+  }
+
+  /**
+   * The snapshot in chunks of 256 KiB, the last one shorter, each with its own memory. Equal on all replicas
+   * that have applied the same log and host the same machines. Leaving the loop early closes the view.
+   *
+   * @param yieldToEventLoop Awaited after every few milliseconds of work, so that other tasks can run.
+   * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Internal` if a
+   *   machine's `snapshot()` throws; the reason given to {@link close}. The replica is unchanged.
+   */
+  async *chunks(yieldToEventLoop?: YieldToEventLoop): AsyncGenerator<Uint8Array, void> {
+    try {
+      for (;;) {
+        if (this.#failure) throw this.#failure;
+        const step = this.#steps.next();
+        if (step.done === true) return;
+        if (step.value.kind === 'chunk') yield step.value.chunk;
+        else await yieldToEventLoop?.();
+      }
+    } catch (thrown) {
+      this.close(DecoraftError.from(thrown));
+      throw thrown;
+    } finally {
+      this.close();
+    }
+  }
+
+  /** Like {@link chunks}, but synchronous. */
+  *chunksNow(): Generator<Uint8Array, void> {
+    try {
+      for (let step = this.#steps.next(); step.done !== true; step = this.#steps.next()) {
+        if (step.value.kind === 'chunk') yield step.value.chunk;
+      }
+    } finally {
+      this.close();
+    }
+  }
+
+  /**
+   * Returns a hash of every machine's state and, under `MASTER_MACHINE`, of all other state: equal on equal
+   * replicas. Reads the unread rest of the view.
+   *
+   * @param yieldToEventLoop See {@link chunks}.
+   * @throws DecoraftError See {@link chunks}; `InvalidArgument` if it was closed early without a reason.
+   */
+  async hashes(yieldToEventLoop: YieldToEventLoop): Promise<readonly MachineHash[]> {
+    for await (const _ of this.chunks(yieldToEventLoop)) await yieldToEventLoop();
+    return this.#getHashes();
+  }
+
+  /** Like {@link hashes}, but synchronous. */
+  hashesNow(): readonly MachineHash[] {
+    for (const _ of this.chunksNow()) void _;
+    return this.#getHashes();
+  }
+
+  /**
+   * Closes the view. May be called repeatedly.
+   *
+   * @param reason Thrown to current and later readers, unless the view is closed already.
+   */
+  close(reason?: DecoraftError): void {
+    if (this.#isClosed) return;
+    [this.#isClosed, this.#failure] = [true, reason];
+    this.#steps.return();
+    for (const part of this.#parts) part.close();
+  }
+
+  #getHashes(): readonly MachineHash[] {
+    if (this.#isComplete) return this.#hashes;
+    throw new DecoraftError(
+      'InvalidArgument',
+      'the view of the state was closed before it was read completely',
+    );
+  }
+
+  *#read(head: Uint8Array, comparedHead: Uint8Array): Generator<Step, void> {
+    const chunks = new FixedSizeChunker(CHUNK_BYTES);
+    chunks.add(headBytes(head));
+    let unpausedBytes = 0;
+    for (const { close, machine, source } of this.#parts) {
+      const [blocks, hasher] = [new BlockWriter(), new Hasher128()];
+      chunks.add(partHead(machine));
+      for (let bytes = source.next(); bytes; bytes = source.next()) {
+        hasher.update(bytes);
+        for (const block of blocks.add(bytes)) chunks.add(block);
+        for (let chunk = chunks.full(); chunk; chunk = chunks.full()) yield { kind: 'chunk', chunk };
+        unpausedBytes += bytes.length;
+        if (unpausedBytes < PIECE_BYTES) continue;
+        unpausedBytes = 0;
+        yield { kind: 'pause' };
+      }
+      for (const block of blocks.end()) chunks.add(block);
+      this.#hashes.push({ machine, hash: hasher.digest() });
+      close();
+    }
+    // Hashed last: with many sessions, encoding the head has filled the first turn.
+    this.#hashes.unshift({ machine: MASTER_MACHINE, hash: new Hasher128().update(comparedHead).digest() });
+    chunks.add(snapshotEnd());
+    this.#isComplete = true;
+    for (let chunk = chunks.full() ?? chunks.rest(); chunk; chunk = chunks.full() ?? chunks.rest()) {
+      yield { kind: 'chunk', chunk };
+    }
+  }
+}
+
+/**
+ * Passes the chunks of a view on, and ends only after it has read them as a restore would. The machines' own
+ * `restore()` methods do not run. Keeps neither the bytes nor a second copy of the state.
+ *
+ * @throws DecoraftError `Internal` if the snapshot could not be restored.
+ */
+export async function* verifySnapshot(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  try {
+    const reader = new SnapshotReader(() => new PartDecoder(true));
+    for await (const chunk of chunks) {
+      reader.push(chunk);
+      yield chunk;
+    }
+    for (const { decoder, machine } of reader.end().parts) decoder.end(`the machine with ID ${machine}`);
+  } catch (cause) {
+    if (DecoraftError.from(cause).code !== 'Corrupted') throw cause;
+    const message = `discarded a snapshot that would not restore: ${getErrorMessageWithoutCode(cause)}; report this bug`;
+    throw new DecoraftError('Internal', message, { cause });
+  }
+}
+
+/** Keeps the open views of one machine unchanged while a transaction runs. */
+export interface CopyOnWrite extends AccessObserver {
+  /** Must be called before changes that the observer does not see. */
+  settle(): void;
+}
+
+interface OpenView extends PartView {
+  /** Whether the undo log sees the changes of the machine's commands. */
+  readonly isObserved: boolean;
+}
+
+/** Open views of machine states. Each must keep showing the state from before the machine's next command. */
+export class MachineViews {
+  /** Almost always empty. A view is removed when it is settled. */
+  readonly #views = new Set<OpenView>();
+
+  /** @throws DecoraftError See {@link openMachineState}. */
+  open(machine: RegisteredMachine): PartView {
+    const { hasPrivateFields, instance, isTransactional } = machine;
+    const isObserved = isTransactional && !hasPrivateFields;
+    const source = openMachineState(
+      machine,
+      isObserved ? undefined : instance.shallowCollections?.bind(instance),
+    );
+    const view: OpenView = {
+      machine: machine.id,
+      source,
+      isObserved,
+      close: () => {
+        source.close();
+        this.#views.delete(view);
+      },
+    };
+    if (source.settle) this.#views.add(view);
+    return view;
+  }
+
+  /** Whether a command would have to wait for {@link settleSome}. */
+  get needsSettling(): boolean {
+    for (const { isObserved } of this.#views) if (!isObserved) return true;
+    return false;
+  }
+
+  /** Call it before each command. Returns the observer for its transaction, if the machine has open views. */
+  prepareChange(machine: MachineId): CopyOnWrite | undefined {
+    if (this.#views.size === 0) return undefined;
+    const views = [...this.#views].filter((view) => view.machine === machine);
+    if (!views[0]?.isObserved) {
+      this.settle(machine);
+      return undefined;
+    }
+    const preserve = (value: object): void => {
+      for (const { source } of views) source.preserve?.(value);
+    };
+    return { read() {}, write: preserve, expose: preserve, settle: () => this.settle(machine) };
+  }
+
+  /** Makes the views of a machine independent of it, so that it may change in any way. */
+  settle(machine: MachineId): void {
+    for (const view of this.#views) {
+      if (view.machine !== machine) continue;
+      view.source.settle?.();
+      this.#views.delete(view);
+    }
+  }
+
+  /** Does a piece of the work that the next commands would have to do. Returns true if nothing is left. */
+  settleSome(): boolean {
+    for (const view of this.#views) {
+      if (view.isObserved) continue;
+      if (view.source.settleSome?.() === false) return false;
+      this.#views.delete(view);
+    }
+    return true;
+  }
+}

@@ -1,0 +1,311 @@
+import { ByteReader, ByteWriter, concatBytes, DecoraftError, Hasher128 } from '../../../base/index.js';
+import { type MachineHash, type MachineId, MASTER_MACHINE } from '../../../protocol/index.js';
+import { createShardState, toRestoredShard } from '../../features/split/shard-state.js';
+import { PartDecoder } from '../../state/part-decoder.js';
+import { toEnded } from '../sessions.js';
+import { decodeHead, encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './replica-snapshot.js';
+
+/**
+ * The snapshot format. Format 4 is a stream: the format byte, the head with its length, then the state of
+ * every machine, sorted by ID. Each machine starts with the byte 1, its ID and blocks with a length each; a
+ * block of length 0 ends it, so its total length need not be known in advance. The byte 0 ends the stream.
+ */
+const FORMAT = 4;
+const [PART, END] = [1, 0];
+
+/** The size of every snapshot chunk except the last. */
+export const CHUNK_BYTES = 256 * 1024;
+/**
+ * The size of every block except a machine's last. Block boundaries are part of the snapshot, so the size is
+ * fixed.
+ */
+const BLOCK_BYTES = 128 * 1024;
+
+export const headBytes = (head: Uint8Array): Uint8Array =>
+  new ByteWriter(head.length + 8).u8(FORMAT).bytes(head).finish();
+
+export const partHead = (machine: MachineId): Uint8Array => new ByteWriter(8).u8(PART).u32(machine).finish();
+
+const partEnd = (): Uint8Array => new ByteWriter(4).u32(0).finish();
+
+export const snapshotEnd = (): Uint8Array => Uint8Array.of(END);
+
+/** Collects bytes and returns them in arrays of a fixed length. */
+export class FixedSizeChunker {
+  readonly #length: number;
+  readonly #pieces: Uint8Array[] = [];
+  #pendingBytes = 0;
+
+  constructor(length: number) {
+    this.#length = length;
+  }
+
+  add(bytes: Uint8Array): void {
+    if (bytes.length === 0) return;
+    this.#pieces.push(bytes);
+    this.#pendingBytes += bytes.length;
+  }
+
+  /** Returns the next full array, with its own memory; `undefined` if there are not enough bytes. */
+  full(): Uint8Array | undefined {
+    return this.#pendingBytes >= this.#length ? this.#cut(this.#length) : undefined;
+  }
+
+  /** Returns the remaining bytes; `undefined` if there are none. */
+  rest(): Uint8Array | undefined {
+    return this.#pendingBytes > 0 ? this.#cut(this.#pendingBytes) : undefined;
+  }
+
+  #cut(length: number): Uint8Array {
+    const cut = new Uint8Array(length);
+    let [at, used] = [0, 0];
+    for (const [number, piece] of this.#pieces.entries()) {
+      const taken = piece.subarray(0, length - at);
+      cut.set(taken, at);
+      at += taken.length;
+      if (taken.length < piece.length) {
+        this.#pieces[number] = piece.subarray(taken.length);
+        break;
+      }
+      used = number + 1;
+      if (at === length) break;
+    }
+    this.#pieces.splice(0, used);
+    this.#pendingBytes -= length;
+    return cut;
+  }
+}
+
+/** Splits a machine's state into blocks. */
+export class BlockWriter {
+  readonly #chunker = new FixedSizeChunker(BLOCK_BYTES);
+
+  *add(bytes: Uint8Array): Iterable<Uint8Array> {
+    this.#chunker.add(bytes);
+    for (let block = this.#chunker.full(); block; block = this.#chunker.full()) yield asBlock(block);
+  }
+
+  *end(): Iterable<Uint8Array> {
+    const rest = this.#chunker.rest();
+    if (rest) yield asBlock(rest);
+    yield partEnd();
+  }
+}
+
+const asBlock = (bytes: Uint8Array): Uint8Array => new ByteWriter(bytes.length + 4).bytes(bytes).finish();
+
+/** The state of one machine in a snapshot that was read. */
+export interface MachinePart {
+  readonly machine: MachineId;
+  readonly decoder: PartDecoder;
+}
+
+/** The replicated state of a group at one log index. */
+export interface ReplicaSnapshot extends ReplicaSnapshotHeader {
+  /** Sorted by machine ID, since nodes may register machines in any order. */
+  readonly parts: readonly MachinePart[];
+}
+
+/** Returns the decoder for the state of a machine; `undefined` to check the state and keep its bytes. */
+type CreateDecoder = (machine: MachineId) => PartDecoder | undefined;
+
+/** Reads a snapshot from its chunks, however they are split. Decodes states while they arrive. */
+export class SnapshotReader {
+  readonly #parser: Parser<ReplicaSnapshot>;
+  #step: IteratorResult<number, ReplicaSnapshot>;
+  /** Bytes that are not parsed yet. */
+  #pending: Uint8Array[] = [];
+  #pendingBytes = 0;
+
+  constructor(createDecoder: CreateDecoder) {
+    this.#parser = parse(createDecoder);
+    this.#step = this.#parser.next();
+  }
+
+  /**
+   * Adds a chunk, which is copied.
+   *
+   * @throws DecoraftError `Corrupted`
+   */
+  push(chunk: Uint8Array): void {
+    // Not `chunk.slice()`: for a Buffer, that is a view.
+    this.#pending.push(new Uint8Array(chunk));
+    this.#pendingBytes += chunk.length;
+    while (this.#step.done !== true && this.#step.value <= this.#pendingBytes) {
+      this.#step = this.#parser.next(this.#take(this.#step.value));
+    }
+  }
+
+  /**
+   * Returns the snapshot after the last chunk was added.
+   *
+   * @throws DecoraftError `Corrupted`
+   */
+  end(): ReplicaSnapshot {
+    if (this.#step.done !== true) throw corrupted(`the last ${this.#step.value} bytes are missing`);
+    if (this.#pendingBytes > 0) throw corrupted(`${this.#pendingBytes} extra bytes after the end`);
+    return this.#step.value;
+  }
+
+  #take(length: number): Uint8Array {
+    const [first] = this.#pending;
+    const bytes = first && this.#pending.length === 1 ? first : concatBytes(this.#pending);
+    this.#pending = bytes.length > length ? [bytes.subarray(length)] : [];
+    this.#pendingBytes = bytes.length - length;
+    return bytes.subarray(0, length);
+  }
+}
+
+/**
+ * Decodes the head from the first bytes of a snapshot. @throws DecoraftError if they are too few or invalid.
+ */
+export function decodeSnapshotHead(beginning: Uint8Array): ReturnType<typeof decodeHead> {
+  const reader = new ByteReader(beginning);
+  checkFormat(reader.u8());
+  return decodeHead(reader.bytes());
+}
+
+/** Reads only as many chunks as the head needs. @throws DecoraftError `Corrupted`, `Unimplemented` */
+export async function readSnapshotHead(chunks: AsyncIterable<Uint8Array>): Promise<ReplicaSnapshotHeader> {
+  let read: Uint8Array = new Uint8Array();
+  for await (const chunk of chunks) {
+    read = concatBytes([read, chunk]);
+    if (read.length >= PREFIX_BYTES && read.length >= endOfHead(read)) return decodeSnapshotHead(read);
+  }
+  throw corrupted('it ends within its head');
+}
+
+class PartHasher extends PartDecoder {
+  readonly hasher = new Hasher128();
+
+  override push(bytes: Uint8Array): void {
+    this.hasher.update(bytes);
+  }
+}
+
+/**
+ * Returns the hashes that the view of a snapshot had: see `ReplicaView.hashes`. Needs no machines, and keeps
+ * no state in memory.
+ *
+ * @throws DecoraftError `Corrupted`
+ */
+export async function hashSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<readonly MachineHash[]> {
+  const reader = new SnapshotReader(() => new PartHasher());
+  for await (const chunk of chunks) reader.push(chunk);
+  const { parts, ...head } = reader.end();
+  return [
+    { machine: MASTER_MACHINE, hash: new Hasher128().update(encodeHead(withoutErrorTexts(head))).digest() },
+    ...parts.map(({ decoder, machine }) => ({ machine, hash: (decoder as PartHasher).hasher.digest() })),
+  ];
+}
+
+type Parser<Result> = Generator<number, Result, Uint8Array>;
+
+/** Each `yield` requests a number of bytes and returns them. */
+function* parse(createDecoder: CreateDecoder): Parser<ReplicaSnapshot> {
+  checkFormat(yield* byte());
+  const head = decodeHead(yield* sized());
+  const parts: MachinePart[] = [];
+  for (let tag = yield* byte(); tag !== END; tag = yield* byte()) {
+    if (tag !== PART) throw corrupted(`unexpected byte ${tag} before a machine`);
+    const machine = new ByteReader(yield 4).u32() as MachineId;
+    if (machine <= (parts.at(-1)?.machine ?? -1)) throw corrupted(`machine ${machine} is out of order`);
+    parts.push(yield* part(machine, createDecoder(machine)));
+  }
+  return { ...head, parts };
+}
+
+function* byte(): Parser<number> {
+  return new ByteReader(yield 1).u8();
+}
+
+function* sized(): Parser<Uint8Array> {
+  return yield new ByteReader(yield 4).u32();
+}
+
+function* part(machine: MachineId, given: PartDecoder | undefined): Parser<MachinePart> {
+  const decoder = given ?? new PartDecoder(true);
+  for (let block = yield* sized(); block.length > 0; block = yield* sized()) decoder.push(block);
+  return { machine, decoder };
+}
+
+function checkFormat(format: number): void {
+  if (format === FORMAT) return;
+  throw corrupted(
+    `format ${format} is not supported, only ${FORMAT}; use the version of Decoraft that wrote it`,
+  );
+}
+
+function corrupted(what: string): DecoraftError {
+  return new DecoraftError('Corrupted', `cannot read the snapshot: ${what}`);
+}
+
+/** The size of the format byte and the length of the head. */
+const PREFIX_BYTES = 5;
+
+/**
+ * Converts a snapshot for a group that is restored elsewhere, without its clients. Changes the index, removes
+ * subscriptions with their events, and marks all sessions as ended, so that machines release what they hold
+ * for them; clients receive `SessionExpired`. Machine states are passed through unchanged. Timers stay: they
+ * belong to the machines and follow log time, which continues where it was. Named subscriptions stay with
+ * their events, without their consumers.
+ *
+ * @param index The index of the restored group, at least that of the snapshot.
+ * @throws DecoraftError `Corrupted`; `Unimplemented` for another format; `InvalidArgument` if `index` is too
+ *   low.
+ */
+export async function* removeSessions(
+  chunks: AsyncIterable<Uint8Array>,
+  index: number,
+): AsyncGenerator<Uint8Array> {
+  const waiting: Uint8Array[] = [];
+  let bytes = 0;
+  let end: number | undefined;
+  let isHead = true;
+  for await (const chunk of chunks) {
+    if (!isHead) {
+      yield chunk;
+      continue;
+    }
+    waiting.push(chunk);
+    bytes += chunk.length;
+    end ??= bytes < PREFIX_BYTES ? undefined : endOfHead(concatBytes(waiting));
+    if (end === undefined || bytes < end) continue;
+    isHead = false;
+    const read = concatBytes(waiting);
+    yield convertHead(read.subarray(PREFIX_BYTES, end), index);
+    if (bytes > end) yield read.subarray(end);
+  }
+  if (isHead) throw new DecoraftError('Corrupted', 'cannot read the snapshot: it ends within its head');
+}
+
+function endOfHead(read: Uint8Array): number {
+  const reader = new ByteReader(read);
+  const format = reader.u8();
+  if (format === FORMAT) return PREFIX_BYTES + reader.u32();
+  throw new DecoraftError(
+    'Unimplemented',
+    `a snapshot in format ${format} cannot be restored, only format ${FORMAT}; use the version of Decoraft that wrote it`,
+  );
+}
+
+function convertHead(head: Uint8Array, index: number): Uint8Array {
+  const before = decodeHead(head);
+  if (index < before.index) {
+    throw new DecoraftError(
+      'InvalidArgument',
+      `a snapshot at index ${before.index} cannot be restored at the lower index ${index}`,
+    );
+  }
+  const sessions = before.sessions.map(toEnded);
+  const named = (before.subscriptions.named ?? []).map((one) => ({ ...one, consumers: [] }));
+  const subscriptions = { topics: [], ended: [], named };
+  const shard = before.shard && toRestoredShard(before.shard, index);
+  return headBytes(encodeHead({ ...before, index, sessions, subscriptions, shard }));
+}
+
+/** Returns the state with which the child of a split starts: nothing, at a high index. */
+export function createChildSnapshot(parent: string, index: number): Uint8Array {
+  const empty = { index, time: 0, sessions: [], subscriptions: { topics: [], ended: [] } };
+  return concatBytes([headBytes(encodeHead({ ...empty, shard: createShardState(parent) })), snapshotEnd()]);
+}

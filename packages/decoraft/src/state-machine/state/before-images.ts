@@ -1,0 +1,97 @@
+import { type Collection, getBytes, getKind } from './object-graph.js';
+
+/** The contents of a Map or Set, in order. Two arrays are ten times as fast to fill as a Map. */
+export interface CollectionImage {
+  readonly keys: readonly unknown[];
+  /** `undefined` for a Set. */
+  readonly values: readonly unknown[] | undefined;
+}
+
+/** The contents of binary data, and where they were. */
+export interface MemoryImage {
+  readonly bytes: Uint8Array;
+  readonly buffer: ArrayBufferLike;
+  readonly byteOffset: number;
+}
+
+/**
+ * Shallow copies of objects from before their first change: the copy on write of a snapshot. An object that
+ * is no longer reachable takes its image along.
+ */
+export class BeforeImages {
+  readonly #images = new WeakMap<object, object>();
+  #isEmpty = true;
+
+  has(value: object): boolean {
+    return this.#images.has(value);
+  }
+
+  save(value: object): void {
+    this.#images.set(value, createImage(value));
+    this.#isEmpty = false;
+  }
+
+  /** Returns the image of an object, array or date, or else the value itself. */
+  getObject<Value extends object>(value: Value): Value {
+    return (this.#find(value) as Value | undefined) ?? value;
+  }
+
+  getCollection(collection: Collection): CollectionImage | undefined {
+    return this.#find(collection) as CollectionImage | undefined;
+  }
+
+  getMemory(value: object): MemoryImage {
+    return (this.#find(value) as MemoryImage | undefined) ?? readMemory(value);
+  }
+
+  #find(value: object): object | undefined {
+    return this.#isEmpty ? undefined : this.#images.get(value);
+  }
+}
+
+function createImage(value: object): object {
+  switch (getKind(value)) {
+    case 'collection': {
+      const values = value instanceof Map ? [...value.values()] : undefined;
+      return { keys: [...(value as Collection).keys()], values } satisfies CollectionImage;
+    }
+    case 'date':
+      return new Date(value as Date);
+    case 'binary': {
+      const memory = readMemory(value);
+      return { ...memory, bytes: memory.bytes.slice() } satisfies MemoryImage;
+    }
+    default:
+      return copyProperties(value);
+  }
+}
+
+function readMemory(value: object): MemoryImage {
+  const bytes = getBytes(value);
+  return { bytes, buffer: bytes.buffer, byteOffset: bytes.byteOffset };
+}
+
+function copyProperties(source: object): object {
+  const prototype = Reflect.getPrototypeOf(source);
+  const isExtensible = Object.isExtensible(source);
+  if (prototype === Array.prototype && isExtensible && isDense(source)) return (source as unknown[]).slice();
+  const copy = Object.setPrototypeOf(Array.isArray(source) ? [] : {}, prototype) as object;
+  Object.defineProperties(copy, Object.getOwnPropertyDescriptors(source));
+  return isExtensible ? copy : Object.preventExtensions(copy);
+}
+
+/** Above this length, turning each position into a string takes noticeable time. */
+const LONG_ARRAY = 1_024;
+
+/** Whether a value is an array without holes and extra properties. */
+export function isDense(value: object): boolean {
+  if (!Array.isArray(value)) return false;
+  if (value.length > LONG_ARRAY) {
+    if (Object.values(value).length !== value.length) return false;
+    for (let at = 0; at < value.length; at++) if (!Object.hasOwn(value, at)) return false;
+    return true;
+  }
+  // `Object.keys` lists the positions first.
+  const keys = Object.keys(value);
+  return keys.length === value.length && (keys.length === 0 || keys.at(-1) === String(value.length - 1));
+}

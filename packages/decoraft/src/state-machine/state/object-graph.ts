@@ -1,0 +1,209 @@
+/** Classifies, copies and restores the objects that the fields of a machine hold. */
+import { isEvent } from '../api/event.js';
+import { isOrdinaryClass } from './private-fields.js';
+
+export type Properties = Record<PropertyKey, unknown>;
+export type Collection = Map<unknown, unknown> | Set<unknown>;
+
+/** An `instance` keeps all of its state in properties. An `opaque` object may have hidden state. */
+type Kind = 'plain' | 'instance' | 'collection' | 'date' | 'binary' | 'opaque';
+
+/** Whether `value` has an identity: an object, an array or a function. */
+export function isReference(value: unknown): value is object {
+  return typeof value === 'object' ? value !== null : typeof value === 'function';
+}
+
+export function getKind(value: object): Kind {
+  const prototype = Reflect.getPrototypeOf(value);
+  if (prototype === Object.prototype || prototype === Array.prototype || prototype === null) return 'plain';
+  if (prototype === Map.prototype || prototype === Set.prototype) return 'collection';
+  if (prototype === Date.prototype) return 'date';
+  if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return 'binary';
+  return isOrdinaryClass(prototype) ? 'instance' : 'opaque';
+}
+
+/**
+ * Whether the prototype of an object is data, as after `object['__proto__'] = data`, and not that of a class.
+ */
+export function hasDataPrototype(value: object): boolean {
+  const prototype = Reflect.getPrototypeOf(value);
+  if (prototype === null || Object.hasOwn(prototype, Symbol.toStringTag)) return false;
+  return typeof Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value !== 'function';
+}
+
+export function insert(collection: Collection, key: unknown, value: unknown): void {
+  if (collection instanceof Map) collection.set(key, value);
+  else collection.add(key);
+}
+
+/** Returns an empty object or array with the prototype of `value`. */
+export function createEmpty(value: object): object {
+  return Array.isArray(value) ? [] : (Object.create(Reflect.getPrototypeOf(value)) as object);
+}
+
+/** Returns a view of binary data. */
+export function getBytes(value: object): Uint8Array {
+  return ArrayBuffer.isView(value)
+    ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
+    : new Uint8Array(value as ArrayBuffer);
+}
+
+/** Returns a function that restores the current content of a date or of binary data. */
+export function saveContent(value: object): () => void {
+  if (value instanceof Date) return value.setTime.bind(value, value.getTime());
+  const bytes = getBytes(value);
+  const copy = bytes.slice();
+  return () => {
+    if (bytes.length > 0) bytes.set(copy);
+  };
+}
+
+/** The properties or entries of one object at one moment. */
+export class ShallowCopy {
+  readonly #entries: readonly (readonly [unknown, unknown])[] | undefined;
+  readonly #properties: readonly (readonly [PropertyKey, PropertyDescriptor])[];
+  readonly #isExtensible: boolean;
+
+  constructor(source: object) {
+    if (getKind(source) === 'collection') this.#entries = [...(source as Collection).entries()];
+    this.#properties = Reflect.ownKeys(source).map((key) => [
+      key,
+      Reflect.getOwnPropertyDescriptor(source, key) ?? {},
+    ]);
+    this.#isExtensible = Object.isExtensible(source);
+  }
+
+  getValues(): readonly unknown[] {
+    return this.#entries?.flat() ?? this.#properties.map(([, { value }]): unknown => value);
+  }
+
+  /** Replaces the content of `target`, except for properties that are locked. */
+  writeTo(target: object, convert: (value: unknown) => unknown): void {
+    if (this.#entries) (target as Collection).clear();
+    for (const [key, value] of this.#entries ?? [])
+      insert(target as Collection, convert(key), convert(value));
+    const keys = Reflect.ownKeys(target);
+    // Only if necessary: an object from which a property was deleted stays slow.
+    if (keys.some((key, at) => key !== this.#properties[at]?.[0]))
+      for (const key of keys) Reflect.deleteProperty(target, key);
+    for (const [key, property] of this.#properties)
+      Reflect.defineProperty(
+        target,
+        key,
+        'value' in property ? { ...property, value: convert(property.value) } : property,
+      );
+    if (!this.#isExtensible) Object.preventExtensions(target);
+  }
+}
+
+/** Copies objects and collections, so that the result contains no proxies of them. */
+export function copyGraph(root: unknown): unknown {
+  const copies = new Map<object, object>();
+  const convert = (value: unknown): unknown => {
+    if (!isReference(value)) return value;
+    if (!copies.has(value)) {
+      const kind = getKind(value);
+      if (kind === 'collection') copies.set(value, value instanceof Map ? new Map() : new Set());
+      else if (kind === 'plain' || kind === 'instance') copies.set(value, createEmpty(value));
+    }
+    return copies.get(value) ?? value;
+  };
+  const result = convert(root);
+  // The map grows during the traversal. Recursion could overflow the stack.
+  for (const [source, copy] of copies) new ShallowCopy(source).writeTo(copy, convert);
+  return result;
+}
+
+/**
+ * A copy in memory of everything that a machine's fields reach. Encodes nothing and calls no code of the
+ * machine.
+ */
+export class Checkpoint {
+  /** Whether the fields reach an object whose content this checkpoint lacks. */
+  readonly hasOpaqueObjects: boolean = false;
+  readonly #machine: object;
+  readonly #copies = new Map<object, ShallowCopy>();
+  readonly #prototypes = new Map<object, object | null>();
+  readonly #contents: (() => void)[] = [];
+
+  constructor(machine: object) {
+    this.#machine = machine;
+    const objects = new Set([machine]);
+    for (const object of objects) {
+      const prototype = Reflect.getPrototypeOf(object);
+      const inheritsData = object !== machine && hasDataPrototype(object);
+      if (inheritsData) objects.add(prototype!);
+      const kind = object === machine || inheritsData ? 'instance' : getKind(object);
+      if (kind === 'opaque') this.hasOpaqueObjects ||= !isEvent(object);
+      else if (kind === 'date' || kind === 'binary') this.#contents.push(saveContent(object));
+      else {
+        const copy = new ShallowCopy(object);
+        this.#copies.set(object, copy);
+        this.#prototypes.set(object, prototype);
+        for (const value of copy.getValues()) if (isReference(value)) objects.add(value);
+      }
+    }
+  }
+
+  /** Restores objects in place. Freezing cannot be undone, so locked objects are replaced. */
+  restore(): void {
+    const replacements = new Map<unknown, object>();
+    for (const object of this.#copies.keys())
+      if (object !== this.#machine && isLocked(object)) replacements.set(object, createEmpty(object));
+    const convert = (value: unknown): unknown => replacements.get(value) ?? value;
+    for (const [object, prototype] of this.#prototypes)
+      Reflect.setPrototypeOf(convert(object) as object, convert(prototype) as object | null);
+    for (const [object, copy] of this.#copies) copy.writeTo(convert(object) as object, convert);
+    for (const restore of this.#contents) restore();
+  }
+}
+
+function isLocked(object: object): boolean {
+  if (getKind(object) === 'collection') return false;
+  return (
+    !Object.isExtensible(object) ||
+    Reflect.ownKeys(object).some((key) => {
+      const property = Reflect.getOwnPropertyDescriptor(object, key);
+      return !(key === 'length' && Array.isArray(object) ? property?.writable : property?.configurable);
+    })
+  );
+}
+
+/** Large frozen objects without mutable parts, so that not every command searches them. */
+const immutables = new WeakSet<object>();
+const MIN_CACHED_PARTS = 16;
+/** Deeper objects count as mutable, so that the search cannot overflow the stack. */
+const MAX_IMMUTABLE_DEPTH = 16;
+
+export function isImmutable(value: object, parents: readonly object[] = []): boolean {
+  if (immutables.has(value)) return true;
+  if (
+    parents.length > MAX_IMMUTABLE_DEPTH ||
+    parents.includes(value) ||
+    getKind(value) !== 'plain' ||
+    !Object.isFrozen(value)
+  )
+    return false;
+  const parts = Object.values(value);
+  if (!parts.every((part) => !isReference(part) || isImmutable(part, [...parents, value]))) return false;
+  if (parts.length >= MIN_CACHED_PARTS) immutables.add(value);
+  return true;
+}
+
+/** Keeps holes, and takes more elements than a call can have arguments. */
+export function replaceTail(array: unknown[], start: number, tail: readonly unknown[]): void {
+  array.length = start;
+  tail.forEach((item, at) => (array[start + at] = item));
+  array.length = start + tail.length;
+}
+
+/** The key of an access that concerns a whole object. */
+export const ALL_KEYS = Symbol('decoraft.allKeys');
+
+/** Receives the accesses that pass the proxies of an undo log, before they happen. See `live-queries.ts`. */
+export interface AccessObserver {
+  read(target: object, key: unknown): void;
+  write(target: object, key: unknown): void;
+  /** Receives a date or binary data, which have no proxies. */
+  expose(value: object): void;
+}

@@ -1,0 +1,591 @@
+/**
+ * The undo log of one command. While the command runs, the fields of its machine hold proxies that record how
+ * to undo each change. Afterwards the fields hold the original objects again. `this` is never a proxy, so `#`
+ * methods work.
+ *
+ * - The command sees each existing object through one proxy, and each new object as it is, so `===` works.
+ * - Existing objects never contain proxies. New objects may, until the commit replaces them.
+ * - Deletions wait for the commit, because a key cannot be inserted at its old position.
+ * - Dates and binary data have no proxies, which native functions would reject. They are copied when first
+ *   read.
+ * - Anything else aborts the run, see {@link UndoLog.abort}.
+ */
+import { isEvent } from '../api/event.js';
+import {
+  type AccessObserver,
+  ALL_KEYS,
+  type Collection,
+  createEmpty,
+  getKind,
+  insert,
+  isImmutable,
+  isReference,
+  type Properties,
+  replaceTail,
+  saveContent,
+  ShallowCopy,
+} from './object-graph.js';
+import { interceptClones, restoreClones } from './structured-clone.js';
+
+/** Reading this key from a proxy returns its handler. */
+const HANDLER = Symbol('decoraft.handler');
+/** Ends an aborted run. Shared, because a stack trace costs more than most commands. */
+export const ABORTED = new Error('the undo log cannot record this command, which will run again');
+/** The errors of native functions that received a proxy. */
+const PROXY_REJECTED = /on proxy:|incompatible receiver|could not be cloned|private (?:member|field)/;
+
+export class UndoLog {
+  /** Whether something could not be recorded. Then the command must run again. */
+  isAborted = false;
+  /** Whether the command returned. The commit may still abort, if a new object cannot give up its proxies. */
+  hasSucceeded = false;
+  readonly observer: AccessObserver | undefined;
+  readonly #fields: Properties;
+  readonly #names: readonly string[];
+  readonly #values: readonly unknown[];
+  /** For each object that the command has read or stored: its proxy, or the object itself. */
+  readonly #visible = new Map<object, object>();
+  /** New objects that the command has stored. */
+  readonly #created: object[] = [];
+  readonly #undo: (() => void)[] = [];
+  readonly #deferred: (() => void)[] = [];
+
+  constructor(machine: object, observer?: AccessObserver) {
+    this.observer = observer;
+    this.#fields = machine as Properties;
+    this.#names = Object.keys(machine);
+    this.#values = Object.values(machine);
+  }
+
+  /** Runs a command, once. If this throws, the machine is unchanged; check {@link isAborted} then. */
+  run<Result>(command: () => Result): Result {
+    interceptClones(this);
+    try {
+      this.#replaceFields(this.#names, (value) => this.wrap(value));
+      const result = command();
+      // The command may have caught the error.
+      if (this.isAborted) throw ABORTED;
+      this.hasSucceeded = true;
+      this.#commit();
+      return result;
+    } catch (thrown) {
+      if (thrown instanceof Error && PROXY_REJECTED.test(thrown.message)) this.isAborted = true;
+      this.#rollBack();
+      throw thrown;
+    } finally {
+      restoreClones();
+    }
+  }
+
+  /** Ends the run before something happens that could not be undone. */
+  abort(): never {
+    this.isAborted = true;
+    throw ABORTED;
+  }
+
+  /** Aborts the run if reading any part of `value` would. */
+  assertReadable(value: unknown): void {
+    if (!isReference(value)) return;
+    // The set grows during the traversal. Recursion could overflow the stack.
+    const objects = new Set<object>().add(value);
+    for (const object of objects) {
+      if (findHandler(object) instanceof OpaqueHandler) this.abort();
+      const kind = getKind(object);
+      if (kind !== 'plain' && kind !== 'collection') continue;
+      const parts: Iterable<unknown> = kind === 'plain' ? Object.values(object) : (object as Collection);
+      for (const part of parts) if (isReference(part)) objects.add(part);
+    }
+  }
+
+  onRollback(undo: () => void): void {
+    this.#undo.push(undo);
+  }
+
+  onCommit(change: () => void): void {
+    this.#deferred.push(change);
+  }
+
+  /** Converts a value of the state to the value that the command sees. */
+  wrap(value: unknown): unknown {
+    if (!isReference(value)) return value;
+    let visible = this.#visible.get(value);
+    if (!visible) this.#visible.set(value, (visible = this.#track(value)));
+    return visible;
+  }
+
+  /** Converts a value of the command to the value that the state holds. */
+  store(value: unknown): unknown {
+    if (!isReference(value)) return value;
+    const handler = findHandler(value);
+    if (handler) return handler.target;
+    if (!this.#visible.has(value)) {
+      this.#visible.set(value, value);
+      this.#created.push(value);
+    }
+    return value;
+  }
+
+  #track(value: object): object {
+    const kind = getKind(value);
+    if (kind === 'collection') return new CollectionHandler(this, value as Collection).proxy;
+    if (kind === 'plain' && Object.isExtensible(value)) {
+      return (Array.isArray(value) ? new ArrayHandler(this, value) : new ObjectHandler(this, value)).proxy;
+    }
+    if (kind === 'instance' && Object.isExtensible(value)) return new InstanceHandler(this, value).proxy;
+    if (kind === 'date' || kind === 'binary') {
+      this.observer?.expose(value);
+      this.onRollback(saveContent(value));
+    } else if (value === this.#fields) this.observer?.read(value, ALL_KEYS);
+    else if (!isImmutable(value) && !isEvent(value)) {
+      const isFrozen = kind !== 'opaque' && Object.isFrozen(value);
+      return (isFrozen ? new FrozenHandler(this, value, createEmpty(value)) : new OpaqueHandler(this, value))
+        .proxy;
+    }
+    return value;
+  }
+
+  #replaceFields(names: readonly string[], convert: (value: unknown) => unknown): void {
+    const fields = this.#fields;
+    for (const name of names) {
+      const value = fields[name];
+      if (isReference(value) && !isEvent(value)) this.#replace(fields, name, value, convert(value));
+    }
+  }
+
+  #replace(owner: object, key: PropertyKey, value: unknown, replacement: unknown): void {
+    if (Object.is(value, replacement)) return;
+    try {
+      (owner as Properties)[key] = replacement;
+    } catch {
+      this.abort();
+    }
+  }
+
+  #commit(): void {
+    this.#replaceFields(Object.keys(this.#fields), (value) => this.store(value));
+    // The array grows during the traversal.
+    for (const created of this.#created) this.#removeProxies(created);
+    for (const change of this.#deferred) change();
+  }
+
+  #removeProxies(created: object): void {
+    const kind = getKind(created);
+    if (
+      kind === 'opaque' ||
+      (kind === 'instance' && Reflect.ownKeys(created).length > Object.keys(created).length)
+    )
+      this.abort();
+    if (kind === 'plain' || kind === 'instance') {
+      // Also for arrays: after `list[at] = …`, one element can have a length of billions.
+      for (const key of Object.keys(created)) {
+        const value = (created as Properties)[key];
+        this.#replace(created, key, value, this.store(value));
+      }
+    } else if (kind === 'collection') {
+      const collection = created as Collection;
+      const entries = [...collection.entries()];
+      const stored = entries.map(([key, value]) => [this.store(key), this.store(value)] as const);
+      // A constant may be part of the state already, and a snapshot may be iterating over it.
+      if (stored.every((entry, at) => entry.every((part, side) => Object.is(part, entries[at]![side]))))
+        return;
+      collection.clear();
+      for (const [key, value] of stored) insert(collection, key, value);
+    }
+  }
+
+  #rollBack(): void {
+    for (const undo of this.#undo.toReversed()) undo();
+    const fields = this.#fields;
+    for (const name of Object.keys(fields)) if (!this.#names.includes(name)) delete fields[name];
+    for (const [at, name] of this.#names.entries()) Reflect.set(fields, name, this.#values[at]);
+  }
+}
+
+function findHandler(value: object): Handler<object> | undefined {
+  const handler = (value as { readonly [HANDLER]?: Handler<object> })[HANDLER];
+  return handler?.proxy === value ? handler : undefined;
+}
+
+export function unwrap(value: unknown): unknown {
+  return isReference(value) ? (findHandler(value)?.target ?? value) : value;
+}
+
+/** The traps of one proxy. Every change aborts the run, unless a subclass records it. */
+abstract class Handler<Target extends object> implements ProxyHandler<Target> {
+  declare readonly log: UndoLog;
+  declare readonly target: Target;
+  declare readonly proxy: Target;
+
+  constructor(log: UndoLog, target: Target, proxied = target) {
+    this.log = log;
+    this.target = target;
+    this.proxy = new Proxy(proxied, this);
+  }
+
+  set(_target: Target, _key: string | symbol, _value: unknown, _receiver: unknown): boolean {
+    return this.log.abort();
+  }
+
+  deleteProperty(_target: Target, _key: string | symbol): boolean {
+    return this.log.abort();
+  }
+
+  defineProperty(): boolean {
+    return this.log.abort();
+  }
+
+  preventExtensions(): boolean {
+    return this.log.abort();
+  }
+
+  setPrototypeOf(): boolean {
+    return this.log.abort();
+  }
+}
+
+/** Guards a value whose changes are invisible: the run aborts only if the command uses the value. */
+class OpaqueHandler extends Handler<object> {
+  get(_target: object, key: string | symbol): unknown {
+    return key === HANDLER ? this : this.log.abort();
+  }
+
+  getOwnPropertyDescriptor(): never {
+    return this.log.abort();
+  }
+
+  apply(): never {
+    return this.log.abort();
+  }
+
+  construct(): never {
+    return this.log.abort();
+  }
+}
+
+/**
+ * A proxy must report the real properties of a frozen object. So this one wraps a copy, filled at its first
+ * use.
+ */
+class FrozenHandler extends Handler<object> {
+  get(copy: object, key: string | symbol): unknown {
+    return key === HANDLER ? this : Reflect.get(this.#fill(copy), key, this.proxy);
+  }
+
+  has(_copy: object, key: string | symbol): boolean {
+    return key in this.target;
+  }
+
+  ownKeys(): (string | symbol)[] {
+    return Reflect.ownKeys(this.target);
+  }
+
+  getOwnPropertyDescriptor(copy: object, key: string | symbol): PropertyDescriptor | undefined {
+    return Reflect.getOwnPropertyDescriptor(this.#fill(copy), key);
+  }
+
+  isExtensible(copy: object): boolean {
+    return Object.isExtensible(this.#fill(copy));
+  }
+
+  #fill(copy: object): object {
+    if (Object.isExtensible(copy))
+      new ShallowCopy(this.target).writeTo(copy, (value) => this.log.wrap(value));
+    return copy;
+  }
+}
+
+class ObjectHandler<Target extends object> extends Handler<Target> {
+  /** Deleted keys that the target still has. */
+  #deleted: Set<string | symbol> | undefined;
+  #isCopied = false;
+
+  get(target: Target, key: string | symbol): unknown {
+    if (key === HANDLER) return this;
+    this.log.observer?.read(target, key);
+    if (this.#deleted?.has(key)) return (Object.getPrototypeOf(target) as Properties | null)?.[key];
+    const value = (target as Properties)[key];
+    return isReference(value) && Object.hasOwn(target, key) ? this.log.wrap(value) : value;
+  }
+
+  has(target: Target, key: string | symbol): boolean {
+    this.log.observer?.read(target, key);
+    return this.#deleted?.has(key) ? this.get(target, key) !== undefined : key in target;
+  }
+
+  ownKeys(target: Target): (string | symbol)[] {
+    this.log.observer?.read(target, ALL_KEYS);
+    return Reflect.ownKeys(target).filter((key) => !this.#deleted?.has(key));
+  }
+
+  getOwnPropertyDescriptor(target: Target, key: string | symbol): PropertyDescriptor | undefined {
+    this.log.observer?.read(target, key);
+    const property: PropertyDescriptor | undefined = this.#deleted?.has(key)
+      ? undefined
+      : Reflect.getOwnPropertyDescriptor(target, key);
+    if (property && 'value' in property) property.value = this.log.wrap(property.value);
+    return property;
+  }
+
+  override set(target: Target, key: string | symbol, value: unknown, receiver: unknown): boolean {
+    if (key === '__proto__' || receiver !== this.proxy) return this.setPrototypeOf();
+    if (this.#deleted?.has(key)) this.#deleteEarly();
+    this.save(key);
+    (target as Properties)[key] = this.log.store(value);
+    return true;
+  }
+
+  override deleteProperty(target: Target, key: string | symbol): boolean {
+    this.log.observer?.write(target, key);
+    if (!Object.hasOwn(target, key)) return true;
+    if (!this.#deleted) this.log.onCommit(() => this.#applyDeletions());
+    (this.#deleted ??= new Set()).add(key);
+    return true;
+  }
+
+  protected save(key: string | symbol): void {
+    const { log, target } = this;
+    log.observer?.write(target, key);
+    const before = (target as Properties)[key];
+    if (Object.hasOwn(target, key)) log.onRollback(() => Reflect.set(target, key, before));
+    else log.onRollback(() => Reflect.deleteProperty(target, key));
+  }
+
+  /** A deleted key that is set again moves to the end. Only a copy of all properties can undo that. */
+  #deleteEarly(): void {
+    const { log, target } = this;
+    if (!this.#isCopied) {
+      const before = Object.getOwnPropertyDescriptors(target);
+      log.onRollback(() => {
+        for (const key of Reflect.ownKeys(target)) Reflect.deleteProperty(target, key);
+        Object.defineProperties(target, before);
+      });
+    }
+    this.#isCopied = true;
+    this.#applyDeletions();
+  }
+
+  #applyDeletions(): void {
+    for (const key of this.#deleted ?? []) Reflect.deleteProperty(this.target, key);
+    this.#deleted?.clear();
+  }
+}
+
+/** Accessors of the class receive the proxy as `this`, like its methods. */
+class InstanceHandler extends ObjectHandler<object> {
+  override get(target: object, key: string | symbol): unknown {
+    if (key !== HANDLER) this.log.observer?.read(target, key);
+    return key === HANDLER || Object.hasOwn(target, key)
+      ? super.get(target, key)
+      : Reflect.get(target, key, this.proxy);
+  }
+
+  override set(target: object, key: string | symbol, value: unknown, receiver: unknown): boolean {
+    const isInherited = key in target && !Object.hasOwn(target, key);
+    return isInherited ? Reflect.set(target, key, value, receiver) : super.set(target, key, value, receiver);
+  }
+}
+
+class ArrayHandler extends ObjectHandler<unknown[]> {
+  override get(target: unknown[], key: string | symbol): unknown {
+    const value = super.get(target, key);
+    return typeof value === 'function' ? (ARRAY_METHODS.get(value) ?? value) : value;
+  }
+
+  override set(target: unknown[], key: string | symbol, value: unknown, receiver: unknown): boolean {
+    const start = key === 'length' ? Math.min(Number(value), target.length) : target.length;
+    const tail = target.slice(start);
+    // An invalid length throws and changes nothing.
+    if (Number.isInteger(start) && start >= 0) this.log.onRollback(() => replaceTail(target, start, tail));
+    return super.set(target, key, value, receiver);
+  }
+
+  override deleteProperty(target: unknown[], key: string | symbol): boolean {
+    this.save(key);
+    return Reflect.deleteProperty(target, key);
+  }
+
+  splice(start: number, count: number, items: readonly unknown[]): unknown[] {
+    const { log, target } = this;
+    log.observer?.write(target, ALL_KEYS);
+    const from = start < 0 ? Math.max(0, target.length + start) : Math.min(start, target.length);
+    const removed = target.splice(from, count, ...items.map((item) => log.store(item)));
+    log.onRollback(() => replaceTail(target, from, removed.concat(target.slice(from + items.length))));
+    return removed.map((item) => log.wrap(item));
+  }
+}
+
+type Method<Self> = (self: Self, ...args: unknown[]) => unknown;
+
+/** Maps the native methods of a prototype to replacements that receive the handler of `this`. */
+function replaceMethods<Self>(
+  prototype: object,
+  methods: Record<string, Method<Self>>,
+): Map<unknown, unknown> {
+  const replacements = new Map<unknown, unknown>();
+  for (const [name, method] of Object.entries(methods)) {
+    const native = (prototype as Record<string, (...args: unknown[]) => unknown>)[name];
+    replacements.set(native, function (this: object, ...args: unknown[]) {
+      const handler = findHandler(this);
+      return handler ? method(handler as Self, ...args) : native?.apply(this, args);
+    });
+  }
+  return replacements;
+}
+
+/** Only for speed: the native methods would call traps for every element that they move or compare. */
+const ARRAY_METHODS = replaceMethods<ArrayHandler>(Array.prototype, {
+  push: ({ log, target }, ...items) => {
+    log.observer?.write(target, ALL_KEYS);
+    const { length } = target;
+    log.onRollback(() => (target.length = length));
+    for (const item of items) target.push(log.store(item));
+    return target.length;
+  },
+  shift: (self) => self.splice(0, 1, [])[0],
+  unshift: (self, ...items) => {
+    self.splice(0, 0, items);
+    return self.target.length;
+  },
+  splice: (self, ...args) =>
+    self.splice(
+      Math.trunc(args[0] as number) || 0,
+      args.length === 1 ? Infinity : (args[1] as number),
+      args.slice(2),
+    ),
+  includes: ({ target }, item, from) => target.includes(unwrap(item), from as number),
+  indexOf: ({ target }, item, from) => target.indexOf(unwrap(item), from as number),
+});
+
+/** Shows a Map or Set as the keys of the target that are not deleted, followed by the added keys. */
+class CollectionHandler extends Handler<Collection> {
+  /** Whether changes wait for the commit. */
+  #isChanged = false;
+  #isCleared = false;
+  #deleted: Set<unknown> | undefined;
+  #added: Map<unknown, unknown> | undefined;
+  /** Skips deleted keys once, so that deleting the first key in a loop takes linear time. */
+  #cursor: Iterator<unknown> | undefined;
+  #first: IteratorResult<unknown> | undefined;
+
+  get(target: Collection, key: string | symbol): unknown {
+    if (key === HANDLER) return this;
+    if (key === 'size') {
+      this.log.observer?.read(target, ALL_KEYS);
+      return (this.#isCleared ? 0 : target.size - (this.#deleted?.size ?? 0)) + (this.#added?.size ?? 0);
+    }
+    // Generic code, such as `isDeepStrictEqual`, reads the tag before native checks that no proxy passes.
+    if (key === Symbol.toStringTag) this.log.abort();
+    const value = (target as unknown as Properties)[key];
+    if (!isReference(value)) return value;
+    return COLLECTION_METHODS.get(value) ?? (key in Object.prototype ? value : this.log.abort());
+  }
+
+  contains(key: unknown): boolean {
+    this.log.observer?.read(this.target, key);
+    return this.#isKept(key) || this.#added?.has(key) === true;
+  }
+
+  read(key: unknown): unknown {
+    const { log, target } = this;
+    log.observer?.read(target, key);
+    if (this.#added?.has(key)) return log.wrap(this.#added.get(key));
+    return this.#isCleared || this.#deleted?.has(key)
+      ? undefined
+      : log.wrap((target as Map<unknown, unknown>).get(key));
+  }
+
+  write(key: unknown, value: unknown): Collection {
+    const { log, target } = this;
+    log.observer?.write(target, key);
+    if (this.#isKept(key)) {
+      const before = target instanceof Map ? target.get(key) : undefined;
+      log.onRollback(() => insert(target, key, before));
+      insert(target, key, value);
+    } else if (this.#isChanged || this.#cursor) {
+      this.#markChanged();
+      (this.#added ??= new Map()).set(key, value);
+    } else {
+      log.onRollback(() => target.delete(key));
+      insert(target, key, value);
+    }
+    return this.proxy;
+  }
+
+  remove(key: unknown): boolean {
+    this.log.observer?.write(this.target, key);
+    if (!this.#isKept(key)) return this.#added?.delete(key) === true;
+    this.#markChanged();
+    (this.#deleted ??= new Set()).add(key);
+    return true;
+  }
+
+  clear(): void {
+    this.log.observer?.write(this.target, ALL_KEYS);
+    this.#markChanged();
+    this.#isCleared = true;
+    this.#added?.clear();
+  }
+
+  /** Like a native iterator, the result sees later changes and stays open after a `break`. */
+  iterate<Item>(toItem: (key: unknown, value: unknown) => Item): Iterable<Item> {
+    this.log.observer?.read(this.target, ALL_KEYS);
+    return Object.defineProperty(this.#generate(toItem), 'return', { value: undefined });
+  }
+
+  *#generate<Item>(toItem: (key: unknown, value: unknown) => Item): Generator<Item> {
+    this.#cursor ??= this.target.keys();
+    while (!this.#first || (!this.#first.done && !this.#isKept(this.#first.value)))
+      this.#first = this.#cursor.next();
+    const [first, target] = [this.#first, this.target];
+    if (!first.done) {
+      yield toItem(first.value, target instanceof Map ? target.get(first.value) : first.value);
+      let isAfterFirst = false;
+      for (const [key, value] of target.entries()) {
+        if (this.#isCleared) break;
+        if (isAfterFirst && !this.#deleted?.has(key)) yield toItem(key, value);
+        isAfterFirst ||= Object.is(key, first.value);
+      }
+    }
+    for (const [key, value] of this.#added ?? []) yield toItem(key, target instanceof Map ? value : key);
+  }
+
+  #isKept(key: unknown): boolean {
+    return !this.#isCleared && this.target.has(key) && !this.#deleted?.has(key);
+  }
+
+  #markChanged(): void {
+    if (this.#isChanged) return;
+    this.#isChanged = true;
+    const { log, target } = this;
+    log.onCommit(() => {
+      if (this.#isCleared) target.clear();
+      for (const key of this.#deleted ?? []) target.delete(key);
+      for (const [key, value] of this.#added ?? []) insert(target, key, value);
+    });
+  }
+}
+
+const SHARED_METHODS: Record<string, Method<CollectionHandler>> = {
+  has: (self, key) => self.contains(unwrap(key)),
+  delete: (self, key) => self.remove(unwrap(key)),
+  clear: (self) => self.clear(),
+  keys: (self) => self.iterate((key) => self.log.wrap(key)),
+  values: (self) => self.iterate((_key, value) => self.log.wrap(value)),
+  entries: (self) => self.iterate((key, value) => [self.log.wrap(key), self.log.wrap(value)]),
+  forEach: (self, visit, receiver) => {
+    for (const args of self.iterate((key, value) => [self.log.wrap(value), self.log.wrap(key), self.proxy]))
+      Reflect.apply(visit as () => void, receiver, args);
+  },
+};
+
+const COLLECTION_METHODS = new Map([
+  ...replaceMethods<CollectionHandler>(Map.prototype, {
+    ...SHARED_METHODS,
+    get: (self, key) => self.read(unwrap(key)),
+    set: (self, key, value) => self.write(self.log.store(key), self.log.store(value)),
+  }),
+  ...replaceMethods<CollectionHandler>(Set.prototype, {
+    ...SHARED_METHODS,
+    add: (self, key) => self.write(self.log.store(key), undefined),
+  }),
+]);
