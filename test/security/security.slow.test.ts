@@ -493,7 +493,7 @@ it('authorize receives byte arguments as the command does, not as views of the r
   )!;
   const args = encode(['key', Uint8Array.of(1, 2), undefined])!;
   let seen: unknown;
-  replica.machines.checker.check(
+  replica.checker.check(
     'cmd',
     { machine: machineId('map'), operation: operationId('set'), args },
     (_access, _call, readArguments) => {

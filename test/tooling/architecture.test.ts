@@ -101,6 +101,9 @@ const FURTHER_ENTRIES = new Set([
   'service/client.ts',
   'service/standard/index.ts',
   'sharding/server.ts',
+  // These features can be deleted without a change to their layer's index.
+  'state-machine/features/named/index.ts',
+  'state-machine/features/split/index.ts',
   'storage/simulated.ts',
 ]);
 

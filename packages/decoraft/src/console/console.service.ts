@@ -248,7 +248,7 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
 
 function findLaggingSubscriptions({ node, replica }: ConsoleGroup): readonly string[] {
   const nowMs = node?.logClock.now() ?? replica.time;
-  return replica.subscriptions.named.list().flatMap((record) => {
+  return replica.named.list().flatMap((record) => {
     const { hasOverflowed, name, oldestTimeMs = nowMs, pendingEvents, usedFraction } = record;
     if (hasOverflowed) return `subscription ${name} has lost events; see Sessions`;
     const isBehind = nowMs - oldestTimeMs > HIGH_LAG.ageMs || usedFraction > HIGH_LAG.usedFraction;

@@ -1,6 +1,7 @@
 /** The dashboard of a whole group: its machines, the keys of its entities, and their fields as a tree. */
 import { getSlot, machineId } from '../protocol/index.js';
-import type { Replica, ShardState, StateInspector } from '../state-machine/index.js';
+import type { Replica, StateInspector } from '../state-machine/index.js';
+import type { ShardState } from '../state-machine/features/split/index.js';
 import type { AnyMachine, Dashboard, DashboardPage, DashboardRequest, DashboardRow } from './dashboard.js';
 import { DATA_BROWSER } from './records.js';
 

@@ -5,7 +5,7 @@
 import { DecoraftError } from '../base/index.js';
 import type { PlacementTable } from '../placement/index.js';
 import { getRootGroup } from '../protocol/index.js';
-import type { ShardState } from '../state-machine/index.js';
+import type { ShardState } from '../state-machine/features/split/index.js';
 
 /** A child in the placement table. */
 export interface ListedChild {

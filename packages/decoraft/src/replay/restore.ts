@@ -14,7 +14,8 @@ import {
 import { INDEX_JUMP, PLACEMENT_NAME, type PlacementTable } from '../placement/index.js';
 import { DEFAULT_GROUP, getRootGroup, isChildGroup, memberRecord } from '../protocol/index.js';
 import { createConfiguration, nodeId, toIndex, toTerm } from '../raft/index.js';
-import { readSnapshotHead, type ShardState, verifySnapshot } from '../state-machine/index.js';
+import { readSnapshotHead, verifySnapshot } from '../state-machine/index.js';
+import type { ShardState } from '../state-machine/features/split/index.js';
 import {
   assertDirectoryIsUnused,
   beginWithSnapshot,
@@ -235,9 +236,9 @@ async function restoreGroup(
     await replay.runTo(index);
     const read = (): AsyncIterable<Uint8Array> => verifySnapshot(replay.replica.view().chunks());
     await writeGroup(group, { term: replay.term, read }, target, options);
-    const { isSplit, state } = replay.replica.shard;
+    const { hasNeighbours, state } = replay.replica.shard;
     const children = hasTable ? listChildren(code.machines[PLACEMENT_NAME] as PlacementTable) : undefined;
-    return { verifiedIndex: replay.equalIndex, shard: isSplit ? state : undefined, children };
+    return { verifiedIndex: replay.equalIndex, shard: hasNeighbours ? state : undefined, children };
   } finally {
     await replay.close();
   }

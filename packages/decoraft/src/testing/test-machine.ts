@@ -7,7 +7,6 @@ import {
 } from '../base/index.js';
 import {
   checkArguments,
-  encodeOperationTable,
   encodeProposal,
   encodeTimestampedProposal,
   LIST_KEYS,
@@ -176,20 +175,11 @@ class MachineDriver implements TestMachineControls {
     );
     this.#replica.register(name, machine);
     for (const entry of Object.entries(receivers)) this.#replica.register(...entry);
-    const registered = [...this.#replica.machines.registered()];
-    const { id, table } = registered[0]!;
+    const { id, table } = [...this.#replica.machines.registered()][0]!;
     this.#id = id;
     this.#table = { ...table, machine: name };
     this.#recordEvents();
-    const machines = registered
-      .map((each) => ({
-        machine: each.id,
-        name: each.name,
-        version: each.version,
-        table: encodeOperationTable(each.table),
-      }))
-      .toSorted((left, right) => left.machine - right.machine);
-    this.#apply({ kind: 'agree-machines', onlyFirst: true, machines });
+    this.#apply(this.#replica.upgrades.createFirstProposal());
     this.#principal = principal && toPrincipal(principal);
     this.$session = this.$openSession();
     const methods = getEntityOptions(machine)
@@ -274,7 +264,7 @@ class MachineDriver implements TestMachineControls {
         event: operation.name,
         parameters: args,
       });
-      replica.machines.checker.checkSubscription(key, this.#checkAccess);
+      replica.checker.checkSubscription(key, this.#checkAccess);
       return (this.#events.get(key) ?? []).map((value) => decodeValue(value));
     }
     const declared = checkArguments(operation, types, args, `${machine}.${operation.name}`);
@@ -287,7 +277,7 @@ class MachineDriver implements TestMachineControls {
 
   #apply(proposal: Proposal): unknown {
     const replica = this.#replica;
-    const checked = replica.check(proposal, this.#checkAccess);
+    const checked = replica.checker.checkProposal(proposal, this.#checkAccess);
     const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(checked), this.#principal);
     const { effects = [], outcome } = replica.apply({ index: replica.appliedIndex + 1, term: 1, data });
     if (this.#defect) throw this.#defect;

@@ -82,5 +82,5 @@ it.each<Proposal>([
   expect([replica.appliedIndex, replica.visibleIndex, dice.rolls.length]).toEqual([2, 3, 1]);
   expect(replica.snapshot()).toEqual(whole.snapshot());
   expect(replica.apply(entry, () => true)).toEqual(expected);
-  expect(replica.takeCheck(3)?.index).toBe(whole.takeCheck(3)?.index);
+  expect(replica.checks.takeView(3)?.index).toBe(whole.takeCheck(3)?.index);
 });

@@ -93,8 +93,8 @@ describe('a built-in machine', () => {
   it('rejects commands and subscriptions by name, before the log and in it', () => {
     const command: Proposal = { kind: 'command', origin: origin(1), calls: [call(MASTER_NAME, 'seen')] };
     const subscribe: Proposal = { kind: 'subscribe', origin: origin(2), ...call(MASTER_NAME, 'seen') };
-    expect(() => replica.check(command)).toThrow(`machine ${MASTER_NAME} has no @cmd`);
-    expect(() => replica.check(subscribe)).toThrow(`machine ${MASTER_NAME} has no @sub`);
+    expect(() => replica.checker.checkProposal(command)).toThrow(`machine ${MASTER_NAME} has no @cmd`);
+    expect(() => replica.checker.checkProposal(subscribe)).toThrow(`machine ${MASTER_NAME} has no @sub`);
     const log = [OPEN, command, subscribe];
     const outcomes = Array.from(log.keys(), (at) => applyTo(replica, log, at).outcome);
     expect(outcomes.slice(1)).toMatchObject([

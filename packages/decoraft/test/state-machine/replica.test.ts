@@ -239,7 +239,7 @@ describe('an invalid call cannot stop a replica', () => {
     ],
   ])('%s returns an error', (_, proposal, code) => {
     expect(getValue(log.append(proposal).outcome)).toContain(code);
-    expect(() => log.replica.check(proposal)).toThrow(code);
+    expect(() => log.replica.checker.checkProposal(proposal)).toThrow(code);
   });
 
   it.each([

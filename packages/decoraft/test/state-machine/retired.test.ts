@@ -78,8 +78,10 @@ const all = (replica: Replica): unknown => {
 describe('a retired operation', () => {
   it('rejects new calls before anything is logged', () => {
     const replica = started();
-    expect(() => replica.check(command('set', 'a'))).toThrow('Unimplemented: things.set is retired');
-    expect(() => replica.check(subscribe)).toThrow('Unimplemented: things.onSet is retired');
+    expect(() => replica.checker.checkProposal(command('set', 'a'))).toThrow(
+      'Unimplemented: things.set is retired',
+    );
+    expect(() => replica.checker.checkProposal(subscribe)).toThrow('Unimplemented: things.onSet is retired');
     expect(replica.query(call('things', 'size') as never)).toMatchObject({
       kind: 'error',
       code: 'Unimplemented',
@@ -100,8 +102,8 @@ describe('a retired operation', () => {
 describe('a renamed operation', () => {
   it('keeps the ID of its original name', () => {
     const replica = started();
-    expect(() => replica.check(command('add', 'a'))).not.toThrow();
-    expect(() => replica.check(command('put', 'a'))).toThrow('has no @cmd');
+    expect(() => replica.checker.checkProposal(command('add', 'a'))).not.toThrow();
+    expect(() => replica.checker.checkProposal(command('put', 'a'))).toThrow('has no @cmd');
     replica.apply({
       index: 2,
       term: 1,

@@ -108,16 +108,16 @@ export function assertOwnSession(
  * Sessions belong to an ID, so another token of that ID must neither acknowledge events nor keep it alive.
  */
 export function findConsumerRefusal(
-  { machines, subscriptions }: Replica,
+  { checker, named }: Replica,
   session: SessionId,
   context: CallContext,
   group: string,
 ): DecoraftError | undefined {
-  if (!context.caller || !subscriptions.named.isActive) return undefined;
+  if (!context.caller || !named.isActive) return undefined;
   try {
-    for (const { active, key } of subscriptions.named.all) {
+    for (const { active, key } of named.all) {
       if (active?.session === session)
-        measure(context, () => machines.checker.checkSubscription(key, createAccessCheck(context, group)!));
+        measure(context, () => checker.checkSubscription(key, createAccessCheck(context, group)!));
     }
     return undefined;
   } catch (thrown) {

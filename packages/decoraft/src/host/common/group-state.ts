@@ -101,7 +101,7 @@ export class GroupState {
 
   /** Whether the next command would block the event loop without {@link settleViews}. */
   get needsSettling(): boolean {
-    return this.replica.machines.needsSettling;
+    return this.replica.views.needsSettling;
   }
 
   /**
@@ -114,7 +114,7 @@ export class GroupState {
 
   /** A view of the state at `index`, whose entry has just been applied and requested a comparison. */
   takeCheck(index: number): GroupStateView | undefined {
-    const view = this.replica.takeCheck(index);
+    const view = this.replica.checks.takeView(index);
     return view && this.#createView(view);
   }
 

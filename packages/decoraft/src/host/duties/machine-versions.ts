@@ -1,14 +1,5 @@
 import { type CheckAccess, createRefusal, DecoraftError, getErrorMessage } from '../../base/index.js';
-import {
-  type Call,
-  KEYS_MACHINE,
-  type MachineDefinition,
-  type MachineId,
-  readKeyedCall,
-  SUBSCRIPTIONS_MACHINE,
-} from '../../protocol/index.js';
-import { decodeValue } from '../../rpc/index.js';
-import type { Replica } from '../../state-machine/index.js';
+import type { Call, MachineDefinition, MachineId } from '../../protocol/index.js';
 import { getMemberIds } from '../common/members.js';
 import {
   getDueVersions,
@@ -163,28 +154,9 @@ export class MachineUpgradeCoordinator {
    *   it.
    */
   async upgradeFor(node: RaftNode, call: Call, rejection: unknown, checkAccess?: CheckAccess): Promise<void> {
-    if (call.machine === KEYS_MACHINE) return this.#upgradeForKeyed(node, call, checkAccess);
-    const { checker } = node.replica.machines;
-    if (call.machine === SUBSCRIPTIONS_MACHINE) {
-      const inactive = checker.findInactive(call, checkAccess);
-      if (inactive.length === 0) throw rejection;
-      for (const machine of inactive) await this.#upgrade(node, machine, 'a named subscription');
-      return;
-    }
-    const name = checker.findFirstUse(call, checkAccess);
-    if (name === undefined) throw rejection;
-    await this.#upgrade(node, call.machine, name);
-  }
-
-  /** Only a valid and permitted command makes the group activate idempotency keys. */
-  async #upgradeForKeyed(node: RaftNode, keyed: Call, checkAccess?: CheckAccess): Promise<void> {
-    const { machines } = node.replica;
-    const { call } = readKeyedCall(keyed, { decode: decodeValue });
-    try {
-      machines.checker.check('cmd', call, checkAccess);
-    } catch (rejection) {
-      await this.upgradeFor(node, call, rejection, checkAccess);
-    }
+    const use = node.replica.checker.findFirstUse(call, checkAccess);
+    if (!use) throw rejection;
+    await this.#upgrade(node, use.machine, use.name);
   }
 
   async #upgrade(node: RaftNode, machine: MachineId, call: string): Promise<void> {
@@ -240,7 +212,7 @@ export class MachineUpgradeCoordinator {
 
   async #runRound(node: RaftNode, used: ReadonlySet<MachineId>): Promise<void> {
     const { replica } = node;
-    if (isNewGroup(node)) return this.#propose(node, true, getNewestVersions(replica));
+    if (isNewGroup(node)) return this.#propose(node, true, replica.upgrades.createFirstProposal().machines);
     if (!hasPendingUpgrades(getDueVersions(replica, used), getActivatedVersions(node), this.#hasFailed)) {
       this.#waiting = [];
       return;
@@ -273,11 +245,6 @@ export class MachineUpgradeCoordinator {
 /** Whether the group has activated nothing yet, as far as this server knows. */
 function isNewGroup({ replica }: RaftNode): boolean {
   return replica.machines.activations.semanticsVersion === undefined;
-}
-
-function getNewestVersions(replica: Replica): readonly MachineDefinition[] {
-  const all = getLocalSupportedVersions(replica);
-  return [...new Map(all.map(({ activated }) => [activated.machine, activated])).values()];
 }
 
 function getActivatedVersions({ replica }: RaftNode): (machine: MachineId) => ActivatedVersion | undefined {

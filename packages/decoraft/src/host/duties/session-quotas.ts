@@ -204,11 +204,11 @@ function countKeptReplyBytes(sessions: readonly Session[], origin?: RequestId): 
 }
 
 /** Counts the events of a topic once. A named subscription has its own limits. */
-function countKeptEventBytes({ subscriptions }: Replica, sessions: readonly Session[]): number {
+function countKeptEventBytes({ named, subscriptions }: Replica, sessions: readonly Session[]): number {
   const byTopic = new Map<string, number>();
   for (const { id } of sessions) {
     for (const { key, pendingBytes, pendingCount } of subscriptions.ofSession(id)) {
-      if (pendingCount > 0 && !subscriptions.named.topic(key))
+      if (pendingCount > 0 && !named.topic(key))
         byTopic.set(key, Math.max(byTopic.get(key) ?? 0, pendingBytes + pendingCount * ITEM_BYTES));
     }
   }

@@ -18,7 +18,7 @@ export function assertCanReplay(log: LogStore, replica: Replica): void {
     const { machine, version } = definition;
     if (machines.findName(machine) === undefined || version < (versions.get(machine) ?? 0)) continue;
     versions.set(machine, version);
-    machines.assertRunnable(definition);
+    replica.upgrades.assertRunnable(definition);
   }
 }
 

@@ -69,7 +69,7 @@ export function getDueVersions(
     return activated.table !== getTableText(own.table).text;
   });
   const isDue =
-    others.some((own) => used.has(own.id) || !machines.canWaitForUse(own)) ||
+    others.some((own) => used.has(own.id) || !replica.upgrades.canWaitForUse(own)) ||
     mustRecordTypes(machines.activations, others);
   return getLocalSupportedVersions(replica, isDue ? others : []);
 }

@@ -22,13 +22,8 @@ import {
   type SubscriptionPosition,
 } from '../../protocol/index.js';
 import type { Account } from '../../rpc/index.js';
-import {
-  type DeliveryNotice,
-  NamedTopic,
-  type Replica,
-  type Subscription,
-  type Subscriptions,
-} from '../../state-machine/index.js';
+import type { DeliveryNotice, Replica, Subscription, Subscriptions } from '../../state-machine/index.js';
+import { NamedTopic } from '../../state-machine/features/named/index.js';
 
 /** Maximum subscriptions in one entry, about 32 kB. */
 const SUBSCRIPTIONS_PER_ENTRY = 4_096;
@@ -136,17 +131,12 @@ export class EventDelivery {
    */
   open(request: SessionPositions, checkAccess?: CheckAccess, account?: Account): SessionEventStream {
     if (!this.#leading) throw createNotLeadingError();
-    const { machines } = this.#replica;
+    const { checker } = this.#replica;
     const subscriber = checkAccess && {
-      authorize: (key: string) => machines.checker.checkSubscription(key, checkAccess),
+      authorize: (key: string) => checker.checkSubscription(key, checkAccess),
       account,
     };
-    const stream = new SessionEventStream(
-      request,
-      this.#replica.subscriptions,
-      (left) => this.#forget(left),
-      subscriber,
-    );
+    const stream = new SessionEventStream(request, this.#replica, (left) => this.#forget(left), subscriber);
     this.#streams.get(request.session)?.close();
     this.#streams.set(request.session, stream);
     return stream;
@@ -201,9 +191,9 @@ export class EventDelivery {
   }
 
   #findSubscribers(): void {
-    const { subscriptions } = this.#replica;
+    const { named, subscriptions } = this.#replica;
     // The next consumer may have become the active one.
-    if (this.#endings.length > 0) for (const { key } of subscriptions.named.all) this.#changedTopics.add(key);
+    if (this.#endings.length > 0) for (const { key } of named.all) this.#changedTopics.add(key);
     for (const key of this.#changedTopics) {
       for (const subscription of subscriptions.topic(key)?.subscriptions ?? []) {
         const stream = this.#streams.get(subscription.session);
@@ -298,6 +288,7 @@ function groupByPosition(
 export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> {
   readonly session: SessionId;
   readonly #subscriptions: Subscriptions;
+  readonly #named: Replica['named'];
   readonly #onReturn: (stream: SessionEventStream) => void;
   readonly #subscriber: Subscriber | undefined;
   readonly #refused = new WeakSet<Subscription>();
@@ -313,13 +304,14 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   /** @param onReturn Called when the client ends the stream. */
   constructor(
     { positions, session }: SessionPositions,
-    subscriptions: Subscriptions,
+    { named, subscriptions }: Replica,
     onReturn: (stream: SessionEventStream) => void,
     subscriber?: Subscriber,
   ) {
     this.#subscriber = subscriber;
     this.session = session;
     this.#subscriptions = subscriptions;
+    this.#named = named;
     this.#onReturn = onReturn;
     for (const subscription of subscriptions.ofSession(session)) this.#add(subscription);
     for (const { position, subscription: id } of positions) {
@@ -419,7 +411,7 @@ export class SessionEventStream implements AsyncIterator<Uint8Array, undefined> 
   #checkNextEvent({ sent, sentBytes, subscription }: Delivery): boolean {
     const { topic } = subscription;
     if (!this.#subscriber || sentBytes > 0 || !(topic instanceof NamedTopic)) return true;
-    return this.#checkAccess(subscription, this.#subscriptions.named.getEventKey(topic, topic.at(sent)!));
+    return this.#checkAccess(subscription, this.#named.getEventKey(topic, topic.at(sent)!));
   }
 
   #add(subscription: Subscription): Delivery | undefined {
@@ -510,7 +502,7 @@ function canSendMore(delivery: Delivery): boolean {
 /** Whether a subscriber has used an eighth of its limit since its last logged position. */
 function isNearLimit(subscription: Subscription, number: number, replica: Replica): boolean {
   const { seen, topic } = subscription;
-  const { named } = replica.subscriptions;
+  const { named } = replica;
   const { pendingEventBytes, pendingEvents } = named.topic(topic.key) ? named.share : replica.limits.current;
   return (
     (number - seen) * 8 >= pendingEvents ||

@@ -25,7 +25,7 @@ import {
   type SessionId,
 } from '../../protocol/index.js';
 import { type CallContext, type ConnectionInfo, encodeValue } from '../../rpc/index.js';
-import type { Applied } from '../../state-machine/index.js';
+import { type Applied, findGrowth } from '../../state-machine/index.js';
 import { assertOwnSession, createNewCallCheck, findConsumerRefusal, measure } from '../common/access.js';
 import { createNotLeaderError } from '../common/errors.js';
 import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
@@ -157,7 +157,7 @@ export class CommandService {
     let rejections: Map<Call, unknown> | undefined;
     const checkAccess = createNewCallCheck(context, this.#host.group);
     const reject = (call: Call, thrown: unknown): void => void (rejections ??= new Map()).set(call, thrown);
-    const checked = measure(context, () => node.replica.check(proposal, checkAccess, reject));
+    const checked = measure(context, () => node.replica.checker.checkProposal(proposal, checkAccess, reject));
     const refuse = this.#options.space.findRefusal(node);
     if (refuse && checked.kind === 'command') {
       const { calls, origin } = checked;
@@ -167,7 +167,7 @@ export class CommandService {
         // A repeated command must receive its first reply.
         if (origin.sequence + at <= logged || rejections?.has(call)) continue;
         const growth = measure(context, () =>
-          replica.findGrowth(calls[at]!, origin.session, context.caller?.principal),
+          findGrowth(replica, calls[at]!, origin.session, context.caller?.principal),
         );
         if (growth !== undefined) reject(call, refuse(growth));
       }

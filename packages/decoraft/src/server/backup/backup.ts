@@ -78,7 +78,7 @@ export class BackupService implements Service {
       while (await this.#isPending(preparing)) yield NO_BYTES;
       const snapshot = await preparing;
       // After the snapshot, because a split may begin in the meantime.
-      if (node.replica.shard.isSplit) {
+      if (node.replica.shard.hasNeighbours) {
         const message = `the group ${this.#group.group} is split, so a backup file of it would be incomplete and could not be restored; use the continuous backup (DECORAFT_BACKUP)`;
         throw new DecoraftError('InvalidArgument', message);
       }

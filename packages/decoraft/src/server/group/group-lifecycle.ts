@@ -183,8 +183,8 @@ export class GroupLifecycle implements GroupHost {
     };
     this.discovery = new Discovery(this.ports, this.service, () => this.#getIdentity());
     this.meters = new GroupMeters(clock, ownLogger);
-    this.replica.machines.getObserver = (machine, method) => this.meters.getCommand(machine, method);
-    this.replica.machines.getQueryObserver = (machine, method) => this.meters.getQuery(machine, method);
+    this.replica.dispatcher.observers.cmd = (machine, method) => this.meters.getCommand(machine, method);
+    this.replica.dispatcher.observers.qry = (machine, method) => this.meters.getQuery(machine, method);
     const isLeader = (): boolean => this.#node?.isLeader ?? false;
     this.observers = new LocalEventObservers({
       soon,

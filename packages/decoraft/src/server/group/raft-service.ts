@@ -137,9 +137,9 @@ export class RaftService extends RaftEventEmitter {
   }
 
   #join(node: Omit<JoiningNode, 'assertRunnable'>, options: JoinOptions): Promise<StartupContext> {
-    const { machines } = this.#lifecycle.replica;
+    const { upgrades } = this.#lifecycle.replica;
     return this.#joiner.join(
-      { ...node, assertRunnable: (machine) => machines.assertRunnable(machine) },
+      { ...node, assertRunnable: (machine) => upgrades.assertRunnable(machine) },
       options,
     );
   }

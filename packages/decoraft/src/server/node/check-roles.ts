@@ -1,6 +1,7 @@
 import { SUBSCRIPTIONS_NAME } from '../../protocol/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
-import { getHostedOperations, getRoles, SubscriptionsMachine } from '../../state-machine/index.js';
+import { getHostedOperations, getRoles } from '../../state-machine/index.js';
+import { SubscriptionsMachine } from '../../state-machine/features/named/index.js';
 import type { RaftService } from '../group/raft-service.js';
 
 /**

@@ -123,7 +123,7 @@ export class Courier {
     await propose(node, { kind: 'delivered', group, lane, through, tables });
     const { copy } = node.replica.shard.state;
     const isCopied = copy?.child.group === group && copy.hasBegun && !copy.cursor;
-    return isCopied && tables !== node.replica.exchange.tables
+    return isCopied && tables !== node.replica.shard.tables
       ? 'it runs other versions of the entities'
       : undefined;
   }

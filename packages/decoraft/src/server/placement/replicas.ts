@@ -281,7 +281,7 @@ export class Replicas {
     const others = view.main.members.filter((member) => member.id !== id).map((member) => member.address);
     const seeds = [...new Set([...view.findHosts(group), ...others])];
     const joiner = new ClusterJoiner({ id, service, ports });
-    const assertRunnable = replica.machines.assertRunnable.bind(replica.machines);
+    const assertRunnable = replica.upgrades.assertRunnable.bind(replica.upgrades);
     const removeListener = onAbort(view.closed, () => joiner.close());
     return joiner
       .join({ address, assertRunnable, log, seeds }, { learner: true, timeoutMs: JOIN_TIMEOUT_MS })

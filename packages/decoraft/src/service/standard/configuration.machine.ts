@@ -41,8 +41,8 @@ export interface KnownReplica {
   readonly subscriptions: {
     ofSession(session: SessionId): Iterable<{ readonly pendingCount: number }>;
     counts(session?: SessionId): readonly CountedEvent[];
-    readonly named: { list(): readonly NamedSubscriptionRecord[] };
   };
+  readonly named: { list(): readonly NamedSubscriptionRecord[] };
   readonly limits: { readonly current: GroupLimits };
 }
 
@@ -117,7 +117,7 @@ export class Configuration extends StateMachine {
 
   /** The named subscriptions of the group with their lag, sorted by name. */
   @qry({ roles: ['backend'] }) namedSubscriptions(): readonly NamedSubscriptionRecord[] {
-    return this.group.replica.subscriptions.named.list();
+    return this.group.replica.named.list();
   }
 
   /** Current limits of the group for its clients' state: the agreed ones, and defaults for all others. */

@@ -79,7 +79,7 @@ export interface NodeHash {
 
 /**
  * The group must compare its states at this entry. Every node in `nodes` hashes the view from
- * `Replica.takeCheck` and proposes the result as `state-hashes`.
+ * `StateChecks.takeView` and proposes the result as `state-hashes`.
  */
 export interface StateCheckDue {
   readonly kind: 'state-check-due';

@@ -20,16 +20,15 @@ import {
   type SessionId,
   type SubscribeProposal,
   type SubscriptionId,
-  type UpgradeMachinesProposal,
 } from '../../protocol/index.js';
-import type { ValueCodec } from '../api/machine.js';
-import { ReadOnlyQueryVerifier, trustQueries } from '../features/checks/read-only-check.js';
-import type { ReplicaOptions } from '../replica-options.js';
+import type { StateMachine, ValueCodec } from '../api/machine.js';
 import type { YieldToEventLoop } from '../state/machine-state.js';
 import { PIECE_BYTES } from '../state/state-source.js';
-import type { WatchedResult } from './calls/live-queries.js';
+import { CallChecker } from './calls/call-checker.js';
+import { LiveResults, type WatchedResult } from './calls/live-queries.js';
 import { MachineDispatcher } from './calls/machine-dispatcher.js';
-import { CommandRunner } from './calls/run-command.js';
+import { type CommandListeners, CommandRunner } from './calls/run-command.js';
+import { QueryRunner } from './calls/run-query.js';
 import {
   type Applied,
   ApplyEffects,
@@ -39,21 +38,23 @@ import {
   toErrorOutcome,
 } from './entry-result.js';
 import { Subscriptions } from './events/subscriptions.js';
-import type { RegisteredMachine } from './machines/registration.js';
+import { MachineRegistry } from './machines/machine-registry.js';
+import type { MachineVersion, RunnableVersion } from './machines/machine-versions.js';
 import { Semantics } from './machines/semantics.js';
+import { Upgrades } from './machines/upgrades.js';
 import { Pausable, type Steps } from './pausable.js';
-import type { Feature, Ownership } from './seams.js';
-import { type AgreedLimits, Sessions } from './sessions.js';
+import { type Feature, Features } from './seams.js';
+import { AgreedLimits, Sessions } from './sessions.js';
+import { createSnapshotReader, decodeMachines, viewMachines } from './snapshot/machine-snapshots.js';
 import { encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './snapshot/replica-snapshot.js';
-import { ReplicaView } from './snapshot/replica-view.js';
+import { MachineViews, ReplicaView } from './snapshot/replica-view.js';
 import type { ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { Timers } from './timers.js';
 
 /**
  * The number of due timers per machine that fire at one entry, and of items that ended sessions release
  * there. Counts, so that all replicas agree. The leader appends further entries at once for the rest. Client
- * commands do only little of this work, to keep their latency low. Part of the log's semantics: never change
- * these values.
+ * commands do only little of this work, to keep their latency low. A change needs a new `SEMANTICS_VERSION`.
  */
 const WORK_PER_ENTRY = 500;
 const WORK_PER_COMMAND = 20;
@@ -66,13 +67,13 @@ interface StartedEntry {
   readonly work: Pausable<Applied>;
 }
 
-export interface CorePorts extends Pick<
-  ConstructorParameters<typeof Subscriptions>[0],
-  'backlogs' | 'codec' | 'limits'
-> {
-  readonly ownership: Ownership;
-  /** Throws after a failure that only this node has had. */
-  readonly assertHealthy: () => void;
+export interface CoreOptions extends CommandListeners {
+  /**
+   * Returns hashes of further replicated state that this replica does not hold, as of the entry being
+   * applied. They are compared with those of other nodes. Must be synchronous and use IDs that no machine
+   * has.
+   */
+  readonly getExternalHashes?: () => readonly MachineHash[];
 }
 
 const never = (): boolean => false;
@@ -80,65 +81,82 @@ const never = (): boolean => false;
 /**
  * The replicated state of one group: sessions, subscriptions, timers, log time and machines. A pure function
  * of the log, without clock, network or promises. Invalid calls produce error outcomes and never throw; only
- * an entry that this build cannot decode or run does, see {@link Replica.apply}.
+ * an entry that this build cannot decode or run does, see {@link apply}.
  */
-export class ReplicaCore {
-  readonly machines: MachineDispatcher;
-  readonly limits: AgreedLimits;
-  readonly sessions: Sessions;
-  readonly subscriptions: Subscriptions;
-  readonly timers: Timers;
-  readonly #ports: CorePorts;
-  #features: readonly Feature[] = [];
+export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly codec: ValueCodec;
+  readonly options: Options;
+  readonly features = new Features();
+
+  // The replicated state.
+  readonly limits = new AgreedLimits();
+  readonly sessions = new Sessions(this.limits);
+  readonly timers = new Timers(this.limits);
+  readonly machines: MachineRegistry;
+  readonly subscriptions: Subscriptions;
   #time = 0;
   #applied = 0;
-  /** Set from the start of an entry until its result is returned. */
-  #started: StartedEntry | undefined;
-  /** The principal of the entry being applied. */
-  #principal: Principal | undefined;
-  readonly effects = new ApplyEffects();
-  readonly commands: CommandRunner;
-  readonly #getExternalHashes: () => readonly MachineHash[];
 
-  constructor(ports: CorePorts, options: ReplicaOptions) {
-    const { getExternalHashes = () => [], verifyQueries = false } = options;
-    this.#ports = ports;
-    this.codec = ports.codec;
-    this.#getExternalHashes = getExternalHashes;
-    this.limits = ports.limits;
-    this.sessions = new Sessions(ports.limits);
-    this.timers = new Timers(ports.limits);
-    const guard = verifyQueries ? new ReadOnlyQueryVerifier() : trustQueries;
-    const bindEvents = (machine: RegisteredMachine): void => this.commands.bindEvents(machine);
-    const common = { ...ports, timers: this.timers, effects: this.effects, listeners: options };
-    const machines = (this.machines = new MachineDispatcher({ ...common, guard, bindEvents }));
-    const subscriptions = (this.subscriptions = new Subscriptions({
-      ...ports,
-      activations: machines.activations,
-    }));
-    this.commands = new CommandRunner({ ...common, machines, subscriptions, sink: subscriptions.named });
+  // The code that reads and changes it.
+  readonly dispatcher: MachineDispatcher;
+  readonly checker: CallChecker;
+  readonly commands: CommandRunner;
+  readonly queries: QueryRunner;
+  readonly upgrades: Upgrades;
+
+  // Observers of its changes on this node.
+  readonly views = new MachineViews();
+  readonly live = new LiveResults();
+
+  // The entry being applied.
+  readonly effects = new ApplyEffects();
+  #started: StartedEntry | undefined;
+  #principal: Principal | undefined;
+
+  constructor(codec: ValueCodec, options = {} as Options) {
+    const { effects, features, limits, live, sessions, timers, views } = this;
+    const connect = (version: MachineVersion): RunnableVersion => this.commands.connect(version);
+    const machines = new MachineRegistry({ features, views, connect });
+    const subscriptions = new Subscriptions(limits, machines.activations, features.sinks);
+    const dispatcher = new MachineDispatcher(machines, codec);
+    const common = { codec, dispatcher, effects, features, live, machines, subscriptions };
+    this.codec = codec;
+    this.options = options;
+    this.machines = machines;
+    this.subscriptions = subscriptions;
+    this.dispatcher = dispatcher;
+    this.checker = new CallChecker({ ...common, sessions });
+    this.commands = new CommandRunner({ ...common, timers, views, listeners: options });
+    this.queries = new QueryRunner({ ...common, checker: this.checker });
+    this.upgrades = new Upgrades(common);
     machines.register(SEMANTICS_NAME, new Semantics());
   }
 
-  /** Their order is part of the log's semantics. */
-  protected use(...features: readonly Feature[]): void {
-    this.#features = features;
-    for (const { commands } of features)
-      if (commands) this.commands.handlers.set(commands.machine, commands.run);
+  /** Attaches a feature. Its hooks run after those of the earlier ones. */
+  protected use<Added extends Feature>(feature: Added): Added {
+    this.features.add(feature);
+    return feature;
   }
 
-  /** Sets the log time, unless it is later already. */
-  readonly advanceTime = (timeMs: number): void => void (this.#time = Math.max(this.#time, timeMs));
-
-  /** For the last step of an entry: shows that entry as applied. */
-  viewAtEndOfEntry(): ReplicaView {
-    this.#applied = this.visibleIndex;
-    return this.view();
+  /**
+   * Registers a machine under a name, before the first entry or snapshot. It runs no command until the group
+   * has activated it.
+   *
+   * @throws DecoraftError `InvalidArgument` if the class is invalid, its initial state cannot be stored in a
+   *   snapshot, or the ID of the name is taken.
+   */
+  register(name: string, instance: StateMachine): void {
+    this.machines.register(name, instance);
   }
 
+  /** The log time: see `CommandContext.time`. */
   get time(): number {
     return this.#time;
+  }
+
+  /** Sets the log time, unless it is later already. Only an entry may do so. */
+  advanceTime(time: number): void {
+    if (time > this.#time && Number.isFinite(time)) this.#time = time;
   }
 
   /**
@@ -147,9 +165,9 @@ export class ReplicaCore {
    */
   get nextDueMs(): number {
     if (this.sessions.firstEnded) return 0;
-    if (this.#ports.ownership.isImporting) return Infinity;
+    if (this.features.ownership.isImporting) return Infinity;
     let dueMs = this.timers.nextDueMs;
-    for (const { nextDueMs = Infinity } of this.#features) dueMs = Math.min(dueMs, nextDueMs);
+    for (const { nextDueMs = Infinity } of this.features.all) dueMs = Math.min(dueMs, nextDueMs);
     return dueMs;
   }
 
@@ -174,19 +192,19 @@ export class ReplicaCore {
    * proposal.
    *
    * @throws DecoraftError `SchemaMismatch` if this build cannot decode or run the entry. The entry has had no
-   *   effect, and the owner must stop the replica. It must also stop after `DiskFailed` from a scratch table.
+   *   effect, and the owner must stop the replica. It must also stop after an error of `Feature.assertHealthy`.
    */
   apply(entry: LogEntry): Applied;
   /**
    * Like the above, but a slow entry need not block the event loop.
    *
-   * @param shouldPause Called between two commands, timers or entities. Has no influence on the result.
+   * @param shouldPause Called between two commands or other steps. Has no influence on the result.
    * @returns `undefined` after a pause. Pass the same entry again to continue.
    */
   apply(entry: LogEntry, shouldPause: () => boolean): Applied | undefined;
   apply(entry: LogEntry, shouldPause = never): Applied | undefined {
     const applied = this.#apply(entry, shouldPause);
-    this.#ports.assertHealthy();
+    this.features.assertHealthy();
     return applied;
   }
 
@@ -195,10 +213,10 @@ export class ReplicaCore {
     if (this.#started?.index !== index) {
       this.#assertNext(index);
       const { time, principal, proposal } = decodeEntry(entry);
-      this.machines.assertAcceptable(proposal);
-      if (!this.machines.prepare(proposal, shouldPause)) return undefined;
+      if (proposal.kind === 'agree-machines' && !this.upgrades.prepare(proposal, shouldPause))
+        return undefined;
       this.#principal = principal;
-      if (time > this.#time && Number.isFinite(time)) this.#time = time;
+      this.advanceTime(time);
       this.#started = { index, work: new Pausable(this.#run(entry, proposal)) };
     }
     const applied = this.#started.work.resume(shouldPause);
@@ -224,6 +242,12 @@ export class ReplicaCore {
     return this.#createView(this.#getHead());
   }
 
+  /** Like {@link view}, for the last step of an entry: shows that entry as applied. */
+  viewAtEndOfEntry(): ReplicaView {
+    this.#applied = this.visibleIndex;
+    return this.view();
+  }
+
   #getHead(): ReplicaSnapshotHeader {
     // A snapshot covers whole entries.
     if (this.#applied < this.visibleIndex) this.#started?.work.resume(never);
@@ -236,7 +260,7 @@ export class ReplicaCore {
       timers: this.timers.all(),
       activated: this.machines.activations.all,
       isHeld: this.machines.activations.isHeld,
-      ...Object.assign({}, ...this.#features.map((feature) => feature.save?.())),
+      ...Object.assign({}, ...this.features.all.map((feature) => feature.save?.())),
     };
   }
 
@@ -244,13 +268,13 @@ export class ReplicaCore {
     const head = encodeHead(header);
     const compared = withoutErrorTexts(header);
     const comparedHead = compared === header ? head : encodeHead(compared);
-    const externalHashes = this.#getExternalHashes();
+    const externalHashes = this.options.getExternalHashes?.() ?? [];
     return new ReplicaView({
       index: this.#applied,
       head,
       comparedHead,
       externalHashes,
-      parts: this.machines.view(),
+      parts: viewMachines(this.machines),
     });
   }
 
@@ -262,15 +286,14 @@ export class ReplicaCore {
    * @param yieldToEventLoop Awaited after every piece. Apply and restore nothing until the promise resolves.
    */
   async settleViews(yieldToEventLoop: YieldToEventLoop): Promise<void> {
-    while (!this.machines.settleSome()) await yieldToEventLoop();
+    while (!this.views.settleSome()) await yieldToEventLoop();
   }
 
   /**
    * Returns a complete snapshot: the chunks of a {@link view} in one array. Equal on all replicas that have
-   * applied the same log and host the same machines. Shares no memory with the replica.
+   * applied the same log. Shares no memory with the replica.
    *
-   * @throws DecoraftError As `ReplicaView.chunks`; `Unimplemented` if a machine's `snapshot()` is
-   *   asynchronous.
+   * @throws DecoraftError As `ReplicaView.chunks`.
    */
   snapshot(): Uint8Array {
     return concatBytes([...this.view().chunksNow()]);
@@ -278,25 +301,23 @@ export class ReplicaCore {
 
   /**
    * Restores a {@link snapshot} of this or another replica; the next entry to apply is the one after it.
-   * Machines remain the same objects. A machine missing from the snapshot is reset to its initial state;
-   * state of machines that are not registered is kept for them.
+   * Machines remain the same objects. A machine missing from the snapshot is reset to its initial state.
    *
    * @param snapshot Is not retained.
    * @throws DecoraftError `Corrupted` for an invalid snapshot, `InvalidArgument` if it is older than the
-   *   applied state, `Unimplemented` if a machine's `restore()` is asynchronous; nothing has changed then.
+   *   applied state, `SchemaMismatch` if this build cannot run it; nothing has changed then.
    *   `Internal` if a machine's `restore()` or `restored()` throws: the replica is then only partly restored
    *   and must not be used.
    */
   restore(snapshot: Uint8Array): void {
-    const reader = this.machines.createReader();
+    const reader = createSnapshotReader(this.machines);
     reader.push(snapshot);
     this.#finishRestore(this.#readReplicaSnapshot(reader));
   }
 
   /**
-   * Like {@link restore}, but reads the chunks of a {@link view}, however they are split, and supports
-   * asynchronous `restore()` methods. Nothing changes until all chunks were received and validated. Apply,
-   * query, register and restore nothing until the promise resolves.
+   * Like {@link restore}, but reads the chunks of a {@link view}, however they are cut. Nothing changes until
+   * all chunks were received and validated. Apply, query and restore nothing until the promise resolves.
    *
    * @param chunks Are not retained. If they throw, so does this method, and nothing has changed.
    * @param yieldToEventLoop Awaited after every piece of work, so that other tasks can run.
@@ -306,7 +327,7 @@ export class ReplicaCore {
     yieldToEventLoop: YieldToEventLoop = async () => {},
     { mayRewind = false } = {},
   ): Promise<void> {
-    const reader = this.machines.createReader();
+    const reader = createSnapshotReader(this.machines);
     for await (const chunk of chunks) {
       for (let at = 0; at < chunk.length; at += PIECE_BYTES) {
         reader.push(chunk.subarray(at, at + PIECE_BYTES));
@@ -327,10 +348,11 @@ export class ReplicaCore {
 
   #finishRestore(snapshot: ReplicaSnapshot): void {
     const { index, isHeld = false, limits, sessions, subscriptions, time, timers } = snapshot;
-    // Machines first: after this, nothing can fail.
-    this.#ports.assertHealthy();
-    this.machines.restore(snapshot);
-    for (const feature of this.#features) feature.restore?.(snapshot);
+    this.features.assertHealthy();
+    const installMachines = decodeMachines(this.machines, snapshot);
+    this.live.invalidateAll();
+    installMachines();
+    for (const feature of this.features.all) feature.restore?.(snapshot);
     this.limits.restore(limits);
     this.machines.activations.isHeld = isHeld;
     this.sessions.restore(sessions);
@@ -340,13 +362,12 @@ export class ReplicaCore {
     this.#applied = index;
     this.#started = undefined;
     this.#time = time;
-    this.machines.announceRestored();
   }
 
   /**
    * Returns a 128-bit hash of {@link snapshot} in hexadecimal digits: equal on all replicas at the same
    * {@link appliedIndex}. For tests, because it is as expensive as a snapshot; groups in production compare
-   * {@link takeCheck}. Neither includes the texts of errors.
+   * `ReplicaView.hashes`. Neither includes the texts of errors.
    */
   stateHash(): string {
     return hash128(concatBytes([...this.#createView(withoutErrorTexts(this.#getHead())).chunksNow()]));
@@ -355,7 +376,7 @@ export class ReplicaCore {
   /** Runs a query on the current state. Never throws: errors are part of the outcome. */
   query(call: Call, checkAccess?: CheckAccess): Outcome {
     try {
-      return { kind: 'value', value: this.machines.query(call, checkAccess) };
+      return { kind: 'value', value: this.queries.run(call, checkAccess) };
     } catch (thrown) {
       return toErrorOutcome(this.codec, thrown);
     }
@@ -374,7 +395,7 @@ export class ReplicaCore {
     checkAccess?: CheckAccess,
   ): WatchedResult | { readonly outcome: Outcome } {
     try {
-      return this.machines.watch(call, onChange, checkAccess);
+      return this.queries.watch(call, onChange, checkAccess);
     } catch (thrown) {
       return { outcome: toErrorOutcome(this.codec, thrown) };
     }
@@ -401,9 +422,9 @@ export class ReplicaCore {
   /** Does the work that is due before the entry's proposal. */
   *#runDue({ kind }: Proposal): Steps {
     const limit = kind === 'advance-time' || kind === 'deliver' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
-    if (!this.#ports.ownership.isImporting) {
+    if (!this.features.ownership.isImporting) {
       yield* this.commands.fireTimers(limit);
-      for (const feature of this.#features) {
+      for (const feature of this.features.all) {
         if ((feature.nextDueMs ?? Infinity) <= this.#time)
           yield* feature.runDue?.(limit, kind === 'advance-time') ?? [];
       }
@@ -449,7 +470,7 @@ export class ReplicaCore {
 
   /** Repeats the checks of the leader, which may not have applied the entry that opened the session. */
   #assertOwnSession(session: SessionId | undefined): void {
-    if (session !== undefined) this.#ports.ownership.assertReady(session);
+    if (session !== undefined) this.features.ownership.assertReady(session);
     if (session === undefined || !this.#principal || !this.sessions.isForeign(session, this.#principal))
       return;
     throw new DecoraftError(
@@ -468,7 +489,7 @@ export class ReplicaCore {
     switch (proposal.kind) {
       case 'open-session': {
         const session = this.sessions.open(index as SessionId, proposal, this.#principal);
-        for (const feature of this.#features) feature.sessionOpened?.(session);
+        for (const feature of this.features.all) feature.sessionOpened?.(session);
         return reply(EMPTY_OUTCOME);
       }
       case 'close-session':
@@ -484,9 +505,7 @@ export class ReplicaCore {
           const notices = this.subscriptions.remove(proposal.subscription, proposal.origin.session);
           this.effects.addNotices(notices);
           return reply(
-            notices.length === 0 && this.#ports.ownership.children.length > 0
-              ? MAY_HAVE_MOVED
-              : EMPTY_OUTCOME,
+            notices.length === 0 && this.features.ownership.hasHandedOver ? MAY_HAVE_MOVED : EMPTY_OUTCOME,
           );
         });
       case 'events-seen':
@@ -496,39 +515,29 @@ export class ReplicaCore {
         return reply(EMPTY_OUTCOME);
       case 'configure':
         this.limits.configure(proposal);
-        for (const feature of this.#features) feature.settingsChanged?.();
+        this.features.settingsChanged();
         return reply(EMPTY_OUTCOME);
       case 'advance-time':
         return reply(EMPTY_OUTCOME);
       case 'hold-upgrades':
         this.machines.activations.isHeld = proposal.isHeld;
-        for (const feature of this.#features) feature.settingsChanged?.();
+        this.features.settingsChanged();
         return reply(EMPTY_OUTCOME);
       case 'agree-machines':
-        this.#activate(proposal, index);
+        this.upgrades.activate(proposal, index);
         return reply(EMPTY_OUTCOME);
       default: {
-        const { entries } = this.#features.find((one) => one.entries?.[proposal.kind])!;
-        const apply = entries![proposal.kind] as (own: Proposal) => Uint8Array | undefined;
+        const apply = this.features.entries[proposal.kind] as (own: Proposal) => Uint8Array | undefined;
         return reply({ kind: 'value', value: apply(proposal) ?? NO_BYTES });
       }
     }
   }
 
-  /** Activates other tables, and ends the subscriptions whose clients would not understand their events. */
-  #activate(proposal: UpgradeMachinesProposal, index: number): void {
-    const { activations } = this.machines;
-    const tables = proposal.machines.flatMap(({ machine }) => activations.of(machine) ?? []);
-    this.effects.addEffects(this.machines.activate(proposal, index));
-    for (const before of tables) this.effects.addNotices(this.subscriptions.endMismatched(before));
-    for (const feature of this.#features) feature.settingsChanged?.();
-  }
-
   #subscribe(proposal: SubscribeProposal, id: SubscriptionId): Outcome {
     try {
-      const event = this.machines.resolve('sub', proposal);
+      const event = this.dispatcher.resolve('sub', proposal);
       const parameters = event.read(proposal.args);
-      event.instances.keys?.assertHolds(parameters[0] as string);
+      if (event.instances.keys) this.features.ownership.assertHolds(parameters[0] as string);
       this.subscriptions.subscribe(id, proposal, parameters);
       return EMPTY_OUTCOME;
     } catch (thrown) {
@@ -549,10 +558,10 @@ export class ReplicaCore {
       left -= this.subscriptions.removeSession(session.id, left);
       if (left === 0) return;
       this.effects.addNotices([{ kind: 'session-over', session: session.id }]);
-      // The parent of an importing group has called the entities, and sends their changes.
-      if (!this.#ports.ownership.isImporting && !(yield* this.commands.endSession(session, left))) return;
+      // The group that this one imports from has called the machines, and sends their changes.
+      if (!this.features.ownership.isImporting && !(yield* this.commands.endSession(session, left))) return;
       this.sessions.removeEnded();
-      for (const feature of this.#features) feature.sessionRemoved?.(session.id);
+      for (const feature of this.features.all) feature.sessionRemoved?.(session.id);
       left -= WORK_PER_SESSION;
     }
   }

@@ -1,50 +1,167 @@
-import type { Principal } from '../../base/index.js';
-import type { Call, EventPosition, MachineId, Outcome, Proposal, SessionId } from '../../protocol/index.js';
-import type { Notification } from './calls/running-command.js';
-import type { DeliveryNotice } from './entry-result.js';
+/**
+ * The seams between the core of a replica and its features. A feature imports the core; the core only calls
+ * these interfaces, `Instances` and `EventSink`. They are internal: this is not an API for plug-ins.
+ */
+import type { CheckAccess, Principal } from '../../base/index.js';
+import type { Call, MachineId, Operation, Outcome, Proposal, SessionId } from '../../protocol/index.js';
+import type { CommandExecution, CommandRun } from './calls/running-command.js';
+import type { EventSink } from './events/event-sink.js';
+import type { Instances } from './machines/instances.js';
+import type { ActivatedOperations, VersionedMachine } from './machines/machine-versions.js';
 import type { RegisteredMachine } from './machines/registration.js';
 import type { Steps } from './pausable.js';
 import type { Session } from './sessions.js';
 import type { ReplicaSnapshotHeader } from './snapshot/replica-snapshot.js';
 import type { Timer } from './timers.js';
 
-/** Replicated behaviour besides sessions, timers and commands. Every hook must be deterministic. */
+/**
+ * Behaviour of a replica in addition to sessions, timers, subscriptions and commands. Hooks are synchronous.
+ * Unless noted otherwise, they run while an entry is applied, must be deterministic, and must not throw.
+ */
 export interface Feature {
-  /** The kinds of entries that it applies. */
-  readonly entries?: {
-    readonly [Kind in Proposal['kind']]?: (proposal: Proposal & { kind: Kind }) => Uint8Array | void;
-  };
-  /** The commands that it runs in place of a machine. */
-  readonly commands?: { readonly machine: MachineId; readonly run: RunCommand };
-  /** The log time at which {@link runDue} has work. */
+  /** The kinds of entries that it applies. The result or error of a handler is the outcome of the entry. */
+  readonly entries?: EntryHandlers;
+  readonly calls?: SystemCalls;
+  readonly events?: EventSink;
+  readonly ownership?: Ownership;
+  readonly commandVerifier?: CommandVerifier | undefined;
+  readonly queryVerifier?: QueryVerifier | undefined;
+  /** The log time at which {@link runDue} has work. Read for every entry. */
   readonly nextDueMs?: number;
-  /** @param isIdle Whether the entry has no proposal of its own, so that slow steps delay no command. */
+  /**
+   * Runs after the due timers of an entry, before its proposal.
+   *
+   * @param limit How many items to handle.
+   * @param isIdle Whether the entry only advances the time, so that slow steps delay no command.
+   */
   runDue?(limit: number, isIdle: boolean): Steps | void;
+  /** Called at registration. Returns `undefined` unless the feature holds the state of this machine. */
+  host?(machine: VersionedMachine): Instances | undefined;
   sessionOpened?(session: Session): void;
+  /** Called when an ended session has released everything that it held. */
   sessionRemoved?(id: SessionId): void;
-  /** Limits or activated versions may have changed. */
+  /** Limits, activated versions or the events that a sink takes may have changed. */
   settingsChanged?(): void;
+  /** Called after each entry and before a restore. Throws a failure that only this node has had. */
+  assertHealthy?(): void;
   save?(): Partial<ReplicaSnapshotHeader>;
   restore?(head: ReplicaSnapshotHeader): void;
 }
 
-export type RunCommand = (call: Call, session?: SessionId, principal?: Principal, seed?: number) => Outcome;
+export type EntryHandlers = {
+  readonly [Kind in Proposal['kind']]?: (proposal: Proposal & { readonly kind: Kind }) => Uint8Array | void;
+};
 
-/** Says which keys and sessions this group serves. */
+/** Handles the calls of a system machine. Its class only declares their arguments and roles. */
+export interface SystemCalls {
+  readonly machine: MachineId;
+  /** Takes the place of `CommandRunner.run`. */
+  run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome;
+  /** Takes the place of `CallChecker.check`. Runs on the leader only, as do the other methods. */
+  check<Checked extends Call>(call: Checked, context: CheckContext): Checked;
+  /** Takes the place of `CallChecker.findFirstUse`. */
+  findFirstUse(call: Call, checkAccess?: CheckAccess): FirstUse | undefined;
+  /** Adds to `CallChecker.checkSubscription`. */
+  checkSubscription?(parameters: readonly unknown[], checkAccess: CheckAccess): void;
+}
+
+/** The circumstances of a call that has just arrived. */
+export interface CheckContext {
+  readonly kind: 'cmd' | 'sub';
+  /** By default, everything is allowed. */
+  readonly checkAccess?: CheckAccess | undefined;
+  /** The owner of the call's session. */
+  readonly principal?: Principal | undefined;
+  /**
+   * Whether the call repeats a command that has run. Its caller must receive the first reply, whatever the
+   * schemas decide now. Refused arguments are replaced, in case that reply is gone by then.
+   */
+  readonly isApplied?: boolean;
+}
+
+/** A call that needs the group to activate this build of a machine. */
+export interface FirstUse {
+  readonly machine: MachineId;
+  /** Describes the call, for messages. */
+  readonly name: string;
+}
+
+/** Defines which keys and sessions this group serves, if it shares them with other groups. */
 export interface Ownership {
-  readonly isSplit: boolean;
+  /** Whether other groups may send calls to this one. */
+  readonly hasNeighbours: boolean;
   /** Whether the state is still arriving: no code of a machine may run. */
   readonly isImporting: boolean;
-  readonly children: readonly unknown[];
+  /** Whether keys have moved to other groups, with their subscriptions. */
+  readonly hasHandedOver: boolean;
+  readonly holdsAnyKey: boolean;
+  holds(key: string): boolean;
+  /** @throws DecoraftError `Moved`; `InvalidArgument` if the key was never here; like {@link assertReady}. */
+  assertHolds(key: string): void;
+  /** @throws DecoraftError `Unavailable` until the group has received its keys, and the session. */
   assertReady(session?: SessionId): void;
-  readonly assertCanSend: (key: string | undefined) => void;
-  /** Takes a due message whose receiver is elsewhere. */
+  /** Must be called before the state of a key changes. */
+  noteChange(machine: MachineId, key: string): void;
+  /** Returns the operations of a machine that only another group runs. */
+  findRemote(machine: MachineId): ActivatedOperations | undefined;
+  /** @throws DecoraftError `Overloaded` if too many messages wait for the group of this receiver. */
+  assertCanSend(key: string | undefined): void;
+  /** Passes a due message on if its receiver is in another group. Returns false if it must run here. */
   forward(timer: Timer): boolean;
 }
 
-/** Receives all events, and may refuse the command that notifies them. */
-export interface EventSink {
-  readonly isActive: boolean;
-  assertRoom(machine: RegisteredMachine, method: string, events?: readonly Notification[]): void;
-  publish(event: Notification, position: EventPosition, timeMs: number): readonly DeliveryNotice[];
+const OWNS_EVERYTHING: Ownership = {
+  hasNeighbours: false,
+  isImporting: false,
+  hasHandedOver: false,
+  holdsAnyKey: true,
+  holds: () => true,
+  assertHolds() {},
+  assertReady() {},
+  noteChange() {},
+  findRemote: () => undefined,
+  assertCanSend() {},
+  forward: () => false,
+};
+
+/** Looks for mistakes in commands, on this node only. */
+export interface CommandVerifier {
+  /** Returns or throws what `perform(run)` does. May call `perform` again with a copy of the machine. */
+  run(name: string, run: CommandRun, perform: (run: CommandRun) => CommandExecution): CommandExecution;
+}
+
+/** Looks for mistakes in queries, on this node only. */
+export interface QueryVerifier {
+  /** Returns or throws what `query` does, unless it finds a mistake. */
+  run(machine: RegisteredMachine, operation: Operation, query: () => Uint8Array): Uint8Array;
+}
+
+/** The features of a replica, indexed by seam, so that a command visits none that it does not need. */
+export class Features {
+  readonly all: Feature[] = [];
+  readonly entries: EntryHandlers = {};
+  readonly calls = new Map<MachineId, SystemCalls>();
+  readonly sinks: EventSink[] = [];
+  ownership = OWNS_EVERYTHING;
+  commandVerifier: CommandVerifier | undefined;
+  queryVerifier: QueryVerifier | undefined;
+
+  add(feature: Feature): void {
+    const { calls, commandVerifier, entries, events, ownership, queryVerifier } = feature;
+    this.all.push(feature);
+    Object.assign(this.entries, entries);
+    if (calls) this.calls.set(calls.machine, calls);
+    if (events) this.sinks.push(events);
+    if (ownership) this.ownership = ownership;
+    this.commandVerifier ??= commandVerifier;
+    this.queryVerifier ??= queryVerifier;
+  }
+
+  settingsChanged(): void {
+    for (const feature of this.all) feature.settingsChanged?.();
+  }
+
+  assertHealthy(): void {
+    for (const feature of this.all) feature.assertHealthy?.();
+  }
 }

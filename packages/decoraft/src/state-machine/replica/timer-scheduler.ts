@@ -10,7 +10,7 @@ import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.
 import type { CallTable, RegisteredMachine } from './machines/registration.js';
 import type { Timer, Timers, TimerStore } from './timers.js';
 
-/** A machine that receives a message, in this group or in the root. */
+/** A machine that receives a message, in this group or in another. */
 export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {
   readonly entityOptions?: RegisteredMachine['entityOptions'];
 }
@@ -23,7 +23,7 @@ export interface SchedulingGroup {
   readonly findActivated: (machine: MachineId) => CallTable | undefined;
   /** @throws DecoraftError `NotFound` unless the group runs a machine of this name. */
   readonly getReceiver: (name: string) => Receiver;
-  /** @throws DecoraftError `Overloaded` if too many messages wait for the group of this key, or for the root. */
+  /** See `Ownership.assertCanSend`. */
   readonly assertCanSend: (key: string | undefined) => void;
 }
 

@@ -25,8 +25,8 @@ describe('a call by a client generated from another version', () => {
   it('is rejected before it is logged, with the current contract', () => {
     const replica = createReplica(new SecondLedger());
     apply(replica, activate(new SecondLedger(), true));
-    expect(() => replica.check(callFrom(new SecondLedger(), add(1, 'ann')))).not.toThrow();
-    expect(() => replica.check(callFrom(new FirstLedger(), add(1)))).toThrow(
+    expect(() => replica.checker.checkProposal(callFrom(new SecondLedger(), add(1, 'ann')))).not.toThrow();
+    expect(() => replica.checker.checkProposal(callFrom(new FirstLedger(), add(1)))).toThrow(
       expect.objectContaining({
         code: 'SchemaMismatch',
         data: {
@@ -43,7 +43,7 @@ describe('a call by a client generated from another version', () => {
     const late = callFrom(new FirstLedger(), add(1));
     const [outcome, other] = replicas.map((replica) => {
       for (const entry of [activate(new FirstLedger(), true), OPEN]) apply(replica, entry);
-      expect(() => replica.check(late)).not.toThrow();
+      expect(() => replica.checker.checkProposal(late)).not.toThrow();
       apply(replica, activate(new SecondLedger()));
       return said(apply(replica, late));
     });

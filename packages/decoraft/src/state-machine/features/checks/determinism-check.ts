@@ -14,23 +14,13 @@ import {
   type TimerScheduler,
   type ValueCodec,
 } from '../../api/machine.js';
-import type { CommandRun, Notification } from '../../replica/calls/running-command.js';
+import type { CommandExecution, CommandRun } from '../../replica/calls/running-command.js';
+import { memoizeOutcome } from '../../replica/calls/transaction.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { CommandVerifier } from '../../replica/seams.js';
 import { describeStep, type Step } from '../../state/format.js';
 import { isState, openMachineState, resetMachineState } from '../../state/machine-state.js';
 import { getClassSources, hasPrivateState } from '../../state/private-fields.js';
-
-/** Calls `run` once and returns a function that repeats its result or error. */
-export function memoizeOutcome<Result>(run: () => Result): () => Result {
-  try {
-    const result = run();
-    return () => result;
-  } catch (thrown) {
-    return () => {
-      throw thrown;
-    };
-  }
-}
 
 /** A request of a command to its timers, as data. */
 type TimerRequest =
@@ -328,14 +318,6 @@ function hasNoParameters(text: string): boolean {
   return parameters === '' || parameters.startsWith('...');
 }
 
-/** The result of a command, with the events that it notified and that have subscribers. */
-export interface CommandExecution {
-  readonly result: Uint8Array;
-  readonly notifications: readonly Notification[];
-  /** Whether the command has destroyed its entity. */
-  readonly isDestroyed: boolean;
-}
-
 /** Runs a command; may be called repeatedly. Throws what the command throws. */
 type ExecuteCommand = (run: CommandRun) => CommandExecution;
 
@@ -376,7 +358,7 @@ const CLOCK_OFFSET_MS = 3_600_000;
  * effects outside of the machine happen twice. In the second run, `Date.now()` is an hour ahead; `new Date()`
  * is not.
  */
-export class DoubleExecutionVerifier {
+export class DoubleExecutionVerifier implements CommandVerifier {
   readonly #codec: ValueCodec;
   readonly #onDiffered: (differed: NondeterministicCommand) => void;
   readonly #bind: (machine: RegisteredMachine) => void;

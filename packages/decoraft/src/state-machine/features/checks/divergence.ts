@@ -1,7 +1,8 @@
 import { type MachineId, MASTER_MACHINE, type StateHashesProposal } from '../../../protocol/index.js';
 import type { DivergenceFound, NodeHash } from '../../replica/entry-result.js';
+import type { MachineRegistry } from '../../replica/machines/machine-registry.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Feature } from '../../replica/seams.js';
+import type { EntryHandlers, Feature } from '../../replica/seams.js';
 import type { ReplicaView } from '../../replica/snapshot/replica-view.js';
 
 /** How many checks are kept. Hashes for older checks are ignored. */
@@ -22,14 +23,30 @@ interface Check {
  * A majority counts all requested nodes, not only those that have reported. A replica that has seen fewer
  * reports than others may therefore report nothing, but never something wrong.
  */
-export class DivergenceDetector {
+export class StateChecks implements Feature {
+  readonly entries: EntryHandlers = {
+    'state-check': ({ nodes }) => this.#begin(nodes),
+    'state-hashes': (proposal) => this.#addHashes(proposal),
+  };
+  readonly #core: ReplicaCore;
   /** By the log index at which they started, in order. */
   readonly #checks = new Map<number, Check>();
+  /** The state at the last check, until it is taken. */
+  #view: ReplicaView | undefined;
 
-  begin(index: number, nodes: readonly string[]): void {
-    this.#checks.set(index, { nodes, hashes: new Map(), reported: new Map() });
-    const [oldest = index] = this.#checks.keys();
-    if (this.#checks.size > MAX_CHECKS) this.#checks.delete(oldest);
+  constructor(core: ReplicaCore) {
+    this.#core = core;
+  }
+
+  /**
+   * Returns the view of the last check, if that was at `index` and the view was not taken yet. The caller must
+   * read or close it.
+   */
+  takeView(index: number): ReplicaView | undefined {
+    const view = this.#view;
+    if (view?.index !== index) return undefined;
+    this.#view = undefined;
+    return view;
   }
 
   /** Counts the nodes before `node` in the list of a check that have not reported yet. */
@@ -38,15 +55,29 @@ export class DivergenceDetector {
     return nodes.slice(0, nodes.indexOf(node)).filter((other) => !hashes?.has(other)).length;
   }
 
+  #begin(nodes: readonly string[]): void {
+    const { effects, visibleIndex: index } = this.#core;
+    this.#checks.set(index, { nodes, hashes: new Map(), reported: new Map() });
+    const [oldest = index] = this.#checks.keys();
+    if (this.#checks.size > MAX_CHECKS) this.#checks.delete(oldest);
+    effects.addEffects([{ kind: 'state-check-due', index, nodes }]);
+    this.#view?.close();
+    this.#view = undefined;
+    try {
+      this.#view = this.#core.viewAtEndOfEntry();
+    } catch {
+      // The entry must have the same result on every replica. This node reports no hashes, and its next
+      // snapshot reports the error.
+    }
+  }
+
   /** Adds the hashes of one node; repeated reports for a check are ignored. */
-  addHashes(
-    { hashes, index, node }: StateHashesProposal,
-    findName: (machine: MachineId) => string | undefined,
-  ): readonly DivergenceFound[] {
+  #addHashes({ hashes, index, node }: StateHashesProposal): void {
+    const { effects, machines } = this.#core;
     const check = this.#checks.get(index);
-    if (!check || !check.nodes.includes(node) || check.hashes.has(node)) return [];
+    if (!check || !check.nodes.includes(node) || check.hashes.has(node)) return;
     check.hashes.set(node, new Map(hashes.map(({ hash, machine }) => [machine, hash])));
-    return hashes.flatMap(({ machine }) => compare(index, check, machine, findName));
+    for (const { machine } of hashes) effects.addEffects(compare(index, check, machine, machines));
   }
 }
 
@@ -55,7 +86,7 @@ function compare(
   index: number,
   check: Check,
   machine: MachineId,
-  findName: (machine: MachineId) => string | undefined,
+  machines: MachineRegistry,
 ): readonly DivergenceFound[] {
   const nodes: NodeHash[] = [];
   for (const [node, hashes] of check.hashes) {
@@ -68,7 +99,7 @@ function compare(
   const summary = minority.join(' ');
   if (check.reported.get(machine) === summary) return [];
   check.reported.set(machine, summary);
-  const name = machine === MASTER_MACHINE ? '*' : (findName(machine) ?? `#${machine}`);
+  const name = machine === MASTER_MACHINE ? '*' : (machines.findName(machine) ?? `#${machine}`);
   return [{ kind: 'diverged', index, machine: name, nodes, minority }];
 }
 
@@ -78,50 +109,4 @@ function findMinority(nodes: readonly NodeHash[], requested: number): readonly s
   const [majority] = [...counts].find(([, count]) => count * 2 > requested) ?? [];
   if (majority === undefined) return [];
   return nodes.filter(({ hash }) => hash !== majority).map(({ node }) => node);
-}
-
-/** Holds the view taken at the last state check, to be taken once. */
-export class DivergenceCheckView {
-  #view: ReplicaView | undefined;
-
-  /**
-   * Replaces a view that was not taken. If the state cannot be encoded, there is no view: this node reports
-   * no hashes, and its next snapshot reports the error.
-   */
-  open(view: () => ReplicaView): void {
-    this.#view?.close();
-    this.#view = undefined;
-    try {
-      this.#view = view();
-    } catch {
-      // Applying an entry must give the same result on every replica, whatever its state.
-    }
-  }
-
-  /** Returns the view of one index, unless it was already taken. */
-  take(index: number): ReplicaView | undefined {
-    const view = this.#view;
-    if (view?.index !== index) return undefined;
-    this.#view = undefined;
-    return view;
-  }
-}
-
-export function createCheckFeature(
-  core: ReplicaCore,
-  checks: DivergenceDetector,
-  view: DivergenceCheckView,
-): Feature {
-  const { effects, machines } = core;
-  return {
-    entries: {
-      'state-check'({ nodes }) {
-        checks.begin(core.visibleIndex, nodes);
-        effects.addEffects([{ kind: 'state-check-due', index: core.visibleIndex, nodes }]);
-        view.open(() => core.viewAtEndOfEntry());
-      },
-      'state-hashes': (proposal) =>
-        effects.addEffects(checks.addHashes(proposal, (id) => machines.findName(id))),
-    },
-  };
 }

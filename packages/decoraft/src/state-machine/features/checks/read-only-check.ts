@@ -1,17 +1,11 @@
 import { areEqualBytes, DecoraftError } from '../../../base/index.js';
 import type { Operation } from '../../../protocol/index.js';
 import { isEvent } from '../../api/event.js';
+import { memoizeOutcome } from '../../replica/calls/transaction.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { QueryVerifier } from '../../replica/seams.js';
 import { isState, resetMachineState } from '../../state/machine-state.js';
-import { encodeForComparison, memoizeOutcome, StateComparisonSampler } from './determinism-check.js';
-
-/** Runs queries and may verify that they change nothing. */
-export interface QueryVerifier {
-  run(machine: RegisteredMachine, operation: Operation, query: () => Uint8Array): Uint8Array;
-}
-
-/** Runs queries without verifying them. */
-export const trustQueries: QueryVerifier = { run: (_machine, _operation, query) => query() };
+import { encodeForComparison, StateComparisonSampler } from './determinism-check.js';
 
 /**
  * Detects queries that change their machine, and undoes the change. JavaScript cannot freeze a Map or

@@ -1,13 +1,12 @@
 import type { MachineId } from '../../../protocol/index.js';
+import type { CommandExecution } from '../../replica/calls/running-command.js';
 import type { Instances } from '../../replica/machines/instances.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { CommandExecution } from '../checks/determinism-check.js';
 import type { EntityStore } from './entity-store.js';
 
 /** A machine with one instance per key. */
 export function createEntityInstances(
   store: EntityStore,
-  assertHolds: (key: string) => void,
   beforeChange: ((machine: MachineId, key: string) => void) | undefined,
 ): Instances {
   return {
@@ -16,11 +15,10 @@ export function createEntityInstances(
         return store.status.count;
       },
       exists: (key) => store.load(key).exists,
-      assertHolds,
       listKeys: (prefix, after) => store.listKeys(prefix, after),
       getBytes: (key) => store.getBytes(key),
     },
-    read: (key, version) => store.wakeLocally(store.load(key), version),
+    read: (key) => store.wakeLocally(store.load(key)),
     run(bound, args, position, execute) {
       // Read for the key, and used by the first attempt. Each attempt needs its own copy.
       const unused = [bound.read(args)];
@@ -64,6 +62,7 @@ export function createEntityInstances(
       if (stored) store.checkRestored(stored);
       return () => store.install(stored !== undefined);
     },
+    // Saving a full cache at once takes longer than an election timeout.
     prepareSwitch: (shouldPause) => store.sleepSome(shouldPause),
     beforeSwitch: () => store.sleepAll(),
     versionChanged: () => store.beginMigration(),

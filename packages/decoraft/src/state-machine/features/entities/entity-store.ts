@@ -24,10 +24,10 @@ import {
   type VersionedMachine,
 } from '../../replica/machines/machine-versions.js';
 import type { Steps } from '../../replica/pausable.js';
+import type { Ownership } from '../../replica/seams.js';
 import type { Timer } from '../../replica/timers.js';
 import { PartDecoder } from '../../state/part-decoder.js';
 import { type MachineStateSource, StreamSource } from '../../state/state-source.js';
-import type { Shard } from '../split/shard.js';
 import { Entity } from './entity.js';
 import { EntityCache } from './entity-cache.js';
 import { EntityView, type Migration, RestoredEntities } from './entity-snapshot.js';
@@ -36,7 +36,7 @@ import { EntityRows, NOT_INDEXED } from './rows.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
 const LARGE_BYTES = 1_000_000;
-/** Commands wait for at most one step of a migration. Part of the log's semantics: never change these values. */
+/** Commands wait for at most one step of a migration. A change needs a new `SEMANTICS_VERSION`. */
 const MIGRATED_PER_STEP = 100;
 const MIGRATION_INTERVAL_MS = 20;
 
@@ -49,7 +49,7 @@ export interface LargeEntity {
 
 export interface EntityStoreOptions {
   readonly machine: VersionedMachine;
-  readonly shard: Pick<Shard, 'assertHolds' | 'holds' | 'noteChange' | 'state'>;
+  readonly ownership: Ownership;
   readonly cacheBytes: number;
   readonly createTable: CreateScratchTable;
   /** Must stop the node after the current entry. */
@@ -109,10 +109,10 @@ export class EntityStore {
   /**
    * Returns an entity, which need not exist. Valid until the next call: it may then leave the cache.
    *
-   * @throws DecoraftError `InvalidArgument` for an invalid key; like `Shard.assertHolds`.
+   * @throws DecoraftError `InvalidArgument` for an invalid key; like `Ownership.assertHolds`.
    */
   load(key: unknown): Entity {
-    if (typeof key === 'string') this.#options.shard.assertHolds(key);
+    if (typeof key === 'string') this.#options.ownership.assertHolds(key);
     const cached = this.#cache.get(key as string);
     if (cached) {
       cached.isUsed = true;
@@ -144,22 +144,18 @@ export class EntityStore {
     return this.#connect(entity, chain);
   }
 
-  /**
-   * Like {@link wake}, for work outside of the log, whose failure only affects its caller.
-   *
-   * @param active The class to run. A machine that the group has not activated yet runs queries on its
-   *   newest.
-   */
-  wakeLocally(entity: Entity, active: MachineVersion): RunnableVersion {
+  /** Like {@link wake}, for work outside of the log, whose failure only affects its caller. */
+  wakeLocally(entity: Entity): RunnableVersion {
     return (
-      entity.machine ?? this.#connect(entity, entity.instantiate(this.#options.machine.versions, active))
+      entity.machine ??
+      this.#connect(entity, entity.instantiate(this.#options.machine.versions, this.machine))
     );
   }
 
   /** Must be called before an entity or its header may change. */
   prepareChange({ key }: Entity): void {
     for (const view of this.#views) view.preserve(key);
-    this.#options.shard.noteChange(this.machine.id, key);
+    this.#options.ownership.noteChange(this.machine.id, key);
   }
 
   /** Makes the fields that a command has left part of the record. */
@@ -187,12 +183,12 @@ export class EntityStore {
   /** See `LIST_KEYS`. */
   listKeys(prefix: string, after: string): readonly string[] {
     for (const text of [prefix, after]) if (text !== '') checkEntityKey(this.machine.name, text);
-    const { shard } = this.#options;
+    const { ownership } = this.#options;
     const keys: string[] = [];
     // Entities that have moved stay stored for a while.
-    for (let last = after; keys.length < MAX_LISTED_KEYS && shard.state.from < shard.state.to;) {
+    for (let last = after; keys.length < MAX_LISTED_KEYS && ownership.holdsAnyKey;) {
       const page = this.#rows.listKeys(last, MAX_LISTED_KEYS, prefix);
-      keys.push(...page.filter((key) => shard.holds(key)));
+      keys.push(...page.filter((key) => ownership.holds(key)));
       if (page.length < MAX_LISTED_KEYS) break;
       last = page.at(-1)!;
     }
@@ -223,7 +219,7 @@ export class EntityStore {
 
   /** Removes an entity that another group holds now. Returns false if it is still here. */
   discardIfMoved(key: string): boolean {
-    if (this.#options.shard.holds(key)) return false;
+    if (this.#options.ownership.holds(key)) return false;
     this.replace(key, undefined);
     return true;
   }

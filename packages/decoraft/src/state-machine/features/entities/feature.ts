@@ -1,49 +1,54 @@
+import { createMemoryTable, type CreateScratchTable } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
-import type { ReplicaOptions } from '../../replica-options.js';
 import { toErrorOutcome } from '../../replica/entry-result.js';
 import type { Instances } from '../../replica/machines/instances.js';
 import type { VersionedMachine } from '../../replica/machines/machine-versions.js';
 import type { Steps } from '../../replica/pausable.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
+import type { CoreOptions, ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature } from '../../replica/seams.js';
 import { createEntityInstances } from './entity-instances.js';
-import { EntityStore, type EntityStoreOptions } from './entity-store.js';
-import type { ScratchGuard } from './scratch-guard.js';
+import { EntityStore, type LargeEntity } from './entity-store.js';
+import { ScratchGuard } from './scratch-guard.js';
 
-type Options = ReplicaOptions & Pick<EntityStoreOptions, 'shard'> & { readonly scratch: ScratchGuard };
+export interface EntityStoresOptions {
+  /** Creates the tables in which entities sleep; in memory by default. */
+  readonly createScratchTable?: CreateScratchTable;
+  /** Receives entities of more than 1 MB when they are encoded. Must not throw. */
+  readonly onLargeEntity?: (entity: LargeEntity) => void;
+}
+
+type Core = ReplicaCore<CoreOptions & EntityStoresOptions>;
 
 /** The entities of all machines, with their timers and migrations. */
 export class EntityStores implements Feature {
   /** Sorted by machine ID: the order must be the same on every replica. */
   readonly stores = new Map<MachineId, EntityStore>();
-  readonly #core: ReplicaCore;
-  readonly #options: Options;
+  readonly #core: Core;
+  readonly #scratch: ScratchGuard;
 
-  constructor(core: ReplicaCore, options: Options) {
+  constructor(core: Core) {
     this.#core = core;
-    this.#options = options;
+    this.#scratch = new ScratchGuard(core.options.createScratchTable ?? createMemoryTable);
   }
 
-  /** Returns `undefined` for a single machine. */
-  add(machine: VersionedMachine): Instances | undefined {
+  host(machine: VersionedMachine): Instances | undefined {
     const { entityOptions } = machine.newest;
     if (!entityOptions) return undefined;
-    const { machines } = this.#core;
-    const { beforeChange, onLargeEntity, scratch, shard } = this.#options;
+    const { commands, features, machines, options } = this.#core;
     const store = new EntityStore({
       ...entityOptions,
       machine,
-      shard,
-      createTable: scratch.createTable,
-      onFatal: scratch.fail,
-      getVersion: () => machines.activations.of(machine.id)?.activated.version ?? 1,
-      connect: (runnable, entity) => machines.toRunnable(runnable, entity),
-      onLarge: onLargeEntity,
+      ownership: features.ownership,
+      createTable: this.#scratch.createTable,
+      onFatal: this.#scratch.fail,
+      getVersion: () => machines.activations.of(machine.id)?.activated.version ?? machine.active.version,
+      connect: (runnable, entity) => commands.connect(runnable, entity),
+      onLarge: options.onLargeEntity,
     });
     const sorted = [...this.stores.set(machine.id, store)].toSorted(([left], [right]) => left - right);
     this.stores.clear();
     for (const entry of sorted) this.stores.set(...entry);
-    return createEntityInstances(store, (key) => shard.assertHolds(key), beforeChange);
+    return createEntityInstances(store, options.beforeChange);
   }
 
   get nextDueMs(): number {
@@ -64,9 +69,13 @@ export class EntityStores implements Feature {
       yield* store.migrateSome(time, (key, thrown) => this.#reportMigration(store, key, thrown));
   }
 
+  assertHealthy(): void {
+    this.#scratch.assertHealthy();
+  }
+
   /** Frees the files of entities. They cannot be used afterwards. */
   close(): void {
-    this.#options.scratch.close();
+    this.#scratch.close();
     for (const store of this.stores.values()) store.close();
   }
 

@@ -1,6 +1,6 @@
 /**
  * The outcomes of commands with idempotency keys: see `keyed-calls.ts` of `protocol/`. The fields and numbers
- * in this file are part of the log's semantics: a change needs a new `version`.
+ * in this file are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
 import { createRefusal, DecoraftError } from '../../../base/index.js';
 import { bytesToKey, type KeyedCall, keyToBytes, ONCE, type Outcome } from '../../../protocol/index.js';
@@ -58,7 +58,7 @@ export class IdempotencyKeys extends StateMachine {
   private oldest = 0;
   private count = 0;
 
-  /** `CommandRunner` runs the command inside the arguments instead. */
+  /** `KeyedCommands` runs the command inside the arguments instead. */
   @cmd once(): void {}
 
   /** Removes some keys that have expired, or whose room is needed. */

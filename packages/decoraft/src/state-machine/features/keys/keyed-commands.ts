@@ -3,6 +3,7 @@ import {
   type Call,
   KEYS_MACHINE,
   KEYS_NAME,
+  mapKeyedCall,
   ONCE,
   type OperationId,
   type Outcome,
@@ -12,32 +13,53 @@ import {
 import { toErrorOutcome } from '../../replica/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Feature } from '../../replica/seams.js';
+import type { CheckContext, Feature, SystemCalls } from '../../replica/seams.js';
 import { IdempotencyKeys } from './idempotency-keys.js';
 
 /** Runs the commands that have an idempotency key. */
 export class KeyedCommands implements Feature {
   readonly state = new IdempotencyKeys();
-  readonly commands = { machine: KEYS_MACHINE, run: this.#runOnce.bind(this) };
+  readonly calls: SystemCalls = {
+    machine: KEYS_MACHINE,
+    run: (call, session, principal) => this.#runOnce(call, session, principal),
+    check: (call, context) => this.#check(call, context),
+    findFirstUse: (call, checkAccess) => this.#core.checker.findFirstUse(this.unwrap(call), checkAccess),
+  };
   readonly #core: ReplicaCore;
 
   constructor(core: ReplicaCore) {
     this.#core = core;
-    core.machines.register(KEYS_NAME, this.state);
+    core.register(KEYS_NAME, this.state);
+  }
+
+  /** Returns the command that a keyed call carries, or any other call itself. Throws for a malformed one. */
+  unwrap(call: Call): Call {
+    return call.machine === KEYS_MACHINE ? readKeyedCall(call, this.#core.codec).call : call;
+  }
+
+  /** Checks the command inside. A key needs no permission of its own. */
+  #check<Checked extends Call>(call: Checked, context: CheckContext): Checked {
+    const { checker, codec, dispatcher } = this.#core;
+    const isApplied = context.isApplied || this.hasKnownKey(call, context.principal);
+    const checked = mapKeyedCall(call, codec, (own) =>
+      checker.check(own, { ...context, kind: 'cmd', isApplied }),
+    );
+    dispatcher.resolve(context.kind, call);
+    return checked;
   }
 
   /** Runs a command with an idempotency key, or returns the outcome that its first run had. */
   #runOnce(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
-    const { codec, machines } = this.#core;
-    const position = this.#core.commands.nextPosition(session, principal, undefined);
+    const { codec, commands, dispatcher } = this.#core;
+    const position = commands.nextPosition(session, principal, undefined);
     try {
-      machines.resolve('cmd', call);
+      dispatcher.resolve('cmd', call);
       const keyed = readKeyedCall(call, codec);
       const command = { ...keyed, principal: (principal ?? ANONYMOUS).id, time: position.time };
       this.change((keys) => keys.makeRoom(command), position);
       const first = this.state.find(command, codec);
       if (first) return first;
-      const outcome = this.#core.commands.run(keyed.call, session, principal);
+      const outcome = commands.run(keyed.call, session, principal);
       this.change((keys) => keys.keep(command, outcome, codec), position);
       return outcome;
     } catch (thrown) {
@@ -45,13 +67,13 @@ export class KeyedCommands implements Feature {
     }
   }
 
-  /** Runs `change` as a transaction, which open snapshots do not see. The group must have activated the keys. */
+  /** Runs `change` as a transaction, which open snapshots do not see. */
   change(
     change: (keys: IdempotencyKeys) => void,
     position = this.#core.commands.nextPosition(undefined, undefined, undefined),
   ): void {
     const call = { machine: KEYS_MACHINE, operation: ONCE.id as OperationId, args: NO_BYTES };
-    const { machine, name } = this.#core.machines.resolve('cmd', call);
+    const { machine, name } = this.#core.dispatcher.resolve('cmd', call);
     const run = ({ instance }: RegisteredMachine): Uint8Array => {
       change(instance as IdempotencyKeys);
       return NO_BYTES;
@@ -61,8 +83,7 @@ export class KeyedCommands implements Feature {
 
   /** Whether a call has an idempotency key that the principal has used before. Throws for a malformed one. */
   hasKnownKey(call: Call, principal: Principal = ANONYMOUS): boolean {
-    const { codec, machines } = this.#core;
-    if (call.machine !== KEYS_MACHINE || !machines.activations.of(KEYS_MACHINE)) return false;
-    return this.state.has({ key: readKeyedCall(call, codec).key, principal: principal.id });
+    if (call.machine !== KEYS_MACHINE) return false;
+    return this.state.has({ key: readKeyedCall(call, this.#core.codec).key, principal: principal.id });
   }
 }

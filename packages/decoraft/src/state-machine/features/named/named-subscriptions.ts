@@ -7,9 +7,7 @@ import {
   bytesToKey,
   checkNamedSelection,
   CONSUME_NAMED,
-  CREATE_NAMED,
   createContract,
-  DELETE_NAMED,
   type EventContracts,
   type EventPosition,
   formatPosition,
@@ -20,13 +18,13 @@ import {
   type NamedSubscriptionRecord,
   type OperationId,
   type SessionId,
+  splitNamedArguments,
   type StoredEvent,
   type SubscriptionId,
   SUBSCRIPTIONS_MACHINE,
+  SUBSCRIPTIONS_NAME,
   type WhenFull,
 } from '../../../protocol/index.js';
-import { cmd, sub } from '../../api/decorators.js';
-import { StateMachine, type ValueCodec } from '../../api/machine.js';
 import type { DeliveryNotice } from '../../replica/entry-result.js';
 import {
   eventPrefix,
@@ -34,11 +32,15 @@ import {
   parseEventPrefix,
   subscriptionKey,
 } from '../../replica/events/event-keys.js';
-import type { PublishedEvent, Subscription } from '../../replica/events/topic.js';
-import type { ActivatedOperations, ActivatedVersions } from '../../replica/machines/machine-versions.js';
-import { defineOperations, type RegisteredMachine } from '../../replica/machines/registration.js';
-import type { AgreedLimits } from '../../replica/sessions.js';
+import type { EventSink, NewEvent, SinkTopics } from '../../replica/events/event-sink.js';
+import type { PublishedEvent } from '../../replica/events/topic.js';
+import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { ReplicaCore } from '../../replica/replica-core.js';
+import type { Feature, SystemCalls } from '../../replica/seams.js';
+import type { ReplicaSnapshotHeader } from '../../replica/snapshot/replica-snapshot.js';
 import { NamedBacklogs } from './named-backlogs.js';
+import { NamedCalls, SubscriptionsMachine } from './named-calls.js';
 import { NamedTopic, type PendingLimits } from './named-topic.js';
 
 /**
@@ -50,40 +52,6 @@ const MAX_USED_FRACTION = 2;
 /** How many subscriptions may each use the limits in full. More share this total equally. */
 const FULL_SHARES = 4;
 
-/** Declares the operations and their roles, and streams the events. `NamedSubscriptions` does the rest. */
-export class SubscriptionsMachine extends StateMachine {
-  static override readonly roles = ['backend'];
-  /** A full node must admit both: consuming begins with `create`, and frees memory. */
-  static override readonly commandsThatAddData = [];
-
-  readonly #backlogs: NamedBacklogs;
-
-  @sub consume = event<() => unknown>();
-
-  constructor(backlogs = new NamedBacklogs()) {
-    super();
-    this.#backlogs = backlogs;
-  }
-
-  @cmd create(): void {}
-  @cmd delete(): void {}
-
-  override snapshot(): Generator<Uint8Array> {
-    return this.#backlogs.write();
-  }
-
-  override restore(chunks: Iterable<Uint8Array>): void {
-    this.#backlogs.read(chunks);
-  }
-}
-
-defineOperations(SubscriptionsMachine, {
-  format: 1,
-  machine: 'SubscriptionsMachine',
-  operations: [CONSUME_NAMED, CREATE_NAMED, DELETE_NAMED],
-  types: {},
-});
-
 /** A subscription without its events: see {@link NamedBacklogs}. */
 export interface NamedSnapshot extends Pick<
   NamedTopic,
@@ -93,46 +61,26 @@ export interface NamedSnapshot extends Pick<
   readonly consumers: readonly { readonly id: SubscriptionId; readonly session: SessionId }[];
 }
 
-export interface NamedSubscriptionsOptions {
-  readonly codec: ValueCodec;
-  readonly limits: AgreedLimits;
-  readonly activations: ActivatedVersions;
-  readonly backlogs: NamedBacklogs;
-  /** Ends the consumers of a topic. */
-  readonly endConsumers: (topic: NamedTopic, error: DecoraftError) => readonly DeliveryNotice[];
-}
-
-/** An event of a command. */
-export interface NewEvent {
-  /** See {@link subscriptionKey}. */
-  readonly key: string;
-  readonly value: Uint8Array;
-}
-
-/** In the child of a split group: stands in for the named subscriptions of the root. */
-export interface EventRelay {
-  readonly isActive: boolean;
-  takes(prefix: string): boolean;
-  assertRoom(where: string, machine: number, events: readonly NewEvent[] | undefined): void;
-  publish(event: NewEvent, timeMs: number): void;
-}
-
 /** The named subscriptions of a group. Part of the replicated state: only `apply` changes it. */
-export class NamedSubscriptions {
-  relay: EventRelay | undefined;
-  /** Called when the result of {@link listEvents} may have changed, but not by a restore. */
-  onChanged: (() => void) | undefined;
-  readonly #options: NamedSubscriptionsOptions;
+export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
+  readonly calls: SystemCalls;
+  readonly events: EventSink = this;
+  readonly topics: SinkTopics = this;
+  readonly machine = SUBSCRIPTIONS_MACHINE;
+  readonly #core: ReplicaCore;
+  readonly #backlogs = new NamedBacklogs();
   #byKey = new Map<string, NamedTopic>();
   /** By {@link eventPrefix}, without those that have overflowed. */
   #byEvent = new Map<string, NamedTopic[]>();
 
-  constructor(options: NamedSubscriptionsOptions) {
-    this.#options = options;
+  constructor(core: ReplicaCore) {
+    this.#core = core;
+    this.calls = new NamedCalls(core, this);
+    core.register(SUBSCRIPTIONS_NAME, new SubscriptionsMachine(this.#backlogs));
   }
 
   get all(): readonly NamedTopic[] {
-    return this.#options.backlogs.topics;
+    return this.#backlogs.topics;
   }
 
   /** The limits of each subscription. They do not depend on what the others hold. */
@@ -144,13 +92,12 @@ export class NamedSubscriptions {
     return this.#byKey.get(key);
   }
 
-  /** Whether any subscription takes events. */
   get isActive(): boolean {
-    return this.#byEvent.size > 0 || this.relay?.isActive === true;
+    return this.#byEvent.size > 0;
   }
 
   takes(prefix: string): boolean {
-    return this.#byEvent.has(prefix) || this.relay?.takes(prefix) === true;
+    return this.#byEvent.has(prefix);
   }
 
   /** Returns the prefixes of all events that are taken, and whether a subscription refuses commands for each. */
@@ -161,7 +108,6 @@ export class NamedSubscriptions {
     ]);
   }
 
-  /** The subscriptions that take the events of a key, or of its prefix. */
   ofEvent(key: string): readonly NamedTopic[] {
     return this.#byEvent.get(getEventPrefix(key)) ?? [];
   }
@@ -181,22 +127,24 @@ export class NamedSubscriptions {
     const topic = known ?? createTopic(selection);
     topic.whenFull = whenFull ?? topic.whenFull;
     if (!known) this.#replaceAll([...this.all, topic]);
-    this.onChanged?.();
+    this.#core.features.settingsChanged();
     const contracts = selection[2].map((id) => createContract(table.operations.get(id)!, table.types));
     return { version: table.activated.version, contracts };
   }
 
-  /** Runs {@link DELETE_NAMED}. Returns `undefined` if there is no such subscription. */
-  delete(selection: NamedSelection): readonly DeliveryNotice[] | undefined {
+  /** Runs {@link DELETE_NAMED}. Returns false if there is no such subscription. */
+  delete(selection: NamedSelection): boolean {
     const topic = this.#find(selection);
-    if (!topic) return undefined;
+    if (!topic) return false;
     this.#replaceAll(this.all.filter((other) => other !== topic));
-    this.onChanged?.();
-    return this.#options.endConsumers(topic, createDeletedError(selection));
+    this.#core.features.settingsChanged();
+    this.#core.effects.addNotices(this.#endConsumers(topic, createDeletedError(selection)));
+    return true;
   }
 
   /** Returns the topic for the arguments of {@link CONSUME_NAMED}. Throws like {@link create}. */
-  getTopic(selection: NamedSelection, version: number): NamedTopic {
+  select(parameters: readonly unknown[]): NamedTopic {
+    const [selection, version] = splitNamedArguments<number>(parameters);
     const [name, machine] = selection;
     const topic = this.#findOpen(selection);
     if (!topic) throw createDeletedError(selection);
@@ -204,14 +152,7 @@ export class NamedSubscriptions {
     throw new DecoraftError('Unavailable', `subscription ${name}: ${machine} was just upgraded; retry`);
   }
 
-  /**
-   * Must be called before a client's command commits. Without `events`, refuses it if any event of the machine
-   * might not fit: for commands that cannot be rolled back, before they run.
-   *
-   * @throws DecoraftError `Overloaded`
-   */
   assertRoom(machine: RegisteredMachine, method: string, events?: readonly NewEvent[]): void {
-    if (this.relay?.isActive) this.relay.assertRoom(`${machine.name}.${method}`, machine.id, events);
     const { share } = this;
     for (const topic of this.all) {
       if (topic.machine !== machine.id || topic.whenFull !== 'refuse' || topic.hasOverflowed) continue;
@@ -223,11 +164,16 @@ export class NamedSubscriptions {
     }
   }
 
-  /** Returns a subscription that refuses commands, and has no room for an event from another group. */
-  findFull({ key }: NewEvent): NamedTopic | undefined {
-    return this.ofEvent(key).find(
+  /** Returns the condition that an event from another group must wait for, if any. */
+  findObstacle({ key }: NewEvent, version: number): string | undefined {
+    const topics = this.ofEvent(key);
+    // The upgrade of this group ends the consumers that would not understand the event.
+    const own = topics[0] && this.#core.machines.activations.of(topics[0].machine)!.activated;
+    if (own && own.version < version) return `version ${version} of ${own.name}`;
+    const full = topics.find(
       (topic) => topic.whenFull === 'refuse' && topic.getUsedFraction(this.share) >= 1,
     );
+    return full && `the consumer of the subscription ${full.name}, which is full`;
   }
 
   /** Ends the subscriptions that take an event which another group has lost. */
@@ -246,13 +192,12 @@ export class NamedSubscriptions {
     timeMs: number,
     notifiedBy?: number,
   ): readonly DeliveryNotice[] {
-    if (this.relay?.isActive) this.relay.publish({ key, value }, timeMs);
     const topics = this.ofEvent(key);
     if (topics.length === 0) return [];
-    const { activations, codec } = this.#options;
+    const { codec, machines } = this.#core;
     const { machine, operation } = parseEventPrefix(key);
     const parameters = keyToBytes(key.slice(getEventPrefix(key).length));
-    const version = notifiedBy ?? activations.of(machine)!.activated.version;
+    const version = notifiedBy ?? machines.activations.of(machine)!.activated.version;
     const stored = codec.encode([timeMs, version, operation, parameters, value] satisfies StoredEvent);
     return topics.flatMap((topic): readonly DeliveryNotice[] => {
       topic.publish(position, stored);
@@ -262,13 +207,13 @@ export class NamedSubscriptions {
   }
 
   /**
-   * Must be called when the group has activated a table. An event that it has removed may return in a build that
-   * only some replicas run.
+   * Indexes the subscriptions by their activated events. An event that the group has removed may return in a
+   * build that only some replicas run.
    */
-  updateEvents(): void {
+  settingsChanged(): void {
     this.#byEvent = new Map();
     for (const topic of this.all.filter(({ hasOverflowed }) => !hasOverflowed)) {
-      const table = this.#options.activations.of(topic.machine);
+      const table = this.#core.machines.activations.of(topic.machine);
       for (const id of topic.selection[2].filter((one) => table?.operations.has(one))) {
         const prefix = eventPrefix(topic.machine, id);
         this.#byEvent.set(prefix, [...this.ofEvent(prefix), topic]);
@@ -283,7 +228,7 @@ export class NamedSubscriptions {
   }
 
   list(): readonly NamedSubscriptionRecord[] {
-    const { activations } = this.#options;
+    const { activations } = this.#core.machines;
     return this.all.map((topic) => {
       const { acknowledged, first, hasOverflowed, name, selection, whenFull } = topic;
       const operations = activations.of(topic.machine)?.operations;
@@ -303,28 +248,27 @@ export class NamedSubscriptions {
     });
   }
 
-  snapshot(): readonly NamedSnapshot[] {
-    return this.all.map((topic) => {
+  save(): Partial<ReplicaSnapshotHeader> {
+    const named = this.all.map((topic) => {
       const { acknowledged, hasOverflowed, selection, subscriptions, whenFull } = topic;
       const consumers = Array.from(subscriptions, ({ id, session }) => ({ id, session }));
       return { selection, whenFull, hasOverflowed, acknowledged, consumers };
     });
+    return { named };
   }
 
-  /** Replaces all subscriptions, after `SubscriptionsMachine` was restored. Returns their consumers. */
-  restore(snapshots: readonly NamedSnapshot[]): readonly Subscription[] {
-    const topics = snapshots.map(({ consumers, selection, ...state }) => {
+  restore({ named = [] }: ReplicaSnapshotHeader): void {
+    const topics = named.map(({ consumers, selection, ...state }) => {
       const topic = Object.assign(createTopic(selection), state);
       for (const { id, session } of consumers) topic.subscribe(id, session);
       return topic;
     });
     this.#replaceAll(topics);
-    this.#options.backlogs.install();
-    return topics.flatMap(({ subscriptions }) => [...subscriptions]);
+    this.#backlogs.install();
   }
 
   #getShare(count: number): PendingLimits {
-    const { pendingEventBytes, pendingEvents } = this.#options.limits.current;
+    const { pendingEventBytes, pendingEvents } = this.#core.limits.current;
     const divide = (limit: number) => Math.ceil((limit * FULL_SHARES) / Math.max(count, FULL_SHARES));
     return { pendingEvents: divide(pendingEvents), pendingEventBytes: divide(pendingEventBytes) };
   }
@@ -343,15 +287,18 @@ export class NamedSubscriptions {
   }
 
   #decode({ value }: PublishedEvent): StoredEvent {
-    return this.#options.codec.decode(value) as StoredEvent;
+    return this.#core.codec.decode(value) as StoredEvent;
   }
 
   #overflow(topic: NamedTopic): readonly DeliveryNotice[] {
     topic.overflow();
-    this.updateEvents();
-    this.onChanged?.();
+    this.#core.features.settingsChanged();
     const error = createOverflowError(topic);
-    return [{ kind: 'overflow', reason: error.message }, ...this.#options.endConsumers(topic, error)];
+    return [{ kind: 'overflow', reason: error.message }, ...this.#endConsumers(topic, error)];
+  }
+
+  #endConsumers({ subscriptions }: NamedTopic, error: DecoraftError): readonly DeliveryNotice[] {
+    return this.#core.subscriptions.end([...subscriptions], error);
   }
 
   #find(selection: NamedSelection): NamedTopic | undefined {
@@ -369,7 +316,7 @@ export class NamedSubscriptions {
   }
 
   #getTable([name, machine, events]: NamedSelection): ActivatedOperations {
-    const table = this.#options.activations.of(machineId(machine));
+    const table = this.#core.machines.activations.of(machineId(machine));
     const missing = events.find((id) => table?.operations.get(id)?.kind !== 'sub');
     if (table && missing === undefined) return table;
     throw new DecoraftError(
@@ -379,9 +326,9 @@ export class NamedSubscriptions {
   }
 
   #replaceAll(topics: readonly NamedTopic[]): void {
-    this.#options.backlogs.topics = topics.toSorted((left, right) => compareText(left.name, right.name));
+    this.#backlogs.topics = topics.toSorted((left, right) => compareText(left.name, right.name));
     this.#byKey = new Map(topics.map((topic) => [topic.key, topic]));
-    this.updateEvents();
+    this.settingsChanged();
   }
 }
 

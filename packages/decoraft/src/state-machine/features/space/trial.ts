@@ -1,16 +1,41 @@
+import type { Principal } from '../../../base/index.js';
+import type { Call, SessionId } from '../../../protocol/index.js';
 import type { BoundOperation } from '../../replica/calls/operation.js';
 import type { CommandPosition } from '../../replica/calls/running-command.js';
 import { combineObservers } from '../../replica/calls/transaction.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { UndoLog } from '../../state/undo-log.js';
+import type { KeyedCommands } from '../keys/keyed-commands.js';
 import { GrowthObserver } from './growth.js';
 
 /** Ends a trial run, so that it is rolled back. */
 const TRIAL_ENDED = new Error('the trial run has ended');
 
+/**
+ * Finds out whether a valid command would add data now. Changes nothing, and reports nothing to listeners.
+ *
+ * @returns The reason; `undefined` if the command adds no data.
+ */
+export function findGrowth(
+  replica: ReplicaCore & { readonly keys: KeyedCommands },
+  call: Call,
+  session: SessionId,
+  principal: Principal | undefined,
+): string | undefined {
+  const { commands, dispatcher, keys } = replica;
+  // A repeated command must receive its first outcome. The keys themselves have their own limit.
+  if (keys.hasKnownKey(call, principal)) return undefined;
+  const command = keys.unwrap(call);
+  const bound = dispatcher.resolve('cmd', command);
+  const addsData = tryOut(replica, bound, command.args, commands.peekPosition(session, principal));
+  if (addsData === undefined)
+    return `${bound.where} may add data (its class can list its commandsThatAddData)`;
+  return addsData ? `${bound.where} adds data` : undefined;
+}
+
 /** Returns `undefined` if the undo log cannot record the command. A command that throws adds nothing. */
-export function tryOut(
-  { commands, machines }: ReplicaCore,
+function tryOut(
+  core: ReplicaCore,
   bound: BoundOperation,
   args: Uint8Array,
   position: CommandPosition,
@@ -22,16 +47,16 @@ export function tryOut(
   try {
     const key = instances.keys && bound.read(args)[0];
     const isNew = instances.keys?.exists(key) === false;
-    // After `load`: a command for a moved entity must reach the log, whose reply names the child.
+    // After `exists`, which throws: a command for a moved key must reach the log, whose reply names the child.
     addsData = machine.addsData.get(own.name);
     if (addsData !== undefined || !machine.isTransactional || machine.hasPrivateFields)
       return isNew || addsData;
-    machine = instances.read(key, machine);
-    const { views } = machines.prepareChange(machine);
+    machine = instances.read(key);
+    const views = core.views.prepareChange(machine.id);
     const growth = new GrowthObserver(machine.instance);
     const trial = (log = new UndoLog(machine.instance, views ? combineObservers(growth, views) : growth));
     trial.run(() => {
-      const { isDestroyed } = commands.attempt(
+      const { isDestroyed } = core.commands.attempt(
         bound,
         args,
         { machine, timers: machine.timers, position },

@@ -9,38 +9,40 @@ import {
 } from '../../../protocol/index.js';
 import type { Item } from './items.js';
 import { MessageRouter } from './messages.js';
-import type { ShardParts } from './parts.js';
 import { RootState } from './root.js';
+import type { Shard } from './shard.js';
 import type { Link } from './shard-state.js';
 import { Splitter } from './split.js';
+import type { SplittableReplica } from './splittable-replica.js';
 
 /** Applies the entries through which a group exchanges items with its parent and its children. */
 export class ShardExchange {
   readonly messages: MessageRouter;
   readonly root: RootState;
   readonly splitter: Splitter;
-  readonly #parts: ShardParts;
+  readonly #replica: SplittableReplica;
+  readonly #shard: Shard;
 
-  constructor(parts: ShardParts) {
-    this.#parts = parts;
-    this.messages = new MessageRouter(parts);
-    this.root = new RootState(parts);
-    this.splitter = new Splitter(parts, this.messages, this.root);
+  constructor(replica: SplittableReplica, shard: Shard) {
+    this.#replica = replica;
+    this.#shard = shard;
+    this.messages = new MessageRouter(replica, shard);
+    this.root = new RootState(replica, shard);
+    this.splitter = new Splitter(replica, shard, this.messages, this.root);
   }
 
   /** See `Receipt.tables`. */
   get tables(): string {
-    const { activations } = this.#parts.machines;
-    const { entities } = this.#parts;
-    const own = activations.all.filter(
-      ({ machine }) => entities.has(machine) || machine === SEMANTICS_MACHINE,
+    const { entities, machines } = this.#replica;
+    const own = machines.activations.all.filter(
+      ({ machine }) => entities.stores.has(machine) || machine === SEMANTICS_MACHINE,
     );
     return hash128(new TextEncoder().encode(own.map(({ table, version }) => `${version}${table}`).join()));
   }
 
   /** @returns The encoded result: a {@link Receipt} for a delivery. */
   apply(proposal: ShardProposal, timeMs: number): Uint8Array {
-    if (proposal.kind === 'deliver') return this.#parts.codec.encode(this.#receive(proposal, timeMs));
+    if (proposal.kind === 'deliver') return this.#replica.codec.encode(this.#receive(proposal, timeMs));
     if (proposal.kind === 'split') this.splitter.start(proposal.group, proposal.from);
     else this.#confirm(proposal, timeMs);
     return NO_BYTES;
@@ -48,12 +50,12 @@ export class ShardExchange {
 
   /** Every delivery starts with the first unconfirmed part, so it repeats parts, but never skips one. */
   #receive({ group, lane, parts }: DeliverProposal, timeMs: number): Receipt {
-    const { codec, shard } = this.#parts;
-    if (group !== shard.state.parent && !shard.children.some((child) => child.group === group))
+    const { codec } = this.#replica;
+    if (group !== this.#shard.state.parent && !this.#shard.children.some((child) => child.group === group))
       throw new DecoraftError('InvalidArgument', `${group} is neither the parent nor a child of this group`);
-    const link = shard.getLink(group, lane);
+    const link = this.#shard.getLink(group, lane);
     // The earlier messages for the same entities come with the hand-over.
-    let waitsFor = shard.isImporting && lane !== 'state' ? 'the end of its split' : undefined;
+    let waitsFor = this.#shard.isImporting && lane !== 'state' ? 'the end of its split' : undefined;
     for (const part of waitsFor === undefined ? parts : []) {
       if (part.number <= link.received) continue;
       const joined = join(link, part);
@@ -63,7 +65,7 @@ export class ShardExchange {
       link.incomplete = part.isLast ? [] : joined;
       link.received = part.number;
     }
-    return { through: link.received, tables: shard.isImporting ? this.tables : '', waitsFor };
+    return { through: link.received, tables: this.#shard.isImporting ? this.tables : '', waitsFor };
   }
 
   /** @returns The condition that the item waits for, if it was not taken. */
@@ -79,21 +81,20 @@ export class ShardExchange {
         return undefined;
       case 'event':
       case 'event-lost':
-        return this.root.receiveFromChild(item, () => this.#parts.commands.nextEventPosition());
+        return this.root.receiveFromChild(item);
       default:
         return this.splitter.receive(item);
     }
   }
 
   #confirm({ group, lane, tables, through }: DeliveredProposal, timeMs: number): void {
-    const { shard } = this.#parts;
-    const link = shard.findLink(group, lane);
+    const link = this.#shard.findLink(group, lane);
     if (!link) return;
     const count = link.outgoing.findIndex(({ number }) => number > through);
     for (const { bytes } of link.outgoing.splice(0, count < 0 ? Infinity : count))
       link.outgoingBytes -= bytes.length;
-    if (link.isOutdated && shard.hasRoom(group, lane)) this.root.update(group);
-    const { copy } = shard.state;
+    if (link.isOutdated && this.#shard.hasRoom(group, lane)) this.root.update(group);
+    const { copy } = this.#shard.state;
     if (copy?.child.group === group) this.splitter.step(copy, tables === this.tables, timeMs);
   }
 }

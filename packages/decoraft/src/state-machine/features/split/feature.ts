@@ -1,30 +1,71 @@
-import type { ShardProposal } from '../../../protocol/index.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Feature } from '../../replica/seams.js';
-import type { ShardExchange } from './exchange.js';
-import type { Shard } from './shard.js';
+import type { MachineId, SessionId, ShardProposal } from '../../../protocol/index.js';
+import type { EventSink } from '../../replica/events/event-sink.js';
+import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
+import type { EntryHandlers, Feature, Ownership } from '../../replica/seams.js';
+import type { Session } from '../../replica/sessions.js';
+import type { ReplicaSnapshotHeader } from '../../replica/snapshot/replica-snapshot.js';
+import type { Timer } from '../../replica/timers.js';
+import { ShardExchange } from './exchange.js';
+import { Shard } from './shard.js';
 import { createShardState } from './shard-state.js';
+import type { SplittableReplica } from './splittable-replica.js';
 
-/** Everything that a split adds to a replica. */
-export function createSplitFeature(core: ReplicaCore, shard: Shard, exchange: ShardExchange): Feature {
-  const { messages, root, splitter } = exchange;
-  const apply = (proposal: ShardProposal): Uint8Array => exchange.apply(proposal, core.time);
-  shard.forward = (timer) => messages.forward(timer);
-  core.subscriptions.named.relay = root;
-  core.subscriptions.named.onChanged = () => root.announceSettings();
-  return {
-    entries: { split: apply, deliver: apply, delivered: apply },
-    get nextDueMs() {
-      return shard.state.purge?.dueMs ?? Infinity;
-    },
-    runDue: (_limit, isIdle) => void (isIdle && splitter.purgeSome(core.time, core.visibleIndex)),
-    sessionOpened: (session) => root.sessionOpened(session),
-    sessionRemoved: (id) => root.sessionRemoved(id),
-    settingsChanged: () => root.announceSettings(),
-    save: () => ({ shard: shard.isSplit ? shard.state : undefined }),
-    restore(head) {
-      shard.state = head.shard ?? createShardState();
-      root.restored();
-    },
-  };
+/** Attaches a split to the seams of a replica. See `split.ts` for the overview. */
+export class Split extends Shard implements Feature, Ownership {
+  readonly entries: EntryHandlers;
+  readonly events: EventSink;
+  readonly ownership: Ownership = this;
+  readonly #replica: SplittableReplica;
+  readonly #exchange: ShardExchange;
+
+  constructor(replica: SplittableReplica) {
+    super(replica.codec, replica.limits);
+    const apply = (proposal: ShardProposal): Uint8Array => this.#exchange.apply(proposal, replica.time);
+    this.#replica = replica;
+    this.#exchange = new ShardExchange(replica, this);
+    this.entries = { split: apply, deliver: apply, delivered: apply };
+    this.events = this.#exchange.root;
+  }
+
+  /** See `Receipt.tables`. */
+  get tables(): string {
+    return this.#exchange.tables;
+  }
+
+  get nextDueMs(): number {
+    return this.state.purge?.dueMs ?? Infinity;
+  }
+
+  runDue(_limit: number, isIdle: boolean): void {
+    if (isIdle) this.#exchange.splitter.purgeSome(this.#replica.time, this.#replica.visibleIndex);
+  }
+
+  findRemote(machine: MachineId): ActivatedOperations | undefined {
+    return this.#exchange.root.singles.get(machine);
+  }
+
+  forward(timer: Timer): boolean {
+    return this.#exchange.messages.forward(timer);
+  }
+
+  sessionOpened(session: Session): void {
+    this.#exchange.root.sessionOpened(session);
+  }
+
+  sessionRemoved(id: SessionId): void {
+    this.#exchange.root.sessionRemoved(id);
+  }
+
+  settingsChanged(): void {
+    this.#exchange.root.announceSettings();
+  }
+
+  save(): Partial<ReplicaSnapshotHeader> {
+    return { shard: this.hasNeighbours ? this.state : undefined };
+  }
+
+  restore(head: ReplicaSnapshotHeader): void {
+    this.state = head.shard ?? createShardState();
+    this.#exchange.root.restored();
+  }
 }

@@ -1,7 +1,8 @@
 import { type Call, checkArguments, type ChildGroup, getSlot, hasSlot } from '../../../protocol/index.js';
 import type { Timer } from '../../replica/timers.js';
 import type { MessageItem } from './items.js';
-import type { ShardParts } from './parts.js';
+import type { Shard } from './shard.js';
+import type { SplittableReplica } from './splittable-replica.js';
 
 /** A group takes no further messages while its timers are this late. */
 const MAX_BACKLOG_MS = 250;
@@ -11,19 +12,20 @@ const MAX_BACKLOG_MS = 250;
  * unique, and a split only extends it at one end: so a later message never overtakes an earlier one.
  */
 export class MessageRouter {
-  readonly #parts: ShardParts;
+  readonly #replica: SplittableReplica;
+  readonly #shard: Shard;
 
-  constructor(parts: ShardParts) {
-    this.#parts = parts;
+  constructor(replica: SplittableReplica, shard: Shard) {
+    this.#replica = replica;
+    this.#shard = shard;
   }
 
   /** Passes a due message on if its receiver is in another group. Returns false if it must run here. */
   forward(timer: Timer): boolean {
-    const { shard } = this.#parts;
-    if (!shard.isSplit) return false;
+    if (!this.#shard.hasNeighbours) return false;
     const slot = this.#getSlot(timer);
-    const next = shard.findNextHop(slot);
-    if (next !== undefined) shard.send(next, this.#toItem(timer, slot), 'messages');
+    const next = this.#shard.findNextHop(slot);
+    if (next !== undefined) this.#shard.send(next, this.#toItem(timer, slot), 'messages');
     return next !== undefined;
   }
 
@@ -32,11 +34,11 @@ export class MessageRouter {
    * of the child would overtake them otherwise.
    */
   sendPending(child: ChildGroup): void {
-    const { shard, timers } = this.#parts;
+    const { timers } = this.#replica;
     for (const { machine, waiting } of timers.all()) {
       for (const timer of waiting) {
         const slot = this.#getSlot(timer);
-        if (slot !== null && hasSlot(child, slot)) shard.send(child.group, this.#toItem(timer, slot));
+        if (slot !== null && hasSlot(child, slot)) this.#shard.send(child.group, this.#toItem(timer, slot));
         else if (!this.forward(timer)) continue;
         timers.cancel(machine, timer.id);
       }
@@ -45,40 +47,41 @@ export class MessageRouter {
 
   /** @returns The condition that the message waits for, if it was not taken. */
   receive(item: MessageItem, timeMs: number): string | undefined {
-    const { machines, shard, timers } = this.#parts;
+    const { machines, timers } = this.#replica;
     const { args, machine, operation, principal, slot, version } = item;
-    const next = shard.findNextHop(slot);
+    const next = this.#shard.findNextHop(slot);
     if (next !== undefined) {
-      if (!shard.hasRoom(next, 'messages')) return `room in the queue to ${next}`;
-      shard.send(next, item, 'messages');
+      if (!this.#shard.hasRoom(next, 'messages')) return `room in the queue to ${next}`;
+      this.#shard.send(next, item, 'messages');
       return undefined;
     }
     // Groups upgrade one by one. Within a version, tables only grow.
     const mayBeOlder = (machines.activations.of(machine)?.activated.version ?? 0) <= version;
-    if (mayBeOlder && !shard.isImporting && this.#check(item) !== args)
+    if (mayBeOlder && !this.#shard.isImporting && this.#check(item) !== args)
       return `the sender's build of the machine ${machines.findName(machine) ?? `with ID ${machine}`}`;
-    if (!shard.isImporting && timers.nextDueMs < timeMs - MAX_BACKLOG_MS) return 'overdue timers to run';
+    if (!this.#shard.isImporting && timers.nextDueMs < timeMs - MAX_BACKLOG_MS)
+      return 'overdue timers to run';
     const timer = { machine, operation, args: new Uint8Array(args), dueMs: timeMs };
     timers.insert(principal ? { ...timer, principal } : timer);
     return undefined;
   }
 
   #getSlot({ args, machine }: Timer): number | null {
-    const { codec } = this.#parts;
-    return this.#parts.entities.has(machine) ? getSlot((codec.decode(args) as [string])[0]) : null;
+    const { codec } = this.#replica;
+    return this.#replica.entities.stores.has(machine) ? getSlot((codec.decode(args) as [string])[0]) : null;
   }
 
   #toItem(timer: Timer, slot: number | null): MessageItem {
     const { machine, operation, principal = null } = timer;
     const checked = this.#check(timer);
     // A message that an upgrade has made invalid must fail at its receiver, and not block the queue.
-    const version = checked ? this.#parts.machines.findTable(machine)!.activated.version : -1;
+    const version = checked ? this.#replica.machines.findTable(machine)!.activated.version : -1;
     return { kind: 'message', machine, operation, args: checked ?? timer.args, slot, version, principal };
   }
 
   /** Returns `args` itself if this group declares all of them, their declared part, or `undefined` if invalid. */
   #check({ args, machine, operation: id }: Call): Uint8Array | undefined {
-    const { codec, machines } = this.#parts;
+    const { codec, machines } = this.#replica;
     const table = machines.findTable(machine);
     const operation = table?.operations.get(id);
     if (!table || !operation) return undefined;

@@ -21,8 +21,7 @@ import { createShardState, type Link, type ShardState } from './shard-state.js';
 const MAX_CHANGED = 100_000;
 
 /** Says which keys a group holds, and queues items for its neighbours. See `split.ts` for the overview. */
-export class Shard implements Ownership {
-  forward: Ownership['forward'] = () => false;
+export class Shard implements Omit<Ownership, 'findRemote' | 'forward'> {
   /** Only `apply` and a restore may change it. */
   state: ShardState = createShardState();
   readonly #codec: ValueCodec;
@@ -34,7 +33,7 @@ export class Shard implements Ownership {
   }
 
   /** Whether the group has a parent, or has ever begun a split. */
-  get isSplit(): boolean {
+  get hasNeighbours(): boolean {
     const { children, copy, parent } = this.state;
     return parent !== '' || children.length > 0 || copy !== undefined;
   }
@@ -51,13 +50,20 @@ export class Shard implements Ownership {
     return this.state.children;
   }
 
-  holds(key: string): boolean {
-    return !this.isSplit || hasSlot(this.state, getSlot(key));
+  get hasHandedOver(): boolean {
+    return this.children.length > 0;
   }
 
-  /** @throws DecoraftError `Moved`; `InvalidArgument` if the key was never here; like {@link assertReady}. */
+  get holdsAnyKey(): boolean {
+    return this.state.from < this.state.to;
+  }
+
+  holds(key: string): boolean {
+    return !this.hasNeighbours || hasSlot(this.state, getSlot(key));
+  }
+
   assertHolds(key: string): void {
-    if (!this.isSplit) return;
+    if (!this.hasNeighbours) return;
     this.assertReady();
     const slot = getSlot(key);
     if (hasSlot(this.state, slot)) return;
@@ -65,7 +71,6 @@ export class Shard implements Ownership {
     throw child ? createMovedError(child) : this.createRootError('hold this key');
   }
 
-  /** @throws DecoraftError `Unavailable` until the group has received its slots, and the session. */
   assertReady(session?: SessionId): void {
     const { isImporting, lastSession, parent } = this.state;
     if (parent === '') return;
@@ -96,15 +101,13 @@ export class Shard implements Ownership {
     return (this.findLink(group, lane)?.outgoing.length ?? 0) < this.#limits.current.timers;
   }
 
-  /** See `SchedulingGroup.assertCanSend`. */
-  readonly assertCanSend = (key: string | undefined): void => {
-    const next = this.isSplit ? this.findNextHop(key === undefined ? null : getSlot(key)) : undefined;
+  assertCanSend(key: string | undefined): void {
+    const next = this.hasNeighbours ? this.findNextHop(key === undefined ? null : getSlot(key)) : undefined;
     if (next === undefined || this.hasRoom(next, 'messages')) return;
     const message = `send: ${this.#limits.current.timers} messages wait for the group ${next}; check that group, or raise the limit \`timers\``;
     throw new DecoraftError('Overloaded', message);
-  };
+  }
 
-  /** Must be called before an entity changes. */
   noteChange(machine: MachineId, key: string): void {
     const { copy } = this.state;
     if (!copy?.hasBegun || !hasSlot(copy.child, getSlot(key))) return;

@@ -17,7 +17,7 @@
  * the events of named subscriptions up. `exchange.ts` applies the entries. The leader's part, which only carries
  * bytes, is `server/placement/courier.ts`.
  *
- * The numbers in this folder are part of the log's semantics: never change them.
+ * The numbers in this folder are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
 import { DecoraftError } from '../../../base/index.js';
 import {
@@ -32,9 +32,10 @@ import { decodeTopics, encodeTopics } from '../../replica/snapshot/replica-snaps
 import type { EntityStore } from '../entities/entity-store.js';
 import type { CopyItem } from './items.js';
 import type { MessageRouter } from './messages.js';
-import type { ShardParts } from './parts.js';
 import type { RootState } from './root.js';
+import type { Shard } from './shard.js';
 import type { Copy, Cursor } from './shard-state.js';
+import type { SplittableReplica } from './splittable-replica.js';
 
 /** The keys that one step of a copy or purge visits. */
 const KEYS_PER_STEP = 500;
@@ -50,20 +51,21 @@ const createCursor = (): Cursor => ({ machine: 0 as MachineId, after: '' });
 
 /** Both sides of a split. */
 export class Splitter {
-  readonly #parts: ShardParts;
+  readonly #replica: SplittableReplica;
+  readonly #shard: Shard;
   readonly #messages: MessageRouter;
   readonly #root: RootState;
 
-  constructor(parts: ShardParts, messages: MessageRouter, root: RootState) {
-    this.#parts = parts;
+  constructor(replica: SplittableReplica, shard: Shard, messages: MessageRouter, root: RootState) {
+    this.#replica = replica;
+    this.#shard = shard;
     this.#messages = messages;
     this.#root = root;
   }
 
   /** Has no effect if the group already has that child. @throws DecoraftError `InvalidArgument` */
   start(group: string, from: number): void {
-    const { shard } = this.#parts;
-    const { state } = shard;
+    const { state } = this.#shard;
     if (state.copy?.child.group === group || state.children.some((child) => child.group === group)) return;
     if (state.isImporting || state.copy || !hasSlot(state, from)) {
       const message = `cannot split at slot ${from}: the group holds ${state.from} to ${state.to}, or is in another split`;
@@ -71,7 +73,7 @@ export class Splitter {
     }
     const child = { group, from, to: state.to };
     state.copy = { child, hasBegun: false, cursor: undefined, changed: new Set(), nextKept: 0 };
-    shard.getLink(group);
+    this.#shard.getLink(group);
   }
 
   /**
@@ -81,9 +83,9 @@ export class Splitter {
    * @throws DecoraftError If an entity cannot be encoded. The next step tries again.
    */
   step(copy: Copy, mayHandOver: boolean, timeMs: number): void {
-    const { keyed, shard } = this.#parts;
+    const { keys } = this.#replica;
     if (!copy.hasBegun) return this.#begin(copy);
-    const link = shard.getLink(copy.child.group);
+    const link = this.#shard.getLink(copy.child.group);
     // The sessions must arrive before their subscriptions.
     if (link.isOutdated || link.outgoingBytes >= STEP_BYTES || link.outgoing.length >= KEYS_PER_STEP) return;
     this.#sendChanges(copy, CHANGES_PER_STEP, () => link.outgoingBytes < STEP_BYTES);
@@ -95,16 +97,16 @@ export class Splitter {
       if (!hasMore) copy.cursor = undefined;
       return;
     }
-    const { isComplete, kept, next } = keyed.state.list(copy.nextKept, KEYS_PER_STEP);
-    for (const one of kept) shard.send(copy.child.group, { kind: 'idempotency-key', kept: one });
+    const { isComplete, kept, next } = keys.state.list(copy.nextKept, KEYS_PER_STEP);
+    for (const one of kept) this.#shard.send(copy.child.group, { kind: 'idempotency-key', kept: one });
     copy.nextKept = next;
     if (isComplete && mayHandOver) this.#handOver(copy, timeMs);
   }
 
   /** Deletes some entities that a child has received, if that is due. */
   purgeSome(timeMs: number, index: number): void {
-    const { effects, shard } = this.#parts;
-    const { state } = shard;
+    const { effects } = this.#replica;
+    const { state } = this.#shard;
     if (!state.purge || state.purge.dueMs > timeMs) return;
     const hasMore = this.#visit(state.purge.cursor, (store, key) => {
       store.purge(key);
@@ -113,72 +115,72 @@ export class Splitter {
     state.purge.dueMs = timeMs + PURGE_INTERVAL_MS;
     if (hasMore) return;
     state.purge = undefined;
-    for (const store of this.#parts.entities.values()) store.endPurge();
+    for (const store of this.#replica.entities.stores.values()) store.endPurge();
     effects.addEffects([{ kind: 'entities-purged', index }]);
   }
 
   /** The child's side. @returns The condition that the item waits for, if it was not taken. */
   receive(item: CopyItem): string | undefined {
-    const { advanceTime, keyed, machines, sessions, shard, subscriptions, timers } = this.#parts;
-    const { state } = shard;
+    const { keys, machines, sessions, subscriptions, timers } = this.#replica;
+    const { state } = this.#shard;
     if (!state.isImporting) return 'a group that holds no entities, but this one has finished its split';
     if (item.kind === 'begin') {
       Object.assign(state, { from: item.from, to: item.to, lastSession: 0 });
-      for (const store of this.#parts.entities.values()) if (store.status.count > 0) store.install(false);
+      for (const store of this.#replica.entities.stores.values())
+        if (store.status.count > 0) store.install(false);
       sessions.restore([]);
       timers.restore([]);
     } else if (item.kind === 'entity') {
-      const store = machines.activations.of(item.machine) && this.#parts.entities.get(item.machine);
+      const store = machines.activations.of(item.machine) && this.#replica.entities.stores.get(item.machine);
       if (!store) return `a build with the entities of ID ${item.machine}`;
       store.replace(item.key, item.record ? new Uint8Array(item.record) : undefined);
     } else if (item.kind === 'idempotency-key') {
-      keyed.change((keys) => keys.adopt(item.kept));
+      keys.change((own) => own.adopt(item.kept));
     } else {
       state.isImporting = false;
-      advanceTime(item.timeMs);
+      this.#replica.advanceTime(item.timeMs);
       subscriptions.restore({ topics: decodeTopics(item.topics), ended: [] });
       // A restore from a backup ends all sessions, but keeps the queues.
       for (const { id, session } of Array.from(subscriptions.all()))
         if (!sessions.get(session)) subscriptions.remove(id, session);
-      for (const store of this.#parts.entities.values())
+      for (const store of this.#replica.entities.stores.values())
         if (store.status.outdated > 0) store.beginMigration();
     }
     return undefined;
   }
 
   #begin(copy: Copy): void {
-    const { shard } = this.#parts;
     const { from, group, to } = copy.child;
     this.#root.announceSettings();
-    Object.assign(shard.getLink(group), { outgoing: [], outgoingBytes: 0 });
+    Object.assign(this.#shard.getLink(group), { outgoing: [], outgoingBytes: 0 });
     Object.assign(copy, { hasBegun: true, cursor: createCursor(), nextKept: 0 });
     copy.changed.clear();
-    shard.send(group, { kind: 'begin', from, to });
+    this.#shard.send(group, { kind: 'begin', from, to });
     this.#root.update(group);
   }
 
   #handOver(copy: Copy, timeMs: number): void {
-    const { effects, machines, shard, subscriptions } = this.#parts;
+    const { effects, live, subscriptions } = this.#replica;
     const { child } = copy;
-    const link = shard.getLink(child.group);
+    const link = this.#shard.getLink(child.group);
     // The only part that may throw.
     this.#sendChanges(copy, Infinity, () => link.outgoingBytes < HAND_OVER_BYTES);
     if (copy.changed.size > 0) return;
     this.#messages.sendPending(child);
     const { notices, topics } = subscriptions.extract((key) => {
-      if (!this.#parts.entities.has(parseEventPrefix(key).machine)) return false;
+      if (!this.#replica.entities.stores.has(parseEventPrefix(key).machine)) return false;
       return hasSlot(child, getSlot(parseEventParameters(key)[0] as string));
     });
-    shard.send(child.group, { kind: 'hand-over', timeMs, topics: encodeTopics(topics) });
-    shard.state.children.push(child);
-    Object.assign(shard.state, {
+    this.#shard.send(child.group, { kind: 'hand-over', timeMs, topics: encodeTopics(topics) });
+    this.#shard.state.children.push(child);
+    Object.assign(this.#shard.state, {
       to: child.from,
       copy: undefined,
       purge: { cursor: createCursor(), dueMs: 0 },
     });
-    for (const store of this.#parts.entities.values()) store.beginPurge();
+    for (const store of this.#replica.entities.stores.values()) store.beginPurge();
     effects.addNotices(notices);
-    machines.invalidateLiveQueries();
+    live.invalidateAll();
   }
 
   #sendChanges({ changed, child }: Copy, limit: number, hasRoom: () => boolean): void {
@@ -186,7 +188,7 @@ export class Splitter {
     for (const entity of changed) {
       if (left-- === 0 || !hasRoom()) return;
       const end = entity.indexOf('/');
-      const store = this.#parts.entities.get(Number(entity.slice(0, end)) as MachineId)!;
+      const store = this.#replica.entities.stores.get(Number(entity.slice(0, end)) as MachineId)!;
       this.#sendEntity(child, store, entity.slice(end + 1));
       changed.delete(entity);
     }
@@ -194,7 +196,7 @@ export class Splitter {
 
   #sendEntity({ group }: ChildGroup, store: EntityStore, key: string): void {
     const record = store.readRecord(key) ?? null;
-    this.#parts.shard.send(group, { kind: 'entity', machine: store.machine.id, key, record });
+    this.#shard.send(group, { kind: 'entity', machine: store.machine.id, key, record });
   }
 
   /**
@@ -203,11 +205,10 @@ export class Splitter {
    * @returns False at the end.
    */
   #visit(cursor: Cursor, visit: (store: EntityStore, key: string) => boolean): boolean {
-    const { activations } = this.#parts.machines;
-    const { entities } = this.#parts;
-    for (const [machine, store] of entities) {
+    const { entities, machines } = this.#replica;
+    for (const [machine, store] of entities.stores) {
       // Only some replicas may have a machine that is not activated.
-      if (machine < cursor.machine || !activations.of(machine)) continue;
+      if (machine < cursor.machine || !machines.activations.of(machine)) continue;
       if (machine > cursor.machine) Object.assign(cursor, { machine, after: '' });
       const keys = store.listStored(cursor.after, KEYS_PER_STEP);
       for (const key of keys) {

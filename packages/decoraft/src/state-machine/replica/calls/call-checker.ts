@@ -1,33 +1,29 @@
 import { type CheckAccess, DecoraftError } from '../../../base/index.js';
 import {
   type Call,
-  checkNamedSelection,
-  DELETE_NAMED,
-  isSystemMachine,
-  KEYS_MACHINE,
+  isReservedMachine,
   type MachineId,
-  machineId,
-  mapKeyedCall,
-  type NamedSelection,
   type OperationKind,
-  splitNamedArguments,
-  SUBSCRIPTIONS_MACHINE,
+  type Proposal,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import { checkSubscriptionBytes, parseEventParameters, parseEventPrefix } from '../events/event-keys.js';
-import type { ActivatedVersions, RunnableVersion, VersionedMachine } from '../machines/machine-versions.js';
+import type { MachineRegistry } from '../machines/machine-registry.js';
+import type { RunnableVersion } from '../machines/machine-versions.js';
 import { assertNotRetired } from '../machines/registration.js';
 import { addNextContract, findFirstUse } from '../machines/table-changes.js';
+import type { CheckContext, Features, FirstUse } from '../seams.js';
+import { checkSequence, type Sessions } from '../sessions.js';
 import { decodeCall } from './decode-call.js';
+import type { MachineDispatcher } from './machine-dispatcher.js';
 import type { BoundOperation } from './operation.js';
 
 export interface CallCheckerOptions {
   readonly codec: ValueCodec;
-  readonly machines: ReadonlyMap<MachineId, VersionedMachine>;
-  readonly builtIn: ReadonlyMap<MachineId, RunnableVersion>;
-  readonly activations: ActivatedVersions;
-  /** See `MachineDispatcher.resolve`. */
-  readonly resolve: (kind: OperationKind, call: Call) => BoundOperation;
+  readonly machines: MachineRegistry;
+  readonly dispatcher: MachineDispatcher;
+  readonly sessions: Sessions;
+  readonly features: Features;
 }
 
 /** Authorises and validates new calls, on the node that receives them. Applying an entry never uses it. */
@@ -41,30 +37,52 @@ export class CallChecker {
   }
 
   /**
+   * Checks every call of a proposal.
+   *
+   * @param onRejected Receives the error of each invalid call. By default, the first one is thrown.
+   * @returns The proposal to log: `proposal` itself, unless arguments have schemas or undeclared properties.
+   * @throws DecoraftError Like {@link check}.
+   */
+  checkProposal(
+    proposal: Proposal,
+    checkAccess?: CheckAccess,
+    onRejected?: (call: Call, thrown: unknown) => void,
+  ): Proposal {
+    if (proposal.kind !== 'command' && proposal.kind !== 'subscribe') return proposal;
+    const { sequence, session } = proposal.origin;
+    const { lastApplied = -1, principal } = this.#options.sessions.get(session) ?? {};
+    const check = <Checked extends Call>(kind: 'cmd' | 'sub', call: Checked, isApplied: boolean): Checked => {
+      try {
+        return this.check(call, { kind, checkAccess, principal, isApplied });
+      } catch (thrown) {
+        if (!onRejected) throw thrown;
+        onRejected(call, thrown);
+        return call;
+      }
+    };
+    if (proposal.kind === 'subscribe') return check('sub', proposal, false);
+    checkSequence(sequence + (proposal.calls.length - 1));
+    const calls = proposal.calls.map((call, at) => check('cmd', call, sequence + at <= lastApplied));
+    return calls.every((call, at) => call === proposal.calls[at]) ? proposal : { ...proposal, calls };
+  }
+
+  /**
    * Authorises and validates a new call before it is logged.
    *
-   * @param isApplied Whether the call repeats a command that has run. Its caller must receive the first reply,
-   *   whatever the schemas decide now. Refused arguments are replaced, in case that reply is gone by then.
    * @returns The call to log: `call` itself, unless its arguments have schemas or undeclared properties.
    * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`; errors of
    *   `checkAccess`.
    */
-  check<Checked extends Call>(
-    kind: 'cmd' | 'sub',
+  check<Checked extends Call>(call: Checked, context: CheckContext): Checked {
+    const system = this.#options.features.calls.get(call.machine);
+    return system ? system.check(call, context) : this.checkDeclared(call, context);
+  }
+
+  /** Like {@link check}, but only against the roles and types that the class declares. */
+  checkDeclared<Checked extends Call>(
     call: Checked,
-    checkAccess?: CheckAccess,
-    isApplied = false,
+    { checkAccess, isApplied, kind }: CheckContext,
   ): Checked {
-    if (call.machine === KEYS_MACHINE) {
-      // A key needs no permission of its own.
-      const checked = mapKeyedCall(call, this.#codec, (own) =>
-        this.check('cmd', own, checkAccess, isApplied),
-      );
-      this.#options.resolve(kind, call);
-      return checked;
-    }
-    if (call.machine === SUBSCRIPTIONS_MACHINE && this.findInactive(call, checkAccess).length > 0)
-      throw new DecoraftError('SchemaMismatch', 'the group has not activated the events of the subscription');
     try {
       const bound = this.admit(kind, call, checkAccess, isApplied);
       if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
@@ -79,74 +97,31 @@ export class CallChecker {
       const args = parsed === call.args ? declared : parsed;
       return args === call.args ? call : { ...call, args };
     } catch (thrown) {
-      throw addNextContract(thrown, this.#options.machines.get(call.machine)?.newest, call);
-    }
-  }
-
-  /**
-   * Authorises a call on a named subscription, which needs the permission for each of its events too. Throws like
-   * {@link check}.
-   *
-   * @returns The machines whose newest build the group must activate first.
-   */
-  findInactive(call: Call, checkAccess?: CheckAccess): readonly MachineId[] {
-    const { activations, machines } = this.#options;
-    const own = machines.get(SUBSCRIPTIONS_MACHINE)!.newest;
-    const kind = own.operations.get(call.operation)?.kind ?? 'cmd';
-    const readArguments = () => decodeCall(kind, own, call, { codec: this.#codec });
-    if (checkAccess) this.#authorize(call, checkAccess, readArguments);
-    const [selection] = splitNamedArguments(readArguments());
-    checkNamedSelection(selection);
-    const [name, machineName, events] = selection;
-    const machine = machineId(machineName);
-    if (checkAccess) this.#authorizeEvents(selection, checkAccess);
-    // A later version may have removed an event.
-    if (call.operation === DELETE_NAMED.id) return [];
-    const target = isSystemMachine(machine) ? undefined : machines.get(machine)?.newest;
-    if (target?.name !== machineName)
-      throw new DecoraftError(
-        'NotFound',
-        `subscription ${name}: the group has no machine ${machineName.slice(0, 100)}`,
-      );
-    const added = events.filter((id) => !activations.of(machine)?.operations.has(id));
-    const unknown = added.find((id) => target.operations.get(id)?.kind !== 'sub');
-    if (unknown === undefined) return added.length > 0 ? [machine] : [];
-    throw new DecoraftError(
-      'Unimplemented',
-      `subscription ${name}: ${machineName} has no @sub with id ${unknown}`,
-    );
-  }
-
-  /** A named subscription selects all parameters, so `authorize` receives no arguments. */
-  #authorizeEvents([, name, events]: NamedSelection, checkAccess: CheckAccess): void {
-    const machine = machineId(name);
-    for (const operation of events) {
-      if (this.#findClass(machine, operation)) this.#authorize({ machine, operation }, checkAccess, () => []);
+      throw addNextContract(thrown, this.#options.machines.find(call.machine)?.newest, call);
     }
   }
 
   /** Returns the newest class that has an operation, so that new roles apply before the group has upgraded. */
-  #findClass(machine: MachineId, operation: number): RunnableVersion | undefined {
-    const { builtIn, machines } = this.#options;
-    return (
-      builtIn.get(machine) ?? machines.get(machine)?.versions.findLast(({ roles }) => roles.has(operation))
-    );
+  findClass(machine: MachineId, operation: number): RunnableVersion | undefined {
+    return this.#options.machines.find(machine)?.versions.findLast(({ roles }) => roles.has(operation));
   }
 
   /** Authorises an existing subscription again. Throws like `checkAccess`. */
   checkSubscription(key: string, checkAccess: CheckAccess): void {
     const event = parseEventPrefix(key);
-    this.#authorize(event, checkAccess, () => parseEventParameters(key));
-    if (event.machine === SUBSCRIPTIONS_MACHINE)
-      this.#authorizeEvents(splitNamedArguments(parseEventParameters(key))[0], checkAccess);
+    this.authorize(event, checkAccess, () => parseEventParameters(key));
+    this.#options.features.calls
+      .get(event.machine)
+      ?.checkSubscription?.(parseEventParameters(key), checkAccess);
   }
 
-  #authorize(
+  /** Throws like `checkAccess`; `Unimplemented` if no class has the operation. */
+  authorize(
     { machine, operation: id }: Omit<Call, 'args'>,
     checkAccess: CheckAccess,
     readArguments: () => readonly unknown[],
   ): void {
-    const own = this.#findClass(machine, id);
+    const own = this.findClass(machine, id);
     const operation = own?.operations.get(id);
     if (!own || !operation)
       throw new DecoraftError('Unimplemented', `machine ${machine} has no operation with id ${id}`);
@@ -155,16 +130,20 @@ export class CallChecker {
   }
 
   /**
-   * Returns the name of a call that failed its {@link check} only because the group has not activated this
+   * Recognises a call that failed its {@link check} only because the group has not activated this
    * build. Such a call upgrades the group, so it throws like {@link check} unless `checkAccess` allows it.
    */
-  findFirstUse(call: Call, checkAccess?: CheckAccess): string | undefined {
-    const own = this.#options.machines.get(call.machine)?.newest;
+  findFirstUse(call: Call, checkAccess?: CheckAccess): FirstUse | undefined {
+    const { features, machines } = this.#options;
+    const system = features.calls.get(call.machine);
+    if (system) return system.findFirstUse(call, checkAccess);
+    const own = isReservedMachine(call.machine) ? undefined : machines.find(call.machine)?.newest;
     const operation = own?.operations.get(call.operation);
     if (!own || !operation) return undefined;
     const readArguments = () => decodeCall(operation.kind, own, call, { codec: this.#codec });
-    if (checkAccess) this.#authorize(call, checkAccess, readArguments);
-    return findFirstUse(this.#options.activations.of(call.machine), own, call, this.#codec);
+    if (checkAccess) this.authorize(call, checkAccess, readArguments);
+    const name = findFirstUse(machines.activations.of(own.id), own, call, this.#codec);
+    return name === undefined ? undefined : { machine: own.id, name };
   }
 
   /**
@@ -177,9 +156,9 @@ export class CallChecker {
     checkAccess: CheckAccess | undefined,
     isApplied = false,
   ): BoundOperation {
-    const bound = this.#options.resolve(kind, call);
+    const bound = this.#options.dispatcher.resolve(kind, call);
     if (checkAccess)
-      this.#authorize(call, checkAccess, () =>
+      this.authorize(call, checkAccess, () =>
         bound.readNew(bound.parse(call.args, isApplied ? () => call.args : undefined)),
       );
     assertNotRetired(bound.machine, bound.operation);

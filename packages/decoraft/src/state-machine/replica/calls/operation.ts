@@ -20,7 +20,7 @@ import {
 import type { ValueCodec } from '../../api/machine.js';
 import { ABORTED } from '../../state/undo-log.js';
 import type { Instances } from '../machines/instances.js';
-import type { ActivatedOperations, RunnableVersion } from '../machines/machine-versions.js';
+import type { RunnableVersion } from '../machines/machine-versions.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
 
 /** Measures the runs of a command or query method. Must not throw or touch the state. */
@@ -46,8 +46,8 @@ export interface CommandMethod {
 export interface BoundOperationOptions {
   readonly machine: RunnableVersion;
   readonly instances: Instances;
-  /** The table that the group has activated. `undefined` for a query, which uses that of its class. */
-  readonly activated: ActivatedOperations | undefined;
+  /** The table that contains the operation. */
+  readonly table: CallTable;
   readonly operation: Operation;
   readonly codec: ValueCodec;
   readonly observer: CommandObserver | undefined;
@@ -80,11 +80,11 @@ export class BoundOperation implements CommandMethod, CallTarget {
   /** Set if the method has `input` schemas. */
   readonly #input: Input | undefined;
 
-  constructor({ activated, codec, instances, machine, observer, operation }: BoundOperationOptions) {
+  constructor({ codec, instances, machine, observer, operation, table }: BoundOperationOptions) {
     this.instances = instances;
     this.machine = machine;
     this.operation = operation;
-    this.types = (activated ?? machine).types;
+    this.types = table.types;
     this.name = operation.name;
     this.where = `${machine.name}.${operation.name}`;
     this.observer = observer;

@@ -11,25 +11,30 @@ import {
 } from '../../../protocol/index.js';
 import { bindEvent } from '../../api/event.js';
 import { setRunning, type ValueCodec } from '../../api/machine.js';
-import {
-  type CommandExecution,
-  DoubleExecutionVerifier,
-  type NondeterministicCommand,
-} from '../../features/checks/determinism-check.js';
 import { ABORTED, type UndoLog } from '../../state/undo-log.js';
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from '../entry-result.js';
 import { subscriptionKey } from '../events/event-keys.js';
+import type { NewEvent } from '../events/event-sink.js';
 import type { Subscriptions } from '../events/subscriptions.js';
 import type { Execute } from '../machines/instances.js';
-import type { RunnableVersion } from '../machines/machine-versions.js';
+import type { MachineRegistry } from '../machines/machine-registry.js';
+import type { MachineVersion, RunnableVersion } from '../machines/machine-versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Steps } from '../pausable.js';
-import type { EventSink, Ownership, RunCommand } from '../seams.js';
+import type { Features } from '../seams.js';
 import type { Session } from '../sessions.js';
-import type { Timer, Timers } from '../timers.js';
+import type { MachineViews } from '../snapshot/replica-view.js';
+import { MachineTimerScheduler, type SchedulingGroup } from '../timer-scheduler.js';
+import type { Timer, Timers, TimerStore } from '../timers.js';
+import type { LiveResults } from './live-queries.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
-import { type CommandPosition, type CommandRun, RunningCommand } from './running-command.js';
+import {
+  type CommandExecution,
+  type CommandPosition,
+  type CommandRun,
+  RunningCommand,
+} from './running-command.js';
 import { type ChangeObservers, runTransaction } from './transaction.js';
 
 /** Receives each command of a client or timer after its run. Must not throw or touch the state. */
@@ -39,25 +44,21 @@ type CommandBody = (bound: BoundOperation, args: Uint8Array, position: CommandPo
 
 export interface CommandRunnerOptions {
   readonly codec: ValueCodec;
-  readonly machines: MachineDispatcher;
+  readonly machines: MachineRegistry;
+  readonly dispatcher: MachineDispatcher;
   readonly subscriptions: Subscriptions;
   readonly timers: Timers;
   readonly effects: ApplyEffects;
   readonly listeners: CommandListeners;
-  readonly ownership: Ownership;
-  readonly sink: EventSink;
+  readonly views: MachineViews;
+  readonly live: LiveResults;
+  readonly features: Features;
 }
 
 export interface CommandListeners {
   readonly onCommand?: CommandListener;
-  /** Called before a command runs on a machine, or on its entity with this key. Must not throw. */
+  /** Called before a command runs on a machine, or on its instance with this key. Must not throw. */
   readonly beforeChange?: (machine: MachineId, key: string | undefined) => void;
-  /**
-   * Runs every command a second time on a copy of its machine and reports differences. For development:
-   * commands take at least four times as long, more for large states, but their effects do not change. Must
-   * not throw. See `determinism-check.ts`.
-   */
-  readonly onNondeterminism?: (differed: NondeterministicCommand) => void;
 }
 
 /**
@@ -65,10 +66,8 @@ export interface CommandListeners {
  * methods. Each is a transaction: if it throws, fields, events and timers are as before.
  */
 export class CommandRunner {
-  /** See `Feature.commands`. */
-  readonly handlers = new Map<MachineId, RunCommand>();
   readonly #options: CommandRunnerOptions;
-  readonly #verifier: DoubleExecutionVerifier | undefined;
+  readonly #scheduling: SchedulingGroup;
   #entry: Pick<CommandPosition, 'index' | 'term' | 'time' | 'ordinals'> = {
     index: 0,
     term: 0,
@@ -80,12 +79,25 @@ export class CommandRunner {
   #running: RunningCommand | undefined;
 
   constructor(options: CommandRunnerOptions) {
-    const { codec, listeners } = options;
-    const { onNondeterminism } = listeners;
+    const { codec, features, machines, timers } = options;
     this.#options = options;
-    this.#verifier =
-      onNondeterminism &&
-      new DoubleExecutionVerifier(codec, onNondeterminism, (copy) => this.bindEvents(copy));
+    this.#scheduling = {
+      codec,
+      timers,
+      findActivated: (machine) => machines.findTable(machine),
+      getReceiver: (name) => machines.getReceiver(name),
+      assertCanSend: (key) => features.ownership.assertCanSend(key),
+    };
+  }
+
+  /**
+   * Lets an instance notify events, schedule timers and send messages.
+   *
+   * @param timers Holds the timers of the instance; by default, the group does.
+   */
+  connect(version: MachineVersion, timers?: TimerStore): RunnableVersion {
+    this.bindEvents(version);
+    return { ...version, timers: new MachineTimerScheduler(version, this.#scheduling, timers) };
   }
 
   /** Connects the events of a machine to this runner. */
@@ -113,30 +125,30 @@ export class CommandRunner {
 
   /** Fires due timers, at most `limit` per machine. */
   *fireTimers(limit: number): Steps {
-    const { ownership, timers } = this.#options;
+    const { features, timers } = this.#options;
     const { time } = this.#entry;
     if (timers.nextDueMs > time) return;
     for (const timer of timers.takeDue(time, limit)) {
-      if (!ownership.forward(timer)) this.fire(timer);
+      if (!features.ownership.forward(timer)) this.fire(timer);
       yield;
     }
   }
 
   /** Runs the command of a client or timer. Its errors are part of the outcome. */
   run(call: Call, session: SessionId | undefined, principal: Principal | undefined, seed?: number): Outcome {
-    const handle = this.handlers.get(call.machine);
-    return handle
-      ? handle(call, session, principal, seed)
+    const system = this.#options.features.calls.get(call.machine);
+    return system
+      ? system.run(call, session, principal)
       : this.runWith(this.#call, call, session, principal, seed);
   }
 
   /** Like {@link run}, with `body` in place of the machine's method. */
   runWith(body: CommandBody, call: Call, session?: SessionId, principal?: Principal, seed?: number): Outcome {
-    const { codec, listeners, machines } = this.#options;
+    const { codec, dispatcher, listeners } = this.#options;
     const position = this.nextPosition(session, principal, seed);
     let outcome: Outcome;
     try {
-      const bound = machines.resolve('cmd', call);
+      const bound = dispatcher.resolve('cmd', call);
       outcome = { kind: 'value', value: body(bound, call.args, position) };
     } catch (thrown) {
       outcome = toErrorOutcome(codec, thrown);
@@ -147,13 +159,20 @@ export class CommandRunner {
 
   readonly #call: CommandBody = (bound, args, position) => {
     const { instances, machine, name } = bound;
-    if (!machine.isTransactional && this.#mayRefuse(position)) this.#options.sink.assertRoom(machine, name);
+    if (!machine.isTransactional) this.#assertRoom(position, machine, name);
     return instances.run(bound, args, position, this.execute).result;
   };
 
-  /** Whether a full named subscription would refuse the command. Only a client can repeat one. */
-  #mayRefuse({ seed }: CommandPosition): boolean {
-    return seed === undefined && this.#options.sink.isActive;
+  /** Lets a full sink refuse the command of a client. No caller would repeat any other command. */
+  #assertRoom(
+    { seed }: CommandPosition,
+    machine: RegisteredMachine,
+    method: string,
+    events?: readonly NewEvent[],
+  ): void {
+    if (seed !== undefined) return;
+    for (const sink of this.#options.features.sinks)
+      if (sink.isActive) sink.assertRoom(machine, method, events);
   }
 
   /**
@@ -164,35 +183,35 @@ export class CommandRunner {
    * @returns Whether all machines have released everything. If not, a later entry continues.
    */
   *endSession(ended: Session, limit: number): Steps<boolean> {
-    for (const machine of this.#options.machines.sessionListeners) {
+    const { machines } = this.#options;
+    for (const machine of machines.active()) {
       if (machine.id <= ended.acknowledged) continue;
       const release = (share: number, key?: string): boolean => this.#release(machine, ended, share, key);
-      if (yield* this.#options.machines.instancesOf(machine.id).endSession(ended.id, limit, release))
-        return false;
+      if (yield* machines.getInstances(machine.id).endSession(ended.id, limit, release)) return false;
       ended.acknowledged = machine.id;
     }
     return true;
   }
 
-  /** Returns whether the machine, or its entity with this key, holds more. */
+  /** Returns whether the machine, or its instance with this key, holds more. */
   #release(
     machine: RunnableVersion,
     { id: session, principal }: Session,
     limit: number,
     key?: string,
   ): boolean {
-    const { codec, effects, machines } = this.#options;
+    const { codec, dispatcher, effects, machines } = this.#options;
     const method: CommandMethod = {
       machine,
       name: 'sessionEnded',
-      observer: machines.getObserver?.(machine, 'sessionEnded'),
+      observer: dispatcher.observers.cmd?.(machine, 'sessionEnded'),
       run: (self) => codec.encode(callSessionEnded(self, session, limit) ? 'more' : undefined),
     };
     const seed = this.#createSeed(`end/${machine.id}/${session}${key === undefined ? '' : `/${key}`}`);
     const position = this.nextPosition(session, principal, seed);
     try {
       const { result } = machines
-        .instancesOf(machine.id)
+        .getInstances(machine.id)
         .change(key, this.execute, method, NO_BYTES, position);
       return codec.decode(result) === 'more';
     } catch (thrown) {
@@ -205,7 +224,11 @@ export class CommandRunner {
     }
   }
 
-  /** @param owner Tells the timers of different entities apart, whose IDs may be equal. */
+  /**
+   * Runs the command of a due timer. Its error becomes an effect.
+   *
+   * @param owner Tells the timers of different instances apart, whose IDs may be equal.
+   */
   fire(timer: Timer, owner = ''): void {
     const { effects, machines } = this.#options;
     const outcome = this.run(
@@ -222,6 +245,7 @@ export class CommandRunner {
     ]);
   }
 
+  /** Takes the position of the next command at this entry. */
   nextPosition(
     session: SessionId | undefined,
     principal: Principal | undefined,
@@ -244,17 +268,19 @@ export class CommandRunner {
 
   /** Runs a command, updates the live queries that it affects, and publishes its events. */
   readonly execute: Execute = (method, args, position) => {
-    const { effects, listeners, machines, sink, subscriptions } = this.#options;
+    const { effects, features, listeners, live, subscriptions } = this.#options;
     const { machine } = method;
     if (machine.key === undefined) listeners.beforeChange?.(machine.id, undefined);
-    const { views, watched } = machines.prepareChange(machine);
+    const views = this.#options.views.prepareChange(machine.id);
+    const watched = live.find(machine.id);
     const execution = watched
       ? watched.runCommand(machine, (writes) => this.#transact(method, args, position, { views, writes }))
       : this.#transact(method, args, position, { views });
     for (const event of execution.notifications) {
       const at = { index: position.index, ordinal: event.ordinal };
       effects.addNotices(subscriptions.publish(event.key, at, event.value));
-      if (sink.isActive) effects.addNotices(sink.publish(event, at, position.time));
+      for (const sink of features.sinks)
+        if (sink.isActive) effects.addNotices(sink.publish(event, at, position.time));
     }
     return execution;
   };
@@ -268,6 +294,7 @@ export class CommandRunner {
   ): CommandExecution {
     const { machine, name, observer } = method;
     const { isTransactional, timers } = machine;
+    const { commandVerifier } = this.#options.features;
     const firstOrdinal = position.ordinals.next;
     const run = { machine, timers, position };
     machine.pending.reset(machine.instance);
@@ -275,8 +302,8 @@ export class CommandRunner {
     try {
       // Only the user's code needs the check, which copies the state.
       const execution =
-        this.#verifier && !isSystemMachine(machine.id)
-          ? this.#verifier.run(name, run, (each) => this.#protectFields(method, args, each, observers))
+        commandVerifier && !isSystemMachine(machine.id)
+          ? commandVerifier.run(name, run, (each) => this.#protectFields(method, args, each, observers))
           : this.#protectFields(method, args, run, observers);
       observer?.ended(false);
       return execution;
@@ -317,6 +344,7 @@ export class CommandRunner {
     return runTransaction(machine, attempt, observers);
   }
 
+  /** Calls the method with its context. Neither rolls back nor publishes. */
   attempt(method: CommandMethod, args: Uint8Array, run: CommandRun, log?: UndoLog): CommandExecution {
     const running = new RunningCommand(run, this.#options.machines.activations, log);
     setRunning(run.machine.instance, (this.#running = running));
@@ -324,8 +352,8 @@ export class CommandRunner {
       const result = method.run(run.machine, args);
       const { isDestroyed, notifications } = running;
       // After the method, which could catch the error.
-      if (notifications.length > 0 && run.machine.isTransactional && this.#mayRefuse(run.position))
-        this.#options.sink.assertRoom(run.machine, method.name, notifications);
+      if (notifications.length > 0 && run.machine.isTransactional)
+        this.#assertRoom(run.position, run.machine, method.name, notifications);
       return { result, notifications, isDestroyed };
     } finally {
       setRunning(run.machine.instance, (this.#running = undefined));

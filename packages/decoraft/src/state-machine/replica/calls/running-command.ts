@@ -38,6 +38,14 @@ export interface Notification {
   readonly value: Uint8Array;
 }
 
+/** The result of a command, with the events that it notified and that have subscribers. */
+export interface CommandExecution {
+  readonly result: Uint8Array;
+  readonly notifications: readonly Notification[];
+  /** Whether the command has destroyed its entity. */
+  readonly isDestroyed: boolean;
+}
+
 /** Keeps the seeds of one batch far from those of nearby entries: 2³² divided by the golden ratio. */
 const SEED_STRIDE = 0x9e3779b9;
 

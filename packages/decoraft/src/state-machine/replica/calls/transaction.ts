@@ -5,7 +5,6 @@
  * Replicas may choose differently, because derived fields differ and snapshots do not keep objects frozen. So
  * both methods give the same state, and neither adds an error of its own to the outcome.
  */
-import { memoizeOutcome } from '../../features/checks/determinism-check.js';
 import {
   callRestoredHook,
   encodeMachineState,
@@ -90,4 +89,16 @@ export function combineObservers(...observers: readonly AccessObserver[]): Acces
     write: (target, key) => observers.forEach((observer) => observer.write(target, key)),
     expose: (value) => observers.forEach((observer) => observer.expose(value)),
   };
+}
+
+/** Calls `run` once and returns a function that repeats its result or error. */
+export function memoizeOutcome<Result>(run: () => Result): () => Result {
+  try {
+    const result = run();
+    return () => result;
+  } catch (thrown) {
+    return () => {
+      throw thrown;
+    };
+  }
 }

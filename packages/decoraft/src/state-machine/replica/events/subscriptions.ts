@@ -5,21 +5,15 @@ import {
   type MachineId,
   type OperationId,
   type SessionId,
-  splitNamedArguments,
   type SubscribeProposal,
   type SubscriptionId,
-  SUBSCRIPTIONS_MACHINE,
 } from '../../../protocol/index.js';
-import {
-  type NamedSnapshot,
-  NamedSubscriptions,
-  type NamedSubscriptionsOptions,
-} from '../../features/named/named-subscriptions.js';
 import type { DeliveryNotice } from '../entry-result.js';
 import type { ActivatedOperations, ActivatedVersions } from '../machines/machine-versions.js';
 import { findEventMismatch } from '../machines/table-changes.js';
 import type { AgreedLimits } from '../sessions.js';
 import { eventPrefix, getEventPrefix, parseEventPrefix, subscriptionKey } from './event-keys.js';
+import type { EventSink, SinkTopics } from './event-sink.js';
 import { type Subscription, Topic, type TopicSnapshot } from './topic.js';
 
 /**
@@ -57,8 +51,6 @@ export interface EndedSubscription {
 export interface SubscriptionsSnapshot {
   readonly topics: readonly TopicSnapshot[];
   readonly ended: readonly EndedSubscription[];
-  /** Sorted by name; empty by default. Their topics are not among the others. */
-  readonly named?: readonly NamedSnapshot[];
 }
 
 /** The number of subscriptions to an event, across all parameters. */
@@ -77,7 +69,7 @@ const NO_NOTICES: readonly DeliveryNotice[] = [];
 export class Subscriptions {
   /** All events that this process has added to topics. Only grows, and is not part of the state. */
   readonly published = { count: 0, bytes: 0 };
-  readonly named: NamedSubscriptions;
+  readonly #sinks: readonly EventSink[];
   readonly #limits: AgreedLimits;
   readonly #activations: ActivatedVersions;
   readonly #byId = new Map<SubscriptionId, Subscription>();
@@ -90,25 +82,20 @@ export class Subscriptions {
   readonly #ended = new Map<SubscriptionId, EndedSubscription>();
   #localListener: LocalEventListener | undefined;
 
-  constructor(options: Omit<NamedSubscriptionsOptions, 'endConsumers'>) {
-    this.#limits = options.limits;
-    this.#activations = options.activations;
-    this.named = new NamedSubscriptions({
-      ...options,
-      endConsumers: ({ subscriptions }, error) => this.#end([...subscriptions], error),
-    });
+  constructor(limits: AgreedLimits, activations: ActivatedVersions, sinks: readonly EventSink[]) {
+    this.#limits = limits;
+    this.#activations = activations;
+    this.#sinks = sinks;
   }
 
-  /** Adds the subscription of a proposal. Throws like {@link add}; for a consumer, also like `getTopic`. */
+  /** Adds the subscription of a proposal. Throws like {@link add} and `SinkTopics.select`. */
   subscribe(
     id: SubscriptionId,
     { machine, operation, origin }: SubscribeProposal,
     parameters: readonly unknown[],
   ): void {
-    const key =
-      machine === SUBSCRIPTIONS_MACHINE
-        ? this.named.getTopic(...splitNamedArguments<number>(parameters)).key
-        : subscriptionKey(machine, operation, parameters);
+    const sink = this.#sinks.find(({ topics }) => topics?.machine === machine);
+    const key = sink?.topics?.select(parameters).key ?? subscriptionKey(machine, operation, parameters);
     this.add(id, origin.session, key);
   }
 
@@ -149,12 +136,11 @@ export class Subscriptions {
 
   /** Returns all subscriptions as data. Equal states give equal results, whatever has been trimmed. */
   snapshot(): SubscriptionsSnapshot {
-    const named = this.named.snapshot();
-    return { topics: this.#listTopics().map(toSnapshot), ended: [...this.#ended.values()], named };
+    return { topics: this.#listTopics().map(toSnapshot), ended: [...this.#ended.values()] };
   }
 
-  /** Replaces all subscriptions. */
-  restore({ ended, named = [], topics }: SubscriptionsSnapshot): void {
+  /** Replaces all subscriptions. The topics of sinks must be restored already. */
+  restore({ ended, topics }: SubscriptionsSnapshot): void {
     for (const map of [
       this.#byId,
       this.#topics,
@@ -166,7 +152,7 @@ export class Subscriptions {
       map.clear();
     const subscriptions = topics
       .flatMap((snapshot) => [...this.#restoreTopic(snapshot)])
-      .concat(this.named.restore(named));
+      .concat(this.#listSinkSubscriptions(({ all }) => all));
     // By ID, including ended ones: `removeSession` removes them in this order, in parts.
     const all = [...subscriptions, ...ended].toSorted((left, right) => left.id - right.id);
     for (const { id, session } of all) this.#own(session, id);
@@ -186,7 +172,7 @@ export class Subscriptions {
     return { topics, notices: all.flatMap(({ id, session }) => this.remove(id, session)) };
   }
 
-  /** In order of their first subscriptions, without named ones. */
+  /** In order of their first subscriptions, without those of sinks. */
   #listTopics(): readonly Topic[] {
     const topics = new Set<Topic>();
     for (const { topic } of this.#byId.values()) if (this.#topics.has(topic.key)) topics.add(topic);
@@ -202,9 +188,11 @@ export class Subscriptions {
     return this.#byId.get(id);
   }
 
-  /** The topic of a key; `undefined` if it has neither subscriptions nor a name. */
+  /** The topic of a key; `undefined` if it has no subscriptions, unless a sink holds it. */
   topic(key: string): Topic | undefined {
-    return this.#topics.get(key) ?? this.named.topic(key);
+    let topic = this.#topics.get(key);
+    for (const { topics } of this.#sinks) topic ??= topics?.topic(key);
+    return topic;
   }
 
   ended(id: SubscriptionId): EndedSubscription | undefined {
@@ -238,11 +226,11 @@ export class Subscriptions {
     return counts;
   }
 
-  /** Whether the event has any subscription, with any parameters. */
+  /** Whether the event has any subscription or sink, with any parameters. */
   isObserved(machine: MachineId, operation: OperationId): boolean {
-    if (this.#countByEvent.size === 0 && !this.named.isActive) return false;
+    if (this.#countByEvent.size === 0 && !this.#sinks.some(({ isActive }) => isActive)) return false;
     const prefix = eventPrefix(machine, operation);
-    return this.#countByEvent.has(prefix) || this.named.takes(prefix);
+    return this.#countByEvent.has(prefix) || this.#sinks.some((sink) => sink.takes(prefix));
   }
 
   /**
@@ -313,14 +301,20 @@ export class Subscriptions {
     });
   }
 
-  /** Ends all subscriptions to an event, with any parameters. A named one only loses its consumers. */
+  /** Ends all subscriptions to an event, with any parameters. The topics of sinks stay. */
   #endAll(prefix: string, error: DecoraftError): readonly DeliveryNotice[] {
     const affected = [...this.#byId.values()].filter(({ key }) => key.startsWith(prefix));
-    const consumers = this.named.ofEvent(prefix).flatMap(({ subscriptions }) => [...subscriptions]);
-    return this.#end([...affected, ...consumers], error);
+    const consumers = this.#listSinkSubscriptions((topics) => topics.ofEvent(prefix));
+    return this.end([...affected, ...consumers], error);
   }
 
-  #end(subscriptions: readonly Subscription[], error: DecoraftError): readonly DeliveryNotice[] {
+  #listSinkSubscriptions(select: (topics: SinkTopics) => readonly Topic[]): readonly Subscription[] {
+    const selected = this.#sinks.flatMap(({ topics }) => (topics ? select(topics) : []));
+    return selected.flatMap(({ subscriptions }) => [...subscriptions]);
+  }
+
+  /** Ends active subscriptions. Their clients receive `error`. */
+  end(subscriptions: readonly Subscription[], error: DecoraftError): readonly DeliveryNotice[] {
     return subscriptions.map(({ id, session }) => {
       this.#noteEnded({ id, session, error });
       this.#remove(id);

@@ -1,6 +1,6 @@
 import { isEvent } from '../../api/event.js';
 import { isState } from '../../state/machine-state.js';
-import type { Instances } from './instances.js';
+import type { InstanceKeys, Instances } from './instances.js';
 import type { RunnableVersion } from './machine-versions.js';
 
 /** Shows the state of a machine to an operator. Valid until the next entry is applied. */
@@ -8,7 +8,7 @@ export interface StateInspector {
   readonly name: string;
   readonly className: string;
   /** `undefined` for a single machine. */
-  readonly entities: Instances['keys'];
+  readonly entities: InstanceKeys | undefined;
   /** Returns the fields themselves, which must not be changed; `undefined` for an unknown entity. */
   readonly readFields: (key: string | undefined) => Readonly<Record<string, unknown>> | undefined;
 }
@@ -20,7 +20,7 @@ export function createInspector(machine: RunnableVersion, instances: Instances):
     entities: instances.keys,
     readFields(key) {
       if (instances.keys?.exists(key) === false) return undefined;
-      const { instance } = instances.read(key, machine);
+      const { instance } = instances.read(key);
       const fields = Object.entries(instance).filter(
         ([name, value]) => isState(machine, name) && !isEvent(value),
       );

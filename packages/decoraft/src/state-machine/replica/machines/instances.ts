@@ -1,44 +1,64 @@
 import type { SessionId } from '../../../protocol/index.js';
-import type { CommandExecution } from '../../features/checks/determinism-check.js';
 import type { PartDecoder } from '../../state/part-decoder.js';
 import type { BoundOperation, CommandMethod } from '../calls/operation.js';
-import type { CommandPosition } from '../calls/running-command.js';
+import type { CommandExecution, CommandPosition } from '../calls/running-command.js';
 import type { Steps } from '../pausable.js';
 import type { PartView } from '../snapshot/replica-view.js';
 import type { ActivatedOperations, RunnableVersion } from './machine-versions.js';
 
-/** Runs a method on its instance, as a transaction. */
+/** Runs a method on its instance, as a transaction. Throws what the method throws. */
 export type Execute = (
   method: CommandMethod,
   args: Uint8Array,
   position: CommandPosition,
 ) => CommandExecution;
 
-/** The instances of one machine: a single one, or one per key. */
+/** The keys of a machine that has one instance per key. */
+export interface InstanceKeys {
+  readonly count: number;
+  /** @throws DecoraftError `InvalidArgument` for an invalid key; like `Ownership.assertHolds`. */
+  exists(key: unknown): boolean;
+  /** See `LIST_KEYS`. */
+  readonly listKeys: (prefix: string, after: string) => readonly string[];
+  /** Returns the estimated size of an instance's state. */
+  readonly getBytes: (key: string) => number;
+}
+
+/** Holds the state of one machine: a single instance, which ignores every `key`, or one instance per key. */
 export interface Instances {
   /** Set if the first argument of every call is a key. */
-  readonly keys?: {
-    readonly count: number;
-    exists(key: unknown): boolean;
-    assertHolds(key: string): void;
-    readonly listKeys: (prefix: string, after: string) => readonly string[];
-    readonly getBytes: (key: string) => number;
-  };
-  /** Returns an instance for work outside of the log. */
-  read(key: unknown, version: RunnableVersion): RunnableVersion;
+  readonly keys?: InstanceKeys;
+  /** Returns an instance for work outside of the log. Valid until the next call. */
+  read(key: unknown): RunnableVersion;
   /** Runs a command on its instance, and keeps the changes. */
   run(bound: BoundOperation, args: Uint8Array, position: CommandPosition, execute: Execute): CommandExecution;
   /** Like {@link run}, for a hook. */
   change(key: unknown, execute: Execute, ...command: Parameters<Execute>): CommandExecution;
-  /** Returns whether any instance holds more for the session. So does `release`. */
+  /**
+   * Calls `release` for the instances that may hold items of an ended session, about `limit` items in all.
+   *
+   * @returns Whether any instance holds more. So does `release`.
+   */
   endSession(id: SessionId, limit: number, release: (limit: number, key?: string) => boolean): Steps<boolean>;
+
+  /** Returns the current state, for a snapshot. Later commands must not affect it. */
   openView(): PartView;
+  /** Returns the receiver of the state in a snapshot that is being read. */
   createDecoder(): PartDecoder;
-  /** Validates a part of a snapshot, and returns the function that installs it. */
+  /**
+   * Validates a state for the given class, and returns the function that installs it.
+   *
+   * @param stored From {@link createDecoder}; `undefined` for the initial state.
+   * @throws DecoraftError `Corrupted` or `SchemaMismatch`; nothing has changed then.
+   */
   decode(version: RunnableVersion, table?: ActivatedOperations, stored?: PartDecoder): () => void;
+  /** Called when the states of all machines are installed. */
   restored?(): void;
-  /** Does the work of {@link beforeSwitch} in advance. Returns false after a pause. */
+
+  /** Does the work of {@link beforeSwitch} in advance, invisibly. Returns false after a pause. */
   prepareSwitch?(shouldPause: () => boolean): boolean;
+  /** Called before the machine changes its table, and perhaps its class. If it throws, the machine does not. */
   beforeSwitch(isOtherClass: boolean): void;
+  /** Called when the group has activated another version. */
   versionChanged?(): void;
 }

@@ -1,9 +1,4 @@
-import {
-  assertInvariant,
-  DecoraftError,
-  forbidContext,
-  getErrorMessageWithoutCode,
-} from '../../../base/index.js';
+import { DecoraftError, forbidContext, getErrorMessageWithoutCode } from '../../../base/index.js';
 import {
   argumentsText,
   decodeOperationTable,
@@ -16,10 +11,8 @@ import {
   type MachineDefinition,
   type MachineId,
   type Operation,
-  type Proposal,
   SEMANTICS_MACHINE,
   type StateTypes,
-  type UpgradeMachinesProposal,
 } from '../../../protocol/index.js';
 import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
@@ -32,7 +25,6 @@ import {
   restoreMachineState,
 } from '../../state/machine-state.js';
 import { decodePart } from '../../state/part-decoder.js';
-import type { MachineUpgraded, MigrationFailed } from '../entry-result.js';
 import type { MachineTimerScheduler } from '../timer-scheduler.js';
 import {
   type CallTable,
@@ -64,6 +56,8 @@ export function toActivatedOperations(activated: MachineDefinition): ActivatedOp
 export class ActivatedVersions {
   /** Whether an operator holds upgrades: the versions stay as they are. */
   isHeld = false;
+  /** Rises with each change, so that caches can notice it. Local to this replica. */
+  revision = 0;
   #byId: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
 
   /** See `SEMANTICS_VERSION`. `undefined` until the group has applied its first activation. */
@@ -93,6 +87,7 @@ export class ActivatedVersions {
   restore(tables: readonly ActivatedOperations[]): void {
     const byId = new Map(tables.map((table) => [table.activated.machine, table]));
     this.#byId = new Map([...byId].toSorted(([left], [right]) => left - right));
+    this.revision += 1;
   }
 }
 
@@ -372,8 +367,7 @@ export class VersionedMachine {
    */
   switchTo(runnable: RunnableVersion, table: ActivatedOperations): void {
     const [from, to] = [this.versions.indexOf(this.#active), this.versions.indexOf(runnable)];
-    // Entities migrate one by one, when they wake.
-    if (from === to || runnable.entityOptions) return this.become(runnable, table);
+    if (from === to) return this.become(runnable, table);
     const passed = this.versions.slice(from, to + 1);
     updatePendingFields(runnable, table);
     migrateState(passed);
@@ -396,78 +390,4 @@ function updatePendingFields(runnable: RunnableVersion, table: ActivatedOperatio
   // A command may have changed them.
   pending.reset(instance);
   pending.replace(getPendingFields(runnable, table), initial);
-}
-
-export interface VersionUpgradeOptions {
-  readonly activations: ActivatedVersions;
-  readonly machines: ReadonlyMap<MachineId, VersionedMachine>;
-  /** Called before a machine changes its table, and perhaps its class. If it throws, the machine does not. */
-  readonly beforeSwitch: (machine: MachineId, isOtherClass: boolean) => void;
-}
-
-/**
- * Applies entries that activate machine versions. The result is the same on every replica, whatever its code.
- */
-export class VersionUpgrade {
-  readonly #options: VersionUpgradeOptions;
-
-  constructor(options: VersionUpgradeOptions) {
-    this.#options = options;
-  }
-
-  /**
-   * Checks that this build can run an entry, before the entry has any effect.
-   *
-   * @throws DecoraftError `SchemaMismatch`
-   */
-  assertAcceptable(proposal: Proposal): void {
-    const { machines } = this.#options;
-    if (proposal.kind !== 'agree-machines') return;
-    for (const table of this.#getApplicable(proposal)) {
-      selectRunnableVersion(machines.get(table.activated.machine)?.versions, table);
-    }
-  }
-
-  /** Upgrades machines one after the other. If one fails, it keeps its version and the others continue. */
-  activate(proposal: UpgradeMachinesProposal, index: number): readonly (MachineUpgraded | MigrationFailed)[] {
-    return this.#getApplicable(proposal).map((table) => this.#switch(table, index));
-  }
-
-  /** Returns the versions that still apply: a newer proposal may have overtaken this one. */
-  #getApplicable({ machines, onlyFirst }: UpgradeMachinesProposal): readonly ActivatedOperations[] {
-    const { activations } = this.#options;
-    if (onlyFirst ? activations.semanticsVersion !== undefined : activations.isHeld) return [];
-    return machines
-      .map(toActivatedOperations)
-      .filter(
-        ({ activated }) => (activations.of(activated.machine)?.activated.version ?? 0) <= activated.version,
-      );
-  }
-
-  #switch(table: ActivatedOperations, index: number): MachineUpgraded | MigrationFailed {
-    const { activations, beforeSwitch, machines } = this.#options;
-    const { machine: id, name: machine, version } = table.activated;
-    const hosted = machines.get(id);
-    assertInvariant(hosted !== undefined, `machine ${machine} is activated but not registered`);
-    const runnable = selectRunnableVersion(hosted.versions, table);
-    const before = activations.of(id)?.activated.version;
-    try {
-      beforeSwitch(id, runnable !== hosted.active);
-      if (before === undefined) hosted.become(runnable, table);
-      else hosted.switchTo(runnable, table);
-    } catch (thrown) {
-      const { code, message } = DecoraftError.from(thrown);
-      return {
-        kind: 'migration-failed',
-        index,
-        machine,
-        from: before ?? version,
-        to: version,
-        code,
-        message,
-      };
-    }
-    activations.activate(table);
-    return { kind: 'machine-agreed', index, machine, from: before, to: version };
-  }
 }

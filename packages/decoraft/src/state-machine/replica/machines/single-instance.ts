@@ -11,21 +11,27 @@ export function createSingleInstance(
   views: MachineViews,
 ): Instances {
   return {
-    read: (_key, version) => version,
+    read: () => machine.active,
     run: (bound, args, position, execute) => execute(bound, args, position),
     change: (_key, execute, ...command) => execute(...command),
+    // oxlint-disable-next-line require-yield -- One instance is one step.
     *endSession(_id, limit, release) {
-      return release(limit);
+      return machine.active.instance.sessionEnded !== undefined && release(limit);
     },
     openView: () => views.open(machine.active),
     createDecoder: () => new PartDecoder(),
     decode(version, table, stored) {
       const part = decodeMachineState(version, stored ?? version.initial);
       if (stored) assertNoFieldsLost(version, table, part);
-      return () => restoreMachineState(version, part);
+      return () => {
+        views.settle(version.id);
+        restoreMachineState(version, part);
+      };
     },
     restored: () => callRestoredHook(machine.active),
-    beforeSwitch: (isOtherClass) => void (isOtherClass && views.settle(machine.active.id)),
+    beforeSwitch(isOtherClass) {
+      if (isOtherClass) views.settle(machine.active.id);
+    },
   };
 }
 

@@ -347,6 +347,7 @@ export interface ReplicaSnapshotHeader {
   readonly activated?: readonly MachineDefinition[];
   /** Whether an operator holds upgrades; false by default. */
   readonly isHeld?: boolean;
+  readonly named?: readonly NamedSnapshot[];
   /** `undefined` unless the group is split. */
   readonly shard?: ShardState | undefined;
 }
@@ -421,7 +422,7 @@ export function encodeHead(head: ReplicaSnapshotHeader): Uint8Array {
   writeOrders(writer, head.sessions);
   const owned = listOwned(head);
   const hasPrincipals = owned.some(({ principal }) => principal);
-  const { named = [] } = head.subscriptions;
+  const { named = [] } = head;
   writer.u8(
     (named.length > 0 ? HAS_NAMED : 0) |
       (head.shard ? HAS_SHARD : 0) |
@@ -450,17 +451,17 @@ export function decodeHead(bytes: Uint8Array): ReplicaSnapshotHeader {
     readAscending(reader, readSession, ({ id }) => id, Infinity),
   );
   const before = { index, sessions: new Set(sessions.map(({ id }) => id)) };
-  let subscriptions = readSection('subscriptions', () => readSubscriptions(reader, before));
+  const subscriptions = readSection('subscriptions', () => readSubscriptions(reader, before));
   readSection('order of the sessions', () => readOrders(reader, sessions));
   const flags = readSection('limits', () => reader.u8());
   const limits = readSection('limits', () => (flags & HAS_LIMITS ? readGroupLimits(reader) : undefined));
   const timers = readSection('timers', () => readTimers(reader));
   if (flags & HAS_PRINCIPALS)
     readSection('principals', () => readPrincipals(reader, listOwned({ sessions, timers })));
-  if (flags & HAS_NAMED) {
-    const named = readSection('named subscriptions', () => readList(reader, () => readNamed(reader, before)));
-    subscriptions = { ...subscriptions, named };
-  }
+  const named =
+    flags & HAS_NAMED
+      ? readSection('named subscriptions', () => readList(reader, () => readNamed(reader, before)))
+      : [];
   const shard = flags & HAS_SHARD ? readSection('split', () => readShardState(reader)) : undefined;
   // The sessions of a child have the indexes of the root.
   const lastSession = sessions.at(-1)?.id ?? 0;
@@ -484,6 +485,7 @@ export function decodeHead(bytes: Uint8Array): ReplicaSnapshotHeader {
     timers,
     activated,
     shard,
+    named,
     isHeld: (flags & IS_HELD) !== 0,
   };
 }

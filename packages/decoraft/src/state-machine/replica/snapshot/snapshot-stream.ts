@@ -298,10 +298,10 @@ function convertHead(head: Uint8Array, index: number): Uint8Array {
     );
   }
   const sessions = before.sessions.map(toEnded);
-  const named = (before.subscriptions.named ?? []).map((one) => ({ ...one, consumers: [] }));
-  const subscriptions = { topics: [], ended: [], named };
+  const named = (before.named ?? []).map((one) => ({ ...one, consumers: [] }));
+  const subscriptions = { topics: [], ended: [] };
   const shard = before.shard && toRestoredShard(before.shard, index);
-  return headBytes(encodeHead({ ...before, index, sessions, subscriptions, shard }));
+  return headBytes(encodeHead({ ...before, index, sessions, subscriptions, shard, named }));
 }
 
 /** Returns the state with which the child of a split starts: nothing, at a high index. */

@@ -1,0 +1,140 @@
+import { type CheckAccess, DecoraftError, type Principal } from '../../../base/index.js';
+import {
+  type Call,
+  checkNamedSelection,
+  CONSUME_NAMED,
+  CREATE_NAMED,
+  DELETE_NAMED,
+  type EventContracts,
+  machineId,
+  type NamedSelection,
+  type Outcome,
+  type SessionId,
+  splitNamedArguments,
+  SUBSCRIPTIONS_MACHINE,
+  type WhenFull,
+} from '../../../protocol/index.js';
+import { cmd, sub } from '../../api/decorators.js';
+import { event } from '../../api/event.js';
+import { StateMachine } from '../../api/machine.js';
+import { decodeCall } from '../../replica/calls/decode-call.js';
+import type { BoundOperation } from '../../replica/calls/operation.js';
+import { defineOperations } from '../../replica/machines/registration.js';
+import type { ReplicaCore } from '../../replica/replica-core.js';
+import type { CheckContext, FirstUse, SystemCalls } from '../../replica/seams.js';
+import { NamedBacklogs } from './named-backlogs.js';
+
+/** Declares the operations and their roles, and streams the events. `NamedSubscriptions` does the rest. */
+export class SubscriptionsMachine extends StateMachine {
+  static override readonly roles = ['backend'];
+  /** A full node must admit both: consuming begins with `create`, and frees memory. */
+  static override readonly commandsThatAddData = [];
+
+  readonly #backlogs: NamedBacklogs;
+
+  @sub consume = event<() => unknown>();
+
+  constructor(backlogs = new NamedBacklogs()) {
+    super();
+    this.#backlogs = backlogs;
+  }
+
+  @cmd create(): void {}
+  @cmd delete(): void {}
+
+  override snapshot(): Generator<Uint8Array> {
+    return this.#backlogs.write();
+  }
+
+  override restore(chunks: Iterable<Uint8Array>): void {
+    this.#backlogs.read(chunks);
+  }
+}
+
+defineOperations(SubscriptionsMachine, {
+  format: 1,
+  machine: 'SubscriptionsMachine',
+  operations: [CONSUME_NAMED, CREATE_NAMED, DELETE_NAMED],
+  types: {},
+});
+
+/** The changes that the commands of {@link SubscriptionsMachine} make. */
+interface NamedCommands {
+  create(selection: NamedSelection, whenFull: WhenFull | null): EventContracts;
+  delete(selection: NamedSelection): boolean;
+}
+
+/** Checks and runs the calls on named subscriptions, which need the permission for each of their events too. */
+export class NamedCalls implements SystemCalls {
+  readonly machine = SUBSCRIPTIONS_MACHINE;
+  readonly #core: ReplicaCore;
+  readonly #named: NamedCommands;
+
+  constructor(core: ReplicaCore, named: NamedCommands) {
+    this.#core = core;
+    this.#named = named;
+  }
+
+  run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
+    const { codec, commands } = this.#core;
+    const change = (bound: BoundOperation): Uint8Array => {
+      const [selection, whenFull] = splitNamedArguments<WhenFull | null>(bound.read(call.args));
+      const isCreate = call.operation === CREATE_NAMED.id;
+      return codec.encode(isCreate ? this.#named.create(selection, whenFull) : this.#named.delete(selection));
+    };
+    return commands.runWith(change, call, session, principal);
+  }
+
+  check<Checked extends Call>(call: Checked, context: CheckContext): Checked {
+    if (this.findFirstUse(call, context.checkAccess))
+      throw new DecoraftError('SchemaMismatch', 'the group has not activated the events of the subscription');
+    return this.#core.checker.checkDeclared(call, context);
+  }
+
+  findFirstUse(call: Call, checkAccess?: CheckAccess): FirstUse | undefined {
+    const [name, machineName, events] = this.#admit(call, checkAccess);
+    // A later version may have removed an event.
+    if (call.operation === DELETE_NAMED.id) return undefined;
+    const { machines } = this.#core;
+    const target = [...machines.registered()].find((machine) => machine.name === machineName);
+    if (!target) {
+      const message = `subscription ${name}: the group has no machine ${machineName.slice(0, 100)}`;
+      throw new DecoraftError('NotFound', message);
+    }
+    const added = events.filter((id) => !machines.activations.of(target.id)?.operations.has(id));
+    const unknown = added.find((id) => target.operations.get(id)?.kind !== 'sub');
+    if (unknown !== undefined)
+      throw new DecoraftError(
+        'Unimplemented',
+        `subscription ${name}: ${machineName} has no @sub with id ${unknown}`,
+      );
+    return added.length > 0 ? { machine: target.id, name: 'a named subscription' } : undefined;
+  }
+
+  checkSubscription(parameters: readonly unknown[], checkAccess: CheckAccess): void {
+    this.#authorizeEvents(splitNamedArguments(parameters)[0], checkAccess);
+  }
+
+  /** Returns the selection of a call, if both are valid and allowed. */
+  #admit(call: Call, checkAccess: CheckAccess | undefined): NamedSelection {
+    const { checker, codec, machines } = this.#core;
+    const own = machines.find(this.machine)!.newest;
+    const kind = own.operations.get(call.operation)?.kind ?? 'cmd';
+    const readArguments = () => decodeCall(kind, own, call, { codec });
+    if (checkAccess) checker.authorize(call, checkAccess, readArguments);
+    const [selection] = splitNamedArguments(readArguments());
+    checkNamedSelection(selection);
+    if (checkAccess) this.#authorizeEvents(selection, checkAccess);
+    return selection;
+  }
+
+  /** A named subscription selects all parameters, so `authorize` receives no arguments. */
+  #authorizeEvents([, name, events]: NamedSelection, checkAccess: CheckAccess): void {
+    const { checker } = this.#core;
+    const machine = machineId(name);
+    for (const operation of events) {
+      if (checker.findClass(machine, operation))
+        checker.authorize({ machine, operation }, checkAccess, () => []);
+    }
+  }
+}

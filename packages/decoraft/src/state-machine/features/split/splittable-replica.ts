@@ -1,0 +1,29 @@
+import type { EventPosition } from '../../../protocol/index.js';
+import type { DeliveryNotice } from '../../replica/entry-result.js';
+import type { NewEvent } from '../../replica/events/event-sink.js';
+import type { ReplicaCore } from '../../replica/replica-core.js';
+import type { EntityStores } from '../entities/feature.js';
+import type { KeyedCommands } from '../keys/keyed-commands.js';
+
+/** The subscriptions of the root that take the events of all its descendants. */
+export interface RootSubscriptions {
+  /** See `Settings.events`. */
+  listEvents(): readonly (readonly [prefix: string, refuses: boolean])[];
+  /** Returns the condition that an event of this version of its machine must wait for, if any. */
+  findObstacle(event: NewEvent, version: number): string | undefined;
+  publish(
+    event: NewEvent,
+    position: EventPosition,
+    timeMs: number,
+    version: number,
+  ): readonly DeliveryNotice[];
+  /** Called when a descendant had no room for an event. */
+  lose(prefix: string): readonly DeliveryNotice[];
+}
+
+/** A replica with the features whose state a split moves or shares. */
+export interface SplittableReplica extends ReplicaCore {
+  readonly entities: EntityStores;
+  readonly keys: KeyedCommands;
+  readonly named?: RootSubscriptions;
+}

@@ -1,0 +1,87 @@
+import type { CheckAccess } from '../../../base/index.js';
+import {
+  type Call,
+  isReservedMachine,
+  LIST_KEYS,
+  type Operation,
+  type Outcome,
+} from '../../../protocol/index.js';
+import type { ValueCodec } from '../../api/machine.js';
+import { detachError, toErrorOutcome } from '../entry-result.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { Features } from '../seams.js';
+import type { CallChecker } from './call-checker.js';
+import type { LiveResults, WatchedResult } from './live-queries.js';
+
+export interface QueryRunnerOptions {
+  readonly codec: ValueCodec;
+  readonly checker: CallChecker;
+  readonly live: LiveResults;
+  readonly features: Features;
+}
+
+/** Runs queries on the current state, once or until their result may have changed. */
+export class QueryRunner {
+  readonly #options: QueryRunnerOptions;
+
+  constructor(options: QueryRunnerOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Returns the encoded result.
+   *
+   * @throws DecoraftError For an invalid or refused call; `CommandRejected` if the query throws.
+   */
+  run(call: Call, checkAccess?: CheckAccess): Uint8Array {
+    const { checker, codec } = this.#options;
+    const bound = checker.admit('qry', call, checkAccess);
+    const args = bound.readNew(bound.parse(call.args));
+    const { instances, observer, operation } = bound;
+    if (operation === LIST_KEYS) return codec.encode(instances.keys?.listKeys(...(args as [string, string])));
+    const machine = instances.read(args[0]);
+    let result: Uint8Array | undefined;
+    observer?.started();
+    try {
+      result = this.#verify(machine, operation, () => bound.call(machine, args));
+      return result;
+    } finally {
+      observer?.ended(!result);
+    }
+  }
+
+  /** See `ReplicaCore.watch`. Throws for an invalid or refused call. */
+  watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult | { outcome: Outcome } {
+    const { checker, codec, live } = this.#options;
+    if (isReservedMachine(call.machine) || call.operation === LIST_KEYS.id)
+      return { outcome: toKeptOutcome(this.run(call, checkAccess)) };
+    const bound = checker.admit('qry', call, checkAccess);
+    const args = bound.parse(call.args);
+    bound.check(args);
+    const { instances, operation } = bound;
+    const machine = instances.read(instances.keys && bound.read(args)[0]);
+    const query = (self: RegisteredMachine): Uint8Array => {
+      try {
+        return bound.run(self, args);
+      } catch (thrown) {
+        // The data of the error counts as read.
+        throw detachError(codec, thrown);
+      }
+    };
+    return live.watch(machine, { ...call, args }, onChange, (reads) => {
+      try {
+        return toKeptOutcome(this.#verify(machine, operation, () => reads.run(machine, query)));
+      } catch (thrown) {
+        return toErrorOutcome(codec, thrown);
+      }
+    });
+  }
+
+  #verify(machine: RegisteredMachine, operation: Operation, query: () => Uint8Array): Uint8Array {
+    const { queryVerifier } = this.#options.features;
+    return queryVerifier ? queryVerifier.run(machine, operation, query) : query();
+  }
+}
+
+/** Copies the result, because the codec's buffer is much larger. */
+const toKeptOutcome = (result: Uint8Array): Outcome => ({ kind: 'value', value: result.slice() });

@@ -1,0 +1,119 @@
+import { DecoraftError } from '../../../base/index.js';
+import {
+  encodeOperationTable,
+  type MachineDefinition,
+  type UpgradeMachinesProposal,
+} from '../../../protocol/index.js';
+import type { LiveResults } from '../calls/live-queries.js';
+import type { ApplyEffects, MachineUpgraded, MigrationFailed } from '../entry-result.js';
+import type { Subscriptions } from '../events/subscriptions.js';
+import type { Features } from '../seams.js';
+import type { MachineRegistry } from './machine-registry.js';
+import { selectRunnableVersion, toActivatedOperations } from './machine-versions.js';
+import type { RegisteredMachine } from './registration.js';
+import { canWaitForUse } from './table-changes.js';
+
+export interface UpgradesOptions {
+  readonly machines: MachineRegistry;
+  readonly subscriptions: Subscriptions;
+  readonly live: LiveResults;
+  readonly effects: ApplyEffects;
+  readonly features: Features;
+}
+
+/** Switches machines to the versions that entries activate, with the same result on every replica. */
+export class Upgrades {
+  readonly #options: UpgradesOptions;
+  readonly #machines: MachineRegistry;
+
+  constructor(options: UpgradesOptions) {
+    this.#options = options;
+    this.#machines = options.machines;
+  }
+
+  /** Returns the first entry of a group, which activates the newest version of every machine. */
+  createFirstProposal(): UpgradeMachinesProposal {
+    const newest = new Map(Array.from(this.#machines.runnable(), (own) => [own.id, own]));
+    const machines = Array.from(newest.values(), ({ id, name, table, version }) => ({
+      machine: id,
+      name,
+      version,
+      table: encodeOperationTable(table),
+    }));
+    return { kind: 'agree-machines', onlyFirst: true, machines };
+  }
+
+  /**
+   * Whether the group can wait for a call that needs this class before it activates it: see
+   * {@link canWaitForUse}. A group with neighbours cannot, because they may send such a call.
+   */
+  canWaitForUse(own: RegisteredMachine): boolean {
+    if (this.#options.features.ownership.hasNeighbours) return false;
+    const activated = this.#machines.activations.of(own.id);
+    return !activated || canWaitForUse(activated, own);
+  }
+
+  /** @throws DecoraftError `SchemaMismatch` if this build cannot run the machine. */
+  assertRunnable(definition: MachineDefinition): void {
+    selectRunnableVersion(
+      this.#machines.find(definition.machine)?.versions,
+      toActivatedOperations(definition),
+    );
+  }
+
+  /**
+   * Must be called before the entry has any effect, until it returns true. Changes no replicated state.
+   *
+   * @throws DecoraftError `SchemaMismatch` if this build cannot run the entry.
+   */
+  prepare(proposal: UpgradeMachinesProposal, shouldPause: () => boolean): boolean {
+    const definitions = this.#getApplicable(proposal);
+    for (const definition of definitions) this.assertRunnable(definition);
+    return definitions.every(
+      ({ machine }) => this.#machines.getInstances(machine).prepareSwitch?.(shouldPause) ?? true,
+    );
+  }
+
+  /**
+   * Upgrades machines one after the other. If one fails, it keeps its version and the others continue. Ends the
+   * subscriptions whose clients would not understand the new events.
+   */
+  activate(proposal: UpgradeMachinesProposal, index: number): void {
+    const { effects, features, live, subscriptions } = this.#options;
+    const tables = proposal.machines.flatMap(({ machine }) => this.#machines.activations.of(machine) ?? []);
+    live.invalidateAll();
+    effects.addEffects(this.#getApplicable(proposal).map((definition) => this.#switch(definition, index)));
+    for (const before of tables) effects.addNotices(subscriptions.endMismatched(before));
+    features.settingsChanged();
+  }
+
+  /** Returns the versions that still apply: a newer proposal may have overtaken this one. */
+  #getApplicable({ machines, onlyFirst }: UpgradeMachinesProposal): readonly MachineDefinition[] {
+    const { activations } = this.#machines;
+    if (onlyFirst ? activations.semanticsVersion !== undefined : activations.isHeld) return [];
+    return machines.filter(
+      ({ machine, version }) => (activations.of(machine)?.activated.version ?? 0) <= version,
+    );
+  }
+
+  #switch(definition: MachineDefinition, index: number): MachineUpgraded | MigrationFailed {
+    const { activations } = this.#machines;
+    const { machine: id, name, version: to } = definition;
+    const [machine, instances] = [this.#machines.find(id)!, this.#machines.getInstances(id)];
+    const table = toActivatedOperations(definition);
+    const runnable = selectRunnableVersion(machine.versions, table);
+    const from = activations.of(id)?.activated.version;
+    try {
+      instances.beforeSwitch(runnable !== machine.active);
+      // Instances with keys migrate one by one, later.
+      if (from === undefined || instances.keys) machine.become(runnable, table);
+      else machine.switchTo(runnable, table);
+    } catch (thrown) {
+      const { code, message } = DecoraftError.from(thrown);
+      return { kind: 'migration-failed', index, machine: name, from: from ?? to, to, code, message };
+    }
+    activations.activate(table);
+    if (from !== to) instances.versionChanged?.();
+    return { kind: 'machine-agreed', index, machine: name, from, to };
+  }
+}

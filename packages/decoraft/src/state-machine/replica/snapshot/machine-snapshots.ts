@@ -1,0 +1,66 @@
+import { DecoraftError } from '../../../base/index.js';
+import type { MachineRegistry } from '../machines/machine-registry.js';
+import { selectRunnableVersion, toActivatedOperations } from '../machines/machine-versions.js';
+import type { PartView } from './replica-view.js';
+import { type ReplicaSnapshot, SnapshotReader } from './snapshot-stream.js';
+
+/**
+ * Returns a view of each machine's current state, by machine ID. Each must be closed.
+ *
+ * @throws DecoraftError See `openMachineState`.
+ */
+export function viewMachines(machines: MachineRegistry): readonly PartView[] {
+  const views: PartView[] = [];
+  try {
+    for (const { id } of machines.active()) views.push(machines.getInstances(id).openView());
+  } catch (thrown) {
+    for (const view of views) view.close();
+    throw thrown;
+  }
+  return views;
+}
+
+/** Returns a reader for a snapshot that {@link decodeMachines} accepts. */
+export function createSnapshotReader(machines: MachineRegistry): SnapshotReader {
+  return new SnapshotReader((id) => machines.find(id) && machines.getInstances(id).createDecoder());
+}
+
+/**
+ * Validates the machines of a snapshot, and changes nothing. A machine without a state in the snapshot gets its
+ * initial one.
+ *
+ * @returns Installs the states. Throws `Internal` if a machine's `restore()` or `restored()` does.
+ * @throws DecoraftError `SchemaMismatch` if this build cannot run a machine; `Corrupted`.
+ */
+export function decodeMachines(
+  machines: MachineRegistry,
+  { activated = [], parts }: ReplicaSnapshot,
+): () => void {
+  const tables = new Map(
+    activated.map((definition) => [definition.machine, toActivatedOperations(definition)]),
+  );
+  // Selected first, because an unknown version explains other errors.
+  const selected = Array.from(tables, ([id, table]) =>
+    selectRunnableVersion(machines.find(id)?.versions, table),
+  );
+  const stray = parts.find(({ machine }) => !tables.has(machine));
+  if (stray)
+    throw new DecoraftError(
+      'Corrupted',
+      `the snapshot has a state but no version of machine ${stray.machine}`,
+    );
+  const versions = [...selected, ...machines.active().filter(({ id }) => !tables.has(id))];
+  const decoded = versions.map((version) => {
+    const [instances, table] = [machines.getInstances(version.id), tables.get(version.id)];
+    const stored = parts.find(({ machine }) => machine === version.id)?.decoder;
+    return { version, table, instances, install: instances.decode(version, table, stored) };
+  });
+  return () => {
+    for (const { install, table, version } of decoded) {
+      machines.find(version.id)!.become(version, table);
+      install();
+    }
+    machines.activations.restore([...tables.values()]);
+    for (const { instances } of decoded) instances.restored?.();
+  };
+}
