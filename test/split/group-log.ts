@@ -14,7 +14,8 @@ import {
   SLOT_COUNT,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type Applied, createChildSnapshot, Replica } from 'decoraft/internal/state-machine';
+import { type Applied, Replica } from 'decoraft/internal/state-machine';
+import { createChildSnapshot } from 'decoraft/internal/state-machine/features/split';
 import { entities } from 'decoraft/server';
 import { Room } from '../entities/generated/operations.js';
 import { TABLE } from '../entities/generated/room.table.js';

@@ -15,7 +15,7 @@ import { INDEX_JUMP, PLACEMENT_NAME, type PlacementTable } from '../placement/in
 import { DEFAULT_GROUP, getRootGroup, isChildGroup, memberRecord } from '../protocol/index.js';
 import { createConfiguration, nodeId, toIndex, toTerm } from '../raft/index.js';
 import { readSnapshotHead, verifySnapshot } from '../state-machine/index.js';
-import type { ShardState } from '../state-machine/features/split/index.js';
+import { readShardState, type ShardState } from '../state-machine/features/split/index.js';
 import {
   assertDirectoryIsUnused,
   beginWithSnapshot,
@@ -220,7 +220,7 @@ async function restoreGroup(
       yield* (await readNodeSnapshot(snapshot.chunks())).replica;
     }
     await writeGroup(group, { term: snapshot.term, read }, target, options);
-    return { verifiedIndex: index, shard: (await readSnapshotHead(read())).shard };
+    return { verifiedIndex: index, shard: readShardState(await readSnapshotHead(read())) };
   }
   const code = findMachines(options, group);
   const replay = await Replay.open({
@@ -234,7 +234,8 @@ async function restoreGroup(
   try {
     await replay.startAt(start);
     await replay.runTo(index);
-    const read = (): AsyncIterable<Uint8Array> => verifySnapshot(replay.replica.view().chunks());
+    const read = (): AsyncIterable<Uint8Array> =>
+      verifySnapshot(replay.replica.view().chunks(), replay.replica.features.sections);
     await writeGroup(group, { term: replay.term, read }, target, options);
     const { hasNeighbours, state } = replay.replica.shard;
     const children = hasTable ? listChildren(code.machines[PLACEMENT_NAME] as PlacementTable) : undefined;

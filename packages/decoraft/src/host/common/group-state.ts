@@ -27,7 +27,13 @@ import {
   toTerm,
   type Term,
 } from '../../raft/index.js';
-import { type Applied, type Replica, type ReplicaView, verifySnapshot } from '../../state-machine/index.js';
+import {
+  type Applied,
+  type Replica,
+  type ReplicaView,
+  type Section,
+  verifySnapshot,
+} from '../../state-machine/index.js';
 import type { MemberDirectory } from './members.js';
 
 const SNAPSHOT_FORMAT = 1;
@@ -50,6 +56,7 @@ export interface GroupViewOptions {
   /** See `MemberDirectory.encode`. */
   readonly members: Uint8Array;
   readonly replica: ReplicaView;
+  readonly sections: readonly Section[];
 }
 
 /** Called between units of work, so that the event loop can handle other events. */
@@ -190,6 +197,7 @@ export class GroupState {
       metadata: { index: this.appliedIndex, term: this.#appliedTerm, configuration: this.#configuration },
       members: this.members.encode(),
       replica,
+      sections: this.replica.features.sections,
     });
     this.#views.add(view);
     void view.closed.then(() => this.#views.delete(view));
@@ -272,12 +280,14 @@ export class GroupStateView {
   readonly metadata: SnapshotMetadata;
   readonly #members: Uint8Array;
   readonly #replica: ReplicaView;
+  readonly #sections: readonly Section[];
   readonly #closed = createDeferred<void>();
 
-  constructor({ members, metadata, replica }: GroupViewOptions) {
+  constructor({ members, metadata, replica, sections }: GroupViewOptions) {
     this.metadata = metadata;
     this.#members = members;
     this.#replica = replica;
+    this.#sections = sections;
   }
 
   /** Resolves when the view is no longer read. */
@@ -295,7 +305,7 @@ export class GroupStateView {
   async *chunks(yieldToEventLoop: YieldToEventLoop): AsyncGenerator<Uint8Array> {
     try {
       yield encodeNodeSnapshotHeader(this.#members);
-      for await (const chunk of verifySnapshot(this.#replica.chunks(yieldToEventLoop))) {
+      for await (const chunk of verifySnapshot(this.#replica.chunks(yieldToEventLoop), this.#sections)) {
         yield chunk;
         await yieldToEventLoop();
       }

@@ -22,7 +22,8 @@ import {
   nodeId,
   toTerm,
 } from '../../raft/index.js';
-import { removeSessions } from '../../state-machine/index.js';
+import { decodeValue, encodeValue } from '../../rpc/index.js';
+import { removeSessions, Replica } from '../../state-machine/index.js';
 import { encodeNodeSnapshotHeader, readNodeSnapshot } from '../common/group-state.js';
 import { getMemberIds, listMembers, MemberDirectory } from '../common/members.js';
 
@@ -188,7 +189,8 @@ export async function* createRestoredSnapshot(
 ): AsyncGenerator<Uint8Array> {
   // Ids removed from the old group may be used in the new one.
   yield encodeNodeSnapshotHeader(encodeMembershipSnapshot({ clusterId, members: [member], retired: [] }));
-  yield* removeSessions(replica, index);
+  const { sections } = new Replica({ encode: encodeValue, decode: decodeValue }).features;
+  yield* removeSessions(replica, index, sections);
 }
 
 /**

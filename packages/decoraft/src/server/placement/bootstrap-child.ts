@@ -2,7 +2,7 @@ import { BOOTSTRAP_TERM, encodeNodeSnapshotHeader } from '../../host/index.js';
 import type { SplitRecord } from '../../placement/index.js';
 import { encodeMembershipSnapshot, type MemberAddress, memberRecord } from '../../protocol/index.js';
 import { createConfiguration, type LogStore, nodeId, toIndex } from '../../raft/index.js';
-import { createChildSnapshot } from '../../state-machine/index.js';
+import { createChildSnapshot } from '../../state-machine/features/split/index.js';
 import { beginWithSnapshot } from '../../storage/index.js';
 
 /** Like `bootstrapLog`, for a group that a split creates. Every founder writes the same bytes. */

@@ -45,10 +45,11 @@ import { Upgrades } from './machines/upgrades.js';
 import { Pausable, type Steps } from './pausable.js';
 import { type Feature, Features } from './seams.js';
 import { AgreedLimits, Sessions } from './sessions.js';
-import { createSnapshotReader, decodeMachines, viewMachines } from './snapshot/machine-snapshots.js';
+import { decodeMachines, viewMachines } from './snapshot/machine-snapshots.js';
 import { encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './snapshot/replica-snapshot.js';
 import { MachineViews, ReplicaView } from './snapshot/replica-view.js';
-import type { ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
+import { type ChunksBySection, decodeSections, type SectionData } from './snapshot/sections.js';
+import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { Timers } from './timers.js';
 
 /**
@@ -239,7 +240,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    *   machine's `snapshot()` throws. The replica is unchanged and can continue.
    */
   view(): ReplicaView {
-    return this.#createView(this.#getHead());
+    return this.#createView((head) => head);
   }
 
   /** Like {@link view}, for the last step of an entry: shows that entry as applied. */
@@ -248,10 +249,15 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     return this.view();
   }
 
-  #getHead(): ReplicaSnapshotHeader {
+  #createView(convert: (head: ReplicaSnapshotHeader) => ReplicaSnapshotHeader): ReplicaView {
     // A snapshot covers whole entries.
     if (this.#applied < this.visibleIndex) this.#started?.work.resume(never);
-    return {
+    const saved = new Map<string, SectionData>();
+    for (const section of this.features.sections) {
+      const data = section.save();
+      if (data) saved.set(section.name, data);
+    }
+    const header = convert({
       index: this.#applied,
       time: this.#time,
       sessions: [...this.sessions.all()],
@@ -260,11 +266,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       timers: this.timers.all(),
       activated: this.machines.activations.all,
       isHeld: this.machines.activations.isHeld,
-      ...Object.assign({}, ...this.features.all.map((feature) => feature.save?.())),
-    };
-  }
-
-  #createView(header: ReplicaSnapshotHeader): ReplicaView {
+      sections: new Map(Array.from(saved, ([name, { head }]) => [name, head])),
+    });
     const head = encodeHead(header);
     const compared = withoutErrorTexts(header);
     const comparedHead = compared === header ? head : encodeHead(compared);
@@ -273,6 +276,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       index: this.#applied,
       head,
       comparedHead,
+      saved,
       externalHashes,
       parts: viewMachines(this.machines),
     });
@@ -310,9 +314,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    *   and must not be used.
    */
   restore(snapshot: Uint8Array): void {
-    const reader = createSnapshotReader(this.machines);
+    const { chunksBySection, reader } = this.#createReader();
     reader.push(snapshot);
-    this.#finishRestore(this.#readReplicaSnapshot(reader));
+    this.#finishRestore(this.#readReplicaSnapshot(reader), chunksBySection);
   }
 
   /**
@@ -327,14 +331,24 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     yieldToEventLoop: YieldToEventLoop = async () => {},
     { mayRewind = false } = {},
   ): Promise<void> {
-    const reader = createSnapshotReader(this.machines);
+    const { chunksBySection, reader } = this.#createReader();
     for await (const chunk of chunks) {
       for (let at = 0; at < chunk.length; at += PIECE_BYTES) {
         reader.push(chunk.subarray(at, at + PIECE_BYTES));
         if (at + PIECE_BYTES <= chunk.length) await yieldToEventLoop();
       }
     }
-    this.#finishRestore(mayRewind ? reader.end() : this.#readReplicaSnapshot(reader));
+    this.#finishRestore(mayRewind ? reader.end() : this.#readReplicaSnapshot(reader), chunksBySection);
+  }
+
+  #createReader(): { readonly reader: SnapshotReader; readonly chunksBySection: ChunksBySection } {
+    const { features, machines } = this;
+    const chunksBySection = new Map<string, Uint8Array[]>(features.sections.map(({ name }) => [name, []]));
+    const reader = new SnapshotReader(
+      (id) => machines.find(id) && machines.getInstances(id).createDecoder(),
+      (name, chunk) => chunksBySection.get(name)?.push(chunk),
+    );
+    return { reader, chunksBySection };
   }
 
   #readReplicaSnapshot(reader: SnapshotReader): ReplicaSnapshot {
@@ -346,19 +360,20 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     );
   }
 
-  #finishRestore(snapshot: ReplicaSnapshot): void {
-    const { index, isHeld = false, limits, sessions, subscriptions, time, timers } = snapshot;
+  #finishRestore(snapshot: ReplicaSnapshot, chunks: ChunksBySection): void {
+    const { index, isHeld, limits, sessions, subscriptions, time, timers } = snapshot;
     this.features.assertHealthy();
     const installMachines = decodeMachines(this.machines, snapshot);
+    const installSections = decodeSections(this.features.sections, snapshot, chunks);
     this.live.invalidateAll();
     installMachines();
-    for (const feature of this.features.all) feature.restore?.(snapshot);
+    for (const install of installSections) install();
     this.limits.restore(limits);
     this.machines.activations.isHeld = isHeld;
     this.sessions.restore(sessions);
     this.subscriptions.restore(subscriptions);
     this.subscriptions.localListener?.skipped(this.#applied, index);
-    this.timers.restore(timers ?? []);
+    this.timers.restore(timers);
     this.#applied = index;
     this.#started = undefined;
     this.#time = time;
@@ -370,7 +385,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    * `ReplicaView.hashes`. Neither includes the texts of errors.
    */
   stateHash(): string {
-    return hash128(concatBytes([...this.#createView(withoutErrorTexts(this.#getHead())).chunksNow()]));
+    return hash128(concatBytes([...this.#createView(withoutErrorTexts).chunksNow()]));
   }
 
   /** Runs a query on the current state. Never throws: errors are part of the outcome. */

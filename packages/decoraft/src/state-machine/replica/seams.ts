@@ -1,6 +1,6 @@
 /**
  * The seams between the core of a replica and its features. A feature imports the core; the core only calls
- * these interfaces, `Instances` and `EventSink`. They are internal: this is not an API for plug-ins.
+ * these interfaces, `Instances`, `EventSink` and `Section`. They are internal, not an API for plug-ins.
  */
 import type { CheckAccess, Principal } from '../../base/index.js';
 import type { Call, MachineId, Operation, Outcome, Proposal, SessionId } from '../../protocol/index.js';
@@ -11,7 +11,7 @@ import type { ActivatedOperations, VersionedMachine } from './machines/machine-v
 import type { RegisteredMachine } from './machines/registration.js';
 import type { Steps } from './pausable.js';
 import type { Session } from './sessions.js';
-import type { ReplicaSnapshotHeader } from './snapshot/replica-snapshot.js';
+import type { Section } from './snapshot/sections.js';
 import type { Timer } from './timers.js';
 
 /**
@@ -23,6 +23,7 @@ export interface Feature {
   readonly entries?: EntryHandlers;
   readonly calls?: SystemCalls;
   readonly events?: EventSink;
+  readonly section?: Section;
   readonly ownership?: Ownership;
   readonly commandVerifier?: CommandVerifier | undefined;
   readonly queryVerifier?: QueryVerifier | undefined;
@@ -44,8 +45,6 @@ export interface Feature {
   settingsChanged?(): void;
   /** Called after each entry and before a restore. Throws a failure that only this node has had. */
   assertHealthy?(): void;
-  save?(): Partial<ReplicaSnapshotHeader>;
-  restore?(head: ReplicaSnapshotHeader): void;
 }
 
 export type EntryHandlers = {
@@ -142,16 +141,18 @@ export class Features {
   readonly entries: EntryHandlers = {};
   readonly calls = new Map<MachineId, SystemCalls>();
   readonly sinks: EventSink[] = [];
+  readonly sections: Section[] = [];
   ownership = OWNS_EVERYTHING;
   commandVerifier: CommandVerifier | undefined;
   queryVerifier: QueryVerifier | undefined;
 
   add(feature: Feature): void {
-    const { calls, commandVerifier, entries, events, ownership, queryVerifier } = feature;
+    const { calls, commandVerifier, entries, events, ownership, queryVerifier, section } = feature;
     this.all.push(feature);
     Object.assign(this.entries, entries);
     if (calls) this.calls.set(calls.machine, calls);
     if (events) this.sinks.push(events);
+    if (section) this.sections.push(section);
     if (ownership) this.ownership = ownership;
     this.commandVerifier ??= commandVerifier;
     this.queryVerifier ??= queryVerifier;

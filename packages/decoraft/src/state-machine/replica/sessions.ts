@@ -49,11 +49,10 @@ export interface Session {
   principal?: Principal;
   /** Time without a heartbeat after which it expires; {@link ENDED_SESSION_TIMEOUT_MS} once it has ended. */
   readonly timeoutMs: number;
-  /**
-   * The client has received, or no longer needs, all replies up to this sequence number; 0 before the first.
-   * In an ended session: the ID of the last machine that has released everything it held for the session.
-   */
+  /** The client has received, or no longer needs, all replies up to this sequence number; 0 before the first. */
   acknowledged: number;
+  /** After its end: the ID of the last machine that has released everything it held; 0 before the first. */
+  releasedBy: number;
   /** The last applied sequence number; 0 before the first. */
   lastApplied: number;
   /** Replies after `acknowledged`, by sequence number. */
@@ -90,12 +89,13 @@ export class Sessions {
     return this.insert(id, timeoutMs, principal);
   }
 
-  /** Like {@link open}, whatever the limit: for a session that the root of a split group has opened. */
+  /** Like {@link open}, whatever the limit: for a session that another group has opened. */
   insert(id: SessionId, timeoutMs: number, principal: Principal | undefined): Session {
     const session: Session = {
       id,
       timeoutMs: Math.max(timeoutMs, ENDED_SESSION_TIMEOUT_MS + 1),
       acknowledged: 0,
+      releasedBy: 0,
       lastApplied: 0,
       replies: new SequenceMap(),
       replyBytes: 0,

@@ -22,33 +22,17 @@ import type { BoundOperation } from '../../replica/calls/operation.js';
 import { defineOperations } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { CheckContext, FirstUse, SystemCalls } from '../../replica/seams.js';
-import { NamedBacklogs } from './named-backlogs.js';
 
-/** Declares the operations and their roles, and streams the events. `NamedSubscriptions` does the rest. */
+/** Declares the operations and their roles. Has no state. */
 export class SubscriptionsMachine extends StateMachine {
   static override readonly roles = ['backend'];
   /** A full node must admit both: consuming begins with `create`, and frees memory. */
   static override readonly commandsThatAddData = [];
 
-  readonly #backlogs: NamedBacklogs;
-
   @sub consume = event<() => unknown>();
-
-  constructor(backlogs = new NamedBacklogs()) {
-    super();
-    this.#backlogs = backlogs;
-  }
 
   @cmd create(): void {}
   @cmd delete(): void {}
-
-  override snapshot(): Generator<Uint8Array> {
-    return this.#backlogs.write();
-  }
-
-  override restore(chunks: Iterable<Uint8Array>): void {
-    this.#backlogs.read(chunks);
-  }
 }
 
 defineOperations(SubscriptionsMachine, {

@@ -6,7 +6,6 @@ import { compareText, DecoraftError } from '../../../base/index.js';
 import {
   bytesToKey,
   checkNamedSelection,
-  CONSUME_NAMED,
   createContract,
   type EventContracts,
   type EventPosition,
@@ -16,32 +15,23 @@ import {
   MAX_NAMED_SUBSCRIPTIONS,
   type NamedSelection,
   type NamedSubscriptionRecord,
-  type OperationId,
-  type SessionId,
   splitNamedArguments,
   type StoredEvent,
-  type SubscriptionId,
   SUBSCRIPTIONS_MACHINE,
   SUBSCRIPTIONS_NAME,
   type WhenFull,
 } from '../../../protocol/index.js';
 import type { DeliveryNotice } from '../../replica/entry-result.js';
-import {
-  eventPrefix,
-  getEventPrefix,
-  parseEventPrefix,
-  subscriptionKey,
-} from '../../replica/events/event-keys.js';
+import { eventPrefix, getEventPrefix, parseEventPrefix } from '../../replica/events/event-keys.js';
 import type { EventSink, NewEvent, SinkTopics } from '../../replica/events/event-sink.js';
 import type { PublishedEvent } from '../../replica/events/topic.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature, SystemCalls } from '../../replica/seams.js';
-import type { ReplicaSnapshotHeader } from '../../replica/snapshot/replica-snapshot.js';
-import { NamedBacklogs } from './named-backlogs.js';
 import { NamedCalls, SubscriptionsMachine } from './named-calls.js';
-import { NamedTopic, type PendingLimits } from './named-topic.js';
+import { createNamedSection } from './named-section.js';
+import { getTopicKey, NamedTopic, type PendingLimits } from './named-topic.js';
 
 /**
  * A subscription that refuses commands ends at this multiple of its limit. Timers and `sessionEnded()` are
@@ -52,23 +42,19 @@ const MAX_USED_FRACTION = 2;
 /** How many subscriptions may each use the limits in full. More share this total equally. */
 const FULL_SHARES = 4;
 
-/** A subscription without its events: see {@link NamedBacklogs}. */
-export interface NamedSnapshot extends Pick<
-  NamedTopic,
-  'acknowledged' | 'hasOverflowed' | 'selection' | 'whenFull'
-> {
-  /** By ID. */
-  readonly consumers: readonly { readonly id: SubscriptionId; readonly session: SessionId }[];
-}
-
 /** The named subscriptions of a group. Part of the replicated state: only `apply` changes it. */
 export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
   readonly calls: SystemCalls;
+  readonly section = createNamedSection(
+    () => this.all,
+    (topics) => this.#replaceAll(topics),
+  );
   readonly events: EventSink = this;
   readonly topics: SinkTopics = this;
   readonly machine = SUBSCRIPTIONS_MACHINE;
   readonly #core: ReplicaCore;
-  readonly #backlogs = new NamedBacklogs();
+  /** Sorted by name: the order must be the same on every replica. */
+  #all: readonly NamedTopic[] = [];
   #byKey = new Map<string, NamedTopic>();
   /** By {@link eventPrefix}, without those that have overflowed. */
   #byEvent = new Map<string, NamedTopic[]>();
@@ -76,11 +62,11 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
   constructor(core: ReplicaCore) {
     this.#core = core;
     this.calls = new NamedCalls(core, this);
-    core.register(SUBSCRIPTIONS_NAME, new SubscriptionsMachine(this.#backlogs));
+    core.register(SUBSCRIPTIONS_NAME, new SubscriptionsMachine());
   }
 
   get all(): readonly NamedTopic[] {
-    return this.#backlogs.topics;
+    return this.#all;
   }
 
   /** The limits of each subscription. They do not depend on what the others hold. */
@@ -124,7 +110,7 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
     if (!known && !whenFull) throw createDeletedError(selection);
     const table = this.#getTable(selection);
     if (!known) this.#assertRoomForAnother();
-    const topic = known ?? createTopic(selection);
+    const topic = known ?? new NamedTopic(selection);
     topic.whenFull = whenFull ?? topic.whenFull;
     if (!known) this.#replaceAll([...this.all, topic]);
     this.#core.features.settingsChanged();
@@ -248,25 +234,6 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
     });
   }
 
-  save(): Partial<ReplicaSnapshotHeader> {
-    const named = this.all.map((topic) => {
-      const { acknowledged, hasOverflowed, selection, subscriptions, whenFull } = topic;
-      const consumers = Array.from(subscriptions, ({ id, session }) => ({ id, session }));
-      return { selection, whenFull, hasOverflowed, acknowledged, consumers };
-    });
-    return { named };
-  }
-
-  restore({ named = [] }: ReplicaSnapshotHeader): void {
-    const topics = named.map(({ consumers, selection, ...state }) => {
-      const topic = Object.assign(createTopic(selection), state);
-      for (const { id, session } of consumers) topic.subscribe(id, session);
-      return topic;
-    });
-    this.#replaceAll(topics);
-    this.#backlogs.install();
-  }
-
   #getShare(count: number): PendingLimits {
     const { pendingEventBytes, pendingEvents } = this.#core.limits.current;
     const divide = (limit: number) => Math.ceil((limit * FULL_SHARES) / Math.max(count, FULL_SHARES));
@@ -304,7 +271,7 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
   #find(selection: NamedSelection): NamedTopic | undefined {
     const [name] = selection;
     const topic = this.all.find((other) => other.name === name);
-    if (!topic || topic.key === getKey(selection)) return topic;
+    if (!topic || topic.key === getTopicKey(selection)) return topic;
     const message = `subscription ${name} exists with another machine or other events`;
     throw new DecoraftError('InvalidArgument', `${message}; choose another name, or delete it by its name`);
   }
@@ -326,18 +293,10 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
   }
 
   #replaceAll(topics: readonly NamedTopic[]): void {
-    this.#backlogs.topics = topics.toSorted((left, right) => compareText(left.name, right.name));
+    this.#all = topics.toSorted((left, right) => compareText(left.name, right.name));
     this.#byKey = new Map(topics.map((topic) => [topic.key, topic]));
     this.settingsChanged();
   }
-}
-
-function getKey(selection: NamedSelection): string {
-  return subscriptionKey(SUBSCRIPTIONS_MACHINE, CONSUME_NAMED.id as OperationId, selection);
-}
-
-function createTopic(selection: NamedSelection): NamedTopic {
-  return new NamedTopic(getKey(selection), selection);
 }
 
 function createDeletedError([name]: NamedSelection): DecoraftError {

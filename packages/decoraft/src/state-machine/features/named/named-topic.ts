@@ -1,13 +1,17 @@
 import {
+  CONSUME_NAMED,
   type EventPosition,
   type GroupLimits,
   type MachineId,
   machineId,
   type NamedSelection,
+  type OperationId,
   type SessionId,
   type SubscriptionId,
+  SUBSCRIPTIONS_MACHINE,
   type WhenFull,
 } from '../../../protocol/index.js';
+import { subscriptionKey } from '../../replica/events/event-keys.js';
 import { type Subscription, Topic } from '../../replica/events/topic.js';
 
 export type PendingLimits = Pick<GroupLimits, 'pendingEventBytes' | 'pendingEvents'>;
@@ -28,8 +32,8 @@ export class NamedTopic extends Topic {
   /** The number of the first event that is not acknowledged. No earlier one is stored. */
   #seen = 0;
 
-  constructor(key: string, selection: NamedSelection) {
-    super(key);
+  constructor(selection: NamedSelection) {
+    super(getTopicKey(selection));
     this.selection = selection;
     this.machine = machineId(selection[1]);
   }
@@ -84,4 +88,9 @@ export class NamedTopic extends Topic {
     for (const subscription of this.subscriptions) subscription.seen = seen;
     this.trim();
   }
+}
+
+/** Returns the key that the consumers of a named subscription subscribe to. */
+export function getTopicKey(selection: NamedSelection): string {
+  return subscriptionKey(SUBSCRIPTIONS_MACHINE, CONSUME_NAMED.id as OperationId, selection);
 }

@@ -3,11 +3,10 @@ import type { EventSink } from '../../replica/events/event-sink.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { EntryHandlers, Feature, Ownership } from '../../replica/seams.js';
 import type { Session } from '../../replica/sessions.js';
-import type { ReplicaSnapshotHeader } from '../../replica/snapshot/replica-snapshot.js';
 import type { Timer } from '../../replica/timers.js';
 import { ShardExchange } from './exchange.js';
 import { Shard } from './shard.js';
-import { createShardState } from './shard-state.js';
+import { createSplitSection } from './split-section.js';
 import type { SplittableReplica } from './splittable-replica.js';
 
 /** Attaches a split to the seams of a replica. See `split.ts` for the overview. */
@@ -15,6 +14,13 @@ export class Split extends Shard implements Feature, Ownership {
   readonly entries: EntryHandlers;
   readonly events: EventSink;
   readonly ownership: Ownership = this;
+  readonly section = createSplitSection(
+    () => (this.hasNeighbours ? this.state : undefined),
+    (state) => {
+      this.state = state;
+      this.#exchange.root.restored();
+    },
+  );
   readonly #replica: SplittableReplica;
   readonly #exchange: ShardExchange;
 
@@ -58,14 +64,5 @@ export class Split extends Shard implements Feature, Ownership {
 
   settingsChanged(): void {
     this.#exchange.root.announceSettings();
-  }
-
-  save(): Partial<ReplicaSnapshotHeader> {
-    return { shard: this.hasNeighbours ? this.state : undefined };
-  }
-
-  restore(head: ReplicaSnapshotHeader): void {
-    this.state = head.shard ?? createShardState();
-    this.#exchange.root.restored();
   }
 }

@@ -3,3 +3,4 @@
  * them from here, so that the rest of this layer compiles without this folder.
  */
 export type { Link, ShardState } from './shard-state.js';
+export { createChildSnapshot, readShardState } from './split-section.js';

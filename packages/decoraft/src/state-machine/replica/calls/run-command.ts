@@ -185,10 +185,10 @@ export class CommandRunner {
   *endSession(ended: Session, limit: number): Steps<boolean> {
     const { machines } = this.#options;
     for (const machine of machines.active()) {
-      if (machine.id <= ended.acknowledged) continue;
+      if (machine.id <= ended.releasedBy) continue;
       const release = (share: number, key?: string): boolean => this.#release(machine, ended, share, key);
       if (yield* machines.getInstances(machine.id).endSession(ended.id, limit, release)) return false;
-      ended.acknowledged = machine.id;
+      ended.releasedBy = machine.id;
     }
     return true;
   }

@@ -2,7 +2,7 @@ import { DecoraftError } from '../../../base/index.js';
 import type { MachineRegistry } from '../machines/machine-registry.js';
 import { selectRunnableVersion, toActivatedOperations } from '../machines/machine-versions.js';
 import type { PartView } from './replica-view.js';
-import { type ReplicaSnapshot, SnapshotReader } from './snapshot-stream.js';
+import type { ReplicaSnapshot } from './snapshot-stream.js';
 
 /**
  * Returns a view of each machine's current state, by machine ID. Each must be closed.
@@ -20,11 +20,6 @@ export function viewMachines(machines: MachineRegistry): readonly PartView[] {
   return views;
 }
 
-/** Returns a reader for a snapshot that {@link decodeMachines} accepts. */
-export function createSnapshotReader(machines: MachineRegistry): SnapshotReader {
-  return new SnapshotReader((id) => machines.find(id) && machines.getInstances(id).createDecoder());
-}
-
 /**
  * Validates the machines of a snapshot, and changes nothing. A machine without a state in the snapshot gets its
  * initial one.
@@ -32,10 +27,7 @@ export function createSnapshotReader(machines: MachineRegistry): SnapshotReader 
  * @returns Installs the states. Throws `Internal` if a machine's `restore()` or `restored()` does.
  * @throws DecoraftError `SchemaMismatch` if this build cannot run a machine; `Corrupted`.
  */
-export function decodeMachines(
-  machines: MachineRegistry,
-  { activated = [], parts }: ReplicaSnapshot,
-): () => void {
+export function decodeMachines(machines: MachineRegistry, { activated, parts }: ReplicaSnapshot): () => void {
   const tables = new Map(
     activated.map((definition) => [definition.machine, toActivatedOperations(definition)]),
   );

@@ -11,7 +11,6 @@ import {
   unreachable,
 } from '../../../base/index.js';
 import {
-  BEFORE_ALL_EVENTS,
   bytesToKey,
   compareEventPositions,
   type EventPosition,
@@ -23,6 +22,7 @@ import {
   type Outcome,
   readGroupLimits,
   readMachineDefinition,
+  readMany,
   readPrincipal,
   type Reply,
   type SessionId,
@@ -32,8 +32,6 @@ import {
   writeMachineDefinition,
   writePrincipal,
 } from '../../../protocol/index.js';
-import type { NamedSnapshot } from '../../features/named/named-subscriptions.js';
-import { readShardState, type ShardState, writeShardState } from '../../features/split/shard-state.js';
 import { readText, writeText } from '../../state/format.js';
 import type { EndedSubscription, SubscriptionsSnapshot } from '../events/subscriptions.js';
 import type { EventSnapshot, SubscriptionSnapshot, TopicSnapshot } from '../events/topic.js';
@@ -41,7 +39,7 @@ import { countReplyBytes, type Session } from '../sessions.js';
 import type { PendingMachineTimers, Timer } from '../timers.js';
 
 /** Writes the number of items, then each item. */
-function writeList<Item>(
+export function writeList<Item>(
   writer: ByteWriter,
   items: readonly Item[],
   write: (writer: ByteWriter, item: Item) => void,
@@ -50,22 +48,15 @@ function writeList<Item>(
   for (const item of items) write(writer, item);
 }
 
-/** Reads a list. An invalid count runs out of bytes before it allocates much memory. */
-function readList<Item>(reader: ByteReader, read: () => Item): Item[] {
-  const items: Item[] = [];
-  for (let left = reader.u32(); left > 0; left--) items.push(read());
-  return items;
-}
-
 /** Reads items with ascending IDs up to `limit`. */
-function readAscending<Item>(
+export function readAscending<Item>(
   reader: ByteReader,
   read: (reader: ByteReader) => Item,
   getId: (item: Item) => number,
   limit: number,
 ): readonly Item[] {
   let last = -1;
-  return readList(reader, () => {
+  return readMany(reader, () => {
     const item = read(reader);
     const id = getId(item);
     assertUncorrupted(id > last && id <= limit, `ID ${id} is out of order or above ${limit}`);
@@ -75,42 +66,34 @@ function readAscending<Item>(
 }
 
 /** @throws DecoraftError `Corrupted` */
-function assertUncorrupted(condition: boolean, message: string): void {
+export function assertUncorrupted(condition: boolean, message: string): asserts condition {
   if (!condition) throw new DecoraftError('Corrupted', message);
 }
 
-function writeSession(writer: ByteWriter, { acknowledged, id, replies, timeoutMs }: Session): void {
-  writer.u53(id).u32(timeoutMs).u53(acknowledged);
+function writeSession(writer: ByteWriter, session: Session): void {
+  const { acknowledged, id, lastApplied, releasedBy, replies, timeoutMs } = session;
+  writer.u53(id).u32(timeoutMs).u53(acknowledged).u53(lastApplied).u32(releasedBy);
   writeList(writer, replies.entries(), (to, [sequence, { index, outcome, term }]) => {
     writeOutcome(to.u53(sequence).u53(index).u53(term), outcome);
   });
 }
 
 function readSession(reader: ByteReader): Session {
-  const head = { id: reader.u53() as SessionId, timeoutMs: reader.u32(), acknowledged: reader.u53() };
-  const given = readList(reader, (): [number, Reply] => [
+  const head = {
+    id: reader.u53() as SessionId,
+    timeoutMs: reader.u32(),
+    acknowledged: reader.u53(),
+    lastApplied: reader.u53(),
+    releasedBy: reader.u32(),
+  };
+  const given = readMany(reader, (): [number, Reply] => [
     reader.u53(),
     { index: reader.u53(), term: reader.u53(), outcome: readOutcome(reader) },
   ]);
   const replies = new SequenceMap(given);
   assertUncorrupted(replies.size === given.length, `session ${head.id} has two replies to one request`);
   const bytes = given.reduce((sum, [, reply]) => sum + countReplyBytes(reply), 0);
-  return { ...head, lastApplied: 0, replies, replyBytes: bytes };
-}
-
-/** Writes the last applied sequence number of every session. */
-function writeOrders(writer: ByteWriter, sessions: readonly Session[]): void {
-  writeList(writer, sessions, (to, { id, lastApplied }) => to.u53(id).u53(lastApplied));
-}
-
-/** Reads what {@link writeOrders} wrote, into `sessions`. */
-function readOrders(reader: ByteReader, sessions: readonly Session[]): void {
-  const count = reader.u32();
-  assertUncorrupted(count === sessions.length, `${count} sequence numbers for ${sessions.length} sessions`);
-  for (const session of sessions) {
-    assertUncorrupted(reader.u53() === session.id, `session ${session.id} has no sequence number`);
-    session.lastApplied = reader.u53();
-  }
+  return { ...head, replies, replyBytes: bytes };
 }
 
 function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
@@ -160,7 +143,7 @@ function writeSubscriptions(writer: ByteWriter, { ended, topics }: Subscriptions
  */
 function readSubscriptions(reader: ByteReader, before: SubscriptionReadContext): SubscriptionsSnapshot {
   const ids = new Set<SubscriptionId>();
-  const topics = readList(reader, () => readTopic(reader, before));
+  const topics = readMany(reader, () => readTopic(reader, before));
   for (const { id } of topics.flatMap(({ subscriptions }) => subscriptions)) {
     assertUncorrupted(!ids.has(id), `subscription ${id} is duplicated`);
     ids.add(id);
@@ -168,7 +151,7 @@ function readSubscriptions(reader: ByteReader, before: SubscriptionReadContext):
   return { topics, ended: readEndedSubscriptions(reader, before) };
 }
 
-/** For the hand-over of a split: topics may have more items than one MessagePack value. */
+/** For topics that move to another group: they may have more items than one MessagePack value. */
 export function encodeTopics(topics: readonly TopicSnapshot[]): Uint8Array {
   const writer = new ByteWriter();
   writeList(writer, topics, writeTopic);
@@ -177,7 +160,7 @@ export function encodeTopics(topics: readonly TopicSnapshot[]): Uint8Array {
 
 export function decodeTopics(bytes: Uint8Array): readonly TopicSnapshot[] {
   const reader = new ByteReader(bytes);
-  return readList(reader, () => readTopic(reader, { index: Infinity, sessions: { has: () => true } }));
+  return readMany(reader, () => readTopic(reader, { index: Infinity, sessions: { has: () => true } }));
 }
 
 function writeTopic(writer: ByteWriter, { events, key, subscriptions }: TopicSnapshot): void {
@@ -222,7 +205,7 @@ function writeEvents(writer: ByteWriter, events: readonly EventSnapshot[]): void
 
 function readEvents(reader: ByteReader, { index }: SubscriptionReadContext): readonly EventSnapshot[] {
   let last = { index: 0, ordinal: -1 };
-  return readList(reader, () => {
+  return readMany(reader, () => {
     const position = { index: reader.u53(), ordinal: reader.u32() };
     assertUncorrupted(
       compareEventPositions(last, position) < 0,
@@ -253,43 +236,12 @@ function readEndedSubscriptions(
   reader: ByteReader,
   before: SubscriptionReadContext,
 ): readonly EndedSubscription[] {
-  return readList(reader, () => {
+  return readMany(reader, () => {
     const id = reader.u53() as SubscriptionId;
     const session = readOwner(reader, before, id);
     const code = readErrorCode(reader);
     return { id, session, error: new DecoraftError(code, readText(reader, reader.u8())) };
   });
-}
-
-/** The format of a named subscription and of its events in `NamedBacklogs`, and its flags. */
-const NAMED_FORMAT = 2;
-const [REFUSES, HAS_OVERFLOWED] = [1, 2];
-
-function writeNamed(writer: ByteWriter, named: NamedSnapshot): void {
-  const [name, machine, events] = named.selection;
-  const { index, ordinal } = named.acknowledged ?? BEFORE_ALL_EVENTS;
-  const flags = (named.whenFull === 'refuse' ? REFUSES : 0) | (named.hasOverflowed ? HAS_OVERFLOWED : 0);
-  writer.u8(NAMED_FORMAT).u8(flags).text(name).text(machine).u53(index).u32(ordinal);
-  writeList(writer, events, (to, id) => to.u32(id));
-  writeList(writer, named.consumers, (to, { id, session }) => to.u53(id).u53(session));
-}
-
-function readNamed(reader: ByteReader, before: SubscriptionReadContext): NamedSnapshot {
-  const [format, flags] = [reader.u8(), reader.u8()];
-  assertUncorrupted(format === NAMED_FORMAT, `unknown format ${format}; start a newer version of Decoraft`);
-  const [name, machine] = [reader.text(), reader.text()];
-  const position = { index: reader.u53(), ordinal: reader.u32() };
-  const readConsumer = () => {
-    const id = reader.u53() as SubscriptionId;
-    return { id, session: readOwner(reader, before, id) };
-  };
-  return {
-    whenFull: flags & REFUSES ? 'refuse' : 'end',
-    hasOverflowed: (flags & HAS_OVERFLOWED) !== 0,
-    acknowledged: position.index > 0 ? position : undefined,
-    selection: [name, machine, readList(reader, () => reader.u32() as OperationId)],
-    consumers: readAscending(reader, readConsumer, ({ id }) => id, before.index),
-  };
 }
 
 /** Machine IDs are encoded in 4 bytes. */
@@ -340,25 +292,34 @@ export interface ReplicaSnapshotHeader {
   readonly sessions: readonly Session[];
   readonly subscriptions: SubscriptionsSnapshot;
   /** The limits that were set; `undefined` if none ever was. */
-  readonly limits?: Partial<GroupLimits> | undefined;
-  /** Sorted by machine ID; empty by default. */
-  readonly timers?: readonly PendingMachineTimers[];
-  /** The activated machine versions, sorted by machine ID; empty by default. */
-  readonly activated?: readonly MachineDefinition[];
-  /** Whether an operator holds upgrades; false by default. */
-  readonly isHeld?: boolean;
-  readonly named?: readonly NamedSnapshot[];
-  /** `undefined` unless the group is split. */
-  readonly shard?: ShardState | undefined;
+  readonly limits: Partial<GroupLimits> | undefined;
+  /** Sorted by machine ID. */
+  readonly timers: readonly PendingMachineTimers[];
+  /** The activated machine versions, sorted by machine ID. */
+  readonly activated: readonly MachineDefinition[];
+  /** Whether an operator holds upgrades. */
+  readonly isHeld: boolean;
+  /** The states of features by name: see `Section`. */
+  readonly sections: ReadonlyMap<string, Uint8Array>;
 }
 
-/** Flags in the byte before the limits. */
-const [HAS_LIMITS, IS_HELD, HAS_PRINCIPALS, HAS_NAMED, HAS_SHARD] = [1, 2, 4, 8, 16];
+/** The head of a group before its first entry. */
+export const EMPTY_HEAD: ReplicaSnapshotHeader = {
+  index: 0,
+  time: 0,
+  sessions: [],
+  subscriptions: { topics: [], ended: [] },
+  limits: undefined,
+  timers: [],
+  activated: [],
+  isHeld: false,
+  sections: new Map(),
+};
 
 /** Sessions and timers, in the order of the snapshot. */
 type Owned = readonly { principal?: Principal }[];
 
-function listOwned({ sessions, timers = [] }: Pick<ReplicaSnapshotHeader, 'sessions' | 'timers'>): Owned {
+function listOwned({ sessions, timers }: Pick<ReplicaSnapshotHeader, 'sessions' | 'timers'>): Owned {
   return [...sessions, ...timers.flatMap(({ waiting }) => waiting)];
 }
 
@@ -419,23 +380,12 @@ export function encodeHead(head: ReplicaSnapshotHeader): Uint8Array {
   const writer = new ByteWriter(1_024).u53(head.index).f64(head.time);
   writeList(writer, head.sessions, writeSession);
   writeSubscriptions(writer, head.subscriptions);
-  writeOrders(writer, head.sessions);
-  const owned = listOwned(head);
-  const hasPrincipals = owned.some(({ principal }) => principal);
-  const { named = [] } = head;
-  writer.u8(
-    (named.length > 0 ? HAS_NAMED : 0) |
-      (head.shard ? HAS_SHARD : 0) |
-      (head.limits ? HAS_LIMITS : 0) |
-      (head.isHeld ? IS_HELD : 0) |
-      (hasPrincipals ? HAS_PRINCIPALS : 0),
-  );
+  writer.u8(head.limits ? 1 : 0);
   if (head.limits) writeGroupLimits(writer, head.limits);
-  writeTimers(writer, head.timers ?? []);
-  if (hasPrincipals) writePrincipals(writer, owned);
-  if (named.length > 0) writeList(writer, named, writeNamed);
-  if (head.shard) writeShardState(writer, head.shard);
-  writeList(writer, head.activated ?? [], writeMachineDefinition);
+  writeTimers(writer, head.timers);
+  writePrincipals(writer, listOwned(head));
+  writeList(writer.u8(Number(head.isHeld)), head.activated, writeMachineDefinition);
+  writeList(writer, [...head.sections], (to, [name, bytes]) => to.text(name).bytes(bytes));
   return writer.finish();
 }
 
@@ -452,45 +402,23 @@ export function decodeHead(bytes: Uint8Array): ReplicaSnapshotHeader {
   );
   const before = { index, sessions: new Set(sessions.map(({ id }) => id)) };
   const subscriptions = readSection('subscriptions', () => readSubscriptions(reader, before));
-  readSection('order of the sessions', () => readOrders(reader, sessions));
-  const flags = readSection('limits', () => reader.u8());
-  const limits = readSection('limits', () => (flags & HAS_LIMITS ? readGroupLimits(reader) : undefined));
+  const limits = readSection('limits', () => (reader.u8() === 1 ? readGroupLimits(reader) : undefined));
   const timers = readSection('timers', () => readTimers(reader));
-  if (flags & HAS_PRINCIPALS)
-    readSection('principals', () => readPrincipals(reader, listOwned({ sessions, timers })));
-  const named =
-    flags & HAS_NAMED
-      ? readSection('named subscriptions', () => readList(reader, () => readNamed(reader, before)))
-      : [];
-  const shard = flags & HAS_SHARD ? readSection('split', () => readShardState(reader)) : undefined;
-  // The sessions of a child have the indexes of the root.
-  const lastSession = sessions.at(-1)?.id ?? 0;
-  readSection('sessions', () =>
-    assertUncorrupted(
-      Boolean(shard?.parent) || lastSession <= index,
-      `ID ${lastSession} is out of order or above ${index}`,
-    ),
-  );
-  const activated = readSection('versions of the machines', () => {
-    const read = readAscending(reader, readMachineDefinition, ({ machine }) => machine, MAX_MACHINE_ID);
+  readSection('principals', () => readPrincipals(reader, listOwned({ sessions, timers })));
+  const versions = readSection('versions of the machines', () => ({
+    isHeld: reader.u8() === 1,
+    activated: readAscending(reader, readMachineDefinition, ({ machine }) => machine, MAX_MACHINE_ID),
+  }));
+  const sections = readSection('sections', () => {
+    const read = new Map(readMany(reader, () => [reader.text(), new Uint8Array(reader.bytes())] as const));
     reader.end();
     return read;
   });
-  return {
-    index,
-    time,
-    sessions,
-    subscriptions,
-    limits,
-    timers,
-    activated,
-    shard,
-    named,
-    isHeld: (flags & IS_HELD) !== 0,
-  };
+  return { index, time, sessions, subscriptions, limits, timers, ...versions, sections };
 }
 
-function readSection<Result>(name: string, read: () => Result): Result {
+/** @throws DecoraftError `Corrupted` naming the section, whatever `read` throws. */
+export function readSection<Result>(name: string, read: () => Result): Result {
   try {
     return read();
   } catch (cause) {

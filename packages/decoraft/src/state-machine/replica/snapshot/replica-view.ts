@@ -5,12 +5,14 @@ import type { AccessObserver } from '../../state/object-graph.js';
 import { PartDecoder } from '../../state/part-decoder.js';
 import { type MachineStateSource, PIECE_BYTES } from '../../state/state-source.js';
 import type { RegisteredMachine } from '../machines/registration.js';
+import { decodeSections, type Section, type SectionData } from './sections.js';
 import {
   BlockWriter,
   CHUNK_BYTES,
   FixedSizeChunker,
   headBytes,
   partHead,
+  sectionChunk,
   snapshotEnd,
   SnapshotReader,
 } from './snapshot-stream.js';
@@ -28,6 +30,8 @@ export interface ReplicaViewOptions {
   readonly head: Uint8Array;
   /** The same state as replicas compare it: see `withoutErrorTexts`. */
   readonly comparedHead: Uint8Array;
+  /** The saved states of features by name, for their chunks. */
+  readonly saved: ReadonlyMap<string, SectionData>;
   /** Sorted by machine ID. */
   readonly parts: readonly PartView[];
   /** Hashes of replicated state that is held elsewhere. */
@@ -51,16 +55,16 @@ export class ReplicaView {
   /** Why the view was closed before its end, if that is known. */
   #failure: DecoraftError | undefined;
 
-  constructor({ comparedHead, externalHashes, head, index, parts }: ReplicaViewOptions) {
+  constructor({ comparedHead, externalHashes, head, index, parts, saved }: ReplicaViewOptions) {
     this.index = index;
     this.#parts = parts;
     this.#hashes = [...externalHashes];
-    this.#steps = this.#read(head, comparedHead);
+    this.#steps = this.#read(head, comparedHead, saved);
   }
 
   /**
    * The snapshot in chunks of 256 KiB, the last one shorter, each with its own memory. Equal on all replicas
-   * that have applied the same log and host the same machines. Leaving the loop early closes the view.
+   * that have applied the same log. Leaving the loop early closes the view.
    *
    * @param yieldToEventLoop Awaited after every few milliseconds of work, so that other tasks can run.
    * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Internal` if a
@@ -132,9 +136,22 @@ export class ReplicaView {
     );
   }
 
-  *#read(head: Uint8Array, comparedHead: Uint8Array): Generator<Step, void> {
+  *#read(
+    head: Uint8Array,
+    comparedHead: Uint8Array,
+    saved: ReplicaViewOptions['saved'],
+  ): Generator<Step, void> {
     const chunks = new FixedSizeChunker(CHUNK_BYTES);
     chunks.add(headBytes(head));
+    const others = new Hasher128();
+    for (const [name, section] of saved) {
+      for (const bytes of section.chunks ?? []) {
+        others.update(bytes);
+        chunks.add(sectionChunk(name, bytes));
+        for (let chunk = chunks.full(); chunk; chunk = chunks.full()) yield { kind: 'chunk', chunk };
+        yield { kind: 'pause' };
+      }
+    }
     let unpausedBytes = 0;
     for (const { close, machine, source } of this.#parts) {
       const [blocks, hasher] = [new BlockWriter(), new Hasher128()];
@@ -153,7 +170,7 @@ export class ReplicaView {
       close();
     }
     // Hashed last: with many sessions, encoding the head has filled the first turn.
-    this.#hashes.unshift({ machine: MASTER_MACHINE, hash: new Hasher128().update(comparedHead).digest() });
+    this.#hashes.unshift({ machine: MASTER_MACHINE, hash: others.update(comparedHead).digest() });
     chunks.add(snapshotEnd());
     this.#isComplete = true;
     for (let chunk = chunks.full() ?? chunks.rest(); chunk; chunk = chunks.full() ?? chunks.rest()) {
@@ -168,14 +185,19 @@ export class ReplicaView {
  *
  * @throws DecoraftError `Internal` if the snapshot could not be restored.
  */
-export async function* verifySnapshot(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+export async function* verifySnapshot(
+  chunks: AsyncIterable<Uint8Array>,
+  sections: readonly Section[],
+): AsyncGenerator<Uint8Array> {
   try {
     const reader = new SnapshotReader(() => new PartDecoder(true));
     for await (const chunk of chunks) {
       reader.push(chunk);
       yield chunk;
     }
-    for (const { decoder, machine } of reader.end().parts) decoder.end(`the machine with ID ${machine}`);
+    const snapshot = reader.end();
+    decodeSections(sections, snapshot);
+    for (const { decoder, machine } of snapshot.parts) decoder.end(`the machine with ID ${machine}`);
   } catch (cause) {
     if (DecoraftError.from(cause).code !== 'Corrupted') throw cause;
     const message = `discarded a snapshot that would not restore: ${getErrorMessageWithoutCode(cause)}; report this bug`;

@@ -1,17 +1,31 @@
 import { ByteReader, ByteWriter, concatBytes, DecoraftError, Hasher128 } from '../../../base/index.js';
-import { type MachineHash, type MachineId, MASTER_MACHINE } from '../../../protocol/index.js';
-import { createShardState, toRestoredShard } from '../../features/split/shard-state.js';
+import {
+  bytesToKey,
+  keyToBytes,
+  type MachineHash,
+  type MachineId,
+  MASTER_MACHINE,
+} from '../../../protocol/index.js';
 import { PartDecoder } from '../../state/part-decoder.js';
 import { toEnded } from '../sessions.js';
-import { decodeHead, encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './replica-snapshot.js';
+import {
+  decodeHead,
+  EMPTY_HEAD,
+  encodeHead,
+  type ReplicaSnapshotHeader,
+  withoutErrorTexts,
+} from './replica-snapshot.js';
+import { getSection, type Section } from './sections.js';
 
 /**
- * The snapshot format. Format 4 is a stream: the format byte, the head with its length, then the state of
- * every machine, sorted by ID. Each machine starts with the byte 1, its ID and blocks with a length each; a
- * block of length 0 ends it, so its total length need not be known in advance. The byte 0 ends the stream.
+ * The snapshot format, a stream: the format byte, the head with its length, the chunks of sections, and the
+ * state of every machine, sorted by ID. The byte 0 ends the stream.
+ *
+ * A chunk is the byte 2, then the name of its section and its bytes, with a length each. A machine is the byte 1,
+ * its ID, and blocks with a length each; an empty block ends it, so its length need not be known in advance.
  */
-const FORMAT = 4;
-const [PART, END] = [1, 0];
+const FORMAT = 5;
+const [END, PART, SECTION_CHUNK] = [0, 1, 2];
 
 /** The size of every snapshot chunk except the last. */
 export const CHUNK_BYTES = 256 * 1024;
@@ -23,6 +37,9 @@ const BLOCK_BYTES = 128 * 1024;
 
 export const headBytes = (head: Uint8Array): Uint8Array =>
   new ByteWriter(head.length + 8).u8(FORMAT).bytes(head).finish();
+
+export const sectionChunk = (name: string, chunk: Uint8Array): Uint8Array =>
+  new ByteWriter(chunk.length + 64).u8(SECTION_CHUNK).bytes(keyToBytes(name)).bytes(chunk).finish();
 
 export const partHead = (machine: MachineId): Uint8Array => new ByteWriter(8).u8(PART).u32(machine).finish();
 
@@ -106,8 +123,11 @@ export interface ReplicaSnapshot extends ReplicaSnapshotHeader {
   readonly parts: readonly MachinePart[];
 }
 
-/** Returns the decoder for the state of a machine; `undefined` to check the state and keep its bytes. */
+/** Returns the decoder for the state of a machine; `undefined` to only check the state. */
 type CreateDecoder = (machine: MachineId) => PartDecoder | undefined;
+
+/** Receives the next of a section's chunks: see `SectionData`. */
+export type OnSectionChunk = (name: string, chunk: Uint8Array) => void;
 
 /** Reads a snapshot from its chunks, however they are split. Decodes states while they arrive. */
 export class SnapshotReader {
@@ -117,8 +137,8 @@ export class SnapshotReader {
   #pending: Uint8Array[] = [];
   #pendingBytes = 0;
 
-  constructor(createDecoder: CreateDecoder) {
-    this.#parser = parse(createDecoder);
+  constructor(createDecoder: CreateDecoder, onChunk?: OnSectionChunk) {
+    this.#parser = parse(createDecoder, onChunk);
     this.#step = this.#parser.next();
   }
 
@@ -190,11 +210,15 @@ class PartHasher extends PartDecoder {
  * @throws DecoraftError `Corrupted`
  */
 export async function hashSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<readonly MachineHash[]> {
-  const reader = new SnapshotReader(() => new PartHasher());
+  const others = new Hasher128();
+  const reader = new SnapshotReader(
+    () => new PartHasher(),
+    (_name, chunk) => others.update(chunk),
+  );
   for await (const chunk of chunks) reader.push(chunk);
   const { parts, ...head } = reader.end();
   return [
-    { machine: MASTER_MACHINE, hash: new Hasher128().update(encodeHead(withoutErrorTexts(head))).digest() },
+    { machine: MASTER_MACHINE, hash: others.update(encodeHead(withoutErrorTexts(head))).digest() },
     ...parts.map(({ decoder, machine }) => ({ machine, hash: (decoder as PartHasher).hasher.digest() })),
   ];
 }
@@ -202,11 +226,17 @@ export async function hashSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<r
 type Parser<Result> = Generator<number, Result, Uint8Array>;
 
 /** Each `yield` requests a number of bytes and returns them. */
-function* parse(createDecoder: CreateDecoder): Parser<ReplicaSnapshot> {
+function* parse(createDecoder: CreateDecoder, onChunk?: OnSectionChunk): Parser<ReplicaSnapshot> {
   checkFormat(yield* byte());
   const head = decodeHead(yield* sized());
   const parts: MachinePart[] = [];
-  for (let tag = yield* byte(); tag !== END; tag = yield* byte()) {
+  let tag = yield* byte();
+  for (; tag === SECTION_CHUNK; tag = yield* byte()) {
+    const [name, chunk] = [bytesToKey(yield* sized()), yield* sized()];
+    if (!head.sections.has(name)) throw corrupted('a chunk belongs to no section');
+    onChunk?.(name, chunk);
+  }
+  for (; tag !== END; tag = yield* byte()) {
     if (tag !== PART) throw corrupted(`unexpected byte ${tag} before a machine`);
     const machine = new ByteReader(yield 4).u32() as MachineId;
     if (machine <= (parts.at(-1)?.machine ?? -1)) throw corrupted(`machine ${machine} is out of order`);
@@ -247,8 +277,7 @@ const PREFIX_BYTES = 5;
  * Converts a snapshot for a group that is restored elsewhere, without its clients. Changes the index, removes
  * subscriptions with their events, and marks all sessions as ended, so that machines release what they hold
  * for them; clients receive `SessionExpired`. Machine states are passed through unchanged. Timers stay: they
- * belong to the machines and follow log time, which continues where it was. Named subscriptions stay with
- * their events, without their consumers.
+ * belong to the machines and follow log time, which continues where it was. Each section converts itself.
  *
  * @param index The index of the restored group, at least that of the snapshot.
  * @throws DecoraftError `Corrupted`; `Unimplemented` for another format; `InvalidArgument` if `index` is too
@@ -257,6 +286,7 @@ const PREFIX_BYTES = 5;
 export async function* removeSessions(
   chunks: AsyncIterable<Uint8Array>,
   index: number,
+  sections: readonly Section[],
 ): AsyncGenerator<Uint8Array> {
   const waiting: Uint8Array[] = [];
   let bytes = 0;
@@ -273,7 +303,7 @@ export async function* removeSessions(
     if (end === undefined || bytes < end) continue;
     isHead = false;
     const read = concatBytes(waiting);
-    yield convertHead(read.subarray(PREFIX_BYTES, end), index);
+    yield convertHead(read.subarray(PREFIX_BYTES, end), index, sections);
     if (bytes > end) yield read.subarray(end);
   }
   if (isHead) throw new DecoraftError('Corrupted', 'cannot read the snapshot: it ends within its head');
@@ -289,7 +319,7 @@ function endOfHead(read: Uint8Array): number {
   );
 }
 
-function convertHead(head: Uint8Array, index: number): Uint8Array {
+function convertHead(head: Uint8Array, index: number, owners: readonly Section[]): Uint8Array {
   const before = decodeHead(head);
   if (index < before.index) {
     throw new DecoraftError(
@@ -298,14 +328,13 @@ function convertHead(head: Uint8Array, index: number): Uint8Array {
     );
   }
   const sessions = before.sessions.map(toEnded);
-  const named = (before.named ?? []).map((one) => ({ ...one, consumers: [] }));
-  const subscriptions = { topics: [], ended: [] };
-  const shard = before.shard && toRestoredShard(before.shard, index);
-  return headBytes(encodeHead({ ...before, index, sessions, subscriptions, shard, named }));
-}
-
-/** Returns the state with which the child of a split starts: nothing, at a high index. */
-export function createChildSnapshot(parent: string, index: number): Uint8Array {
-  const empty = { index, time: 0, sessions: [], subscriptions: { topics: [], ended: [] } };
-  return concatBytes([headBytes(encodeHead({ ...empty, shard: createShardState(parent) })), snapshotEnd()]);
+  const sections = new Map(
+    Array.from(before.sections, ([name, bytes]) => [
+      name,
+      getSection(owners, name).convertForRestore(bytes, index),
+    ]),
+  );
+  return headBytes(
+    encodeHead({ ...before, index, sessions, subscriptions: EMPTY_HEAD.subscriptions, sections }),
+  );
 }

@@ -1,0 +1,155 @@
+/** The state of a split in snapshots. */
+import { ByteReader, ByteWriter, concatBytes } from '../../../base/index.js';
+import {
+  type ChildGroup,
+  type Lane,
+  type MachineId,
+  readItemParts,
+  readMany,
+  writeItemParts,
+} from '../../../protocol/index.js';
+import {
+  assertUncorrupted,
+  EMPTY_HEAD,
+  encodeHead,
+  readSection,
+  type ReplicaSnapshotHeader,
+} from '../../replica/snapshot/replica-snapshot.js';
+import type { Section } from '../../replica/snapshot/sections.js';
+import { headBytes, snapshotEnd } from '../../replica/snapshot/snapshot-stream.js';
+import { type Copy, createShardState, type Cursor, type Link, type ShardState } from './shard-state.js';
+
+const NAME = 'split';
+
+/** @param getState Returns `undefined` unless the group is split. */
+export function createSplitSection(
+  getState: () => ShardState | undefined,
+  replace: (state: ShardState) => void,
+): Section {
+  return {
+    name: NAME,
+    save() {
+      const state = getState();
+      return state && { head: encode(state) };
+    },
+    decode(data, { index, sessions }) {
+      const state = data ? decode(data.head) : createShardState();
+      // Only the sessions of a child have the indexes of another log.
+      const last = state.parent === '' ? (sessions.at(-1)?.id ?? 0) : 0;
+      assertUncorrupted(last <= index, `session ${last} is out of order or above ${index}`);
+      return () => replace(state);
+    },
+    convertForRestore: (head, index) => encode(toRestored(decode(head), index)),
+  };
+}
+
+/** Returns `undefined` unless the snapshot is that of a split group. @throws DecoraftError `Corrupted` */
+export function readShardState({ sections }: ReplicaSnapshotHeader): ShardState | undefined {
+  const head = sections.get(NAME);
+  return head && readSection(NAME, () => decode(head));
+}
+
+/** Returns the state with which the child of a split starts: nothing, at a high index. */
+export function createChildSnapshot(parent: string, index: number): Uint8Array {
+  const sections = new Map([[NAME, encode(createShardState(parent))]]);
+  return concatBytes([headBytes(encodeHead({ ...EMPTY_HEAD, index, sections })), snapshotEnd()]);
+}
+
+/**
+ * Prepares the state for a group that is restored from a backup, whose neighbours may be slightly older or
+ * newer. A copy starts again, children receive the settings again, and new parts get higher numbers than any
+ * that a neighbour can have received.
+ *
+ * @param index The index of the restored group.
+ */
+function toRestored(state: ShardState, index: number): ShardState {
+  const links = state.links.map((link) => ({
+    ...link,
+    isOutdated: link.lane === 'state' && link.group !== state.parent,
+  }));
+  return { ...state, copy: state.copy && { ...state.copy, hasBegun: false }, lastNumber: index, links };
+}
+
+function encode(state: ShardState): Uint8Array {
+  const writer = new ByteWriter();
+  const { children, copy, links, purge } = state;
+  writer.text(state.parent).u8(Number(state.isImporting)).u53(state.from).u53(state.to);
+  writer.u53(state.lastSession).bytes(state.settings).u53(state.settingsIndex).u53(state.lastNumber);
+  writer.u32(children.length);
+  for (const child of children) writeChild(writer, child);
+  writer.u8(copy ? 1 : 0);
+  if (copy) writeCopy(writer, copy);
+  writeCursor(writer, purge?.cursor);
+  if (purge) writer.f64(purge.dueMs);
+  writer.u32(links.length);
+  for (const { group, incomplete, isOutdated, lane, outgoing, received } of links) {
+    writer.text(group).text(lane).u53(received).u8(Number(isOutdated));
+    writeItemParts(writeItemParts(writer, outgoing), incomplete);
+  }
+  return writer.finish();
+}
+
+/** The result shares no memory with `bytes`. */
+function decode(bytes: Uint8Array): ShardState {
+  const reader = new ByteReader(bytes);
+  return {
+    parent: reader.text(),
+    isImporting: reader.u8() === 1,
+    from: reader.u53(),
+    to: reader.u53(),
+    lastSession: reader.u53(),
+    settings: new Uint8Array(reader.bytes()),
+    settingsIndex: reader.u53(),
+    lastNumber: reader.u53(),
+    children: [...readMany(reader, () => readChild(reader))],
+    copy: reader.u8() === 1 ? readCopy(reader) : undefined,
+    purge: readPurge(reader),
+    links: [...readMany(reader, () => readLink(reader))],
+  };
+}
+
+function writeChild(writer: ByteWriter, { from, group, to }: ChildGroup): ByteWriter {
+  return writer.text(group).u53(from).u53(to);
+}
+
+function readChild(reader: ByteReader): ChildGroup {
+  return { group: reader.text(), from: reader.u53(), to: reader.u53() };
+}
+
+function writeCursor(writer: ByteWriter, cursor: Cursor | undefined): void {
+  writer.u8(cursor ? 1 : 0);
+  if (cursor) writer.u32(cursor.machine).text(cursor.after);
+}
+
+function readCursor(reader: ByteReader): Cursor | undefined {
+  return reader.u8() === 1 ? { machine: reader.u32() as MachineId, after: reader.text() } : undefined;
+}
+
+function writeCopy(writer: ByteWriter, { changed, child, cursor, hasBegun, nextKept }: Copy): void {
+  writeCursor(writeChild(writer, child).u8(Number(hasBegun)).u53(nextKept), cursor);
+  writer.u32(changed.size);
+  for (const entity of changed) writer.text(entity);
+}
+
+function readCopy(reader: ByteReader): Copy {
+  return {
+    child: readChild(reader),
+    hasBegun: reader.u8() === 1,
+    nextKept: reader.u53(),
+    cursor: readCursor(reader),
+    changed: new Set(readMany(reader, () => reader.text())),
+  };
+}
+
+function readPurge(reader: ByteReader): ShardState['purge'] {
+  const cursor = readCursor(reader);
+  return cursor && { cursor, dueMs: reader.f64() };
+}
+
+function readLink(reader: ByteReader): Link {
+  const [group, lane, received] = [reader.text(), reader.text() as Lane, reader.u53()];
+  const isOutdated = reader.u8() === 1;
+  const [outgoing, incomplete] = [readItemParts(reader), readItemParts(reader)];
+  const outgoingBytes = outgoing.reduce((sum, { bytes }) => sum + bytes.length, 0);
+  return { group, lane, received, isOutdated, outgoing, outgoingBytes, incomplete };
+}

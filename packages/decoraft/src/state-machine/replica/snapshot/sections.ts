@@ -1,0 +1,54 @@
+import { DecoraftError } from '../../../base/index.js';
+import { readSection, type ReplicaSnapshotHeader } from './replica-snapshot.js';
+
+/** The state of a feature at one index. Equal states must give equal bytes. */
+export interface SectionData {
+  /** Stored in the head of the snapshot, which is encoded at once. Keep it small. */
+  readonly head: Uint8Array;
+  /** The rest, in chunks of about 32 KiB. Later entries are applied while a snapshot reads them. */
+  readonly chunks?: Iterable<Uint8Array> | undefined;
+}
+
+export type ChunksBySection = ReadonlyMap<string, readonly Uint8Array[]>;
+
+/** Saves and restores the replicated state of a feature, under a name in every snapshot. */
+export interface Section {
+  readonly name: string;
+  /** Returns `undefined` for the initial state, which snapshots omit. */
+  save(): SectionData | undefined;
+  /**
+   * Validates a state without changing anything, and throws if it is invalid. A snapshot that is only verified
+   * comes without chunks.
+   *
+   * @returns Installs the state, after the machines and before the subscriptions. Must not throw.
+   */
+  decode(data: SectionData | undefined, snapshot: ReplicaSnapshotHeader): () => void;
+  /** Converts {@link SectionData.head} for a group that is restored from a backup, at `index`. */
+  convertForRestore(head: Uint8Array, index: number): Uint8Array;
+}
+
+/**
+ * Validates the sections of a snapshot, and returns the functions that install them.
+ *
+ * @throws DecoraftError `Corrupted`; like {@link getSection}.
+ */
+export function decodeSections(
+  sections: readonly Section[],
+  snapshot: ReplicaSnapshotHeader,
+  chunks?: ChunksBySection,
+): readonly (() => void)[] {
+  for (const name of snapshot.sections.keys()) getSection(sections, name);
+  return sections.map((section) => {
+    const head = snapshot.sections.get(section.name);
+    const data = head && { head, chunks: chunks?.get(section.name) };
+    return readSection(section.name, () => section.decode(data, snapshot));
+  });
+}
+
+/** @throws DecoraftError `SchemaMismatch` if no feature has the section: its state would be lost. */
+export function getSection(sections: readonly Section[], name: string): Section {
+  const section = sections.find((other) => other.name === name);
+  if (section) return section;
+  const message = `the snapshot has the unknown section ${JSON.stringify(name.slice(0, 40))}`;
+  throw new DecoraftError('SchemaMismatch', `${message}; use the version of Decoraft that wrote it`);
+}
