@@ -13,9 +13,9 @@ import type { Cluster } from 'decoraft/client';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
 import '../../examples/key-value/src/generated/operations.js';
 import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
-import { MemberRegistryClient } from '../../packages/decoraft/src/membership/registry/generated/member-registry.client.js';
-import '../../packages/decoraft/src/membership/registry/generated/operations.js';
-import { MemberRegistry } from '../../packages/decoraft/src/membership/registry/member-registry.machine.js';
+import { MemberRegistryClient } from '../../packages/decoraft/dist/membership/registry/generated/member-registry.client.js';
+import '../../packages/decoraft/dist/membership/registry/generated/operations.js';
+import { MemberRegistry } from '../../packages/decoraft/dist/membership/registry/member-registry.machine.js';
 import { getMedianRow } from '../support/quantiles.js';
 import { rounded } from '../support/rounded.js';
 

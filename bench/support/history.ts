@@ -3,6 +3,7 @@ import {
   encodeProposal,
   machineId,
   operationId,
+  type Proposal,
   type SessionId,
   encodeTimestampedProposal,
 } from 'decoraft/internal/protocol';
@@ -47,12 +48,13 @@ export async function writeHistory(options: HistoryOptions): Promise<void> {
   await Promise.all(logs.map((log) => bootstrapLog(log, members)));
   for (const entry of logs[0]?.entries(toIndex(1), toIndex(members.length + 1), Infinity) ?? [])
     group.apply(entry);
-  const sessionIndex = members.length + 1;
-  for (let first = sessionIndex; first <= entries;) {
+  const activation = replica.upgrades.createFirstProposal();
+  const sessionIndex = members.length + 2;
+  for (let first = sessionIndex - 1; first <= entries;) {
     // End a batch at the snapshot.
     const end = first <= snapshotAt ? snapshotAt : entries;
     const count = Math.min(ENTRIES_PER_BATCH, end - first + 1);
-    const batch = Array.from({ length: count }, (_, at) => createEntry(first + at, sessionIndex));
+    const batch = Array.from({ length: count }, (_, at) => createEntry(first + at, sessionIndex, activation));
     first += count;
     await Promise.all(logs.map((log) => log.append({ entries: batch })));
     if (first - 1 <= snapshotAt) for (const entry of batch) group.apply(entry);
@@ -85,12 +87,12 @@ function toMembers(peers: Readonly<Record<string, string>>): readonly MemberAddr
   return Object.entries(peers).map(([id, address]) => ({ id, address }));
 }
 
-function createEntry(at: Index | number, sessionIndex: number): Entry {
+function createEntry(at: Index | number, sessionIndex: number, activation: Proposal): Entry {
   const session = sessionIndex as SessionId;
   const sequence = at - sessionIndex;
   const proposal =
-    sequence === 0
-      ? encodeProposal({ kind: 'open-session', timeoutMs: SESSION_MS })
+    sequence <= 0
+      ? encodeProposal(sequence < 0 ? activation : { kind: 'open-session', timeoutMs: SESSION_MS })
       : encodeProposal({
           kind: 'command',
           origin: { session, sequence, acknowledged: sequence - 1 },

@@ -8,7 +8,8 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { cmd, defineOperations, Replica, StateMachine } from 'decoraft/internal/state-machine';
+import { cmd, defineOperations, type Replica, StateMachine } from 'decoraft/internal/state-machine';
+import { ActiveReplica } from '../../test/support/active-replica.js';
 import { getMedianRow } from '../support/quantiles.js';
 
 const RECORDS = 100_000;
@@ -56,7 +57,7 @@ function measureMethod(method: string): object {
 function createReplica(method: string): Replica {
   Object.assign(Accounts, { transactional: method !== 'none' });
   defineOperations(Accounts, TABLE);
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new ActiveReplica({ encode: encodeValue, decode: decodeValue });
   replica.register('accounts', new Accounts());
   apply(replica, { kind: 'open-session', timeoutMs: 5_000 });
   return replica;

@@ -7,13 +7,14 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type Applied, Replica, type ReplicaOptions } from 'decoraft/internal/state-machine';
-import { cmd, defineOperations, derived, event, StateMachine, sub } from 'decoraft';
+import { type Applied, type Replica, type ReplicaOptions } from 'decoraft/internal/state-machine';
+import { cmd, defineOperations, event, StateMachine, sub } from 'decoraft';
 import { deepStrictEqual } from 'node:assert';
 import { types } from 'node:util';
 import { describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../support/active-replica.js';
 import { seeds } from '../support/seeds.js';
-import { NEVER, Plain, Reference, STEPS, TABLE, VARIANTS } from './transactions/machines.js';
+import { NEVER, Plain, Reference, STEPS, VARIANTS } from './transactions/machines.js';
 
 describe('a command that throws changes nothing', () => {
   // Each machine throws at 16 steps: 960 cases, and 10,560 with DECORAFT_TEST_SCALE=11.
@@ -218,7 +219,7 @@ function findProxies(machine: StateMachine): readonly unknown[] {
 }
 
 function createReplica(machine: StateMachine, options?: ReplicaOptions): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue }, options);
+  const replica = new ActiveReplica({ encode: encodeValue, decode: decodeValue }, options);
   replica.register('machine', machine);
   return replica;
 }

@@ -302,7 +302,9 @@ describe('many subscriptions', () => {
     await book(...texts);
     const { replica } = getLifecycle(cluster.node(await cluster.leader()));
     const [expected, view] = [replica.snapshot(), replica.view()];
-    expect(decodeSnapshotHead(expected.subarray(0, 10_000)).subscriptions.named).toHaveLength(2);
+    expect([...decodeSnapshotHead(expected.subarray(0, 10_000)).sections.keys()]).toEqual([
+      'named subscriptions',
+    ]);
     await cluster.during(subscribe(ledger, 'audit').delete());
     for (let left = 12; left > 0; left--) await book('later');
     expect(Buffer.concat([...view.chunksNow()]).equals(expected)).toBe(true);

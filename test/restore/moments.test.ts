@@ -95,7 +95,7 @@ describe('a restore', () => {
         yield states.get(index)!.snapshot;
       }
       // Apart from its index and its ended sessions, the restored state has the same bytes.
-      const live = await hash(removeSessions(readLive(), main.index));
+      const live = await hash(removeSessions(readLive(), main.index, []));
       expect({ index: main.sourceIndex, hash: await hashDirectory(directory) }).toEqual({
         index,
         hash: live,

@@ -27,7 +27,7 @@ import {
   serviceId,
   webSocketDialer,
 } from 'decoraft/internal/rpc';
-import { getOperations, getRoles, Replica } from 'decoraft/internal/state-machine';
+import { getOperations, getRoles } from 'decoraft/internal/state-machine';
 import { cmd, DecoraftError, defineOperations } from 'decoraft';
 import { ConfigurationClient } from 'decoraft/client';
 import { Member, Observer } from 'decoraft/membership';
@@ -38,6 +38,7 @@ import { rmSync, statSync } from 'node:fs';
 import { connect as connectSocket, createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { ActiveReplica } from '../support/active-replica.js';
 import { freePeers, until } from '../support/node-process.js';
 import { Workspace } from '../../packages/cli/test/command.js';
 import { encodeMessage } from '../../packages/decoraft/dist/host/peers/raft-messages.js';
@@ -483,7 +484,7 @@ it('the session of a revoked principal ends long before the timeout that it chos
 });
 
 it('authorize receives byte arguments as the command does, not as views of the request', () => {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new ActiveReplica({ encode: encodeValue, decode: decodeValue });
   const map = new ReplicatedMap();
   replica.register('map', map);
   const { operations, types } = getOperations(map);
@@ -494,10 +495,12 @@ it('authorize receives byte arguments as the command does, not as views of the r
   const args = encode(['key', Uint8Array.of(1, 2), undefined])!;
   let seen: unknown;
   replica.checker.check(
-    'cmd',
     { machine: machineId('map'), operation: operationId('set'), args },
-    (_access, _call, readArguments) => {
-      seen = new Uint8Array((readArguments()[1] as Uint8Array).buffer);
+    {
+      kind: 'cmd',
+      checkAccess: (_access, _call, readArguments) => {
+        seen = new Uint8Array((readArguments()[1] as Uint8Array).buffer);
+      },
     },
   );
   expect(seen).toEqual(Uint8Array.of(1, 2));
@@ -526,7 +529,7 @@ it('ready-made machines for backends refuse the token of a user', () => {
 describe('principals', () => {
   it('of timers and sessions survive a snapshot, and replicas refuse foreign sessions', () => {
     const [first, restored] = [0, 1].map(() => {
-      const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+      const replica = new ActiveReplica({ encode: encodeValue, decode: decodeValue });
       const vault = new Vault();
       replica.register('vault', vault);
       const apply = (time: number, proposal: Proposal, principal = ADA) =>

@@ -112,6 +112,14 @@ const FURTHER_ENTRIES = new Set([
  * do not import each other. The files directly in the layer come last.
  */
 const FOLDERS: Readonly<Record<string, readonly string[]>> = {
+  // The core, up to `replica`, imports no feature.
+  'state-machine': [
+    'api',
+    'state',
+    'replica',
+    'features/keys features/entities',
+    'features/checks features/named features/space features/split',
+  ],
   client: ['connection', 'commands', 'reads', 'events'],
   collections: [
     'support',

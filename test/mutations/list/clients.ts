@@ -63,7 +63,7 @@ export const CLIENTS: readonly Mutation[] = [
     name: 'log time goes backwards under a new leader',
     point: 'C40',
     theme: 'snapshots',
-    file: 'packages/decoraft/src/state-machine/replica.ts',
+    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
     find: 'if (time > this.#time && Number.isFinite(time)) this.#time = time;',
     replace: 'if (Number.isFinite(time)) this.#time = time;',
   },

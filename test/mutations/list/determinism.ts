@@ -22,7 +22,7 @@ export const DETERMINISM: readonly Mutation[] = [
     name: 'an entry is applied twice after a restart',
     point: 'C46',
     theme: 'snapshots',
-    file: 'packages/decoraft/src/state-machine/replica.ts',
+    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
     find: '    this.#applied = index;\n    this.#started = undefined;\n',
     replace: '    this.#applied = Math.max(0, index - 1);\n    this.#started = undefined;\n',
   },

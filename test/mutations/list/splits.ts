@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-const SHARD = 'packages/decoraft/src/state-machine/shard';
+const SHARD = 'packages/decoraft/src/state-machine/features/split';
 
 /** Splits of placed groups. They must keep the guarantees of one group: C39 to C41, C50. */
 export const SPLITS: readonly Mutation[] = [
@@ -9,7 +9,7 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C39',
     theme: 'hand-overs',
     file: 'packages/decoraft/src/state-machine/features/entities/entity-store.ts',
-    find: '    this.#options.shard.noteChange(this.machine.id, key);\n',
+    find: '    this.#options.ownership.noteChange(this.machine.id, key);\n',
     replace: '',
   },
   {
@@ -49,7 +49,7 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C39',
     theme: 'hand-overs',
     file: `${SHARD}/messages.ts`,
-    find: ' shard.send(child.group, this.#toItem(timer, slot));',
+    find: ' this.#shard.send(child.group, this.#toItem(timer, slot));',
     replace: ' void child;',
   },
   {
@@ -65,7 +65,7 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C48',
     theme: 'hand-overs',
     file: `${SHARD}/split.ts`,
-    find: '      advanceTime(item.timeMs);\n',
+    find: '      this.#replica.advanceTime(item.timeMs);\n',
     replace: '',
   },
   {
@@ -80,8 +80,8 @@ export const SPLITS: readonly Mutation[] = [
     name: 'the parent accepts a subscription to a key that has moved',
     point: 'C41',
     theme: 'hand-overs',
-    file: 'packages/decoraft/src/state-machine/replica.ts',
-    find: '      if (event.entities) this.shard.assertHolds(parameters[0] as string);\n',
+    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
+    find: '      if (event.instances.keys) this.features.ownership.assertHolds(parameters[0] as string);\n',
     replace: '',
   },
   {
@@ -89,7 +89,7 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C41',
     theme: 'hand-overs',
     file: `${SHARD}/split.ts`,
-    find: '    machines.invalidateLiveQueries();\n',
+    find: '    live.invalidateAll();\n',
     replace: '',
   },
   {
@@ -97,22 +97,22 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C41',
     theme: 'hand-overs',
     file: `${SHARD}/root.ts`,
-    find: "shard.send(shard.state.parent, item, 'events')",
+    find: "this.#shard.send(this.#shard.state.parent, item, 'events')",
     replace: 'undefined',
   },
   {
     name: 'the end of a session does not reach the children',
     point: 'C40',
     theme: 'hand-overs',
-    file: 'packages/decoraft/src/state-machine/replica.ts',
-    find: '      this.exchange.root.sessionRemoved(session.id);\n',
+    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
+    find: '      for (const feature of this.features.all) feature.sessionRemoved?.(session.id);\n',
     replace: '',
   },
   {
     name: 'a snapshot omits the position in the queue from a neighbour',
     point: 'C50',
     theme: 'hand-overs',
-    file: `${SHARD}/shard-state.ts`,
+    file: `${SHARD}/split-section.ts`,
     find: '{ group, lane, received, isOutdated,',
     replace: '{ group, lane, received: 0, isOutdated,',
   },
@@ -130,7 +130,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/split/scenarios.test.ts',
     title: 'if their sender moves while many of them are pending',
     point: 'C39',
-    file: 'packages/decoraft/src/state-machine/shard/split.ts',
+    file: 'packages/decoraft/src/state-machine/features/split/split.ts',
     find: '    this.#messages.sendPending(child);\n',
     replace: '',
   },

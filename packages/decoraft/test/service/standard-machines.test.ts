@@ -16,9 +16,13 @@ import { getOperations } from '../../src/state-machine/index.js';
 const MEMBERS: readonly GroupMember[] = [{ id: 'a', address: 'h:1', role: 'voter' }];
 
 function machine(id: number, name: string): KnownMachine {
-  const instance = new Master(() => []);
-  const { operations } = getOperations(instance);
-  return { id: id as MachineId, name, instance, operations: new Map(operations.map((one) => [one.id, one])) };
+  const table = getOperations(new Master(() => []));
+  return {
+    id: id as MachineId,
+    name,
+    table,
+    operations: new Map(table.operations.map((one) => [one.id, one])),
+  };
 }
 
 /** A group with sessions 10, 20, 30, … of which the one with `lostId` has ended. */
@@ -37,8 +41,8 @@ function createGroup(sessions: number, lostId = 0): KnownGroup {
       machines: { registered: () => [known] },
       sessions: { alive: () => all.filter(({ timeoutMs }) => timeoutMs > 0), ofPrincipal: () => [] },
       limits: { current: DEFAULT_GROUP_LIMITS },
+      named: { list: () => [] },
       subscriptions: {
-        named: { list: () => [] },
         ofSession: (session) => (session === 10 ? [{ pendingCount: 2 }, { pendingCount: 3 }] : []),
         counts: (session) =>
           session === 20

@@ -1,3 +1,4 @@
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   type Outcome,
@@ -12,7 +13,7 @@ import {
   defineOperations,
   event,
   qry,
-  Replica,
+  type Replica,
   StateMachine,
   sub,
 } from '../../src/state-machine/index.js';
@@ -118,7 +119,7 @@ defineOperations(
 );
 
 export function alarmReplica(...names: readonly string[]): Replica {
-  const replica = new Replica(jsonCodec);
+  const replica = new ActiveReplica(jsonCodec);
   for (const name of names.length > 0 ? names : ['alarm']) replica.register(name, new Alarm());
   return replica;
 }

@@ -1,11 +1,12 @@
 import { expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
   type Proposal,
   type SessionId,
 } from '../../src/protocol/index.js';
-import { cmd, defineOperations, Replica, StateMachine } from '../../src/state-machine/index.js';
+import { cmd, defineOperations, StateMachine } from '../../src/state-machine/index.js';
 import { call, createTable, jsonCodec } from './fixtures.js';
 
 class Dice extends StateMachine {
@@ -38,7 +39,7 @@ const createBatch = (index: number, sequence: number, name = 'roll') =>
 
 function start() {
   const dice = new Dice();
-  const replica = new Replica(jsonCodec);
+  const replica = new ActiveReplica(jsonCodec);
   replica.register('dice', dice);
   replica.apply(toEntry(1, { kind: 'open-session', timeoutMs: 5_000 }));
   return { dice, replica };
@@ -82,5 +83,5 @@ it.each<Proposal>([
   expect([replica.appliedIndex, replica.visibleIndex, dice.rolls.length]).toEqual([2, 3, 1]);
   expect(replica.snapshot()).toEqual(whole.snapshot());
   expect(replica.apply(entry, () => true)).toEqual(expected);
-  expect(replica.checks.takeView(3)?.index).toBe(whole.takeCheck(3)?.index);
+  expect(replica.checks.takeView(3)?.index).toBe(whole.checks.takeView(3)?.index);
 });

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import { contextVariable, CALL_METADATA, IS_LEADER } from '../../src/base/index.js';
 import {
   encodeProposal,
@@ -6,7 +7,7 @@ import {
   type SessionId,
   encodeTimestampedProposal,
 } from '../../src/protocol/index.js';
-import { cmd, defineOperations, qry, Replica, StateMachine } from '../../src/state-machine/index.js';
+import { cmd, defineOperations, qry, type Replica, StateMachine } from '../../src/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 
 const DEPTH = contextVariable(0, 'DEPTH');
@@ -34,7 +35,7 @@ defineOperations(
 );
 
 function curious(): { readonly replica: Replica; readonly machine: BindingReader } {
-  const [replica, machine] = [new Replica(jsonCodec), new BindingReader()];
+  const [replica, machine] = [new ActiveReplica(jsonCodec), new BindingReader()];
   replica.register('curious', machine);
   replica.apply({
     index: 1,

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   type Proposal,
@@ -9,7 +10,7 @@ import {
   cmd,
   type CommandContext,
   defineOperations,
-  Replica,
+  type Replica,
   StateMachine,
 } from '../../src/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
@@ -29,7 +30,7 @@ class ContextRecorder extends StateMachine {
 defineOperations(ContextRecorder, createTable('ContextRecorder', { look: ['cmd'] }));
 
 function createReplica(recorder: ContextRecorder): Replica {
-  const replica = new Replica(jsonCodec);
+  const replica = new ActiveReplica(jsonCodec);
   replica.register('witness', recorder);
   return replica;
 }

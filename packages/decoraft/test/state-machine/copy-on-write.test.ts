@@ -1,9 +1,10 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import { scaled } from '../../../../test/support/seeds.js';
 import { concatBytes, seededRandom } from '../../src/base/index.js';
 import type { Proposal, SessionId } from '../../src/protocol/index.js';
-import { cmd, defineOperations, Replica, StateMachine } from '../../src/state-machine/index.js';
+import { cmd, defineOperations, type Replica, StateMachine } from '../../src/state-machine/index.js';
 import { decodeState, StateDecoder } from '../../src/state-machine/state/decoder.js';
 import { encodeState, StateEncoder } from '../../src/state-machine/state/encoder.js';
 import { decodePart, PartDecoder } from '../../src/state-machine/state/part-decoder.js';
@@ -102,7 +103,7 @@ describe('a view of a machine', () => {
   for (const machine of [Changing, Unobserved, Shallow]) defineOperations(machine, table);
 
   function start(machine: Changing): { replica: Replica; change: (seed: number) => void } {
-    const replica = new Replica(jsonCodec);
+    const replica = new ActiveReplica(jsonCodec);
     replica.register('things', machine);
     const log: Proposal[] = [{ kind: 'open-session', timeoutMs: 5_000 }];
     applyTo(replica, log, 0);

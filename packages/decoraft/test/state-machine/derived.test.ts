@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import { cmd, defineOperations, derived, Replica, StateMachine } from '../../src/state-machine/index.js';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { cmd, defineOperations, derived, StateMachine } from '../../src/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
 
 type MachineClass<Instance> = new () => Instance;
@@ -9,7 +10,7 @@ function register<Instance extends StateMachine>(
   table = createTable('Things', {}),
 ) {
   defineOperations(machine, table);
-  const replica = new Replica(jsonCodec);
+  const replica = new ActiveReplica(jsonCodec);
   const instance = new machine();
   replica.register('things', instance);
   return { replica, instance };
@@ -65,15 +66,24 @@ describe('a derived field', () => {
     expect(used.instance.cache).toBe(cache);
   });
 
-  it('may have been a state field earlier: old snapshots can be restored', () => {
+  it('may have been a state field in the previous version', () => {
     class Earlier extends StateMachine {
       owners = new Map([['a', 'ann']]);
       byOwner = 'stale';
       total = -1;
       cache = 'stale';
     }
-    const target = register(Index);
-    target.replica.restore(register(Earlier).replica.snapshot());
+    class Later extends Index {
+      static override readonly version = 2;
+      override previous(): StateMachine {
+        return new Earlier();
+      }
+    }
+    const earlier = register(Earlier).replica.snapshot();
+    const target = register(Later);
+    const { upgrades } = target.replica;
+    target.replica.restore(earlier);
+    upgrades.activate({ ...upgrades.createFirstProposal(), onlyFirst: false }, 0);
     expect(target.instance.byOwner).toEqual(new Map([['ann', ['a']]]));
     expect(target.instance.total).toBe(1);
     expect(target.instance.cache).toBeInstanceOf(WeakMap);

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -14,7 +15,7 @@ import {
   event,
   type NondeterministicCommand,
   qry,
-  Replica,
+  type Replica,
   StateMachine,
   sub,
 } from '../../src/state-machine/index.js';
@@ -199,7 +200,7 @@ class Run {
     readonly machine: StateMachine,
     readonly codec = jsonCodec,
   ) {
-    this.replica = new Replica(codec, { onNondeterminism: (differed) => this.found.push(differed) });
+    this.replica = new ActiveReplica(codec, { onNondeterminism: (differed) => this.found.push(differed) });
     this.replica.register('machine', machine);
     this.apply({ kind: 'open-session', timeoutMs: 5_000 });
   }

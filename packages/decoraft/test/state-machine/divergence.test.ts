@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   machineId,
@@ -6,7 +7,7 @@ import {
   type SessionId,
   encodeTimestampedProposal,
 } from '../../src/protocol/index.js';
-import { type Applied, type DivergenceFound, Replica } from '../../src/state-machine/index.js';
+import { type Applied, type DivergenceFound, type Replica } from '../../src/state-machine/index.js';
 import { call, jsonCodec } from './fixtures.js';
 import { Ledger, Shelf } from './ledger.js';
 
@@ -22,7 +23,7 @@ class Group {
   }
 
   #start(node: string): Replica {
-    const replica = new Replica(jsonCodec);
+    const replica = new ActiveReplica(jsonCodec);
     const ledger = new Ledger();
     this.ledgers.set(node, ledger);
     replica.register('ledger', ledger);
@@ -54,7 +55,7 @@ class Group {
 
   /** Logs the hashes of `node` at `index`. Returns the divergences that each replica reports. */
   report(node: string, index: number): readonly (readonly DivergenceFound[])[] {
-    const hashes = this.replicas.get(node)?.takeCheck(index)?.hashesNow() ?? [];
+    const hashes = this.replicas.get(node)?.checks.takeView(index)?.hashesNow() ?? [];
     return this.apply({ kind: 'state-hashes', node, index, hashes }).map(({ effects = [] }) =>
       effects.filter(({ kind }) => kind === 'diverged').map((effect) => effect as DivergenceFound),
     );
@@ -74,9 +75,9 @@ describe('replicas compare their states through the log', () => {
       expect(outcome.kind).toBe('value');
     }
     group.pay(2);
-    expect(before.takeCheck(index + 1)).toBeUndefined();
-    expect(before.takeCheck(index)?.index).toBe(index);
-    expect(before.takeCheck(index)).toBeUndefined();
+    expect(before.checks.takeView(index + 1)).toBeUndefined();
+    expect(before.checks.takeView(index)?.index).toBe(index);
+    expect(before.checks.takeView(index)).toBeUndefined();
   });
 
   it('equal states report nothing, in whatever order hashes arrive', () => {
@@ -142,8 +143,8 @@ describe('replicas compare their states through the log', () => {
     const index = group.check();
     for (const node of ['a', 'b']) group.report(node, index);
     const late = group.replicas.get('c')!;
-    const hashes = late.takeCheck(index)!.hashesNow();
-    const restored = new Replica(jsonCodec);
+    const hashes = late.checks.takeView(index)!.hashesNow();
+    const restored = new ActiveReplica(jsonCodec);
     restored.register('ledger', new Ledger());
     restored.register('shelf', new Shelf());
     restored.restore(group.replicas.get('a')!.snapshot());
@@ -174,7 +175,7 @@ describe('replicas compare their states through the log', () => {
   it('a machine missing on one node is compared among the others', () => {
     const group = new Group(['a', 'b', 'c']);
     const index = group.check();
-    const hashes = group.replicas.get('a')!.takeCheck(index)!.hashesNow();
+    const hashes = group.replicas.get('a')!.checks.takeView(index)!.hashesNow();
     const known = hashes.filter(({ machine }) => machine !== machineId('shelf'));
     const unknown = [...hashes, { machine: machineId('new'), hash: 'x' }];
     const report = (node: string, reported: typeof hashes) =>
@@ -207,7 +208,7 @@ describe('replicas compare their states through the log', () => {
     Object.assign(group.ledgers.get('a')!, { note: () => 1 });
     const [corrupted, intact] = group.apply({ kind: 'state-check', nodes: group.nodes });
     expect(corrupted).toEqual(intact);
-    expect(group.replicas.get('a')!.takeCheck(group.index)).toBeUndefined();
+    expect(group.replicas.get('a')!.checks.takeView(group.index)).toBeUndefined();
     group.pay(1);
   });
 });

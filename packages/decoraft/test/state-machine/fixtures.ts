@@ -9,6 +9,7 @@ import {
 } from '../../src/protocol/index.js';
 import type { ValueCodec } from '../../src/state-machine/index.js';
 import {
+  EMPTY_HEAD,
   encodeHead,
   type ReplicaSnapshotHeader,
 } from '../../src/state-machine/replica/snapshot/replica-snapshot.js';
@@ -51,13 +52,13 @@ export function call(machine: string, operation: string, ...args: unknown[]) {
   };
 }
 
-export interface Image extends ReplicaSnapshotHeader {
+export interface Image extends Partial<ReplicaSnapshotHeader> {
   readonly parts: readonly { readonly machine: MachineId; readonly state: Uint8Array }[];
 }
 
 /** Encodes a snapshot, including invalid ones that no replica would write. */
 export function encodeImage({ parts, ...head }: Image): Uint8Array {
-  const pieces = [headBytes(encodeHead(head))];
+  const pieces = [headBytes(encodeHead({ ...EMPTY_HEAD, ...head }))];
   for (const { machine, state } of parts) {
     const blocks = new BlockWriter();
     pieces.push(partHead(machine), ...blocks.add(state), ...blocks.end());

@@ -1,4 +1,5 @@
 import fc from 'fast-check';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   machineId,
@@ -13,7 +14,7 @@ import {
   defineOperations,
   event,
   qry,
-  Replica,
+  type Replica,
   type ReplicaOptions,
   StateMachine,
   sub,
@@ -116,7 +117,7 @@ export class Shelf extends StateMachine {
 defineOperations(Shelf, createTable('Shelf', { put: ['cmd', text] }));
 
 export function createReplica(options?: ReplicaOptions): Replica {
-  const replica = new Replica(jsonCodec, options);
+  const replica = new ActiveReplica(jsonCodec, options);
   replica.register('ledger', new Ledger());
   replica.register('shelf', new Shelf());
   return replica;

@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import { seededRandom } from '../../src/base/index.js';
 import {
   type Call,
@@ -8,7 +9,7 @@ import {
   type Proposal,
   type SessionId,
 } from '../../src/protocol/index.js';
-import { cmd, defineOperations, qry, Replica, StateMachine } from '../../src/state-machine/index.js';
+import { cmd, defineOperations, qry, StateMachine } from '../../src/state-machine/index.js';
 import { call, createTable, jsonCodec } from './fixtures.js';
 import { activate, applyAll, createReplica } from './versions/agreeing.js';
 import { FirstLedger, SecondLedger } from './versions/ledgers.js';
@@ -115,7 +116,7 @@ for (const each of CLASSES) {
 
 /** A replica with live queries, and one without. */
 function start(Machine: typeof Program) {
-  const [watched, plain] = [new Replica(jsonCodec), new Replica(jsonCodec)];
+  const [watched, plain] = [new ActiveReplica(jsonCodec), new ActiveReplica(jsonCodec)];
   for (const replica of [watched, plain]) replica.register('m', new Machine());
   const valid = new Map<Call, Outcome>();
   let sequence = 1;
@@ -180,7 +181,7 @@ it('equal calls share a result, and an upgrade notifies those that still watch i
   const replica = createReplica(new SecondLedger());
   applyAll(replica, [activate(new FirstLedger(), true)]);
   const [kept, removed] = [vi.fn<() => void>(), vi.fn<() => void>()];
-  const result = replica.machines.watch(call('ledger', 'sum'), kept);
+  const result = replica.queries.watch(call('ledger', 'sum'), kept);
   expect(replica.watch(call('ledger', 'sum'), removed)).toBe(result);
   if ('unwatch' in result) result.unwatch(removed);
   applyAll(replica, [activate(new SecondLedger())]);

@@ -1,6 +1,14 @@
 import { describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import type { OperationTable } from '../../src/protocol/index.js';
-import { cmd, defineOperations, event, Replica, StateMachine, sub } from '../../src/state-machine/index.js';
+import {
+  cmd,
+  defineOperations,
+  event,
+  type Replica,
+  StateMachine,
+  sub,
+} from '../../src/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
 
 type MachineClass = new () => StateMachine;
@@ -9,7 +17,7 @@ const EMPTY: OperationTable = createTable('Things', {});
 
 function register(machine: MachineClass, table = EMPTY): { replica: Replica; instance: StateMachine } {
   defineOperations(machine, table);
-  const replica = new Replica(jsonCodec);
+  const replica = new ActiveReplica(jsonCodec);
   const instance = new machine();
   replica.register('things', instance);
   return { replica, instance };
@@ -285,7 +293,7 @@ describe("a machine's own snapshot and restore", () => {
     (source.instance as Fields).one = 5;
     source.replica.skip(1);
     defineOperations(Derived, EMPTY);
-    const replica = new Replica(jsonCodec);
+    const replica = new ActiveReplica(jsonCodec);
     replica.register('things', new Derived());
     replica.restore(source.replica.snapshot());
     expect(seen).toEqual([5, 1]);

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import {
   CONFIGURATION_NAME,
   MASTER_NAME,
@@ -14,7 +15,7 @@ import {
   derived,
   event,
   qry,
-  Replica,
+  type Replica,
   selectEvent,
   StateMachine,
   sub,
@@ -111,7 +112,7 @@ describe('a built-in machine', () => {
       }
     }
     defineOperations(Writer, createTable('Writer', { seen: ['qry'] }));
-    const frozen = new Replica(jsonCodec, { verifyQueries: true });
+    const frozen = new ActiveReplica(jsonCodec, { verifyQueries: true });
     frozen.machines.registerBuiltIn(CONFIGURATION_NAME, new Writer());
     const question = call(CONFIGURATION_NAME, 'seen');
     expect(frozen.query(question)).toMatchObject({ kind: 'error', code: 'CommandRejected' });
@@ -128,7 +129,7 @@ describe('a built-in machine', () => {
   it.each([MASTER_NAME, CONFIGURATION_NAME])('has a name that users cannot register: %s', (name) => {
     const message = `machine ${name} has the same ID as a built-in machine`;
     expect(() => replica.register(name, new Ledger())).toThrow(message);
-    expect(() => new Replica(jsonCodec).register(name, new Ledger())).toThrow(message);
+    expect(() => new ActiveReplica(jsonCodec).register(name, new Ledger())).toThrow(message);
   });
 });
 
@@ -142,7 +143,7 @@ describe('subscriptions', () => {
     });
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
-        const { subscriptions } = new Replica(jsonCodec);
+        const { subscriptions } = new ActiveReplica(jsonCodec);
         const naive = new Map<number, { session: number; event: number }>();
         for (const [at, { event: operation, kind, parameter, session }] of steps.entries()) {
           const owner = session as SessionId;

@@ -1,12 +1,13 @@
 import { describe, expect, it } from 'vitest';
-import { defineOperations, derived, Replica, StateMachine } from '../../src/state-machine/index.js';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { defineOperations, derived, StateMachine } from '../../src/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
 
 type MachineClass = new () => StateMachine;
 
 function register(machine: MachineClass): void {
   defineOperations(machine, createTable('Things', {}));
-  new Replica(jsonCodec).register('things', new machine());
+  new ActiveReplica(jsonCodec).register('things', new machine());
 }
 
 /** Evaluates a class from its source, as an engine without our compiler would see it. */

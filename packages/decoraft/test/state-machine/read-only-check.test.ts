@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import {
   cmd,
   defineOperations,
   derived,
   qry,
-  Replica,
   type ReplicaOptions,
   StateMachine,
 } from '../../src/state-machine/index.js';
@@ -99,7 +99,7 @@ function helper(map: Map<string, unknown>): void {
 defineOperations(Shelf, createTable('Shelf', { put: ['cmd', { kind: 'string' }], ...SIGNATURES }));
 
 function shelf(options: ReplicaOptions = { verifyQueries: true }) {
-  const replica = new Replica(jsonCodec, options);
+  const replica = new ActiveReplica(jsonCodec, options);
   replica.register('shelf', new Shelf());
   const query = (name: string) => {
     const outcome = replica.query(call('shelf', name));
@@ -169,7 +169,7 @@ class Large extends StateMachine {
 defineOperations(Large, createTable('Large', { deep: ['qry'], shallow: ['qry'] }));
 
 function queryLarge(bytes: number, name: string, times: number): readonly string[] {
-  const replica = new Replica(jsonCodec, { verifyQueries: true });
+  const replica = new ActiveReplica(jsonCodec, { verifyQueries: true });
   replica.register('large', new Large(bytes));
   return Array.from({ length: times }, () => {
     const outcome = replica.query(call('large', name));

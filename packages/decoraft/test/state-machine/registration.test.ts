@@ -1,17 +1,10 @@
 import { describe, expect, it } from 'vitest';
-import {
-  cmd,
-  defineOperations,
-  event,
-  qry,
-  Replica,
-  StateMachine,
-  sub,
-} from '../../src/state-machine/index.js';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { cmd, defineOperations, event, qry, StateMachine, sub } from '../../src/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
 
 function register(machine: StateMachine, name = 'things'): void {
-  new Replica(jsonCodec).register(name, machine);
+  new ActiveReplica(jsonCodec).register(name, machine);
 }
 
 class Sound extends StateMachine {
@@ -29,7 +22,7 @@ defineOperations(
 
 describe('a machine', () => {
   it('that is valid can be registered under several names', () => {
-    const replica = new Replica(jsonCodec);
+    const replica = new ActiveReplica(jsonCodec);
     replica.register('one', new Sound());
     replica.register('two', new Sound());
   });
@@ -119,7 +112,7 @@ describe('registration reports mistakes by class and member', () => {
   });
 
   it('two machines with the same ID', () => {
-    const replica = new Replica(jsonCodec);
+    const replica = new ActiveReplica(jsonCodec);
     replica.register('one', new Sound());
     expect(() => replica.register('one', new Sound())).toThrow('a machine named one is already registered');
   });

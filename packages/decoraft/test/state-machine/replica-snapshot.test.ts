@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import { scaled } from '../../../../test/support/seeds.js';
 import { DecoraftError, SequenceMap } from '../../src/base/index.js';
 import {
@@ -11,7 +12,7 @@ import {
   type SessionId,
   type SubscriptionId,
 } from '../../src/protocol/index.js';
-import { Replica } from '../../src/state-machine/index.js';
+import type { Replica } from '../../src/state-machine/index.js';
 import type { Session } from '../../src/state-machine/replica/sessions.js';
 import type { TopicSnapshot } from '../../src/state-machine/replica/events/topic.js';
 import { call, encodeImage, jsonCodec } from './fixtures.js';
@@ -36,7 +37,15 @@ const pay = (sequence: number, amount: number, acknowledged = 0): Proposal => ({
 function replied(...sequences: readonly number[]): Session {
   const outcome = { kind: 'value', value: new Uint8Array(0) } as const;
   const replies = new SequenceMap(sequences.map((sequence) => [sequence, { index: 0, term: 0, outcome }]));
-  return { id: session, timeoutMs: 0, acknowledged: 0, lastApplied: 0, replies, replyBytes: 0 };
+  return {
+    id: session,
+    timeoutMs: 0,
+    acknowledged: 0,
+    releasedBy: 0,
+    lastApplied: 0,
+    replies,
+    replyBytes: 0,
+  };
 }
 
 function buildReplica(log: readonly Proposal[]): Replica {
@@ -87,12 +96,11 @@ describe('a snapshot', () => {
   it('is not retained: its bytes may be reused', () => {
     const log = [open, subscribe(1, 'ann'), pay(2, 5), pay(3, 7)];
     const source = buildReplica(log);
-    for (const replica of [createReplica(), new Replica(jsonCodec)]) {
-      const image = source.snapshot().slice();
-      replica.restore(image);
-      image.fill(0xff);
-      expect(replica.snapshot()).toEqual(source.snapshot());
-    }
+    const replica = createReplica();
+    const image = source.snapshot().slice();
+    replica.restore(image);
+    image.fill(0xff);
+    expect(replica.snapshot()).toEqual(source.snapshot());
   });
 
   it('has a valid time, whatever an entry contained', () => {
@@ -175,34 +183,25 @@ describe('machines, across a restore', () => {
     { kind: 'command', origin: origin(2), calls: [call('shelf', 'put', 'cup')] } as Proposal,
   ];
 
-  it('the state of an unregistered machine is kept until it is registered, and included in the next snapshot', () => {
-    const source = buildReplica(log);
-    const bare = restored(source.snapshot(), new Replica(jsonCodec));
-    expect(bare.snapshot()).toEqual(source.snapshot());
-    const ledger = new Ledger();
-    bare.register('ledger', ledger);
-    expect(ledger.total).toBe(5n);
-    expect(bare.snapshot()).toEqual(source.snapshot());
-    const shelf = new Shelf();
-    bare.register('shelf', shelf);
-    expect(shelf.count).toBe(1);
-    const next: readonly Proposal[] = [...log, pay(3, 1)];
-    expect(applyTo(bare, next, 3)).toEqual(applyTo(source, next, 3));
-    expect(bare.stateHash()).toBe(source.stateHash());
+  it('a snapshot with a machine that is not registered is refused', () => {
+    const bare = new ActiveReplica(jsonCodec);
+    expect(() => bare.restore(buildReplica(log).snapshot())).toThrow('this build does not register it');
+    expect(bare.appliedIndex).toBe(0);
   });
 
   it('a machine missing from the snapshot is reset', () => {
-    const source = new Replica(jsonCodec);
+    const source = new ActiveReplica(jsonCodec);
     for (const index of [1, 2, 3, 4]) source.skip(index);
     const used = buildReplica(log);
     used.restore(source.snapshot());
+    used.upgrades.activate(used.upgrades.createFirstProposal(), 4);
     const fresh = createReplica();
     for (const index of [1, 2, 3, 4]) fresh.skip(index);
     expect(used.snapshot()).toEqual(fresh.snapshot());
   });
 
   it('the order of registration does not matter', () => {
-    const other = new Replica(jsonCodec);
+    const other = new ActiveReplica(jsonCodec);
     other.register('shelf', new Shelf());
     other.register('ledger', new Ledger());
     expect(other.stateHash()).toBe(createReplica().stateHash());
@@ -223,7 +222,7 @@ describe('the hash of a state', () => {
 
   it('reveals a state change made outside of commands', () => {
     const ledger = new Ledger();
-    const replica = new Replica(jsonCodec);
+    const replica = new ActiveReplica(jsonCodec);
     replica.register('ledger', ledger);
     const before = replica.stateHash();
     ledger.digest[3] = 1;
@@ -264,7 +263,7 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
           replica.restore(bytes);
         } catch (thrown) {
           expect(thrown).toBeInstanceOf(DecoraftError);
-          expect((thrown as DecoraftError).code).toMatch(/Corrupted|Internal/);
+          expect((thrown as DecoraftError).code).toMatch(/Corrupted|Internal|SchemaMismatch/);
           return;
         }
         expect(restored(replica.snapshot()).snapshot()).toEqual(replica.snapshot());
@@ -275,8 +274,8 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
     );
   });
 
-  it.each([1, 2, 3, 5])('format %i', (format) => {
-    expect(() => held.restore(image.with(0, format))).toThrow(`format ${format} is not supported, only 4`);
+  it.each([1, 2, 3, 4, 6])('format %i', (format) => {
+    expect(() => held.restore(image.with(0, format))).toThrow(`format ${format} is not supported, only 5`);
     expect(held.snapshot()).toEqual(before);
   });
 
@@ -297,14 +296,21 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
     expect(replica.snapshot()).toEqual(young);
   });
 
-  it('a broken state of a machine, registered or not, by its name or id', () => {
+  it('a broken state of a machine, by its name', () => {
     const parts = [{ machine: machineId('ledger'), state: Uint8Array.of(99) }];
-    const broken = encodeImage({ index: 2, time: 1, sessions: [], subscriptions: noSubscriptions, parts });
+    const broken = encodeImage({ index: 2, activated: held.machines.activations.all, parts });
     expect(() => held.restore(broken)).toThrow('the state of machine ledger: unknown value tag 99');
     expect(held.snapshot()).toEqual(before);
-    const bare = new Replica(jsonCodec);
-    expect(() => bare.restore(broken)).toThrow(`machine with ID ${machineId('ledger')}: unknown value tag`);
-    expect(bare.appliedIndex).toBe(0);
+  });
+
+  it('a state without a version, and a section that no feature owns', () => {
+    const parts = [{ machine: 7 as MachineId, state: Uint8Array.of(0) }];
+    expect(() => held.restore(encodeImage({ index: 2, parts }))).toThrow('no version of machine 7');
+    const sections = new Map([['workflows', Uint8Array.of(1)]]);
+    expect(() => held.restore(encodeImage({ index: 2, parts: [], sections }))).toThrow(
+      'unknown section "workflows"',
+    );
+    expect(held.snapshot()).toEqual(before);
   });
 
   it('a missing event, a missing session, a duplicate ID', () => {

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import { scaled } from '../../../../test/support/seeds.js';
 import { concatBytes, hash128 } from '../../src/base/index.js';
 import {
@@ -7,11 +8,12 @@ import {
   encodeTimestampedProposal,
   type MachineId,
   machineId,
+  isSystemMachine,
   MASTER_MACHINE,
   type Proposal,
   type SessionId,
 } from '../../src/protocol/index.js';
-import { cmd, defineOperations, Replica, StateMachine } from '../../src/state-machine/index.js';
+import { cmd, defineOperations, type Replica, StateMachine } from '../../src/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 import { applyTo, createReplica, history, visible } from './ledger.js';
 
@@ -62,35 +64,15 @@ class Streaming extends StateMachine {
   }
 }
 
-/** Like `Streaming`, but asynchronous. */
-class Waiting extends StateMachine {
-  items = new Map<string, string>();
-  @cmd put(key: string, value: string): void {
-    this.items.set(key, value);
-  }
-  override async *snapshot(): AsyncGenerator<readonly (readonly [string, string])[]> {
-    const entries = [...this.items];
-    for (let at = 0; at < entries.length; at += 100) {
-      await Promise.resolve();
-      yield entries.slice(at, at + 100);
-    }
-  }
-  override async restore(chunks: AsyncIterable<readonly (readonly [string, string])[]>): Promise<void> {
-    const items = new Map<string, string>();
-    for await (const chunk of chunks) for (const [key, value] of chunk) items.set(key, value);
-    this.items = items;
-  }
-}
-
 const table = createTable('Things', { put: ['cmd', text, text] });
-for (const machine of [Plain, Streaming, Waiting]) defineOperations(machine, table);
+for (const machine of [Plain, Streaming]) defineOperations(machine, table);
 
 type Things = (StateMachine & { items: Map<string, unknown> }) | Streaming;
 
 function createHost<Machine extends StateMachine>(
   instance: Machine,
 ): { replica: Replica; instance: Machine } {
-  const replica = new Replica(jsonCodec);
+  const replica = new ActiveReplica(jsonCodec);
   replica.register('things', instance);
   return { replica, instance };
 }
@@ -157,7 +139,6 @@ describe('a view shows the state at its index, whatever is applied while it is r
   it.each<[string, () => Things]>([
     ['of fields that commands change in place', () => new Plain()],
     ['of a machine that streams', () => new Streaming()],
-    ['of a machine that streams asynchronously', () => new Waiting()],
   ])('%s, with a command after every chunk', async (_, create) => {
     const { instance, replica } = createHost(create());
     const log = fill(replica, 15_000);
@@ -257,9 +238,9 @@ describe('the chunks of a view', () => {
   });
 
   it('change nothing if they end early or fail', async () => {
-    const { replica } = createHost(new Waiting());
+    const { replica } = createHost(new Streaming());
     const image = await readAll(replica.view().chunks());
-    const held = createHost(new Waiting());
+    const held = createHost(new Streaming());
     fill(held.replica, 3);
     await expect(held.replica.restoreFrom(split(image.subarray(0, -1), [7]))).rejects.toThrow('Corrupted');
     const broken = async function* (): AsyncGenerator<Uint8Array> {
@@ -288,9 +269,9 @@ describe('a machine that streams', () => {
   });
 
   it('is reset if a snapshot does not contain it', async () => {
-    for (const { instance, replica } of [createHost(new Streaming()), createHost(new Waiting())]) {
+    for (const { instance, replica } of [createHost(new Streaming()), createHost(new Plain())]) {
       fill(replica, 250);
-      const empty = new Replica(jsonCodec);
+      const empty = new ActiveReplica(jsonCodec);
       for (let index = 1; index <= 300; index++) empty.skip(index);
       await replica.restoreFrom(empty.view().chunks());
       expect(instance.items.size).toBe(0);
@@ -351,21 +332,20 @@ describe('a machine that streams', () => {
     expect(earlier).toEqual([{ items: new Map(), order: [] }]);
   });
 
-  it('asynchronously cannot be encoded or restored synchronously', async () => {
-    const { replica } = createHost(new Waiting());
-    expect(() => replica.snapshot()).toThrow('Unimplemented');
-    expect(() => replica.stateHash()).toThrow('Unimplemented');
-    const image = await readAll(replica.view().chunks());
-    expect(() => replica.restore(image)).toThrow('Unimplemented: things.restore() is asynchronous');
-    const late = new Replica(jsonCodec);
-    late.restore(image);
-    expect(() => late.register('things', new Waiting())).toThrow('Unimplemented');
+  it.each([
+    ['snapshot', async function* () {}],
+    ['restore', async () => {}],
+  ])('is rejected at registration if %s() is asynchronous', (hook, value) => {
+    class Waiting extends Streaming {}
+    Object.defineProperty(Waiting.prototype, hook, { value });
+    defineOperations(Waiting, table);
+    expect(() => createHost(new Waiting())).toThrow(`InvalidArgument: Waiting.${hook} is async`);
   });
 
-  it('fails the restore, with its name, if restore() rejects', async () => {
-    class Rejecting extends Waiting {
-      override async restore(): Promise<void> {
-        return Promise.reject(new Error('no'));
+  it('fails the restore, with its name, if restore() throws', async () => {
+    class Rejecting extends Streaming {
+      override restore(): void {
+        throw new Error('no');
       }
     }
     defineOperations(Rejecting, table);
@@ -394,7 +374,7 @@ describe('a machine that streams', () => {
     for (const machine of [Bad, Half]) defineOperations(machine, createTable('Things', {}));
     defineOperations(Bad, table);
     expect(() => createHost(new Bad())).toThrow('InvalidArgument: things.snapshot() holds a symbol');
-    expect(() => createHost(new Half())).toThrow('Half.restore is a generator');
+    expect(() => createHost(new Half())).toThrow('Half.restore is async or a generator');
   });
 });
 
@@ -416,7 +396,7 @@ describe('the hashes of a view', () => {
           .map(({ hash, machine }) => [machine, hash]),
       ),
     ).toEqual(hashes);
-    expect(new Set(hashes.keys())).toEqual(
+    expect(new Set([...hashes.keys()].filter((id) => !isSystemMachine(id)))).toEqual(
       new Set([MASTER_MACHINE, machineId('ledger'), machineId('shelf')]),
     );
     const changed = (replica: Replica): MachineId[] =>
@@ -433,7 +413,7 @@ describe('the hashes of a view', () => {
   });
 
   it('are the same before and after the chunks were read', async () => {
-    const { replica } = createHost(new Waiting());
+    const { replica } = createHost(new Streaming());
     fill(replica, 500);
     const view = replica.view();
     await readAll(view.chunks());
@@ -442,7 +422,7 @@ describe('the hashes of a view', () => {
     expect(await view.hashes(yieldToEventLoop)).toEqual(await replica.view().hashes(yieldToEventLoop));
     expect(turns.length).toBeGreaterThan(0);
     const external = [{ machine: 1 as MachineId, hash: 'members' }];
-    const bound = new Replica(jsonCodec, { getExternalHashes: () => external });
+    const bound = new ActiveReplica(jsonCodec, { getExternalHashes: () => external });
     expect(bound.view().hashesNow()).toContainEqual(external[0]);
   });
 });

@@ -1,4 +1,5 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   type Outcome,
@@ -13,7 +14,7 @@ import {
   defineOperations,
   event,
   qry,
-  Replica,
+  type Replica,
   StateMachine,
   sub,
 } from '../../src/state-machine/index.js';
@@ -83,7 +84,7 @@ defineOperations(
 
 /** A log whose entries are applied immediately. */
 class AppliedLog {
-  readonly replica = new Replica(jsonCodec);
+  readonly replica = new ActiveReplica(jsonCodec);
   readonly entries: Uint8Array[] = [];
   #time = 1_000;
 
@@ -336,7 +337,7 @@ describe('the same log', () => {
     log.command(session, 3, 'fail', 'x');
     log.command(session, 4, 'look');
     const replies = (of: Replica): unknown => [...of.sessions.get(session)!.replies];
-    const twin = new Replica(jsonCodec);
+    const twin = new ActiveReplica(jsonCodec);
     twin.register('notes', new Notes());
     for (const [at, data] of log.entries.entries()) twin.apply({ index: at + 1, term: 3, data });
     expect(replies(twin)).toEqual(replies(log.replica));

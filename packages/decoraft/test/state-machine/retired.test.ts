@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import { stableHash } from '../../src/base/index.js';
 import {
   type OperationTable,
@@ -13,7 +14,7 @@ import {
   defineOperations,
   event,
   qry,
-  Replica,
+  type Replica,
   StateMachine,
   sub,
 } from '../../src/state-machine/index.js';
@@ -58,7 +59,7 @@ const operations = table.operations.map((operation) => ({
 defineOperations(Store, { ...table, operations });
 
 function started(): Replica {
-  const replica = new Replica(jsonCodec);
+  const replica = new ActiveReplica(jsonCodec);
   replica.register('things', new Store());
   const open = { kind: 'open-session', timeoutMs: 1_000 } as const;
   replica.apply({ index: 1, term: 1, data: encodeTimestampedProposal(1, encodeProposal(open)) });
@@ -117,7 +118,7 @@ describe('a table older than its class is rejected', () => {
   const refused = (made: OperationTable['operations']) => {
     class Stale extends Store {}
     defineOperations(Stale, { ...table, operations: made });
-    return () => new Replica(jsonCodec).register('things', new Stale());
+    return () => new ActiveReplica(jsonCodec).register('things', new Stale());
   };
   const without = (member: string, change: object) =>
     operations.map((operation) => (operation.name === member ? { ...operation, ...change } : operation));
@@ -140,6 +141,6 @@ describe('a table older than its class is rejected', () => {
       }
     }
     defineOperations(Same, { ...table, operations: without('size', { retired: undefined }) });
-    expect(() => new Replica(jsonCodec).register('things', new Same())).not.toThrow();
+    expect(() => new ActiveReplica(jsonCodec).register('things', new Same())).not.toThrow();
   });
 });

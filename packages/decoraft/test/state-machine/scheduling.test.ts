@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import type { SubscriptionId } from '../../src/protocol/index.js';
-import { Replica } from '../../src/state-machine/index.js';
 import { subscriptionKey } from '../../src/state-machine/replica/events/event-keys.js';
 import { Alarm, AlarmLog, alarmReplica, getValue } from './alarm.js';
 import { call, jsonCodec } from './fixtures.js';
@@ -142,7 +142,7 @@ describe('schedule rejects, and the command fails with it,', () => {
   });
 
   it('an infinite delay, and arguments that are not data', () => {
-    const replica = new Replica(jsonCodec);
+    const replica = new ActiveReplica(jsonCodec);
     const alarm = new Alarm();
     replica.register('alarm', alarm);
     const refused: string[] = [];
@@ -249,31 +249,6 @@ describe('events notified by timers', () => {
     expect(getValue(applied.outcome)).toContain('SessionExpired');
     expect(applied.notices).toEqual([{ kind: 'events', key: keyOfAny() }]);
     expect(log.names()).toEqual(['a']);
-  });
-});
-
-describe('the timers of a machine that is not registered', () => {
-  it('wait without affecting others, and fire at the first entry after its registration', () => {
-    log = new AlarmLog(alarmReplica('alarm', 'other'));
-    log.commandOn('other', 'setFor', 100, 'a');
-    log.command('setFor', 200, 'b');
-    const [whole] = log.replicas;
-    const partial = alarmReplica();
-    partial.restore(whole.snapshot());
-    log.replicas.push(partial);
-    log.pass(5_000);
-    expect(log.names(partial)).toEqual(['b']);
-    expect(partial.timers.nextDueMs).toBe(Infinity);
-    expect(partial.timers.count).toBe(1);
-    const again = alarmReplica();
-    again.restore(partial.snapshot());
-    log.replicas.push(again);
-    for (const late of [partial, again]) late.register('other', new Alarm());
-    const { index } = log.pass(5_000);
-    for (const late of [partial, again]) {
-      expect(log.rung(late, 'other')).toMatchObject([{ name: 'a', index }]);
-      expect(late.timers.count).toBe(0);
-    }
   });
 });
 

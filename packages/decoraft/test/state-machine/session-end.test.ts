@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import {
   encodeProposal,
   machineId,
@@ -12,7 +13,7 @@ import {
   cmd,
   defineOperations,
   event,
-  Replica,
+  type Replica,
   StateMachine,
   sub,
   removeSessions,
@@ -83,11 +84,12 @@ class Cluster {
   time = 1_000;
 
   /** @param names In registration order, which must not matter. */
-  join(names: readonly string[] = NAMES): Replica {
-    const replica = new Replica(jsonCodec);
+  join(names: readonly string[] = NAMES, hoard?: Hoard): Replica {
+    const replica = new ActiveReplica(jsonCodec);
     const machines = new Map(names.map((name) => [name, new Claims()]));
     replica.register('silent', new Silent());
     for (const [name, machine] of machines) replica.register(name, machine);
+    if (hoard) replica.register('hoard', hoard);
     this.machines.set(replica, machines);
     const [first] = this.replicas;
     if (first) replica.restore(first.snapshot());
@@ -311,9 +313,8 @@ describe('a session that holds a lot', () => {
     const ann = world.open();
     world.ask(ann, 'command', 'hoard', 'hold', 1_010);
     world.append({ kind: 'close-session', session: ann });
-    const restored = world.join();
     const late = new Hoard();
-    restored.register('hoard', late);
+    world.join(NAMES, late);
     for (let entry = 0; entry < 3; entry++) world.append({ kind: 'advance-time' });
     for (const { calls } of [...hoards, late]) expect(calls).toEqual([500, 500, 10]);
     for (const name of NAMES) expect(world.of(name).calls).toHaveLength(1);
@@ -331,7 +332,7 @@ describe('a group restored from a backup', () => {
     }
     const restored = new Cluster();
     for (const names of [NAMES, [...NAMES].toReversed()])
-      await restored.join(names).restoreFrom(removeSessions(whole(), 500));
+      await restored.join(names).restoreFrom(removeSessions(whole(), 500, []));
     restored.index = 500;
     expect([...restored.of('first').owners]).toEqual([['a', ann]]);
     const again = restored.join();

@@ -44,12 +44,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 /** Timers of one machine that fire in one step. */
 const LIMIT = 3;
 
-/** Timers of a node on which machine 3 is not registered. */
-function createTimers(): Timers {
-  const timers = new Timers(new AgreedLimits());
-  for (const machine of [1, 2]) timers.hosted(machine as MachineId);
-  return timers;
-}
+const createTimers = (): Timers => new Timers(new AgreedLimits());
 
 const byTurn = (left: Timer, right: Timer): number =>
   left.dueMs - right.dueMs || left.machine - right.machine || left.id - right.id;
@@ -83,7 +78,7 @@ it('timers fire in the order of a sorted list, whatever is added, cancelled, fir
         else if (one.kind === 'cancel') cancel(one.machine, one.id);
         else if (one.kind === 'take') {
           nowMs += one.afterMs;
-          const due = [1, 2]
+          const due = [1, 2, 3]
             .flatMap((machine) =>
               twin
                 .filter((timer) => timer.dueMs <= nowMs && timer.machine === machine)
@@ -110,7 +105,7 @@ it('timers fire in the order of a sorted list, whatever is added, cancelled, fir
           expect(timers.all().map((machine) => ({ ...machine, waiting: [...machine.waiting] }))).toEqual(all);
         }
         expect(timers.count).toBe(twin.length);
-        const due = twin.filter((timer) => timer.machine !== 3).map((timer) => timer.dueMs);
+        const due = twin.map((timer) => timer.dueMs);
         expect(timers.nextDueMs).toBe(Math.min(...due));
       }
     }),

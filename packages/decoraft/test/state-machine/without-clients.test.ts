@@ -52,7 +52,7 @@ describe('a snapshot without client sessions', () => {
     expect(before.sessions.get(session)).toBeDefined();
     for (const length of [1, 7, 1_000_000]) {
       const after = createReplica();
-      await after.restoreFrom(removeSessions(split(before.snapshot(), length), INDEX));
+      await after.restoreFrom(removeSessions(split(before.snapshot(), length), INDEX, []));
       expect(after.appliedIndex).toBe(INDEX);
       expect(after.time).toBe(before.time);
       expect([...after.sessions.all()]).toMatchObject([{ id: session, timeoutMs: 0, replyBytes: 0 }]);
@@ -76,7 +76,7 @@ describe('a snapshot without client sessions', () => {
     alarms.command('setFor', 200, 'b');
     alarms.pass(1_100);
     const after = alarmReplica();
-    await after.restoreFrom(removeSessions(split(alarms.replicas[0].snapshot(), 10), INDEX));
+    await after.restoreFrom(removeSessions(split(alarms.replicas[0].snapshot(), 10), INDEX, []));
     expect(after.timers.count).toBe(1);
     expect(alarms.names(after)).toEqual(['a']);
     const advance = encodeProposal({ kind: 'advance-time' });
@@ -91,15 +91,15 @@ describe('a snapshot without client sessions', () => {
     const gather = async (chunks: AsyncIterable<Uint8Array>): Promise<void> => {
       for await (const _ of chunks) void _;
     };
-    await expect(gather(removeSessions(split(image.subarray(0, 20), 3), INDEX))).rejects.toMatchObject({
+    await expect(gather(removeSessions(split(image.subarray(0, 20), 3), INDEX, []))).rejects.toMatchObject({
       code: 'Corrupted',
     });
     const other = image.slice();
     other[0] = 1;
-    await expect(gather(removeSessions(split(other, 100), INDEX))).rejects.toMatchObject({
+    await expect(gather(removeSessions(split(other, 100), INDEX, []))).rejects.toMatchObject({
       code: 'Unimplemented',
     });
-    await expect(gather(removeSessions(split(image, 100), 2))).rejects.toMatchObject({
+    await expect(gather(removeSessions(split(image, 100), 2, []))).rejects.toMatchObject({
       code: 'InvalidArgument',
     });
   });

@@ -363,10 +363,10 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   #finishRestore(snapshot: ReplicaSnapshot, chunks: ChunksBySection): void {
     const { index, isHeld, limits, sessions, subscriptions, time, timers } = snapshot;
     this.features.assertHealthy();
-    const installMachines = decodeMachines(this.machines, snapshot);
+    const machines = decodeMachines(this.machines, snapshot);
     const installSections = decodeSections(this.features.sections, snapshot, chunks);
     this.live.invalidateAll();
-    installMachines();
+    machines.install();
     for (const install of installSections) install();
     this.limits.restore(limits);
     this.machines.activations.isHeld = isHeld;
@@ -377,6 +377,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.#applied = index;
     this.#started = undefined;
     this.#time = time;
+    machines.announce();
   }
 
   /**

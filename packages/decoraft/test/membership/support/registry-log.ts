@@ -1,4 +1,5 @@
 import { expect } from 'vitest';
+import { ActiveReplica } from '../../../../../test/support/active-replica.js';
 import { DecoraftError, stableHash } from '../../../src/base/index.js';
 import {
   encodeProposal,
@@ -11,7 +12,7 @@ import {
   type SubscriptionId,
 } from '../../../src/protocol/index.js';
 import { decodeValue, encodeValue } from '../../../src/rpc/index.js';
-import { type Applied, Replica } from '../../../src/state-machine/index.js';
+import { type Applied, type Replica } from '../../../src/state-machine/index.js';
 import '../../../src/membership/registry/generated/operations.js';
 import { MemberRegistry } from '../../../src/membership/registry/member-registry.machine.js';
 
@@ -78,7 +79,7 @@ export class RegistryLog {
   }
 
   #replica(): Replica {
-    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    const replica = new ActiveReplica({ encode: encodeValue, decode: decodeValue });
     replica.register(NAME, new MemberRegistry());
     return replica;
   }

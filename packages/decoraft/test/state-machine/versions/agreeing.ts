@@ -10,7 +10,7 @@ import {
 import { type Applied, getOperations, Replica, type StateMachine } from '../../../src/state-machine/index.js';
 import { call, jsonCodec } from '../fixtures.js';
 
-/** The session opened by the second entry, {@link OPEN}; the first agrees on machines or is {@link OLD}. */
+/** The session opened by the second entry, {@link OPEN}; the first agrees on machines. */
 export const session = 2 as SessionId;
 
 /** A replica that runs this class. */
@@ -26,14 +26,14 @@ export function activated(machine: StateMachine, name = 'ledger'): MachineDefini
   return { machine: machineId(name), name, version, table: encodeOperationTable(getOperations(machine)) };
 }
 
+const SYSTEM_MACHINES = new Replica(jsonCodec).upgrades.createFirstProposal().machines;
+
 export const activate = (machine: StateMachine, onlyFirst = false): Proposal => ({
   kind: 'agree-machines',
   onlyFirst,
-  machines: [activated(machine)],
+  machines: [activated(machine), ...(onlyFirst ? SYSTEM_MACHINES : [])],
 });
 
-/** The first entry of a group that has not agreed on any machine. */
-export const OLD: Proposal = { kind: 'advance-time' };
 export const OPEN: Proposal = { kind: 'open-session', timeoutMs: 60_000 };
 
 let sequence = 0;

@@ -6,7 +6,7 @@ import {
   prependContractHash,
 } from '../../../src/protocol/index.js';
 import { getOperations, type StateMachine } from '../../../src/state-machine/index.js';
-import { add, activate, apply, OLD, OPEN, createReplica, said } from './agreeing.js';
+import { add, activate, apply, OPEN, createReplica, said } from './agreeing.js';
 import { FirstLedger, SecondLedger } from './ledgers.js';
 
 /** The call as sent by a client that was generated from this class. */
@@ -49,11 +49,5 @@ describe('a call by a client generated from another version', () => {
     });
     expect(outcome).toContain('SchemaMismatch: ledger.add: the client was generated from another version');
     expect(other).toBe(outcome);
-  });
-
-  it('is replayed from a log without an agreement, because it was accepted at the time', () => {
-    const replica = createReplica(new FirstLedger());
-    for (const entry of [OLD, OPEN]) apply(replica, entry);
-    expect(said(apply(replica, callFrom(new SecondLedger(), { ...add(3) })))).toBe(3);
   });
 });

@@ -3,7 +3,6 @@ import { describe, expect, it } from 'vitest';
 import { scaled } from '../../../../../test/support/seeds.js';
 import {
   type MachineDefinition,
-  machineId,
   type Proposal,
   type Schema,
   encodeOperationTable,
@@ -23,7 +22,6 @@ import {
   apply,
   applyAll,
   command,
-  OLD,
   OPEN,
   createReplica,
   said,
@@ -71,7 +69,7 @@ describe('a group switches to another version at one entry', () => {
     applyAll(fast, [...log, activate(new ThirdLedger())]);
     applyAll(slow, [...log, activate(new SecondLedger()), activate(new ThirdLedger())]);
     expect([getSum(fast), getSum(slow)]).toEqual([7, 7]);
-    expect(fast.machines.activations.all).toEqual(slow.machines.activations.all);
+    expect(fast.machines.activations.listed).toEqual(slow.machines.activations.listed);
     applyAll(fast, [{ kind: 'advance-time' }]);
     expect(fast.stateHash()).not.toBe(createReplica(new ThirdLedger()).stateHash());
   });
@@ -132,29 +130,23 @@ describe('a group switches to another version at one entry', () => {
       activate(new SecondLedger(), true),
       activate(new ThirdLedger(), true),
     ]);
-    expect(applied?.effects).toEqual([
-      { kind: 'machine-agreed', index: 1, machine: 'ledger', from: undefined, to: 2 },
-    ]);
+    expect(applied?.effects?.[0]).toEqual({
+      kind: 'machine-agreed',
+      index: 1,
+      machine: 'ledger',
+      from: undefined,
+      to: 2,
+    });
     // The second proposal is not the first, so it is ignored.
-    expect(second.machines.activations.all).toEqual([activated(new SecondLedger())]);
+    expect(second.machines.activations.listed).toEqual([activated(new SecondLedger())]);
   });
 
-  it('a group without an agreement runs version 1, as do its snapshots', () => {
-    const old = createReplica(new FirstLedger());
-    applyAll(old, [OLD, OPEN, add(3)]);
+  it('no command runs before the first activation, which no earlier entry or hold prevents', () => {
     const replica = createReplica(new ThirdLedger());
-    replica.restore(old.snapshot());
-    expect(replica.stateHash()).toBe(old.stateHash());
-    expect(getSum(replica)).toBe(3);
-    apply(replica, activate(new ThirdLedger()));
-    expect(replica.machines.activations.of(machineId('ledger'))?.activated.version).toBe(3);
-    expect(getSum(replica)).toBe(3);
-    const replayed = createReplica(new ThirdLedger());
-    applyAll(replayed, [OLD, OPEN, add(3)]);
-    expect(getSum(replayed)).toBe(3);
-    // Ignored, because the group has applied other entries before.
-    apply(replayed, activate(new ThirdLedger(), true));
-    expect(replayed.machines.activations.isEmpty).toBe(true);
+    applyAll(replica, [{ kind: 'hold-upgrades', isHeld: true }, OPEN]);
+    expect(said(apply(replica, add(3)))).toMatch(/^NotFound: no machine has id/);
+    applyAll(replica, [activate(new ThirdLedger(), true), add(4)]);
+    expect(getSum(replica)).toBe(4);
   });
 
   it('but not if the entry was overtaken by a hold of upgrades', () => {
@@ -164,13 +156,13 @@ describe('a group switches to another version at one entry', () => {
       { kind: 'hold-upgrades', isHeld: true },
       activate(new SecondLedger()),
     ]);
-    expect(replica.machines.activations.all).toEqual([activated(new FirstLedger())]);
+    expect(replica.machines.activations.listed).toEqual([activated(new FirstLedger())]);
   });
 
   it('never returns to an earlier version', () => {
     const replica = createReplica(new ThirdLedger());
     applyAll(replica, [activate(new SecondLedger(), true), activate(new FirstLedger())]);
-    expect(replica.machines.activations.all).toEqual([activated(new SecondLedger())]);
+    expect(replica.machines.activations.listed).toEqual([activated(new SecondLedger())]);
   });
 });
 
@@ -205,8 +197,8 @@ describe('the agreement is part of snapshots', () => {
       yield replica.snapshot();
     }
     const restored = createReplica(new SecondLedger());
-    await restored.restoreFrom(removeSessions(chunks(), 50));
-    expect(restored.machines.activations.all).toEqual([activated(new FirstLedger())]);
+    await restored.restoreFrom(removeSessions(chunks(), 50, []));
+    expect(restored.machines.activations.listed).toEqual([activated(new FirstLedger())]);
     expect(getSum(restored)).toBe(3);
   });
 });
@@ -217,9 +209,11 @@ describe('replicas whose builds differ but have the same version', () => {
     const log = [activate(new FirstLedger(), true), OPEN, add(3), command('clear'), add(4)];
     expect(applyAll(narrow, log)).toEqual(applyAll(wide, log));
     expect(narrow.stateHash()).toBe(wide.stateHash());
-    expect(() => wide.check(command('clear'))).toThrow(expect.objectContaining({ code: 'Unimplemented' }));
+    expect(() => wide.checker.checkProposal(command('clear'))).toThrow(
+      expect.objectContaining({ code: 'Unimplemented' }),
+    );
     apply(wide, activate(new WiderLedger()));
-    wide.check(command('clear'));
+    wide.checker.checkProposal(command('clear'));
     apply(wide, command('clear'));
     expect(getSum(wide)).toBe(0);
   });
@@ -287,7 +281,7 @@ describe('a failed migration', () => {
       },
     ]);
     expect(one?.slice(4).map(said)).toEqual([12]);
-    expect(replicas[0]?.machines.activations.all).toEqual([activated(new FirstLedger())]);
+    expect(replicas[0]?.machines.activations.listed).toEqual([activated(new FirstLedger())]);
     expect(replicas[0]?.stateHash()).toBe(replicas[1]?.stateHash());
     expect(getSum(replicas.at(0)!)).toBe(12);
   });
@@ -339,10 +333,12 @@ describe('an agreement that this build cannot run', () => {
 
   it('may be on an older version whose class was deleted', () => {
     const first = createReplica(new FirstLedger());
-    applyAll(first, [OLD, OPEN, add(3)]);
+    applyAll(first, [activate(new FirstLedger(), true), OPEN, add(3)]);
     const secondOnly = createReplica(new SecondOnlyLedger());
     expect(() => secondOnly.restore(first.snapshot())).toThrow(mismatch('from version 2 on'));
-    expect(() => applyAll(secondOnly, [OLD, OPEN, add(3)])).toThrow(mismatch('from version 2 on'));
+    expect(() => applyAll(secondOnly, [activate(new FirstLedger(), true), OPEN, add(3)])).toThrow(
+      mismatch('from version 2 on'),
+    );
     const agreeing = createReplica(new SecondOnlyLedger());
     expect(() => apply(agreeing, activate(new FirstLedger(), true))).toThrow(
       mismatch('keep the class of version 1'),
@@ -401,7 +397,7 @@ describe('an agreement that this build cannot run', () => {
   it('is ignored if a leader proposes it too late', () => {
     const replica = createReplica(new FirstLedger());
     applyAll(replica, [activate(new FirstLedger(), true), activate(new SecondLedger(), true)]);
-    expect(replica.machines.activations.all).toEqual([activated(new FirstLedger())]);
+    expect(replica.machines.activations.listed).toEqual([activated(new FirstLedger())]);
   });
 });
 

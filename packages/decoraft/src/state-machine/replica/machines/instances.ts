@@ -52,7 +52,7 @@ export interface Instances {
    * @throws DecoraftError `Corrupted` or `SchemaMismatch`; nothing has changed then.
    */
   decode(version: RunnableVersion, table?: ActivatedOperations, stored?: PartDecoder): () => void;
-  /** Called when the states of all machines are installed. */
+  /** Called when the whole replica is restored. */
   restored?(): void;
 
   /** Does the work of {@link beforeSwitch} in advance, invisibly. Returns false after a pause. */

@@ -1,4 +1,5 @@
 import { DecoraftError } from '../../../base/index.js';
+import type { MachineDefinition } from '../../../protocol/index.js';
 import type { MachineRegistry } from '../machines/machine-registry.js';
 import { selectRunnableVersion, toActivatedOperations } from '../machines/machine-versions.js';
 import type { PartView } from './replica-view.js';
@@ -20,39 +21,63 @@ export function viewMachines(machines: MachineRegistry): readonly PartView[] {
   return views;
 }
 
+/** Both methods throw `Internal` if a machine's own hook throws. */
+export interface DecodedMachines {
+  install(): void;
+  /** Must be called when the whole replica is restored. */
+  announce(): void;
+}
+
 /**
  * Validates the machines of a snapshot, and changes nothing. A machine without a state in the snapshot gets its
  * initial one.
  *
- * @returns Installs the states. Throws `Internal` if a machine's `restore()` or `restored()` does.
  * @throws DecoraftError `SchemaMismatch` if this build cannot run a machine; `Corrupted`.
  */
-export function decodeMachines(machines: MachineRegistry, { activated, parts }: ReplicaSnapshot): () => void {
-  const tables = new Map(
-    activated.map((definition) => [definition.machine, toActivatedOperations(definition)]),
-  );
-  // Selected first, because an unknown version explains other errors.
-  const selected = Array.from(tables, ([id, table]) =>
-    selectRunnableVersion(machines.find(id)?.versions, table),
-  );
+export function decodeMachines(
+  machines: MachineRegistry,
+  { activated, parts }: ReplicaSnapshot,
+): DecodedMachines {
+  // First, because an unknown version explains other errors.
+  const selected = activated.map((definition) => selectVersion(machines, definition));
+  const tables = new Map(selected.map(({ table, version }) => [version.id, table]));
   const stray = parts.find(({ machine }) => !tables.has(machine));
   if (stray)
     throw new DecoraftError(
       'Corrupted',
       `the snapshot has a state but no version of machine ${stray.machine}`,
     );
-  const versions = [...selected, ...machines.active().filter(({ id }) => !tables.has(id))];
+  const versions = [
+    ...selected.map(({ version }) => version),
+    ...machines.active().filter(({ id }) => !tables.has(id)),
+  ];
   const decoded = versions.map((version) => {
     const [instances, table] = [machines.getInstances(version.id), tables.get(version.id)];
     const stored = parts.find(({ machine }) => machine === version.id)?.decoder;
     return { version, table, instances, install: instances.decode(version, table, stored) };
   });
-  return () => {
-    for (const { install, table, version } of decoded) {
-      machines.find(version.id)!.become(version, table);
-      install();
-    }
-    machines.activations.restore([...tables.values()]);
-    for (const { instances } of decoded) instances.restored?.();
+  return {
+    install() {
+      for (const { install, table, version } of decoded) {
+        machines.find(version.id)!.become(version, table);
+        install();
+      }
+      machines.activations.restore([...tables.values()]);
+    },
+    announce() {
+      for (const { instances } of decoded) instances.restored?.();
+    },
   };
+}
+
+function selectVersion(machines: MachineRegistry, definition: MachineDefinition) {
+  try {
+    const table = toActivatedOperations(definition);
+    return { table, version: selectRunnableVersion(machines.find(definition.machine)?.versions, table) };
+  } catch (cause) {
+    if (cause instanceof DecoraftError) throw cause;
+    throw new DecoraftError('Corrupted', `the snapshot has an invalid table of machine ${definition.name}`, {
+      cause,
+    });
+  }
 }

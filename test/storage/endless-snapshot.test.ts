@@ -14,14 +14,15 @@ let hanging: Counter | undefined;
 let isCut: boolean;
 
 class SlowCounter extends Counter {
-  override async *snapshot(): AsyncGenerator<number> {
-    const value = this.current();
-    if (hanging === this) await new Promise(() => (hanging = undefined));
-    yield value;
+  override *snapshot(): Generator<number | Uint8Array> {
+    const isEndless = hanging === this;
+    if (isEndless) hanging = undefined;
+    yield this.current();
+    if (isEndless) for (;;) yield new Uint8Array(32 * 1024);
   }
 
-  override async restore(chunks: AsyncIterable<number>): Promise<void> {
-    for await (const value of chunks) Object.assign(this, { value });
+  override restore([value]: Iterable<number>): void {
+    Object.assign(this, { value });
   }
 }
 defineOperations(SlowCounter, TABLE);
@@ -62,12 +63,11 @@ beforeEach(async () => {
 
 afterEach(() => cluster.close());
 
-it('a node names the machine whose snapshot() hangs, and skips further comparisons', () => {
-  expect(cluster.node('c').waiting).toMatchObject([{ what: 'snapshot() of machine counter' }]);
+it('a node whose snapshot does not end skips further comparisons', () => {
   expect(reasons).toContainEqual(expect.stringContaining('the comparison was skipped'));
 });
 
-it("the leader's snapshot replaces one that hangs", async () => {
+it("the leader's snapshot replaces one that does not end", async () => {
   isCut = true;
   await add(50);
   isCut = false;

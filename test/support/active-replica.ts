@@ -1,0 +1,9 @@
+import { Replica, type StateMachine } from 'decoraft/internal/state-machine';
+
+/** A replica that activates each machine as it registers, so that the log of a test needs no entry for that. */
+export class ActiveReplica extends Replica {
+  override register(name: string, instance: StateMachine): void {
+    super.register(name, instance);
+    this.upgrades.activate({ ...this.upgrades.createFirstProposal(), onlyFirst: false }, 0);
+  }
+}

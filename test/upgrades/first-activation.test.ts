@@ -1,0 +1,85 @@
+import { SEMANTICS_NAME, SEMANTICS_VERSION } from 'decoraft/internal/protocol';
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
+import { Semantics } from '../../packages/decoraft/src/state-machine/replica/machines/semantics.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
+
+const NODES = ['a', 'b', 'c'];
+
+let cluster: VirtualCluster;
+
+afterEach(() => cluster.close());
+
+async function restart(id: string): Promise<void> {
+  await cluster.stopNode(id);
+  await cluster.startNode(id);
+  await cluster.until(`${id} serves`, () => cluster.node(id).isServing);
+}
+
+it('the first machine of a group takes no command until all members have it', async () => {
+  cluster = new VirtualCluster();
+  for (const id of NODES) await cluster.startNode(id, { machines: {} });
+  await cluster.leadBy('a');
+  await cluster.during(cluster.node('a').holdUpgrades());
+  await restart('a');
+  await cluster.leadBy('a');
+  const counter = new CounterClient(await cluster.connect(), 'counter');
+  await expect(cluster.during(counter.add(1))).rejects.toThrow('upgrades are held');
+  await cluster.during(cluster.node('a').releaseUpgrades());
+  await expect(cluster.during(counter.add(1))).rejects.toThrow('b, c cannot run it');
+
+  await restart('b');
+  await restart('c');
+  expect(await cluster.during(counter.add(5))).toBe(5);
+  await cluster.until('all have the write', () => NODES.every((id) => cluster.machine(id).current() === 5));
+});
+
+describe("the version of Decoraft's semantics", () => {
+  const NEXT = SEMANTICS_VERSION + 1;
+  const switches: string[] = [];
+  const REFUSAL = `the group runs version ${NEXT} of Decoraft's semantics, but this release has only`;
+
+  /** Restarts a node as the next release of Decoraft. */
+  async function update(id: string, oldest = Semantics.oldestVersion): Promise<void> {
+    const { oldestVersion, version } = Semantics;
+    Object.assign(Semantics, { version: NEXT, oldestVersion: oldest });
+    await restart(id).finally(() => Object.assign(Semantics, { oldestVersion, version }));
+  }
+
+  beforeEach(async () => {
+    switches.length = 0;
+    const log = (_level: string, message: string): void => {
+      if (message.includes(`${SEMANTICS_NAME} switched`)) switches.push(message);
+    };
+    cluster = await VirtualCluster.start({}, { logger: { log } });
+    await cluster.during(new CounterClient(await cluster.connect(), 'counter').add(1));
+  });
+
+  it('changes at one entry, when all members have it and upgrades are not held', async () => {
+    const waitsFor = (what: string): Promise<unknown> =>
+      cluster.until(what, () => cluster.node('a').waiting.some((wait) => wait.what.startsWith(what)));
+    await update('a');
+    await update('b');
+    await cluster.leadBy('a');
+    await waitsFor(`all members to run version ${NEXT}`);
+    await cluster.during(cluster.node('a').holdUpgrades());
+    await update('c');
+    await waitsFor(`an operator to release version ${NEXT}`);
+    expect(switches).toEqual([]);
+
+    await cluster.during(cluster.node('a').releaseUpgrades());
+    await cluster.until('all have switched', () => switches.length === 3);
+    expect(new Set(switches).size).toBe(1);
+  });
+
+  it('keeps the previous release from starting once it is active', async () => {
+    for (const id of NODES) await update(id);
+    await cluster.until('all have switched', () => switches.length === 3);
+    await cluster.during(cluster.node('c').takeSnapshot());
+    await expect(restart('c')).rejects.toThrow(REFUSAL);
+  });
+
+  it('keeps a release from starting that no longer has it', async () => {
+    await expect(update('c', NEXT)).rejects.toThrow(`this release has only versions ${NEXT} to ${NEXT}`);
+  });
+});
