@@ -4,7 +4,6 @@ import type { SourceFile } from 'ts-morph';
 import { checkClasses } from './check/class-checks.js';
 import type { ImportExtension } from './emit/imports.js';
 import { emitOpenApi, type ServedClass } from './emit/openapi.js';
-import { emitReference } from './emit/reference.js';
 import type { CurrentClass } from './lock/lock.js';
 import { currentClasses, planLock } from './lock/update.js';
 import type { ClassModel, NamedClass } from './model.js';
@@ -17,8 +16,8 @@ import {
   type GenerateOptions,
   type GenerateResult,
   groupByConfiguration,
+  type OpenApiResult,
   readImportExtensions,
-  type ReferenceResult,
   sharesAliases,
   UserProject,
 } from './project.js';
@@ -120,25 +119,12 @@ function generateFrom(opened: readonly OpenProject[], options: GenerateOptions):
 }
 
 /**
- * Returns a Markdown reference of all classes; empty if there are problems.
- *
- * @param path Absolute path of the reference. Links are relative to it.
- */
-export function generateReference(options: GenerateOptions, path: string): ReferenceResult {
-  const opened = [...openProjects(options, new Map()).values()];
-  const { classes, findings } = readAll(opened, options);
-  const { problems, warnings } = splitBySeverity(findings);
-  const text = problems.length > 0 ? '' : emitReference(classes.filter(isNamed), path);
-  return { problems, warnings, text };
-}
-
-/**
  * Returns the OpenAPI document of a node that serves these classes; empty if there are problems.
  *
  * @param served By default every class, under its name with a lower-case first letter.
  * @throws DecoraftError `InvalidArgument` if a served class is not found, or not unique.
  */
-export function generateOpenApi(options: GenerateOptions, served?: readonly ServedClass[]): ReferenceResult {
+export function generateOpenApi(options: GenerateOptions, served?: readonly ServedClass[]): OpenApiResult {
   const { classes, findings } = readAll([...openProjects(options, new Map()).values()], options);
   const { problems, warnings } = splitBySeverity(findings);
   return {

@@ -15,7 +15,7 @@
  * - `write-files.ts`: output files, stale files, files without a source.
  */
 export type { ServedClass } from './emit/openapi.js';
-export { createGenerator, generate, generateOpenApi, generateReference, type Generator } from './generate.js';
+export { createGenerator, generate, generateOpenApi, type Generator } from './generate.js';
 export { compareWith, type Comparison } from './lock/compare.js';
 export { LockSyntaxError } from './lock/lock-text.js';
 export { findLockPath, LOCK_FILE_NAME } from './lock/lock.js';
@@ -27,6 +27,6 @@ export {
   type GeneratedFile,
   type GenerateOptions,
   type GenerateResult,
-  type ReferenceResult,
+  type OpenApiResult,
 } from './project.js';
 export { type StaleFile, staleFiles, writeFiles, type Written } from './write-files.js';

@@ -126,10 +126,10 @@ export interface GenerateResult {
   readonly inputs: readonly string[];
 }
 
-export interface ReferenceResult {
+export interface OpenApiResult {
   readonly problems: readonly Problem[];
   readonly warnings: readonly Problem[];
-  /** Markdown; empty if there are problems. */
+  /** JSON; empty if there are problems. */
   readonly text: string;
 }
 

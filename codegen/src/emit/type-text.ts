@@ -108,12 +108,12 @@ export class TypeText {
   /** The type as it is written: a name that cannot be imported is replaced by its definition. */
   #visible(type: TypeModel): TypeModel {
     if (type.kind === 'unchecked' && type.type) return this.#visible(type.type);
-    if (type.kind !== 'named' || this.isWrittenByName(type.definition)) return type;
+    if (type.kind !== 'named' || this.#isWrittenByName(type.definition)) return type;
     return this.#visible(this.#definitions.get(type.definition)!.structure);
   }
 
   /** A reference also names types that cannot be imported. The checks keep these out of clients. */
-  isWrittenByName(key: string): boolean {
+  #isWrittenByName(key: string): boolean {
     const definition = this.#definitions.get(key);
     return (
       definition?.origin.kind !== 'not-exported' ||

@@ -32,7 +32,7 @@ import {
   UsageError,
 } from './command.js';
 
-export const GLOBS_HELP = `Default: ${DEFAULT_PATTERNS.join(', ')}, except in node_modules, dist and generated.`;
+const GLOBS_HELP = `Default: ${DEFAULT_PATTERNS.join(', ')}, except in node_modules, dist and generated.`;
 
 interface GenerateFlags {
   readonly out?: string;

@@ -78,10 +78,6 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Classify changes since a release: safe, breaks clients, or breaks the log.',
     load: async () => (await import('./check.js')).checkCommand,
   },
-  docs: {
-    summary: 'Generate a Markdown reference of all machines and services.',
-    load: async () => (await import('./docs.js')).docsCommand,
-  },
   explain: {
     summary: 'Explain a problem code, with a wrong and a right example.',
     load: async () => (await import('./explain.js')).explainCommand,

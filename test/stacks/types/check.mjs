@@ -68,12 +68,6 @@ void test('types of ArkType, TypeBox, Drizzle and Prisma give clients that compi
   assert.equal(await reader.run('npx tsx src/ark.ts'), '[["added","name"]]\n');
 });
 
-void test('the reference shows inferred types with brands and recursion', async () => {
-  await reader.run('npx decoraft docs --out API.md');
-  assert.match(reader.read('API.md'), /type Category = { name: string; children: Category\[] }/);
-  assert.match(reader.read('API.md'), /type Path = { x: number }\[]/);
-});
-
 void test("Prisma's Decimal is one problem, in however many methods", async () => {
   reader.save(
     'src/orders.machine.ts',
