@@ -31,7 +31,7 @@ import { getOperations, getRoles, Replica } from 'decoraft/internal/state-machin
 import { cmd, DecoraftError, defineOperations } from 'decoraft';
 import { ConfigurationClient } from 'decoraft/client';
 import { Member, Observer } from 'decoraft/membership';
-import { createSecret, type NodeOptions, readAuditLog } from 'decoraft/server';
+import { createSecret, type NodeOptions } from 'decoraft/server';
 import { simulate, testMachine } from 'decoraft/testing';
 import { once } from 'node:events';
 import { rmSync, statSync } from 'node:fs';
@@ -398,6 +398,16 @@ it('no call fails during certificate renewals and a rotation of the secret', asy
   await expect(cluster.connect({ secret: cluster.secret })).rejects.toThrow('Unauthenticated');
 });
 
+/** Returns the output of `decoraft replay`. */
+async function listCommands(...args: string[]): Promise<string> {
+  vi.stubGlobal('replayedMachines', { vault: new Vault() });
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const workspace = new Workspace({ 'app.mjs': 'export const machines = globalThis.replayedMachines;' });
+  const { code, errors, output } = await workspace.install().run('replay', ...args, '--app', 'app.mjs');
+  expect(code, errors).toBe(0);
+  return output;
+}
+
 it('the command line creates secrets and tokens, backs up with them, and lists the calls of a principal', async () => {
   const workspace = new Workspace();
   const print = async (...args: string[]) => (await workspace.run(...args)).output.trim();
@@ -413,9 +423,10 @@ it('the command line creates secrets and tokens, backs up with them, and lists t
   await Promise.all([vault.write('key', 'one\n'), vault.publish('two')]);
   await (await cluster.connect({ secret })).vault.publish('three');
   const directory = join(cluster.directory, 'a');
-  expect(await print('inspect', directory, '--who', 'ada')).toMatch(
-    /^.*vault\.write\('key', 'one\\n'\)\n.*vault\.publish\('two'\)\n2 calls of ada/,
+  expect(await listCommands(directory, '--who', 'ada')).toMatch(
+    /^.*ada {2}vault\.write\('key', 'one\\n'\).*\n.*ada {2}vault\.publish\('two'\).*\n$/,
   );
+  expect(await listCommands(directory, '--who', 'ad')).toBe('');
   expect(statSync(directory).mode & 0o077).toBe(0);
   const backUp = (to: string) => workspace.run('backup', '--addresses', address, '--to', to);
   expect(await backUp('one')).toMatchObject({ code: 0 });
@@ -425,18 +436,20 @@ it('the command line creates secrets and tokens, backs up with them, and lists t
   expect((await backUp('three')).errors).toContain('needs the role admin');
 });
 
-it('the audit log takes names from the snapshot after a compaction', async () => {
+it('the commands of a principal have their names and roles after a compaction', async () => {
   const cluster = createCluster();
-  await cluster.startAll({ settings: { snapshotEntries: 10, snapshotTailEntries: 0 } }, ['a']);
+  await cluster.startAll({ settings: { snapshotTailEntries: 0 } }, ['a']);
   const { vault } = await cluster.connect({ token: await cluster.createToken('ada', 'user') });
-  const { calls } = await until('the log is compacted', async () => {
-    await vault.write('key', 'text');
-    const audit = await readAuditLog(join(cluster.directory, 'a'), 'ada');
-    return audit.firstIndex > 8 && audit.calls.length > 0 && audit;
+  const { raft } = cluster.nodes.get('a')!;
+  await until('the log is compacted', async () => {
+    await vault.write('key', 'earlier');
+    await raft.takeSnapshot();
+    return raft.log!.firstIndex() > 8;
   });
-  expect(calls[0]).toMatchObject({
-    machine: 'vault',
-    method: 'write',
+  await vault.write('key', 'text');
+  const lines = await listCommands(join(cluster.directory, 'a'), '--who', 'ada', '--json');
+  expect(JSON.parse(lines.trim().split('\n').at(-1)!)).toMatchObject({
+    command: 'vault.write',
     args: ['key', 'text'],
     roles: ['user'],
   });

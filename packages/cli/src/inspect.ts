@@ -5,18 +5,15 @@ import {
   inspectBackup,
   inspectNode,
   type NodeInspection,
-  readAuditLog,
 } from 'decoraft/server';
 import { statSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
-import { inspect } from 'node:util';
 import { alignPairs, ByteProgress, formatBytes, formatCount, formatNumber, formatTable } from './output.js';
 import { type CliCommand, EXIT, type ExitCode, type Terminal } from './command.js';
 
 interface InspectOptions {
   readonly verify?: true;
   readonly json?: true;
-  readonly who?: string;
 }
 
 /** `decoraft inspect`: shows the contents of a data directory or a backup. */
@@ -35,11 +32,7 @@ export const inspectCommand: CliCommand<InspectOptions> = {
       )
       .argument('<path>', 'A data directory or a backup.')
       .option('--verify', 'Compare all data that a node may ever need with its checksums.')
-      .option('--json', 'Print one JSON value, with all terms and segments.')
-      .option(
-        '--who <id>',
-        'List the commands and subscriptions of a principal that the log still contains.',
-      ),
+      .option('--json', 'Print one JSON value, with all terms and segments.'),
   run,
 };
 
@@ -48,10 +41,9 @@ async function run(
   flags: InspectOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
-  const { json = false, verify = false, who } = flags;
+  const { json = false, verify = false } = flags;
   const progress = json ? undefined : new ByteProgress(terminal, 'verifying');
   const path = resolve(terminal.cwd, given);
-  if (who !== undefined) return reportCalls(path, who, json, terminal);
   const options = {
     verify,
     onProgress: ({ doneBytes, totalBytes }: { doneBytes: number; totalBytes: number }) =>
@@ -62,30 +54,6 @@ async function run(
   if (verify) progress?.clear();
   if (inspection) return report(inspection, json, terminal);
   return backup ? reportBackup(backup, given, json, terminal) : EXIT.usage;
-}
-
-async function reportCalls(path: string, who: string, json: boolean, { print }: Terminal): Promise<ExitCode> {
-  const audit = await readAuditLog(path, who);
-  // Arguments may contain maps and bigints, which JSON lacks, and control characters, which `inspect`
-  // escapes.
-  const format = {
-    breakLength: Infinity,
-    compact: true,
-    ...(json && { depth: null, maxArrayLength: null, maxStringLength: null }),
-  };
-  const calls = audit.calls.map((call) => ({ ...call, args: call.args?.map((arg) => inspect(arg, format)) }));
-  if (json) {
-    print(JSON.stringify({ ...audit, calls }, undefined, 2));
-    return EXIT.done;
-  }
-  for (const { args = ['…'], index, machine, method, timeMs } of calls) {
-    print(`${new Date(timeMs).toISOString()}  entry ${index}  ${machine}.${method}(${args.join(', ')})`);
-  }
-  const compacted = audit.firstIndex > 1 ? '; earlier entries were compacted' : '';
-  print(
-    `${formatCount(calls.length, 'call')} of ${who} in entries ${audit.firstIndex} to ${audit.lastIndex}${compacted}`,
-  );
-  return EXIT.done;
 }
 
 function isFile(path: string): boolean {

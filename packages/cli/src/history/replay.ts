@@ -30,6 +30,7 @@ import { formatInline, recordChanges, shorten } from './state-changes.js';
 interface ReplayFlags extends Selection {
   readonly from?: Date | number;
   readonly grep?: string;
+  readonly who?: string;
   readonly json?: true;
   readonly show?: number;
   readonly get?: readonly string[];
@@ -63,6 +64,7 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
         'List only the commands whose line contains this text, ignoring case.',
         parseText,
       )
+      .option('--who <id>', 'List only the commands of this principal, and of its timers.', parseText)
       .option('--json', 'List each command as one line of JSON, with complete values.')
       .addOption(
         new Option(
@@ -70,19 +72,19 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
           'Print the commands of an entry, and what they changed. A debugger pauses before it.',
         )
           .argParser(parseIndex)
-          .conflicts(['at', 'before', 'from', 'grep', 'json', 'get', 'check', 'against']),
+          .conflicts(['at', 'before', 'from', 'grep', 'who', 'json', 'get', 'check', 'against']),
       )
       .addOption(
         new Option(
           '--get <machine.query...>',
           'Print the result of a query, with arguments as for `decoraft get`.',
-        ).conflicts(['from', 'grep', 'check', 'against']),
+        ).conflicts(['from', 'grep', 'who', 'check', 'against']),
       )
       .addOption(
         new Option(
           '--check',
           'Compare the state with every snapshot and every hash that the cluster has logged.',
-        ).conflicts(['grep', 'json', 'against']),
+        ).conflicts(['grep', 'who', 'json', 'against']),
       )
       .addOption(
         new Option(
@@ -90,7 +92,7 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
           'Compare with another build, and name the first command that differs.',
         )
           .argParser(parseText)
-          .conflicts(['grep', 'json']),
+          .conflicts(['grep', 'who', 'json']),
       ),
   async run(invocation) {
     const { options, terminal } = invocation;
@@ -146,6 +148,7 @@ async function list(run: Run, spans: readonly Span[]): Promise<void> {
       await seek(replay, chain, after);
       for await (const { commands } of replay.run(last)) {
         for (const command of commands) {
+          if (options.who !== undefined && command.principal?.id !== options.who) continue;
           if (wanted && !formatCommand(command, String).toLowerCase().includes(wanted)) continue;
           terminal.print(options.json ? toJson(toRecord(command)) : formatCommand(command));
         }
@@ -172,6 +175,7 @@ function toRecord({
     index,
     time: formatTime(time),
     principal: principal?.id,
+    roles: principal?.roles,
     session,
     command: name,
     args: readArgs(),

@@ -17,7 +17,7 @@
  *   the console.
  * - `continuous-backup.ts` uploads a group to an archive while this node leads.
  * - `backup.ts` takes and inspects backups; `maintenance.ts` inspects data directories and survives
- *   the loss of a majority. `audit.ts` lists the calls of a principal.
+ *   the loss of a majority.
  */
 export type { Logger, LogLevel, Principal, RequestedCall } from '../base/index.js';
 export { CONSOLE_SERVICE } from '../console/index.js';
@@ -111,7 +111,6 @@ export {
   type JoiningGroup,
   type StandardServicesOptions,
 } from './node/assemble-node.js';
-export { type AuditedCall, type AuditLog, readAuditLog } from './admin/audit.js';
 export {
   type BackupInspection,
   type BackupProgress,

@@ -81,8 +81,6 @@ export interface InspectedLog {
   readonly snapshotBeginning: Uint8Array | undefined;
   /** Configuration changes after that snapshot. */
   readonly configurationEntries: readonly Entry[];
-  /** The entries that {@link InspectOptions.select} has accepted. */
-  readonly selectedEntries?: readonly Entry[] | undefined;
 }
 
 /**
@@ -137,8 +135,6 @@ export interface InspectionProgress {
 export interface InspectOptions {
   /** Reads all data that the node may ever need. By default, reads only as much as a start of the node. */
   readonly verify?: boolean;
-  /** Reads all entries of the log, and keeps those for which it returns true. */
-  readonly select?: (entry: Entry) => boolean;
   /** Called after every chunk. */
   readonly onProgress?: (progress: InspectionProgress) => void;
 }
@@ -331,9 +327,8 @@ class Inspector {
       configuration && index !== undefined && term !== undefined ? { configuration, index, term } : undefined;
     view.recoverSnapshot(snapshot);
     const configurationEntries = await this.#damages.catchDamage(() =>
-      findEntries(view, ({ kind }) => kind === 'configuration', snapshot?.index),
+      findConfigurationEntries(view, snapshot?.index),
     );
-    const { select } = this.#options;
     return {
       hardState: view.hardState(),
       compactedUpTo,
@@ -343,7 +338,6 @@ class Inspector {
       snapshot,
       snapshotBeginning: first ? await readBeginning(first.file) : undefined,
       configurationEntries: configurationEntries ?? [],
-      ...(select && { selectedEntries: await this.#damages.catchDamage(() => findEntries(view, select)) }),
     };
   }
 
@@ -402,15 +396,15 @@ function isKnown(name: string): boolean {
   return isDataFile(name) || name === METADATA_FILE || name === LOCK_FILE || UNFINISHED_FILE.test(name);
 }
 
-/** The configuration changes after `snapshot`. Reads all later entries, as a start does. */
-function findEntries(view: LogView, select: (entry: Entry) => boolean, after = 0): readonly Entry[] {
+/** The configuration changes after an index. Reads all later entries, as a start does. */
+function findConfigurationEntries(view: LogView, after = 0): readonly Entry[] {
   const found: Entry[] = [];
   const end = (view.lastIndex() + 1) as Index;
   for (let from = Math.max(after + 1, view.firstIndex()); from < end;) {
     const entries = view.entries(from as Index, end, READ_BYTES);
     // Copies, so that an entry does not keep its whole chunk in memory.
     for (const entry of entries)
-      if (select(entry)) found.push({ ...entry, data: new Uint8Array(entry.data) });
+      if (entry.kind === 'configuration') found.push({ ...entry, data: new Uint8Array(entry.data) });
     from += entries.length;
   }
   return found;
