@@ -58,8 +58,8 @@ try {
     console.log(`${name} during the attack: ${share.toFixed(2)} of that before and after`);
   }
   console.log(`log lines of all nodes: ${cluster.output.split('\n').length}`);
-  const { dataBytes } = await takeBackup({ from: addresses, to: join(cluster.directory, 'backup'), secret });
-  console.log(`a verified backup has ${dataBytes} bytes`);
+  const [backup] = await takeBackup({ from: addresses, to: join(cluster.directory, 'backup'), secret });
+  console.log(`a verified backup has ${backup!.dataBytes} bytes`);
 } finally {
   await cluster.close();
 }

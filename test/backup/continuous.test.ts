@@ -358,8 +358,7 @@ describe('a store of your own', () => {
         address: 'host:1',
         machines: { counter: new Counter() },
       });
-    await expect(restore(undefined)).rejects.toThrow(/^InvalidArgument: from must be.*file is now from/);
-    for (const from of ['', 7, { url: bucket.url }])
+    for (const from of [undefined, '', 7, { url: bucket.url }])
       await expect(restore(from)).rejects.toThrow('InvalidArgument: from must be');
     const { lastIndex } = (await catalogs())[0]!.ranges[0]!;
     expect((await restore(bucket)).groups).toMatchObject([{ group: 'main', sourceIndex: lastIndex }]);

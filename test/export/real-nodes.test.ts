@@ -148,14 +148,14 @@ it('a restored backup has the pending events at their positions, and later posit
   });
   await expect.poll(() => listNamedSubscriptions(admin), POLL).toMatchObject([{ consumers: 1 }]);
   await ledger.book('pending');
-  const [address, file] = [cluster.peers['a']!, join(cluster.directory, 'backup')];
-  await takeBackup({ from: [address], to: file, secret: cluster.secret });
+  const [address, backup] = [cluster.peers['a']!, join(cluster.directory, 'backup')];
+  await takeBackup({ from: [address], to: backup, secret: cluster.secret });
   isHandling = true;
   await ledger.book('after the backup');
   await expect.poll(() => before.texts, POLL).toHaveLength(2);
   await admin.close();
   const dataDir = join(cluster.directory, 'restored');
-  await restoreBackup({ from: file, directory: dataDir, id: 'a', address });
+  await restoreBackup({ from: backup, directory: dataDir, id: 'a', address });
   await cluster.start('a', { dataDir, machines: createMachines() });
   const { client } = await cluster.connect({ secret: cluster.secret });
   await new LedgerClient(client, 'ledger').book('restored');

@@ -86,7 +86,7 @@ describe('several Raft groups on one port', () => {
     const alone = later(await connect(Object.values(peers), { group: 'orders' }));
     await new CounterClient(alone, 'stock').add(5);
     const file = join(directory, 'orders.backup');
-    await takeBackup({ from: [nodes.a.address], group: 'orders', to: file });
+    await takeBackup({ from: [nodes.a.address], groups: ['orders'], to: file });
     for (const node of Object.values(nodes)) await node.close();
     expect(await readdir(join(directory, 'a', 'groups'))).toEqual(['orders']);
     for (const path of [join(directory, 'a'), join(directory, 'a', 'groups', 'orders')]) {

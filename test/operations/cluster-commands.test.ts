@@ -1,15 +1,7 @@
 import { createDeferred, noopLogger } from 'decoraft/internal/base';
-import {
-  createSecret,
-  createToken,
-  type DecoraftNode,
-  inspectBackup,
-  type NodeOptions,
-  startNode,
-} from 'decoraft/server';
+import { createSecret, createToken, type DecoraftNode, type NodeOptions, startNode } from 'decoraft/server';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
@@ -17,6 +9,7 @@ import { buffer } from 'node:stream/consumers';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
+import { Bucket } from '../backup/bucket.js';
 import { freePeers } from '../support/node-process.js';
 import { run } from '../../packages/cli/src/run.js';
 import { createDirectory } from '../monitoring/promtool.js';
@@ -147,15 +140,23 @@ it('explains missing rights, and changes nothing through the addresses of two cl
 
 it('uploads a backup with its hash, and replaces no object', async () => {
   await startCluster(['a']);
-  const objects = new Map<string | undefined, Buffer>();
+  const bucket = new Bucket();
   const store = createServer((request, response) => {
-    void buffer(request).then((body) => {
-      const { headers, url } = request;
+    void buffer(request).then(async (body) => {
+      const { headers, method, url = '' } = request;
+      const { pathname, searchParams } = new URL(url, 'http://store');
+      const [key, prefix] = [
+        decodeURIComponent(pathname).replace('/bucket/', ''),
+        searchParams.get('prefix'),
+      ];
       const isIntact = headers['x-amz-content-sha256'] === createHash('sha256').update(body).digest('hex');
-      if (!isIntact || !headers.authorization?.includes('Credential=id/')) response.statusCode = 403;
-      else if (objects.has(url) && headers['if-none-match'] === '*') response.statusCode = 412;
-      else objects.set(url, body);
-      return response.setHeader('connection', 'close').end();
+      response.setHeader('connection', 'close');
+      if (!isIntact || !headers.authorization?.includes('Credential=id/'))
+        return response.writeHead(403).end();
+      if (method === 'PUT') bucket.objects.set(key, body);
+      if (prefix === null) return response.end(method === 'GET' ? bucket.objects.get(key) : '');
+      const keys = (await bucket.list(prefix)).map((name) => `<Key>${prefix}${name}</Key>`);
+      return response.end(`<IsTruncated>false</IsTruncated>${keys.join('')}`);
     });
   }).listen(0, '127.0.0.1');
   onTestFinished(() => void store.close());
@@ -166,7 +167,6 @@ it('uploads a backup with its hash, and replaces no object', async () => {
   expect(await decoraft('backup --to s3://bucket/db/a#1')).toMatch(/^0: .*uploaded and verified/s);
   expect(await decoraft('backup --to s3://bucket/db/a#1')).toMatch(/^1: .*already exists/s);
   expect(await decoraft('backup --to s3://bucket/../other/a')).toMatch(/^2: .*must be s3:/);
-  const file = join(createDirectory(), 'backup');
-  writeFileSync(file, objects.get('/bucket/db/a%231') ?? '');
-  expect(await inspectBackup(file, { verify: true })).toMatchObject({ kind: 'backup' });
+  expect(bucket.keys(/./)).toEqual([expect.stringMatching(/^db\/a#1\/main\/.*\.snapshot$/)]);
+  expect(await decoraft('backups s3://bucket/db/a#1 --verify')).toMatch(/^0: .*Verified main/s);
 });

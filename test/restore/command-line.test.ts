@@ -129,7 +129,7 @@ describe('decoraft replay', () => {
     );
   });
 
-  it('reads the directory of a running node and a backup file, and shows what an entry changed', async () => {
+  it('reads the directory of a running node and a backup without entries, and shows what an entry changed', async () => {
     const build = () => ({ machines: { rooms: entities(Room) }, membership: true });
     const { replay, run, workspace } = createWorkspace({ node: build });
     const [peers, secret] = [await freePeers(['a']), createSecret()];
@@ -171,9 +171,9 @@ describe('decoraft replay', () => {
     expect(await replay('a', '--before', getIndex(bad), '--json', '--get', 'rooms.list', 'lobby')).toEqual([
       '["hello"]',
     ]);
-    await takeBackup({ from: Object.values(peers), secret, to: workspace.path('file') });
-    expect(await replay('file', '--json', '--get', 'rooms.list', 'lobby')).toEqual(['["hello","again"]']);
-    expect((await run('replay', 'file', '--check')).errors).toContain(
+    await takeBackup({ from: Object.values(peers), secret, to: workspace.path('single') });
+    expect(await replay('single', '--json', '--get', 'rooms.list', 'lobby')).toEqual(['["hello","again"]']);
+    expect((await run('replay', 'single', '--check')).errors).toContain(
       'no later snapshot or hash to compare with',
     );
 

@@ -66,9 +66,9 @@ async function start(options: Partial<NodeOptions> = {}) {
   };
   /** Restores a backup and restarts the node from its snapshot. */
   const restart = async (): Promise<void> => {
-    const file = join(cluster.directory, 'backup');
-    await takeBackup({ from: [address], to: file, secret: cluster.secret });
-    await restoreBackup({ from: file, directory: join(cluster.directory, 'restored'), id: 'r', address });
+    const backup = join(cluster.directory, 'backup');
+    await takeBackup({ from: [address], to: backup, secret: cluster.secret });
+    await restoreBackup({ from: backup, directory: join(cluster.directory, 'restored'), id: 'r', address });
     await cluster.start('a', { machines: createMachines(), ...options });
   };
   return { address, cluster, dial, listSessions, raft: cluster.nodes.get('a')!.raft, restart, signIn };

@@ -62,9 +62,9 @@ it('a backup under load contains all writes acknowledged before it, and restores
   // Take the backup from a follower: any member can serve it.
   const leader = await cluster.leader();
   const follower = cluster.nodes.find(({ id }) => id !== leader.id);
-  const file = join(cluster.directory, 'backup');
+  const backup = join(cluster.directory, 'backup');
   const before = new Map(load.acknowledged);
-  const said = await decoraft('backup', '--addresses', follower?.address ?? '', '--to', file);
+  const said = await decoraft('backup', '--addresses', follower?.address ?? '', '--to', backup);
   expect(said).toContain(`by node ${follower?.id}`);
   const during = load.acknowledged.size;
   await until('more writes', () => load.acknowledged.size >= during + WRITES_BEFORE);
@@ -73,7 +73,7 @@ it('a backup under load contains all writes acknowledged before it, and restores
   const restored = await freePeers(['x', 'y', 'z']);
   const [home = '', ...others] = Object.values(restored);
   const directory = join(cluster.directory, 'x');
-  await decoraft('restore', file, '--to', directory, '--id', 'x', '--address', home);
+  await decoraft('restore', backup, '--to', directory, '--id', 'x', '--address', home);
   const nodes = [
     new NodeProcess('x', directory, { x: home }),
     ...['y', 'z'].map((id, at) => {

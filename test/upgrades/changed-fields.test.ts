@@ -136,7 +136,7 @@ it('a restored backup refuses a changed type, and only a node in development off
   const directory = mkdtempSync(join(tmpdir(), 'decoraft-changed-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   onTestFinished(() => void vi.unstubAllEnvs());
-  const [file, dataDir] = [join(directory, 'backup'), join(directory, 'restored')];
+  const [backup, dataDir] = [join(directory, 'backup'), join(directory, 'restored')];
   const peers = await freePeers(['a']);
   const options = { id: 'a', peers, insecure: true, handleSignals: false, segmentBytes: 262_144 };
   {
@@ -147,9 +147,9 @@ it('a restored backup refuses a changed type, and only a node in development off
     });
     await using client = await connect([node.address]);
     await new FirstClient(client, 'visits').add('home');
-    await takeBackup({ from: [node.address], to: file });
+    await takeBackup({ from: [node.address], to: backup });
   }
-  await restoreBackup({ from: file, directory: dataDir, id: 'a', address: peers['a']! });
+  await restoreBackup({ from: backup, directory: dataDir, id: 'a', address: peers['a']! });
   const start = () => startNode({ ...options, dataDir, machines: { visits: new Listed() } });
   await expect(start()).rejects.toThrow(`stop all nodes, and delete ${dataDir}`);
   vi.stubEnv('NODE_ENV', 'production');

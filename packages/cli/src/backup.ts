@@ -1,14 +1,18 @@
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
-import { type ObjectStore, openObjectStore } from 'decoraft/internal/storage';
-import { takeBackup } from 'decoraft/server';
-import { createReadStream } from 'node:fs';
-import { mkdtemp, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
-import { join, resolve } from 'node:path';
+import { openObjectStore } from 'decoraft/internal/storage';
+import { type BackupDescription, takeBackup } from 'decoraft/server';
+import { resolve } from 'node:path';
 import { createAddressesOption, parseAddressList } from './cluster/cluster-command.js';
 import { CREDENTIALS_HELP, readCredentials } from './credentials.js';
-import { describeBackup } from './inspect.js';
-import { ByteProgress, createInterruptSignal, formatNumber, Interrupted } from './output.js';
+import { BACKUP_VARIABLES_HELP, loadBackupVariables, parseList } from './history/history-command.js';
+import {
+  alignPairs,
+  ByteProgress,
+  createInterruptSignal,
+  formatBytes,
+  formatNumber,
+  Interrupted,
+} from './output.js';
 import {
   type CliCommand,
   EXIT,
@@ -22,10 +26,10 @@ import {
 interface BackupOptions {
   readonly addresses?: string;
   readonly to: string;
-  readonly group?: string;
+  readonly group?: readonly string[];
 }
 
-/** `decoraft backup`: writes a consistent snapshot of a running cluster to a file. */
+/** `decoraft backup`: writes a consistent snapshot of a running cluster to a folder. */
 export const backupCommand: CliCommand<BackupOptions> = {
   define: (command) =>
     command
@@ -33,20 +37,16 @@ export const backupCommand: CliCommand<BackupOptions> = {
         'Backs up a running cluster without interrupting it. The backup contains every command that was ' +
           'acknowledged before this command started. Any member can serve it; the addresses are tried in ' +
           'order.\n\n' +
-          'The file appears only when it is complete, flushed and verified. An existing file is never ' +
-          'overwritten, and Ctrl+C leaves no partial file. Verify a backup again with `decoraft inspect ' +
-          'FILE --verify`, and create a new cluster from it with `decoraft restore`.\n\n' +
+          'Each backup needs a folder of its own. It is read back after writing, and Ctrl+C removes a partial ' +
+          'one. With DECORAFT_BACKUP_KEY, it is encrypted. Verify it again with `decoraft backups FOLDER ' +
+          '--verify`, and create a new cluster from it with `decoraft restore`.\n\n' +
+          `${BACKUP_VARIABLES_HELP}\n\n` +
           `${CREDENTIALS_HELP}\n\n` +
           'Exits with 0 on success, 1 on failure, 2 for invalid arguments.',
       )
       .addOption(createAddressesOption().argParser(checkAddresses))
-      .requiredOption(
-        '--to <file>',
-        'The file to write, or s3://BUCKET/KEY with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, ' +
-          'AWS_REGION and, for other providers, AWS_ENDPOINT_URL.',
-        parseText,
-      )
-      .option('--group <name>', 'The Raft group, if the nodes host several.'),
+      .requiredOption('--to <folder>', 'A path or s3://BUCKET/PREFIX that is missing or empty.', parseText)
+      .option('--group <name,…>', 'The groups to back up, such as main,orders. Default: main.', parseList),
   run: runBackup,
 };
 
@@ -55,13 +55,10 @@ function checkAddresses(list: string): string {
   return list;
 }
 
-/** Splits `s3://BUCKET/KEY` into a store and the name of an object. @throws UsageError */
-function openTarget(to: string): { readonly store: ObjectStore; readonly key: string } {
-  const [, folder, key] = /^(s3:\/\/.+)\/(?!\.{1,2}$)([^/]+)$/.exec(to) ?? [];
-  if (!folder || !key)
-    throw new UsageError(`--to must name an object, such as s3://bucket/folder/file, got ${to}`);
+/** Returns a URL or an absolute path. @throws UsageError for an invalid URL or missing credentials. */
+function resolveTarget(to: string, cwd: string): string {
   try {
-    return { store: openObjectStore(folder), key };
+    return to.includes('://') ? openObjectStore(to).url : resolve(cwd, to);
   } catch (thrown) {
     throw new UsageError(getErrorMessageWithoutCode(thrown));
   }
@@ -73,43 +70,50 @@ async function runBackup(
   terminal: Terminal,
 ): Promise<ExitCode> {
   const from = parseAddressList(addresses);
-  const target = to.startsWith('s3://') ? openTarget(to) : undefined;
-  const temporary = target && (await mkdtemp(join(tmpdir(), 'decoraft-backup-')));
-  const file = temporary ? join(temporary, 'backup') : resolve(terminal.cwd, to);
+  loadBackupVariables(terminal.cwd);
+  const target = resolveTarget(to, terminal.cwd);
   const signal = createInterruptSignal(terminal);
   let progress: ByteProgress | undefined;
-  let servedBy: string | undefined;
+  let shown: BackupDescription | undefined;
   try {
-    const description = await takeBackup({
+    const descriptions = await takeBackup({
       ...readCredentials(terminal),
       from,
-      to: file,
-      ...(group !== undefined && { group }),
+      to: target,
+      groups: group,
       signal,
-      onProgress: ({ address, description: { dataBytes, index }, doneBytes }) => {
-        if (address !== servedBy || !progress) {
+      onProgress: ({ address, description, doneBytes }) => {
+        if (description !== shown || !progress) {
           terminal.printOver?.('');
-          terminal.print(`${address} sends all entries up to ${formatNumber(index)}`);
+          terminal.print(`${address} sends all entries up to ${formatNumber(description.index)}`);
           progress = new ByteProgress(terminal, 'backup');
         }
-        servedBy = address;
-        progress.show(doneBytes, dataBytes);
+        shown = description;
+        progress.show(doneBytes, description.dataBytes);
       },
     });
     terminal.printOver?.('');
-    if (target) {
-      terminal.print(`Uploading to ${to}`);
-      await target.store.put(target.key, createReadStream(file), { signal, onlyNew: true });
-    }
-    for (const line of describeBackup(to, description)) terminal.print(line);
-    terminal.print(`The backup was ${target ? 'uploaded' : 'flushed to disk'} and verified.`);
+    for (const line of descriptions.flatMap(describeBackup)) terminal.print(line);
+    terminal.print(`The backup was ${to.startsWith('s3://') ? 'uploaded' : 'flushed to disk'} and verified.`);
     return EXIT.done;
   } catch (error) {
     terminal.printOver?.('');
     if (!(error instanceof Interrupted)) throw error;
     terminal.printError('decoraft: interrupted; no backup was written');
     return EXIT.failed;
-  } finally {
-    if (temporary) await rm(temporary, { recursive: true, force: true });
   }
+}
+
+function describeBackup(description: BackupDescription): readonly string[] {
+  const { clusterId, dataBytes, group, index, members, nodeId, term, timeMs } = description;
+  return alignPairs([
+    ['group', group],
+    ['made', `${new Date(timeMs).toISOString()}, by node ${nodeId}`],
+    ['cluster', clusterId],
+    ['up to', `entry ${formatNumber(index)} of term ${formatNumber(term)}`],
+    ['data', formatBytes(dataBytes)],
+    ...members.map(
+      ({ address, id, role }, at) => [at === 0 ? 'members' : '', `${id} at ${address}, ${role}`] as const,
+    ),
+  ]);
 }

@@ -1,12 +1,5 @@
 import { unreachable } from 'decoraft/internal/base';
-import {
-  type BackupDescription,
-  type BackupInspection,
-  inspectBackup,
-  inspectNode,
-  type NodeInspection,
-} from 'decoraft/server';
-import { statSync } from 'node:fs';
+import { inspectNode, type NodeInspection } from 'decoraft/server';
 import { basename, resolve } from 'node:path';
 import { alignPairs, ByteProgress, formatBytes, formatCount, formatNumber, formatTable } from './output.js';
 import { type CliCommand, EXIT, type ExitCode, type Terminal } from './command.js';
@@ -16,21 +9,20 @@ interface InspectOptions {
   readonly json?: true;
 }
 
-/** `decoraft inspect`: shows the contents of a data directory or a backup. */
+/** `decoraft inspect`: shows the contents of a data directory. */
 export const inspectCommand: CliCommand<InspectOptions> = {
   define: (command) =>
     command
       .description(
         'Shows the contents of a data directory: its node and cluster, term and vote, log entries and ' +
           'their terms, segments and snapshots, and any damage. Takes no lock, changes nothing, and also ' +
-          'works while the node runs. For a backup, shows when it was taken, by which node, and its ' +
-          'contents.\n\n' +
-          'By default, checks only the data that a starting node reads, or the header of a backup. Use ' +
+          'works while the node runs. For a backup, use `decoraft backups`.\n\n' +
+          'By default, checks only the data that a starting node reads. Use ' +
           '--verify to find flipped bits elsewhere.\n\n' +
           'Exits with 0 if no damage was found, 1 if there is damage, 2 if the path is not a data ' +
-          'directory or backup, or was written by a newer release.',
+          'directory, or was written by a newer release.',
       )
-      .argument('<path>', 'A data directory or a backup.')
+      .argument('<path>', 'A data directory.')
       .option('--verify', 'Compare all data that a node may ever need with its checksums.')
       .option('--json', 'Print one JSON value, with all terms and segments.'),
   run,
@@ -49,48 +41,9 @@ async function run(
     onProgress: ({ doneBytes, totalBytes }: { doneBytes: number; totalBytes: number }) =>
       progress?.show(doneBytes, totalBytes),
   };
-  const backup = isFile(path) ? await inspectBackup(path, options) : undefined;
-  const inspection = backup ? undefined : await inspectNode(path, options);
+  const inspection = await inspectNode(path, options);
   if (verify) progress?.clear();
-  if (inspection) return report(inspection, json, terminal);
-  return backup ? reportBackup(backup, given, json, terminal) : EXIT.usage;
-}
-
-function isFile(path: string): boolean {
-  return statSync(path, { throwIfNoEntry: false })?.isFile() ?? false;
-}
-
-function reportBackup(
-  inspection: BackupInspection,
-  path: string,
-  json: boolean,
-  terminal: Terminal,
-): ExitCode {
-  if (json) terminal.print(JSON.stringify(inspection, undefined, 2));
-  const { print, printError } = terminal;
-  switch (inspection.kind) {
-    case 'backup':
-      if (json) return EXIT.done;
-      for (const line of describeBackup(path, inspection.description)) print(line);
-      print('');
-      print(
-        inspection.isVerified
-          ? 'No damage: every byte was checked.'
-          : 'No damage in the header; --verify checks every byte.',
-      );
-      return EXIT.done;
-    case 'damaged-backup':
-      if (!json) print(`DAMAGED  ${inspection.reason}`);
-      return EXIT.failed;
-    case 'not-understood':
-      if (!json) printError(`decoraft: ${inspection.reason}`);
-      return EXIT.usage;
-    case 'no-backup':
-      if (!json) printError(`decoraft: ${path} is neither a data directory nor a backup`);
-      return EXIT.usage;
-    default:
-      return unreachable(inspection);
-  }
+  return report(inspection, json, terminal);
 }
 
 function report(inspection: NodeInspection, json: boolean, terminal: Terminal): ExitCode {
@@ -108,21 +61,6 @@ function toJson(inspection: NodeInspection): unknown {
   if (inspection.kind !== 'inspected' || !inspection.log) return inspection;
   const { configurationEntries: _, snapshotBeginning: __, ...log } = inspection.log;
   return { ...inspection, log };
-}
-
-/** Describes a backup from its header, line by line. */
-export function describeBackup(path: string, description: BackupDescription): readonly string[] {
-  const { clusterId, dataBytes, index, members, nodeId, term, timeMs } = description;
-  return alignPairs([
-    ['backup', path],
-    ['made', `${new Date(timeMs).toISOString()}, by node ${nodeId}`],
-    ['cluster', clusterId],
-    ['up to', `entry ${formatNumber(index)} of term ${formatNumber(term)}`],
-    ['data', formatBytes(dataBytes)],
-    ...members.map(
-      ({ address, id, role }, at) => [at === 0 ? 'members' : '', `${id} at ${address}, ${role}`] as const,
-    ),
-  ]);
 }
 
 type Directory = Extract<NodeInspection, { kind: 'inspected' }>;

@@ -167,7 +167,7 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: async () => (await import('./cluster/machines.js')).watchCommand,
   },
   inspect: {
-    summary: 'Show the contents of a data directory or backup, and any damage. Read-only.',
+    summary: 'Show the contents of a data directory, and any damage. Read-only.',
     load: async () => (await import('./inspect.js')).inspectCommand,
   },
   backup: {
@@ -175,7 +175,7 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: async () => (await import('./backup.js')).backupCommand,
   },
   backups: {
-    summary: 'List what a continuous backup can restore, and verify it.',
+    summary: 'List what a backup can restore, and verify it.',
     load: async () => (await import('./history/backups.js')).backupsCommand,
   },
   restore: {

@@ -1,8 +1,8 @@
 import { connect } from 'decoraft/internal/client';
 import { type DecoraftNode, restoreBackup } from 'decoraft/internal/server';
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { LedgerClient } from '../src/self-test/ledger.js';
 import { type Finished, Workspace } from './command.js';
 import { fill, findFreeAddress, startLedgerNode, snapshotDirectory, createText } from './node-directory.js';
@@ -23,6 +23,12 @@ async function connectLedger(address: string): Promise<LedgerClient> {
 
 async function restore(workspace: Workspace, address: string, to = 'restored'): Promise<Finished> {
   return workspace.run('restore', 'backup', '--to', to, '--id', 'r', '--address', address);
+}
+
+/** Returns the path of the snapshot in a folder, or of its partial file. */
+function findSnapshot(workspace: Workspace, folder = 'backup'): string {
+  const names = readdirSync(workspace.path(folder), { recursive: true, encoding: 'utf8' });
+  return workspace.path(`${folder}/${names.find((name) => name.includes('.snapshot'))}`);
 }
 
 /** Starts a proxy to `target` that stops forwarding responses after `limitBytes`. Returns its address. */
@@ -49,7 +55,7 @@ async function startStallingProxy(target: string, limitBytes: number): Promise<s
 }
 
 describe('decoraft backup', () => {
-  test('writes a verifiable file and never overwrites one', async () => {
+  test('writes a verifiable folder and never overwrites one', async () => {
     const workspace = new Workspace();
     const { address } = await startFilledNode(workspace);
     const backup = await workspace.run('backup', '--addresses', address, '--to', 'backup');
@@ -60,21 +66,38 @@ describe('decoraft backup', () => {
     expect(backup.code).toBe(0);
     expect(workspace.list()).toEqual(['a', 'backup']);
 
-    const content = readFileSync(workspace.path('backup'));
+    const content = readFileSync(findSnapshot(workspace));
     const again = await workspace.run('backup', '--addresses', address, '--to', 'backup');
     expect(again.errors).toContain('already exists and will not be overwritten');
     expect(again.code).toBe(1);
-    expect(readFileSync(workspace.path('backup')).equals(content)).toBe(true);
+    expect(readFileSync(findSnapshot(workspace)).equals(content)).toBe(true);
 
-    const whole = await workspace.run('inspect', 'backup', '--verify');
-    expect(whole.output).toMatch(/^made +\d{4}-.* by node a$/m);
-    expect(whole.output).toContain('No damage: every byte was checked.');
+    const whole = await workspace.run('backups', 'backup', '--verify');
+    expect(backup.output).toMatch(/^made +\d{4}-.* by node a$/m);
+    expect(whole.output).toContain('every byte was checked');
     expect(whole.code).toBe(0);
     content[content.length - 5] = 255 - (content[content.length - 5] ?? 0);
-    writeFileSync(workspace.path('backup'), content);
-    const damaged = await workspace.run('inspect', 'backup', '--verify', '--json');
-    expect(JSON.parse(damaged.output)).toMatchObject({ kind: 'damaged-backup' });
+    writeFileSync(findSnapshot(workspace), content);
+    const damaged = await workspace.run('backups', 'backup', '--verify', '--json');
+    expect(damaged.errors).toContain('.snapshot is damaged');
     expect(damaged.code).toBe(1);
+  });
+
+  test('encrypts with the key in .env, which a restore then needs', async () => {
+    const workspace = new Workspace();
+    const { address } = await startFilledNode(workspace);
+    vi.stubEnv('DECORAFT_BACKUP_KEY', undefined);
+    onTestFinished(() => void vi.unstubAllEnvs());
+    await workspace.run('backup', '--addresses', address, '--to', 'plain');
+    workspace.write('.env', `DECORAFT_BACKUP_KEY=${'k'.repeat(32)}`);
+    await workspace.run('backup', '--addresses', address, '--to', 'backup');
+    const isReadable = (folder: string) => readFileSync(findSnapshot(workspace, folder)).includes('key-17');
+    expect(['plain', 'backup'].map(isReadable)).toEqual([true, false]);
+    expect((await restore(workspace, address)).code).toBe(0);
+    vi.stubEnv('DECORAFT_BACKUP_KEY', '');
+    expect((await restore(workspace, address, 'other')).errors).toContain(
+      'is encrypted; set DECORAFT_BACKUP_KEY',
+    );
   });
 
   test('tries the next address if one does not serve, and reports why if none does', async () => {
@@ -91,7 +114,7 @@ describe('decoraft backup', () => {
     expect(second.output).toContain(`${address} sends all entries up to`);
     expect(second.code).toBe(0);
     const none = await workspace.run('backup', '--addresses', unusedAddress, '--to', 'other');
-    expect(none.errors).toContain(`none of ${unusedAddress} served a backup: `);
+    expect(none.errors).toContain(`none of ${unusedAddress} served a backup of group main: `);
     expect(none.code).toBe(1);
     expect(workspace.list()).toEqual(['a', 'backup']);
   });
@@ -105,7 +128,7 @@ describe('decoraft backup', () => {
     await fill(Object.values(peers), 1, 5);
     await Promise.all(nodes.slice(1).map((node) => node.close()));
     const { code, errors } = await workspace.run('backup', '--addresses', peers.a, '--to', 'backup');
-    expect(errors).toMatch(/served a backup: (NoLeader|NotLeader)/);
+    expect(errors).toMatch(/served a backup of group main: (NoLeader|NotLeader)/);
     expect(code).toBe(1);
     expect(workspace.list()).toEqual(['a', 'b', 'c']);
   });
@@ -125,7 +148,10 @@ describe('decoraft backup', () => {
       '--to',
       'backup',
     );
-    const hasPartialFile = (): boolean => workspace.list().some((name) => name.endsWith('.partial'));
+    const hasPartialFile = (): boolean =>
+      workspace
+        .list()
+        .some((name) => name.endsWith('.partial') && findSnapshot(workspace, name).endsWith('.partial'));
     await command.until('a partial file', hasPartialFile);
     command.interrupt();
     const { code, errors } = await command.finished;
@@ -155,14 +181,14 @@ describe('decoraft restore', () => {
     const workspace = new Workspace();
     const { address } = await startFilledNode(workspace);
     await workspace.run('backup', '--addresses', address, '--to', 'backup');
-    const before = readFileSync(workspace.path('backup'));
+    const before = readFileSync(findSnapshot(workspace));
     const newAddress = await findFreeAddress();
     const restored = await restore(workspace, newAddress);
     expect(restored.errors).toBe('');
     expect(restored.output).toMatch(/^Restored restored as the new cluster [0-9a-f]{8}\./m);
     expect(restored.code).toBe(0);
     expect(workspace.list()).toEqual(['a', 'backup', 'restored']);
-    expect(readFileSync(workspace.path('backup')).equals(before)).toBe(true);
+    expect(readFileSync(findSnapshot(workspace)).equals(before)).toBe(true);
     const inspected = await workspace.run('inspect', 'restored', '--verify');
     expect(inspected.output).toContain(`members    r at ${newAddress}, voter`);
     expect(inspected.code).toBe(0);
@@ -259,19 +285,19 @@ describe('decoraft restore', () => {
   });
 
   test('refuses damaged backups and other files without creating a directory', async () => {
-    const workspace = new Workspace({ letter: 'dear' });
+    const workspace = new Workspace({ letter: 'DECOBACK' });
     const { address } = await startFilledNode(workspace);
     await workspace.run('backup', '--addresses', address, '--to', 'backup');
-    const content = readFileSync(workspace.path('backup'));
+    const content = readFileSync(findSnapshot(workspace));
     const middle = Math.floor(content.length / 2);
     content[middle] = 255 - (content[middle] ?? 0);
-    writeFileSync(workspace.path('backup'), content);
+    writeFileSync(findSnapshot(workspace), content);
     const damaged = await restore(workspace, address);
-    expect(damaged.errors).toMatch(/the checksum of the data does not match; use another backup/);
+    expect(damaged.errors).toMatch(/the checksum of frame \d+ does not match; use another backup/);
     expect(damaged.code).toBe(1);
     const place = ['--to', 'restored', '--id', 'r', '--address', address];
     const foreign = await workspace.run('restore', 'letter', ...place);
-    expect(foreign.errors).toContain('letter is not a backup');
+    expect(foreign.errors).toMatch(/letter is a file, but a backup is a folder.*Only the build that wrote/);
     const missing = await workspace.run('restore', 'nothing', ...place);
     expect(missing.errors).toContain('nothing does not exist');
     expect(workspace.list()).toEqual(['a', 'backup', 'letter']);

@@ -160,7 +160,7 @@ export const scenarios = [
       const members = await world.decoraft('members');
       return {
         isListed: members.includes(await world.getAddress('node')),
-        isSaved: hasContent(world, 'backup'),
+        isSaved: (await world.decoraft('backups', 'backup', '--verify')).includes('Verified main'),
       };
     },
     both: { isListed: true, isSaved: true },

@@ -4,6 +4,7 @@ import {
   assertComplete,
   assertSnapshots,
   type Chain,
+  countBytes,
   findStart,
   formatTime,
   type History,
@@ -15,7 +16,7 @@ import { rm } from 'node:fs/promises';
 import { EXIT } from '../command.js';
 import { formatCount, formatNumber, formatTable } from '../output.js';
 import { loadApp } from './app.js';
-import { defineHistoryCommand, type Invocation, withReplay } from './history-command.js';
+import { defineHistoryCommand, type Invocation, isOnlySnapshot, withReplay } from './history-command.js';
 
 interface BackupsFlags {
   readonly verify?: true;
@@ -33,7 +34,7 @@ export const backupsCommand = defineHistoryCommand<BackupsFlags>({
         '--verify',
         'Read everything, and run it through your classes. Compare the state with each snapshot and each hash ' +
           'that the cluster has logged. Restore the end of each range into a temporary directory, and compare ' +
-          'that too.',
+          'that too. Without --app, only the checksums of a backup without entries are verified.',
       )
       .option('--json', 'Print the list as one line of JSON.'),
   async run(invocation) {
@@ -62,16 +63,15 @@ export const backupsCommand = defineHistoryCommand<BackupsFlags>({
     for (const line of options.json ? [JSON.stringify(ranges.map(toRecord))] : formatRanges(ranges))
       terminal.print(line);
     if (!options.verify) return failures > 0 ? EXIT.failed : EXIT.done;
-    const program = await loadApp(options.app, terminal.cwd, signal);
+    const needsApp = options.app !== undefined || !ranges.every(({ chain }) => isOnlySnapshot(chain));
+    const program = needsApp ? await loadApp(options.app, terminal.cwd, signal) : undefined;
     for (const range of ranges) {
       const { end, group, starts } = range.chain;
       const name = `${group}, entries ${formatNumber(starts[0].index)} to ${formatNumber(end.index)}`;
       try {
-        const comparisons = await verify(invocation, program, range);
-        const compared =
-          comparisons > 0
-            ? `${formatCount(comparisons, 'comparison')} of hashes`
-            : 'readable, but there is no hash yet to compare your classes with the cluster';
+        const compared = program
+          ? describeComparisons(await verify(invocation, program, range))
+          : await verifyChecksums(invocation, range.chain);
         if (!options.json) terminal.print(`Verified ${name}: ${compared}.`);
       } catch (thrown) {
         signal.throwIfAborted();
@@ -117,6 +117,24 @@ function formatRanges(ranges: readonly Range[]): readonly string[] {
         formatNumber(snapshots),
       ]),
   );
+}
+
+function describeComparisons(count: number): string {
+  return count > 0
+    ? `${formatCount(count, 'comparison')} of hashes`
+    : 'readable, but there is no hash yet to compare your classes with the cluster';
+}
+
+/** Reads the only snapshot of a chain, and returns the result as text. */
+async function verifyChecksums(
+  { showProgress, signal }: Invocation<BackupsFlags>,
+  { group, starts }: Chain,
+): Promise<string> {
+  const snapshot = await starts[0].open!();
+  const onRead = (done: number): void =>
+    showProgress({ group, step: 'reading', done, total: snapshot.dataBytes });
+  for await (const _ of countBytes(snapshot.chunks(), onRead, signal)) void _;
+  return 'every byte was checked; --app also loads the state into your classes';
 }
 
 /** Returns the number of comparisons with the cluster's hashes. */

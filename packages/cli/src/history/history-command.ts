@@ -40,6 +40,10 @@ interface HistoryCommand<Options> {
   readonly run: (invocation: Invocation<Options>) => Promise<ExitCode | void>;
 }
 
+export const BACKUP_VARIABLES_HELP =
+  'Reads DECORAFT_BACKUP_KEY, and for S3 AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and ' +
+  'AWS_ENDPOINT_URL, from the environment or the file .env.';
+
 /** Adds the source, `--app`, the progress bar and Ctrl+C to a command. */
 export function defineHistoryCommand<Options>(
   own: HistoryCommand<Options>,
@@ -48,13 +52,10 @@ export function defineHistoryCommand<Options>(
     define(command) {
       command
         .description(
-          `${own.description}\n\nReads DECORAFT_BACKUP_KEY, and for S3 AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, ` +
-            'AWS_REGION and AWS_ENDPOINT_URL, from the environment or the file .env.\n\nExits with 0 on success, 1 on failure, 2 for invalid arguments.',
+          `${own.description}\n\n${BACKUP_VARIABLES_HELP}\n\n` +
+            'Exits with 0 on success, 1 on failure, 2 for invalid arguments.',
         )
-        .argument(
-          '<source>',
-          'A continuous backup (s3://…, file:///… or a path), a backup file or a data directory.',
-        );
+        .argument('<source>', 'A backup (s3://…, file:///… or a path) or a data directory.');
       own.define(command);
       command.option('--app <module>', APP_HELP, parseText);
     },
@@ -87,7 +88,7 @@ export function defineHistoryCommand<Options>(
 }
 
 /** Into the environment, because the user's program may read the backup with its own copy of Decoraft. */
-function loadBackupVariables(cwd: string): void {
+export function loadBackupVariables(cwd: string): void {
   for (const [name, value] of Object.entries(readEnvFile(cwd)))
     if (name === 'DECORAFT_BACKUP_KEY' || name.startsWith('AWS_')) process.env[name] ??= value;
 }
@@ -109,6 +110,11 @@ function withProgress(given: Terminal): Pick<Invocation<object>, 'showProgress' 
       shown.bar.show(done, total, step === 'replaying' ? formatNumber : formatBytes);
     },
   };
+}
+
+/** Whether a chain is one snapshot without entries, as `decoraft backup` writes it. */
+export function isOnlySnapshot({ end, starts: [start] }: Chain): boolean {
+  return start.open !== undefined && start.index === end.index;
 }
 
 /** Opens a replay with a progress bar, and closes it after `work`. */

@@ -1,11 +1,11 @@
-import { formatTime, type Selection } from 'decoraft/internal/replay';
+import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
+import { formatTime, openSource, type Selection, type Source } from 'decoraft/internal/replay';
 import { restoreBackup } from 'decoraft/server';
-import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { parseAddress, parseText } from '../command.js';
 import { formatNumber, formatTable } from '../output.js';
 import { loadApp } from './app.js';
-import { addSelection, defineHistoryCommand, parseList } from './history-command.js';
+import { addSelection, defineHistoryCommand, isOnlySnapshot, parseList } from './history-command.js';
 
 interface RestoreFlags extends Selection {
   readonly to: string;
@@ -23,8 +23,8 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
     'join it with empty directories. The old cluster is not affected and can keep running: members of ' +
     'different clusters ignore each other.\n\n' +
     'The entries after the nearest snapshot run through your classes, which must still serve the versions of ' +
-    'that time. A backup file needs no classes. Other groups than that of the entry are restored to just ' +
-    'before its time.\n\n' +
+    'that time. A `decoraft backup` of the main group alone needs no classes. Other groups than that of ' +
+    'the entry are restored to just before its time.\n\n' +
     'Sessions are not restored, but named subscriptions are: clients of the old cluster get SessionExpired. The log ' +
     'begins at an index far above that of the backup, so that entries of the two clusters cannot be ' +
     'confused.\n\n' +
@@ -43,7 +43,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
       .option('--ignore-hashes', 'Continue if the replay reaches another state than the cluster had.'),
   async run({ from, options, showProgress, signal, terminal: { cwd, print } }) {
     const { app, id, ignoreHashes, to } = options;
-    const needsApp = from.includes('://') || statSync(from, { throwIfNoEntry: false })?.isDirectory();
+    const needsApp = app !== undefined || (await needsClasses(await openSource(from, { signal })));
     const program = needsApp ? await loadApp(app, cwd, signal) : { restore: restoreBackup };
     const { clusterId, groups, sourceClusterId } = await program.restore({
       ...options,
@@ -78,3 +78,10 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
     );
   },
 });
+
+/** Entries run through the classes, and further groups are compared with the placement table. */
+async function needsClasses(source: Source): Promise<boolean> {
+  if (source.groups.some((group) => group !== DEFAULT_GROUP)) return true;
+  const { histories } = await source.readHistories(DEFAULT_GROUP);
+  return !histories.every(({ chains }) => chains.every(isOnlySnapshot));
+}

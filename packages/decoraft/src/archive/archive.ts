@@ -1,5 +1,11 @@
 import { DecoraftError, type Random, systemClock } from '../base/index.js';
-import { type ObjectStore, type ObjectStoreOptions, openObjectStore, TimedStore } from '../storage/index.js';
+import {
+  isObjectStore,
+  type ObjectStore,
+  type ObjectStoreOptions,
+  openObjectStore,
+  TimedStore,
+} from '../storage/index.js';
 import { Envelope } from './envelope.js';
 import { History } from './history.js';
 
@@ -23,6 +29,20 @@ export function openArchive(location: string | ObjectStore, options: ArchiveOpti
   return new Archive(store, new Envelope([key].flat().flatMap(parseKeys)));
 }
 
+/** Whether a location is a URL, and not a path. */
+export function isUrl(location: string): boolean {
+  return /^\w+:\/\//.test(location);
+}
+
+/** @throws DecoraftError `InvalidArgument` unless the value of an option is a URL, a path or a store. */
+export function assertLocation(option: string, value: unknown): void {
+  if (typeof value === 'string' ? value !== '' : isObjectStore(value)) return;
+  // Only the type: an object may hold credentials.
+  const got = value === '' ? 'an empty string' : typeof value;
+  const message = `${option} must be a URL, a path, or an ObjectStore with url, put, get, list and delete, got ${got}`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
 /** The option and the variable are parsed alike, so that the command line can read what a node writes. */
 function parseKeys(text: unknown): readonly string[] {
   const parts = typeof text === 'string' ? text.split(',') : [];
@@ -33,7 +53,7 @@ function parseKeys(text: unknown): readonly string[] {
 }
 
 /**
- * The continuous backups of any number of groups and clusters. A `signal` also cancels all later calls of the
+ * The backups of any number of groups and clusters. A `signal` also cancels all later calls of the
  * returned histories.
  */
 export class Archive {
@@ -45,6 +65,10 @@ export class Archive {
     this.url = store.url;
     this.#store = store;
     this.#envelope = envelope;
+  }
+
+  async isEmpty(signal?: AbortSignal): Promise<boolean> {
+    return (await this.#store.list('', signal)).length === 0;
   }
 
   /** Returns the sorted names of the top folders. A folder that is not a group has no histories. */

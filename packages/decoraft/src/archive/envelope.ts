@@ -99,9 +99,15 @@ export class Envelope {
         const data =
           length <= MAX_FRAME_BYTES && seal.open(await read(length), await read(seal.tagBytes), number);
         if (!data) throw createDamageError(url, `the checksum of frame ${number} does not match`);
-        if (length === 0) return;
+        if (length === 0) break;
         yield data;
       }
+      while (rest.length === 0) {
+        const next = await source.next();
+        if (next.done) return;
+        rest = next.value;
+      }
+      throw createDamageError(url, 'it has data after its last frame');
     } finally {
       await source.return?.();
     }
@@ -130,7 +136,7 @@ export class Envelope {
 }
 
 export function createDamageError(url: string, problem: string): DecoraftError {
-  const message = `${url} is damaged: ${problem}; restore to a moment that does not need this object`;
+  const message = `${url} is damaged: ${problem}; use another backup, or a moment that does not need this object`;
   return new DecoraftError('Corrupted', message, { data: { file: url, problem } });
 }
 

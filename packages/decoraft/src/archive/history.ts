@@ -90,7 +90,7 @@ export class History {
 
   /** @param timeMs Log time at the snapshot's index. */
   async writeSnapshot(
-    snapshot: StoredSnapshot,
+    snapshot: Omit<StoredSnapshot, 'close'>,
     timeMs: number,
     origin: ObjectOrigin,
   ): Promise<SnapshotObject> {

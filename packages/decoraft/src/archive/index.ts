@@ -1,7 +1,7 @@
 /**
  * # Archive
  *
- * Continuous backups: the snapshots and committed entries of groups, as objects in a bucket or a directory.
+ * Backups: the snapshots and committed entries of groups, as objects in a bucket or a directory.
  * FORMAT.md describes them. In reading order:
  *
  * - `layout.ts` names the objects. Names alone tell which indexes and times can be restored.
@@ -10,13 +10,15 @@
  * - `catalog.ts` lists what a history can restore, and reads its entries in order.
  * - `uploader.ts` copies a group's log and snapshots; `resume.ts` finds where to continue, and
  *   `retention.ts` deletes old chains.
+ * - `new-archive.ts` writes an archive with one snapshot per group, for `decoraft backup`.
  *
  * Not used: conditional writes, which several providers lack. Committed entries are equal on all nodes, so
  * uploads of two leaders may overlap.
  */
-export { type Archive, type ArchiveOptions, openArchive } from './archive.js';
+export { type Archive, type ArchiveOptions, assertLocation, isUrl, openArchive } from './archive.js';
 export { type Catalog, readCatalog } from './catalog.js';
 export { advanceLogTime, isUnreadable, type ArchivedSnapshot, type History } from './history.js';
 export type { RestorableRange, SegmentObject, SnapshotObject } from './layout.js';
+export { type AddSnapshot, type SnapshotHeader, writeNewArchive } from './new-archive.js';
 export type { BackupSource } from './resume.js';
 export { Uploader, UploadLimits } from './uploader.js';

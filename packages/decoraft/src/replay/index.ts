@@ -5,7 +5,7 @@
  * what it reads. In reading order:
  *
  * - `history.ts`: snapshots and entries, and how a time or an index is found in them.
- * - `sources.ts`: presents continuous backups, backup files and data directories as histories.
+ * - `sources.ts`: presents archives and data directories as histories.
  * - `choose-history.ts`: tells apart the clusters that share a backup.
  * - `replay.ts`: applies a history, and compares the state with the cluster's; uses `recorded-hashes.ts`.
  * - `restore.ts`: writes a state as the first node of a new cluster.
@@ -27,6 +27,7 @@ export {
 export { findMachines, type GroupMachines, type NodeMachines } from './machines.js';
 export { interceptStartNode, offerProgram, type Program, toProgram } from './program.js';
 export {
+  countBytes,
   Replay,
   type ReplayedCommand,
   type ReplayedEntry,

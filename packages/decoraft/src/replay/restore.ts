@@ -32,9 +32,9 @@ import { findMachines, isPlaced, type NodeMachines } from './machines.js';
 import { countBytes, Replay } from './replay.js';
 import { openSource, select, type Selection, type Source, type SourceOptions } from './sources.js';
 
-/** The machines are needed unless a snapshot has exactly the chosen state, as in a backup file. */
+/** The machines are needed unless a snapshot has exactly the chosen state, as after `takeBackup`. */
 export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
-  /** The URL, store or path of a continuous backup, or the path of a backup file or a data directory. */
+  /** The URL, store or path of a backup, or the path of a data directory. */
   readonly from: string | ObjectStore;
   /** Data directory for the first node of the new cluster. Must be missing or empty. */
   readonly directory: string;
@@ -74,7 +74,7 @@ export interface RestoredGroup {
   readonly sourceIndex: number;
   /** Up to this entry, a snapshot or hash proves the state. Later ones rely on the machines being the same. */
   readonly verifiedIndex: number;
-  /** The log time of `sourceIndex`, in milliseconds since 1970. For a backup file, when it was taken. */
+  /** The log time of `sourceIndex`, in milliseconds since 1970. After `takeBackup`, when that ran. */
   readonly timeMs: number;
   /** Index after which the log of the new cluster starts. */
   readonly index: number;
@@ -157,7 +157,7 @@ async function planRestore(
   let reference: ChosenHistory = { history, others };
   const positions = [position];
   const missing = new Map<string, unknown>();
-  for (const other of source.kind === 'file' ? [] : source.groups) {
+  for (const other of source.groups) {
     if (other === group || skip.includes(other)) continue;
     const candidates = await source.readHistories(other);
     try {

@@ -1,5 +1,13 @@
 import { pathToFileURL } from 'node:url';
-import { advanceLogTime, type Catalog, isUnreadable, openArchive, readCatalog } from '../archive/index.js';
+import {
+  advanceLogTime,
+  assertLocation,
+  type Catalog,
+  isUnreadable,
+  isUrl,
+  openArchive,
+  readCatalog,
+} from '../archive/index.js';
 import { DecoraftError } from '../base/index.js';
 import { readNodeSnapshot, readStoredCluster } from '../host/index.js';
 import { decodeMembershipSnapshot, DEFAULT_GROUP } from '../protocol/index.js';
@@ -7,13 +15,11 @@ import { type Entry, type LogReader, toIndex } from '../raft/index.js';
 import { readSnapshotHead } from '../state-machine/index.js';
 import {
   getGroupDirectory,
+  getPathKind,
   getPlacedDirectory,
-  isDirectory,
-  isObjectStore,
   listPlacedGroups,
   listStoredGroups,
   type ObjectStore,
-  openBackupFile,
   readLog,
 } from '../storage/index.js';
 import { assertSnapshots, chooseHistory, type ChosenHistory, type GroupHistories } from './choose-history.js';
@@ -27,9 +33,9 @@ import {
   type Start,
 } from './history.js';
 
-/** A continuous backup, a backup file or a data directory. Only read, and holds no file open. */
+/** A backup or a data directory. Only read, and holds no file open. */
 export interface Source {
-  readonly kind: 'archive' | 'file' | 'directory';
+  readonly kind: 'archive' | 'directory';
   readonly name: string;
   /** The main group first. */
   readonly groups: readonly string[];
@@ -38,7 +44,7 @@ export interface Source {
 }
 
 export interface SourceOptions {
-  /** The keys of an encrypted continuous backup. Default: `DECORAFT_BACKUP_KEY`. */
+  /** The keys of an encrypted backup. Default: `DECORAFT_BACKUP_KEY`. */
   readonly key?: string | readonly string[] | undefined;
   /** Cancels the operation and removes partial files. */
   readonly signal?: AbortSignal | undefined;
@@ -55,7 +61,7 @@ export interface Selection extends Moment {
 const READ_BYTES = 1 << 20;
 
 /**
- * @param from `s3://BUCKET/PREFIX`, `file:///DIRECTORY`, a path, or the store of a continuous backup.
+ * @param from `s3://BUCKET/PREFIX`, `file:///DIRECTORY`, a path, or the store of a backup.
  * @throws DecoraftError `InvalidArgument` if there is no such source; `Corrupted`, `Unimplemented`; errors of
  *   the store.
  */
@@ -63,17 +69,12 @@ export async function openSource(
   from: string | ObjectStore,
   { key, signal }: SourceOptions = {},
 ): Promise<Source> {
-  if (typeof from === 'string' ? from === '' : !isObjectStore(from)) {
-    // Only the type: an object may hold credentials.
-    const got = from === '' ? 'an empty string' : typeof from;
-    const message = `from must be a URL, a path, or an ObjectStore with url, put, get, list and delete, got ${got}`;
-    throw new DecoraftError('InvalidArgument', from ? message : `${message}; the option file is now from`);
-  }
+  assertLocation('from', from);
   const name = typeof from === 'string' ? from : from.url;
-  const isUrl = typeof from !== 'string' || /^\w+:\/\//.test(name);
-  if (!isUrl && !(await isDirectory(name))) return openFile(name);
-  const placed = isUrl ? [] : await listPlacedGroups(name);
-  const stored = isUrl ? [] : [...new Set([...(await listStoredGroups(name)), ...placed])];
+  const isPath = typeof from === 'string' && !isUrl(from);
+  if (isPath) await assertDirectory(name);
+  const placed = isPath ? await listPlacedGroups(name) : [];
+  const stored = isPath ? [...new Set([...(await listStoredGroups(name)), ...placed])] : [];
   if (stored.length > 0) {
     const getPath = (group: string): string =>
       placed.includes(group) ? `${getPlacedDirectory(name)}/${group}` : getGroupDirectory(name, group);
@@ -84,7 +85,7 @@ export async function openSource(
     });
     return { kind: 'directory', name, groups: stored, readHistories };
   }
-  const archive = openArchive(isUrl ? from : pathToFileURL(name).href, { key });
+  const archive = openArchive(isPath ? pathToFileURL(name).href : from, { key });
   const groups = (await archive.listGroups(signal)).toSorted(
     (left, right) => Number(right === DEFAULT_GROUP) - Number(left === DEFAULT_GROUP),
   );
@@ -163,25 +164,13 @@ async function readOrigins({ history, segments, snapshots }: Catalog): Promise<r
   });
 }
 
-/** A file does not name its group, so it serves as any. Its time is that at which it was taken. */
-async function openFile(path: string): Promise<Source> {
-  const file = await openBackupFile(path);
-  await file.close();
-  const { clusterId, dataBytes, index, term, timeMs } = file.description;
-  async function* chunks(): AsyncGenerator<Uint8Array> {
-    const opened = await openBackupFile(path);
-    try {
-      yield* opened.chunks();
-    } finally {
-      await opened.close();
-    }
-  }
-  const start = { index, timeMs, open: () => Promise.resolve({ term, dataBytes, chunks }) };
-  const readHistories = async (group: string): Promise<GroupHistories> => {
-    const chain: Chain = { group, starts: [start], end: start, async *entries() {} };
-    return { group, histories: [{ id: clusterId, clusterId, chains: [chain] }], incomplete: [] };
-  };
-  return { kind: 'file', name: path, groups: [DEFAULT_GROUP], readHistories };
+async function assertDirectory(path: string): Promise<void> {
+  const kind = await getPathKind(path);
+  if (kind === 'directory') return;
+  const problem = kind
+    ? 'is a file, but a backup is a folder; pass the whole folder. Only the build that wrote a backup as one file can restore it'
+    : 'does not exist; pass the folder of a backup, or a data directory';
+  throw new DecoraftError('InvalidArgument', `${path} ${problem}`);
 }
 
 /** Includes the last entries, whose commit the node may not have recorded, or never seen. */

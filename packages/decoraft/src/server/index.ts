@@ -16,8 +16,8 @@
  * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`. `console.ts` serves
  *   the console.
  * - `continuous-backup.ts` uploads a group to an archive while this node leads.
- * - `backup.ts` takes and inspects backups; `maintenance.ts` inspects data directories and survives
- *   the loss of a majority.
+ * - `backup.ts` serves snapshots, and `take-backup.ts` stores them.
+ * - `maintenance.ts` inspects data directories and survives the loss of a majority.
  */
 export type { Logger, LogLevel, Principal, RequestedCall } from '../base/index.js';
 export { CONSOLE_SERVICE } from '../console/index.js';
@@ -91,7 +91,6 @@ export {
 } from '../service/standard/index.js';
 export { ShardWeights } from '../sharding/server.js';
 export {
-  type BackupDescription,
   durableReplicaStore,
   durableStorage,
   type InspectionProgress,
@@ -112,13 +111,11 @@ export {
   type StandardServicesOptions,
 } from './node/assemble-node.js';
 export {
-  type BackupInspection,
+  type BackupDescription,
   type BackupProgress,
-  inspectBackup,
-  type InspectBackupOptions,
   takeBackup,
   type TakeBackupOptions,
-} from './backup/backup.js';
+} from './backup/take-backup.js';
 export {
   ClusterAdmin,
   type ClusterAdminOptions,

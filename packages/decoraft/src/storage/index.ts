@@ -9,26 +9,13 @@
  * - `log/segment-writer.ts`, `log/segment.ts`, `log/record.ts`, `metadata.ts`: the files of the log.
  * - `log/log-index.ts` and `log/read-entries.ts`: finding and reading old entries.
  * - `log/recovery.ts` and `log/segment-reader.ts`: opening a log after a crash.
- * - `snapshots/`: snapshots and backups. `inspection/`: a read-only report for operators.
+ * - `snapshots/`: snapshot files. `inspection/`: a read-only report for operators.
  * - `objects/`: the port to buckets and directories of backups, and its two implementations.
  * - `scratch-files.ts`: sleeping entities, in lmdb. `file-store.ts`: the files of `sendFile`.
  * - `disk.ts`: the port to the file system, implemented by `node-disk.ts` and, for tests, `simulated.ts`.
  *
- * Not supported: encryption of a data directory. `#archive` encrypts continuous backups.
+ * Not supported: encryption of a data directory. `archive/` encrypts backups.
  */
-export {
-  assertPathIsFree,
-  type BackedUpMember,
-  type BackupDescription,
-  type BackupFile,
-  type BackupWriting,
-  computeLengthAndChecksum,
-  encodeBackupHeader,
-  isBackupFile,
-  openBackupFile,
-  readBackupHeader,
-  writeBackupFile,
-} from './snapshots/backup-file.js';
 export type { DirectoryLock, Disk, DiskFile } from './disk.js';
 export { MIN_SEGMENT_BYTES } from './log/segment.js';
 export { type DurableStorage, durableStorage, type DurableStorageOptions } from './durable-storage.js';
@@ -47,19 +34,13 @@ export type {
   LockState,
   SegmentState,
 } from './inspection/inspect-directory.js';
-export {
-  getGroupDirectory,
-  isDirectory,
-  listPlacedGroups,
-  listStoredGroups,
-  readLog,
-} from './inspection/read-log.js';
+export { getGroupDirectory, listPlacedGroups, listStoredGroups, readLog } from './inspection/read-log.js';
 export { prepareScratchFiles } from './scratch-files.js';
 export { isObjectStore, type ObjectStore } from './objects/object-store.js';
 export { type ObjectStoreOptions, openObjectStore } from './objects/open-store.js';
 export { TimedStore } from './objects/timed-store.js';
 export { memoryStorage } from './memory-storage.js';
-export { assertDirectoryIsUnused, makeDirectory, nodeDisk } from './node-disk.js';
+export { assertDirectoryIsUnused, getPathKind, makeDirectory, nodeDisk } from './node-disk.js';
 export {
   durableReplicaStore,
   getPlacedDirectory,

@@ -10,9 +10,9 @@ import {
   readSync,
   write,
 } from 'node:fs';
-import { chmod, mkdir, open as openHandle, readdir, rename, rm, rmdir, unlink } from 'node:fs/promises';
+import { chmod, mkdir, open as openHandle, readdir, rename, rm, rmdir, stat, unlink } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { DecoraftError } from '../base/index.js';
+import { DecoraftError, systemRandom } from '../base/index.js';
 import { lockDirectory } from './directory-lock.js';
 import type { Disk, DiskFile, ReadOnlyFile } from './disk.js';
 import { measureUsage } from './disk-usage.js';
@@ -190,9 +190,9 @@ function rejectWrite(): Promise<never> {
 
 /** @throws DecoraftError `InvalidArgument` unless the directory is missing or empty. */
 export async function assertDirectoryIsUnused(directory: string): Promise<void> {
-  const names = await namesIn(directory);
-  if (names.length === 0) return;
-  const message = `${directory} is not empty; choose a directory that does not exist yet`;
+  const isFile = (await getPathKind(directory)) === 'file';
+  if (!isFile && (await namesIn(directory)).length === 0) return;
+  const message = `${directory} is ${isFile ? 'a file' : 'not empty'}; choose a directory that does not exist yet`;
   throw new DecoraftError('InvalidArgument', message);
 }
 
@@ -209,11 +209,13 @@ export async function makeDirectory(
 ): Promise<void> {
   const path = resolve(directory);
   await assertDirectoryIsUnused(path);
-  const temporaryDirectory = `${path}.${process.pid}.partial`;
+  // Not the process ID: in a container, a killed process with the same ID may have left its files.
+  const temporaryDirectory = `${path}.${Math.floor(systemRandom() * 1e9)}.partial`;
   try {
     await nodeDisk.createDirectory(temporaryDirectory);
     await fill(temporaryDirectory);
     await nodeDisk.fsyncDirectory(temporaryDirectory);
+    await assertDirectoryIsUnused(path);
     // On some systems, an empty target directory blocks the rename.
     await rmdir(path).catch(() => undefined);
     await rename(temporaryDirectory, path);
@@ -222,6 +224,16 @@ export async function makeDirectory(
     await rm(temporaryDirectory, { recursive: true, force: true }).catch(() => undefined);
     if (systemCode(error) === undefined) throw error;
     throw toStorageError(error, `could not create ${directory}`);
+  }
+}
+
+/** Returns `undefined` if the path does not exist. @throws DecoraftError `PermissionDenied`, `DiskFailed`. */
+export async function getPathKind(path: string): Promise<'directory' | 'file' | undefined> {
+  try {
+    return (await stat(path)).isDirectory() ? 'directory' : 'file';
+  } catch (error) {
+    if (systemCode(error) === 'ENOENT') return undefined;
+    throw toStorageError(error, path);
   }
 }
 

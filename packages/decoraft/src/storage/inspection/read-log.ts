@@ -1,4 +1,3 @@
-import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DecoraftError } from '../../base/index.js';
 import type { LogReader, StoredSnapshot } from '../../raft/index.js';
@@ -77,13 +76,6 @@ export async function listPlacedGroups(directory: string): Promise<readonly stri
     if ((await listNames(join(getPlacedDirectory(directory), group))).includes(METADATA_FILE))
       groups.push(group);
   return groups;
-}
-
-export function isDirectory(path: string): Promise<boolean> {
-  return stat(path).then(
-    (stats) => stats.isDirectory(),
-    () => false,
-  );
 }
 
 function listNames(path: string): Promise<readonly string[]> {

@@ -1,6 +1,6 @@
+import { crc32 } from 'node:zlib';
 import { DecoraftError } from '../../base/index.js';
 import { type LogStore, NO_NODE, type SnapshotMetadata } from '../../raft/index.js';
-import { computeLengthAndChecksum } from './backup-file.js';
 
 /**
  * Begins an empty log with a snapshot, as if a leader had sent it. Atomic.
@@ -13,7 +13,11 @@ export async function beginWithSnapshot(
   metadata: SnapshotMetadata,
   read: (dataBytes?: number) => AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  const { checksum, dataBytes } = await computeLengthAndChecksum(read());
+  let [dataBytes, checksum] = [0, 0];
+  for await (const chunk of read()) {
+    dataBytes += chunk.length;
+    checksum = crc32(chunk, checksum);
+  }
   const incoming = await log.receiveSnapshot({ ...metadata, checksum, dataBytes });
   let skipped = incoming.receivedBytes;
   for await (const chunk of read(dataBytes)) {

@@ -1,0 +1,104 @@
+import { fileURLToPath, pathToFileURL } from 'node:url';
+import { crc32 } from 'node:zlib';
+import { DecoraftError, systemRandom } from '../base/index.js';
+import type { SnapshotDescription } from '../raft/index.js';
+import { getPathKind, makeDirectory, type ObjectStore } from '../storage/index.js';
+import { type Archive, type ArchiveOptions, isUrl, openArchive } from './archive.js';
+
+/** A snapshot that a node sends. */
+export interface SnapshotHeader extends SnapshotDescription {
+  readonly group: string;
+  readonly clusterId: string;
+  readonly nodeId: string;
+  /** When it was taken, in milliseconds since 1970. */
+  readonly timeMs: number;
+}
+
+/**
+ * Stores a snapshot, and reads it back. May be repeated after a failure. Rejects with `Corrupted` if the data
+ * does not match the header, and with any error of `chunks` or of the store.
+ */
+export type AddSnapshot = (header: SnapshotHeader, chunks: AsyncIterable<Uint8Array>) => Promise<void>;
+
+/**
+ * Creates an archive of snapshots without entries. A directory appears completely or not at all. In a store,
+ * each object does, and a failure deletes the earlier ones as far as the store responds.
+ *
+ * The location must be empty. Next to other histories, a restore would need `--cluster`, or would combine
+ * groups of different days or clusters.
+ *
+ * @param to A path, a URL or a store.
+ * @throws DecoraftError `InvalidArgument` if the location is in use; like {@link openArchive}; any error of
+ *   `fill`; the signal's reason.
+ */
+export async function writeNewArchive(
+  to: string | ObjectStore,
+  options: ArchiveOptions & { readonly signal?: AbortSignal | undefined },
+  fill: (add: AddSnapshot) => Promise<void>,
+): Promise<void> {
+  const { signal } = options;
+  const url = typeof to === 'string' && !isUrl(to) ? pathToFileURL(to).href : to;
+  const archive = openArchive(url, options);
+  const path = typeof url === 'string' && url.startsWith('file:') ? fileURLToPath(url) : undefined;
+  if ((path && (await getPathKind(path)) === 'file') || !(await archive.isEmpty(signal))) {
+    const message = `${path ?? archive.url} already exists and will not be overwritten; give each backup a new folder`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+  if (!path) return fillArchive(archive, fill, signal);
+  return makeDirectory(path, (temporary) =>
+    fillArchive(openArchive(pathToFileURL(temporary).href, options), fill, signal),
+  );
+}
+
+async function fillArchive(
+  archive: Archive,
+  fill: (add: AddSnapshot) => Promise<void>,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  // All attempts use one folder per group.
+  const suffix = systemRandom();
+  const removals: (() => Promise<void>)[] = [];
+  async function add(header: SnapshotHeader, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+    const { clusterId, group, nodeId, timeMs } = header;
+    const history = archive.createHistory(group, clusterId, () => suffix, signal);
+    const snapshot = { ...header, chunks: () => checkData(header, chunks) };
+    // Without disks, no continuous backup continues this history or lets it expire.
+    const object = await history.writeSnapshot(snapshot, timeMs, { nodeId, disks: [], mainDisks: [] });
+    // Without the signal, which may be the reason for the removal.
+    const remove = (): Promise<void> => archive.createHistory(group, clusterId, () => suffix).delete(object);
+    removals.push(remove);
+    try {
+      await history.verifySnapshot(object);
+    } catch (thrown) {
+      await remove().catch(() => undefined);
+      throw thrown;
+    }
+  }
+  try {
+    await fill(add);
+    signal?.throwIfAborted();
+  } catch (thrown) {
+    await Promise.allSettled(removals.map((remove) => remove()));
+    throw thrown;
+  }
+}
+
+/** Passes the chunks on. Throws at their end if they are not those of the header, so that no object appears. */
+async function* checkData(
+  header: SnapshotHeader,
+  chunks: AsyncIterable<Uint8Array>,
+): AsyncGenerator<Uint8Array> {
+  let [bytes, checksum] = [0, 0];
+  for await (const chunk of chunks) {
+    bytes += chunk.length;
+    checksum = crc32(chunk, checksum);
+    yield chunk;
+  }
+  const { dataBytes, group, nodeId } = header;
+  if (bytes === dataBytes && checksum === header.checksum) return;
+  const problem = bytes === dataBytes ? 'does not match its checksum' : `has ${bytes} of ${dataBytes} bytes`;
+  throw new DecoraftError(
+    'Corrupted',
+    `the snapshot of group ${group} from node ${nodeId} ${problem}; retry`,
+  );
+}

@@ -1,0 +1,227 @@
+import { type AddSnapshot, assertLocation, writeNewArchive } from '../../archive/index.js';
+import {
+  type Clock,
+  DecoraftError,
+  hasCode,
+  NO_BYTES,
+  retry,
+  systemClock,
+  systemRandom,
+} from '../../base/index.js';
+import { DEFAULT_GROUP, type GroupMember, groupServiceName } from '../../protocol/index.js';
+import { countBytes } from '../../replay/index.js';
+import {
+  ChannelPool,
+  type ClientCredentials,
+  decodeValue,
+  type Dialer,
+  methodId,
+  serviceId,
+} from '../../rpc/index.js';
+import type { ObjectStore } from '../../storage/index.js';
+import { BACKUP_METHOD, type BackupHeader } from './backup.js';
+
+/** A cluster with authentication requires credentials with the role `admin`. */
+export interface TakeBackupOptions extends ClientCredentials {
+  /** Addresses of members, `host:port`. The first that can serve a group is used. */
+  readonly from: readonly string[];
+  /** A folder that is missing or empty: a path, `file:///DIRECTORY`, `s3://BUCKET/PREFIX`, or a store. */
+  readonly to: string | ObjectStore;
+  /** The groups to back up, one after another; `['main']` by default. A new cluster needs `main`. */
+  readonly groups?: readonly string[] | undefined;
+  /**
+   * Encrypts the backup: at least 32 random characters, without which nothing can be restored. Of several
+   * keys, the first is used. Default: `DECORAFT_BACKUP_KEY`.
+   */
+  readonly key?: string | readonly string[] | undefined;
+  /** Called as data arrives, with the address of the serving node. */
+  readonly onProgress?: (progress: BackupProgress) => void;
+  /** Cancels the operation and removes partial files. */
+  readonly signal?: AbortSignal;
+  /** Connects to the nodes; uses WebSockets by default. */
+  readonly transport?: Dialer;
+}
+
+/** The snapshot of one group in a backup. */
+export interface BackupDescription {
+  readonly group: string;
+  /** Index and term of the last entry that the snapshot includes. */
+  readonly index: number;
+  readonly term: number;
+  /** When it was taken, in milliseconds since 1970, by the clock of the node that served it. */
+  readonly timeMs: number;
+  readonly dataBytes: number;
+  readonly clusterId: string;
+  /** The node that served it. */
+  readonly nodeId: string;
+  readonly members: readonly GroupMember[];
+}
+
+export interface BackupProgress {
+  readonly address: string;
+  readonly description: BackupDescription;
+  readonly doneBytes: number;
+}
+
+/** The download of one group. */
+interface Download extends TakeBackupOptions {
+  readonly group: string;
+  readonly channels: ChannelPool;
+  readonly add: AddSnapshot;
+}
+
+const CONNECT_TIMEOUT_MS = 5_000;
+/** Time without data after which another node is tried. */
+const ITEM_TIMEOUT_MS = 30_000;
+/** Retries during an election end after this time. Each starts with the first address. */
+const MAX_ELECTION_MS = 15_000;
+const ELECTION_RETRY_MS = 250;
+const BACKOFF = { baseMs: 50, maxMs: 500 } as const;
+
+/**
+ * Takes a backup of a running cluster, with everything acknowledged to any client before the call. Any node
+ * can serve it, and the cluster keeps running. The backup has the format of a continuous one, with one
+ * snapshot per group, and is read back. After a failure, whatever was written is removed.
+ *
+ * @returns One description per group, with `main` last.
+ * @throws DecoraftError `InvalidArgument` if `to` is not empty, the key is invalid or a group is split,
+ *   `Unavailable` with the last reason if no address served a group or the store failed, `Unauthenticated`,
+ *   `DiskFull`, `PermissionDenied`, `DiskFailed`; the signal's reason.
+ */
+export async function takeBackup(options: TakeBackupOptions): Promise<readonly BackupDescription[]> {
+  const { from, groups = [DEFAULT_GROUP], key, secret, signal, tls, to, token, transport } = options;
+  if (from.length === 0) throw new DecoraftError('InvalidArgument', 'a backup needs the address of a node');
+  if (groups.length === 0) throw new DecoraftError('InvalidArgument', 'a backup needs at least one group');
+  if (key?.length === 0) throw new DecoraftError('InvalidArgument', 'key is empty; pass a key, or omit it');
+  assertLocation('to', to);
+  // A killed process leaves its objects in a bucket. Without `main`, a restore refuses them.
+  const ordered = [...new Set(groups)].toSorted(
+    (left, right) => Number(left === DEFAULT_GROUP) - Number(right === DEFAULT_GROUP),
+  );
+  const channels = new ChannelPool({
+    clock: systemClock,
+    random: systemRandom,
+    backoff: BACKOFF,
+    secret,
+    tls,
+    token,
+    transport,
+  });
+  try {
+    const descriptions: BackupDescription[] = [];
+    await writeNewArchive(to, { key, signal }, async (add) => {
+      for (const group of ordered) {
+        const request = { ...options, group, channels, add };
+        descriptions.push(await retryDuringElection(() => downloadFromAny(request), signal));
+      }
+    });
+    return descriptions;
+  } catch (thrown) {
+    if (signal?.aborted) throw signal.reason;
+    throw DecoraftError.from(thrown);
+  } finally {
+    channels.close();
+  }
+}
+
+/** Retries during elections: only a leader knows what is committed. */
+function retryDuringElection<Result>(work: () => Promise<Result>, signal?: AbortSignal): Promise<Result> {
+  const endMs = systemClock.monotonicMs() + MAX_ELECTION_MS;
+  const getDelayMs = (thrown: unknown): number | undefined => {
+    const isElection = hasCode(DecoraftError.from(thrown).cause, 'NoLeader', 'NotLeader');
+    return isElection && systemClock.monotonicMs() <= endMs ? ELECTION_RETRY_MS : undefined;
+  };
+  return retry(work, { clock: systemClock, signal, getDelayMs });
+}
+
+async function downloadFromAny(options: Download): Promise<BackupDescription> {
+  let reason: DecoraftError | undefined;
+  for (const address of options.from) {
+    try {
+      return await download(address, options);
+    } catch (thrown) {
+      options.signal?.throwIfAborted();
+      reason = DecoraftError.from(thrown);
+      if (!mayServeElsewhere(reason)) throw reason;
+    }
+  }
+  if (reason?.code === 'Unauthenticated') throw reason;
+  const message = `none of ${options.from.join(', ')} served a backup of group ${options.group}: ${reason?.message ?? 'no reason'}`;
+  throw new DecoraftError('Unavailable', message, { cause: reason });
+}
+
+/** Whether another node may succeed. Errors of the destination would repeat with every node. */
+function mayServeElsewhere({ code }: DecoraftError): boolean {
+  return !['InvalidArgument', 'DiskFull', 'DiskFailed', 'PermissionDenied'].includes(code);
+}
+
+async function download(
+  address: string,
+  { add, channels, group, onProgress, signal }: Download,
+): Promise<BackupDescription> {
+  const timeout = new InactivityTimeout(systemClock);
+  const combined = signal ? AbortSignal.any([signal, timeout.signal]) : timeout.signal;
+  try {
+    timeout.expect(CONNECT_TIMEOUT_MS, `cannot connect to ${address}`);
+    const channel = await channels.channel(address, { signal: combined });
+    const items = channel.stream(serviceId(groupServiceName(group)), methodId(BACKUP_METHOD), NO_BYTES, {
+      signal: combined,
+    });
+    const iterator = timeout.watch(items, `${address} stopped sending data`);
+    const first = await iterator.next();
+    if (first.done === true) throw new DecoraftError('Unavailable', `${address} sent no backup`);
+    const header = { ...(decodeValue(first.value) as BackupHeader), group };
+    const { checksum: _, configuration: __, ...description } = header;
+    const onRead = (doneBytes: number): void => onProgress?.({ address, description, doneBytes });
+    await add(header, countBytes(iterator, onRead, signal));
+    return description;
+  } catch (thrown) {
+    throw timeout.reason ?? thrown;
+  } finally {
+    timeout.end();
+  }
+}
+
+/** Aborts a transfer from a node that sends no data for too long. */
+class InactivityTimeout {
+  readonly #clock: Clock;
+  readonly #cancelling = new AbortController();
+  #timer: ReturnType<Clock['after']> | undefined;
+  #reason: DecoraftError | undefined;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  get signal(): AbortSignal {
+    return this.#cancelling.signal;
+  }
+
+  get reason(): DecoraftError | undefined {
+    return this.#reason;
+  }
+
+  expect(limitMs: number, message: string): void {
+    this.#timer?.cancel();
+    this.#timer = this.#clock.after(limitMs, () => {
+      this.#reason = new DecoraftError('Unavailable', `${message}: timed out after ${limitMs} ms`);
+      this.#cancelling.abort(this.#reason);
+    });
+  }
+
+  async *watch(items: AsyncIterable<Uint8Array>, message: string): AsyncGenerator<Uint8Array, undefined> {
+    this.expect(ITEM_TIMEOUT_MS, message);
+    for await (const item of items) {
+      // Do not count the time that the consumer takes.
+      this.end();
+      if (item.length > 0) yield item;
+      this.expect(ITEM_TIMEOUT_MS, message);
+    }
+    this.end();
+    return undefined;
+  }
+
+  end(): void {
+    this.#timer?.cancel();
+  }
+}
