@@ -20,7 +20,6 @@ export async function checkObjectStore(store: ObjectStore, largeBytes: number): 
     throw new Error('the source failed');
   }
   await assert.rejects(store.put('ab', fail()), /the source failed/);
-  await assert.rejects(store.put('ab', Readable.from([small]), { onlyNew: true }), /already exists/);
   await assert.rejects(store.put('ab', Readable.from([small]), { signal: AbortSignal.abort() }), /aborted/);
   assert.ok(large.equals(await buffer(store.get('ab'))));
 

@@ -1,4 +1,4 @@
-import { access, readdir, rmdir } from 'node:fs/promises';
+import { readdir, rmdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type Clock, DecoraftError, systemRandom, withTimeout } from '../../base/index.js';
@@ -33,8 +33,6 @@ export class DirectoryStore implements ObjectStore {
     const path = join(this.#root, key);
     const call = <Result>(act: () => Promise<Result>): Promise<Result> =>
       this.#call(key, act, options.signal);
-    if (options.onlyNew && (await call(() => ifExists(access(path).then(() => true)))))
-      throw new DecoraftError('InvalidArgument', `${this.url}/${key} already exists; choose another name`);
     const temporaryPath = `${path}.${Math.floor(systemRandom() * 1e9)}.partial`;
     // Without the signal, which would leave the file open.
     const file = await this.#call(key, async () => {

@@ -13,8 +13,8 @@ export interface ObjectStore {
   /** The location for messages, without a slash at its end and without credentials. */
   readonly url: string;
   /**
-   * Stores an object completely and durably, or not at all. Holds a few megabytes of `data` at a time. Also
-   * rejects with any error of `data`.
+   * Stores or replaces an object completely and durably, or not at all. Holds a few megabytes of `data` at a
+   * time. Also rejects with any error of `data`.
    */
   put(key: string, data: AsyncIterable<Uint8Array>, options?: PutOptions): Promise<void>;
   /** Reads an object on demand. Rejects with `NotFound` if it does not exist. */
@@ -30,8 +30,6 @@ export interface ObjectStore {
 
 export interface PutOptions {
   readonly signal?: AbortSignal | undefined;
-  /** Rejects with `InvalidArgument` if the object exists. By default, it is replaced. */
-  readonly onlyNew?: boolean;
 }
 
 /** Time limit of one request, or of the wait for the next bytes of an object. */

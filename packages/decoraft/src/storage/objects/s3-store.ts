@@ -71,13 +71,12 @@ export class S3Store implements ObjectStore {
 
   async put(key: string, data: AsyncIterable<Uint8Array>, options: PutOptions = {}): Promise<void> {
     const { signal } = options;
-    const headers = options.onlyNew ? { 'if-none-match': '*' } : {};
     let uploadId: string | undefined;
     const parts: string[] = [];
     try {
       for await (const { body, isLast } of splitIntoParts(data)) {
         if (isLast && !uploadId) {
-          await this.#send({ method: 'PUT', key, headers, body, signal });
+          await this.#send({ method: 'PUT', key, body, signal });
           return;
         }
         uploadId ??= await this.#beginUpload(key, signal);
@@ -88,7 +87,7 @@ export class S3Store implements ObjectStore {
         );
       }
       const body = Buffer.from(`<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`);
-      await this.#send({ method: 'POST', key, query: { uploadId: uploadId! }, headers, body, signal });
+      await this.#send({ method: 'POST', key, query: { uploadId: uploadId! }, body, signal });
     } catch (thrown) {
       if (uploadId) await this.#abortUpload(key, uploadId);
       throw thrown;
@@ -259,8 +258,6 @@ function createStatusError(place: string, status: number, body: Uint8Array): Dec
   const [reason = kind] = readElements(body, 'Message');
   const create = (code: ErrorCode, next: string): DecoraftError =>
     new DecoraftError(code, `${place}: the store responded with status ${status} (${reason}); ${next}`);
-  if (status === 412)
-    return new DecoraftError('InvalidArgument', `${place} already exists; choose another name`);
   if (kind === 'NoSuchBucket') return create('InvalidArgument', 'create the bucket, or correct its name');
   if (status === 404) return new DecoraftError('NotFound', `${place} does not exist`);
   if (status === 401 || status === 403 || kind.endsWith('Token'))
