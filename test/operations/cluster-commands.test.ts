@@ -4,7 +4,6 @@ import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { join } from 'node:path';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
@@ -12,7 +11,6 @@ import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
 import { Bucket } from '../backup/bucket.js';
 import { freePeers } from '../support/node-process.js';
 import { run } from '../../packages/cli/src/run.js';
-import { createDirectory } from '../monitoring/promtool.js';
 
 const PATIENT = { timeout: 90_000, interval: 100 };
 const secret = createSecret();

@@ -158,7 +158,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:dns/promises': ['server'],
   'node:os': ['cli', 'storage', 'server'],
   'node:path': ['storage', 'codegen', 'cli', 'entries'],
-  'node:url': ['storage', 'replay', 'codegen', 'cli', 'entries'],
+  'node:url': ['storage', 'archive', 'replay', 'codegen', 'cli', 'entries'],
   'node:util': ['cli', 'storage'],
   'node:module': ['cli', 'entries'],
   // Runs `git show` to read released lock files, `npx` to fetch the CLI, and `flock`.

@@ -30,8 +30,8 @@ export interface TakeBackupOptions extends ClientCredentials {
   /** The groups to back up, one after another; `['main']` by default. A new cluster needs `main`. */
   readonly groups?: readonly string[] | undefined;
   /**
-   * Encrypts the backup: at least 32 random characters, without which nothing can be restored. Of several
-   * keys, the first is used. Default: `DECORAFT_BACKUP_KEY`.
+   * Encrypts the backup: at least 32 random characters, without which nothing can be restored. A list
+   * encrypts with its first key. Default: `DECORAFT_BACKUP_KEY`.
    */
   readonly key?: string | readonly string[] | undefined;
   /** Called as data arrives, with the address of the serving node. */
