@@ -55,7 +55,7 @@ export const CLIENTS: readonly Mutation[] = [
     name: 'sessions expire by the wall clock',
     point: 'C40',
     theme: 'snapshots',
-    file: 'packages/decoraft/src/host/duties/leader-duties.ts',
+    file: 'packages/decoraft/src/host/duties/session-keeper.ts',
     find: 'this.#host.ports.clock.monotonicMs()',
     replace: 'this.#host.ports.clock.now()',
   },

@@ -55,6 +55,7 @@ export {
   type StoredCluster,
 } from './members/disaster-recovery.js';
 export { type ConfiguredPeers, Discovery, type NodeIdentity, type Survey } from './peers/discovery.js';
+export { Duties, type Duty } from './duties/duty.js';
 export { ElectionPacer } from './peers/election-pacer.js';
 export { createNotLeaderError } from './common/errors.js';
 export type { GroupHost } from './node/group-host.js';

@@ -1,4 +1,10 @@
-import { type CheckAccess, createRefusal, DecoraftError, getErrorMessage } from '../../base/index.js';
+import {
+  type CheckAccess,
+  createRefusal,
+  DecoraftError,
+  getErrorMessage,
+  type Wait,
+} from '../../base/index.js';
 import {
   type Call,
   KEYS_MACHINE,
@@ -21,6 +27,7 @@ import {
   type SupportedVersions,
 } from '../members/supported-versions.js';
 import type { RaftNode } from '../node/raft-node.js';
+import type { Duty } from './duty.js';
 
 /** A machine version that the group cannot switch to yet. */
 export interface PendingUpgrade {
@@ -117,7 +124,7 @@ const MAX_RETRY_MS = 4_000;
  * upgrade, because it might not support the new version. Additions wait for their first use, so that the
  * previous build can start until then.
  */
-export class MachineUpgradeCoordinator {
+export class MachineUpgradeCoordinator implements Duty {
   readonly #options: QueryMemberOptions;
   /** Versions whose migration has failed, by machine and version. A retry would fail again. */
   readonly #failed = new Set<string>();
@@ -138,14 +145,31 @@ export class MachineUpgradeCoordinator {
     return this.#waiting;
   }
 
-  /** Must be called as soon as this server has become leader, before it handles any request. */
-  becameLeader(node: RaftNode): void {
+  waits(node: RaftNode): readonly Wait[] {
+    return this.#waiting.flatMap(({ machine, members, version }) => {
+      const subject = `version ${version} of machine ${machine}`;
+      if (members.length > 0) {
+        return {
+          what: `all members to run ${subject}`,
+          details: `${members.join(', ')} cannot run it, or did not respond`,
+        };
+      }
+      if (!node.replica.machines.activations.isHeld) return [];
+      return {
+        what: `an operator to release ${subject}`,
+        details: 'all members can run it; call raft.releaseUpgrades()',
+      };
+    });
+  }
+
+  leadershipChanged(node: RaftNode): void {
+    if (!node.isLeader) return;
     this.#resetRetry();
     this.#waiting = [];
     if (isNewGroup(node)) void this.#startRound(node);
   }
 
-  /** Must be called regularly. Followers query the members as well, but only to report {@link waiting}. */
+  /** Followers query the members as well, but only to report {@link waiting}. */
   maintain(node: RaftNode): void {
     const nowMs = this.#options.ports.clock.monotonicMs();
     if (this.#round || nowMs < this.#nextMs) return;
@@ -212,7 +236,7 @@ export class MachineUpgradeCoordinator {
     }
   }
 
-  /** Must be called after a change of members, because they may run another build. */
+  /** New members may run another build. */
   membersChanged(): void {
     this.#resetRetry();
   }

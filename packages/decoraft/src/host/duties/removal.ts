@@ -4,6 +4,7 @@ import { methodId } from '../../rpc/index.js';
 import type { GroupHost } from '../node/group-host.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { callPeer } from '../peers/call-peer.js';
+import type { Duty } from './duty.js';
 
 const CHECK_MEMBERSHIP = methodId(GROUP_METHOD.checkMembership);
 
@@ -21,7 +22,7 @@ const REQUEST_TIMEOUT_MS = 1_000;
  * members, and a leader notifies the servers that it has removed. One response is proof, because generations
  * are never reused.
  */
-export class RemovalCheck {
+export class RemovalCheck implements Duty {
   readonly #host: Pick<GroupHost, 'findHosts' | 'handleRemoval' | 'ports'>;
   readonly #service: number;
   /**
@@ -36,7 +37,10 @@ export class RemovalCheck {
     this.#service = service;
   }
 
-  /** Must be called after every change of members or leadership. */
+  leadershipChanged(node: RaftNode): void {
+    this.membersChanged(node);
+  }
+
   membersChanged(node: RaftNode): void {
     const { members } = node;
     if (node.isLeader) {
@@ -54,8 +58,8 @@ export class RemovalCheck {
     this.#host.ports.channels.peek(address)?.send(this.#service, CHECK_MEMBERSHIP, notification);
   }
 
-  /** Must be called regularly. */
   maintain(node: RaftNode): void {
+    if (node.awaitsTurn) return;
     if (node.members.isRetired(node.id)) this.#host.handleRemoval(createRemovedError(node.id, 'removed'));
     else if (node.state.leader === '') this.queryMembers(node);
   }

@@ -2,12 +2,20 @@
  * Refuses commands that add data while any member is nearly full, like the NOSPACE alarm of etcd. The state
  * of the alarm is not replicated: full members keep reporting it, and the leader refuses before the log.
  */
-import { ByteReader, ByteWriter, createRefusal, type DecoraftError, NO_BYTES } from '../../base/index.js';
+import {
+  ByteReader,
+  ByteWriter,
+  createRefusal,
+  type DecoraftError,
+  NO_BYTES,
+  type Wait,
+} from '../../base/index.js';
 import { getNodeName, GROUP_METHOD } from '../../protocol/index.js';
 import type { HostPorts, SpaceGauge } from '../common/ports.js';
 import type { HostSettings } from '../common/settings.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { callPeer } from '../peers/call-peer.js';
+import type { Duty } from './duty.js';
 
 /** The part of a quota above which the node warns. */
 const WARNING_FRACTION = 0.75;
@@ -104,7 +112,7 @@ export interface SpaceQuotaOptions {
 }
 
 /** The space of one node in one group and, on the leader, that of the other members. */
-export class SpaceQuota {
+export class SpaceQuota implements Duty {
   readonly #options: SpaceQuotaOptions;
   readonly #heap: Resource | undefined;
   readonly #snapshot: Resource;
@@ -125,7 +133,11 @@ export class SpaceQuota {
     return this.#heap ? [this.#heap, this.#snapshot] : [this.#snapshot];
   }
 
-  /** Must be called regularly, on any node. */
+  waits(): readonly Wait[] {
+    const full = this.usages.filter(({ isFull }) => isFull);
+    return full.map(({ description }) => ({ what: 'space for more data', details: description }));
+  }
+
   maintain(node: RaftNode): void {
     this.#sample(node);
     const full = this.#findFull();

@@ -24,7 +24,8 @@ import {
   type Term,
   toTerm,
 } from '../../raft/index.js';
-import type { RaftNode } from '../node/raft-node.js';
+import type { NodeView } from '../common/node-view.js';
+import type { MembershipChanger } from './membership-changer.js';
 
 /*
  * # Which nodes may start with an empty disk
@@ -291,7 +292,7 @@ export interface BootstrappingNode {
  */
 export async function handleBootstrapQuery(
   { cluster, disk, id }: BootstrapQuery,
-  node: RaftNode | undefined,
+  node: (NodeView & { readonly membership: Pick<MembershipChanger, 'register'> }) | undefined,
   bootstrapping: BootstrappingNode | undefined,
 ): Promise<BootstrapResponse | undefined> {
   if (!node) {

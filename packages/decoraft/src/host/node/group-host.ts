@@ -1,5 +1,4 @@
 import type { DecoraftError } from '../../base/index.js';
-import type { BackupState } from '../../protocol/index.js';
 import { createNotLeaderError, createStartingError } from '../common/errors.js';
 import type { HostPorts } from '../common/ports.js';
 import type { BootstrappingNode } from '../members/bootstrap.js';
@@ -25,8 +24,6 @@ export interface GroupHost {
    * Set for a placed group. Returns addresses of probable members, which this server's log may not name yet.
    */
   readonly findHosts?: (() => readonly string[]) | undefined;
-  /** Set if the group has a continuous backup. */
-  readonly backup: { readonly state: BackupState } | undefined;
   /** Called when this server is no longer a member; may be called repeatedly. */
   handleRemoval(reason: DecoraftError): void;
 }

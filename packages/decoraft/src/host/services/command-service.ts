@@ -29,8 +29,10 @@ import type { Applied } from '../../state-machine/index.js';
 import { assertOwnSession, createNewCallCheck, findConsumerRefusal, measure } from '../common/access.js';
 import { createNotLeaderError } from '../common/errors.js';
 import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
-import type { LeaderDuties } from '../duties/leader-duties.js';
+import type { Duty } from '../duties/duty.js';
+import type { FullDiskHandover } from '../duties/full-disk.js';
 import type { MachineUpgradeCoordinator } from '../duties/machine-versions.js';
+import type { SessionKeeper } from '../duties/session-keeper.js';
 import type { SessionQuotas } from '../duties/session-quotas.js';
 import type { SpaceQuota } from '../duties/space-quota.js';
 import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-host.js';
@@ -61,14 +63,15 @@ export interface CommandServiceOptions {
   readonly upgrades: MachineUpgradeCoordinator;
   readonly quotas: SessionQuotas;
   readonly space: Pick<SpaceQuota, 'count' | 'findRefusal'>;
-  readonly duties: Pick<LeaderDuties, 'isDiskFull' | 'touch'>;
+  readonly disk: Pick<FullDiskHandover, 'isFull'>;
+  readonly sessions: Pick<SessionKeeper, 'touch'>;
 }
 
 /**
  * Takes the proposals of clients to the log. A follower forwards them. The leader checks permission, then
  * arguments, then space and the quotas of a user, and appends what has passed.
  */
-export class CommandService {
+export class CommandService implements Duty {
   readonly #options: CommandServiceOptions;
   readonly #host: GroupHost;
   readonly #sequencer = new SessionSequencer();
@@ -80,13 +83,20 @@ export class CommandService {
     this.#host = options.host;
   }
 
-  /** Must be called after this node has gained or lost leadership. */
   leadershipChanged(): void {
     this.#sequencer.forgetAll();
   }
 
+  leaderFound(): void {
+    this.#endElection();
+  }
+
+  stopped(): void {
+    this.#endElection();
+  }
+
   /** Releases the commands that wait for a leader. */
-  endElection(): void {
+  #endElection(): void {
     this.#awaitedElection?.timer.cancel();
     this.#awaitedElection?.ended.resolve();
     this.#awaitedElection = undefined;
@@ -101,7 +111,7 @@ export class CommandService {
   /** Validates the proposal synchronously. Does not retain the payload while a valid proposal is pending. */
   proposeHere(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const node = getLeaderNode(this.#host);
-    if (this.#options.duties.isDiskFull)
+    if (this.#options.disk.isFull)
       throw createRefusal(
         'Unavailable',
         'the disk of the leader is full and no other node has taken over yet; retry later',
@@ -131,7 +141,7 @@ export class CommandService {
     this.#awaitedElection ??= {
       ended: createDeferred(),
       timer: this.#host.ports.clock.after(2 * getElectionTimeoutMs(this.#options.settings), () =>
-        this.endElection(),
+        this.#endElection(),
       ),
     };
     return this.#awaitedElection.ended.promise;
@@ -226,7 +236,7 @@ export class CommandService {
     if (!('origin' in proposal)) return append();
     const { origin } = proposal;
     if (!findConsumerRefusal(node.replica, origin.session, context, this.#host.group))
-      this.#options.duties.touch(origin.session);
+      this.#options.sessions.touch(origin.session);
     const lastApplied = node.replica.sessions.get(origin.session)?.lastApplied;
     if (lastApplied === undefined) return append();
     return this.#sequencer.take(origin, lastApplied, append, countCommands(payload));

@@ -16,7 +16,7 @@ import {
   measureWhenReady,
 } from '../common/access.js';
 import { createNotLeaderError } from '../common/errors.js';
-import type { LeaderDuties } from '../duties/leader-duties.js';
+import type { SessionKeeper } from '../duties/session-keeper.js';
 import { getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { LeaderForwarder } from './leader-forwarder.js';
@@ -24,7 +24,7 @@ import type { LeaderForwarder } from './leader-forwarder.js';
 export interface EventServiceOptions {
   readonly host: GroupHost;
   readonly forwarder: LeaderForwarder;
-  readonly duties: Pick<LeaderDuties, 'isExpiring' | 'proposeAcknowledged' | 'touch'>;
+  readonly sessions: Pick<SessionKeeper, 'isExpiring' | 'proposeAcknowledged' | 'touch'>;
 }
 
 /**
@@ -64,10 +64,10 @@ export class EventService {
     await this.#checkSession(node, session, call);
     const refusal = findConsumerRefusal(node.replica, session, call, this.#host.group);
     if (refusal) throw refusal;
-    this.#options.duties.touch(session);
+    this.#options.sessions.touch(session);
     const { term } = node.state;
     if (await measureWhenReady(call, () => node.events.acknowledge(session, positions)))
-      this.#options.duties.proposeAcknowledged(node);
+      this.#options.sessions.proposeAcknowledged(node);
     if (call.metadata[CONFIRM_SESSION] !== undefined) await this.#confirm(node, session, term, call);
     return encodeSessionTimeout(getSession(node, session).timeoutMs);
   }
@@ -79,7 +79,7 @@ export class EventService {
   async #confirm(node: RaftNode, session: SessionId, term: number, call: CallContext): Promise<void> {
     await node.linearize('round', call);
     if (!node.isLeader || node.state.term !== term) throw createNotLeaderError(node);
-    if (this.#options.duties.isExpiring(session))
+    if (this.#options.sessions.isExpiring(session))
       throw createRefusal('Unavailable', `session ${session} is about to expire`);
   }
 

@@ -1,75 +1,97 @@
-import type { Principal, Wait } from '../../base/index.js';
+import { ByteWriter, type Principal } from '../../base/index.js';
 import {
   countCommands,
   countQueries,
   getNodeName,
   GROUP_METHOD,
   type GroupInfo,
+  type GroupLimits,
 } from '../../protocol/index.js';
 import { type Account, encodeValue, type Method, type Service } from '../../rpc/index.js';
 import { listMembers } from '../common/members.js';
 import type { HostSettings } from '../common/settings.js';
-import { LeaderDuties, type LeaderDutiesOptions } from '../duties/leader-duties.js';
+import type { Duties } from '../duties/duty.js';
+import { FullDiskHandover } from '../duties/full-disk.js';
+import { InitialLimitsProposer } from '../duties/initial-limits.js';
 import { MachineUpgradeCoordinator, type PendingUpgrade } from '../duties/machine-versions.js';
+import { completeMemberChanges, locateMembers } from '../duties/member-upkeep.js';
 import { handleMemberStatus, isNotified, RemovalCheck } from '../duties/removal.js';
+import { SessionKeeper } from '../duties/session-keeper.js';
 import { SessionQuotas } from '../duties/session-quotas.js';
 import { SpaceQuota, type SpaceUsage } from '../duties/space-quota.js';
 import { handleSupportedVersions } from '../members/supported-versions.js';
 import { getStartedNode, type GroupHost } from '../node/group-host.js';
-import { type AdmissionControllers, createAdmissionControllers } from './admission-controller.js';
+import { createAdmissionControllers } from './admission-controller.js';
 import { CommandService } from './command-service.js';
 import { EventService } from './event-service.js';
 import { groupWaits } from './group-waits.js';
 import { LeaderForwarder } from './leader-forwarder.js';
 import { LiveQueryService } from './live-queries.js';
-import { PeerService } from './peer-service.js';
+import { decodeText, PeerService } from './peer-service.js';
 import { QueryService, type ReadCounts } from './query-service.js';
 import { RaftMessageService } from './raft-message-service.js';
 import { ShardService } from './shard-service.js';
 
-export interface GroupServiceOptions extends Omit<LeaderDutiesOptions, 'quotas'> {
+export interface GroupServiceOptions {
+  readonly host: GroupHost;
+  /** Receives the duties that every group has. */
+  readonly duties: Duties;
   readonly service: number;
   readonly settings: HostSettings;
   /** This server's limit: see `RpcLimits`. */
   readonly maxMessageBytes: number;
   /** Returns `undefined` for a principal without quotas. Must not throw. */
   readonly getAccount: (principal: Principal) => Account | undefined;
+  /** Must not throw. */
+  readonly isRevoked: (principal: Principal) => boolean;
+  /** Initial limits of a new group. */
+  readonly limits: Partial<GroupLimits> | undefined;
 }
 
-/**
- * A group's RPC service for clients and other nodes: lists its methods, and passes changes of the node to
- * their handlers.
- */
+/** A group's RPC service for clients and other nodes: lists its methods, and the duties that they need. */
 export class GroupService implements Service {
   readonly methods: readonly Method[];
   readonly messages: RaftMessageService;
-  readonly duties: LeaderDuties;
+  readonly disk: FullDiskHandover;
   readonly #host: GroupHost;
-  readonly #commands: CommandService;
+  readonly #duties: Duties;
   readonly #queries: QueryService;
-  readonly #live: LiveQueryService;
   readonly #upgrades: MachineUpgradeCoordinator;
-  readonly #forwarder: LeaderForwarder;
-  readonly #removal: RemovalCheck;
   readonly #space: SpaceQuota;
-  readonly #admission: AdmissionControllers;
 
   constructor(options: GroupServiceOptions) {
-    const { host, service, settings } = options;
+    const { duties, host, service, settings } = options;
     const { ports } = host;
     const quotas = new SessionQuotas(options.getAccount);
-    const duties = (this.duties = new LeaderDuties({ ...options, quotas }));
-    const forwarder = (this.#forwarder = new LeaderForwarder(service, ports.channels));
+    const sessions = new SessionKeeper({ ...options, quotas });
+    const disk = (this.disk = new FullDiskHandover(host));
+    const forwarder = new LeaderForwarder(service, ports.channels);
     const upgrades = (this.#upgrades = new MachineUpgradeCoordinator({ service, settings, ports }));
     const space = (this.#space = new SpaceQuota({ service, settings, ports }));
-    const { proposals, reads } = (this.#admission = createAdmissionControllers(settings, ports.clock));
+    const admission = createAdmissionControllers(settings, ports.clock);
+    const { proposals, reads } = admission;
     this.#host = host;
+    this.#duties = duties;
     this.messages = new RaftMessageService(host);
-    this.#commands = new CommandService({ ...options, forwarder, upgrades, quotas, space, duties });
     this.#queries = new QueryService(host, settings);
-    this.#live = new LiveQueryService(host, this.#queries, this.#admission);
-    this.#removal = new RemovalCheck(host, service);
-    ports.waits.watch(() => this.#waits());
+    const commands = new CommandService({ ...options, forwarder, upgrades, quotas, space, disk, sessions });
+    const live = new LiveQueryService(host, this.#queries, admission);
+    const removal = new RemovalCheck(host, service);
+    duties.add(
+      commands,
+      live,
+      completeMemberChanges,
+      new InitialLimitsProposer(options.limits),
+      disk,
+      sessions,
+      space,
+      { waits: (node) => groupWaits({ node, channels: ports.channels, admission }) },
+      upgrades,
+      forwarder,
+      locateMembers,
+      removal,
+    );
+    ports.waits.watch(() => (host.servingNode ? duties.waits(host.servingNode) : []));
     this.methods = [
       ...this.messages.methods,
       {
@@ -77,7 +99,7 @@ export class GroupService implements Service {
         name: GROUP_METHOD.propose,
         handle: (payload, call) =>
           proposals.run({ call, payload, count: countCommands(payload) }, () =>
-            this.#commands.propose(payload, call),
+            commands.propose(payload, call),
           ),
       },
       {
@@ -85,7 +107,7 @@ export class GroupService implements Service {
         name: GROUP_METHOD.forward,
         handle: (payload, call) =>
           proposals.run({ call, payload, count: countCommands(payload), isForwarded: true }, () =>
-            this.#commands.proposeHere(payload, call),
+            commands.proposeHere(payload, call),
           ),
       },
       {
@@ -96,7 +118,7 @@ export class GroupService implements Service {
             this.#queries.query(payload, call),
           ),
       },
-      ...new EventService({ host, forwarder, duties }).methods,
+      ...new EventService({ host, forwarder, sessions }).methods,
       {
         kind: 'unary',
         name: GROUP_METHOD.machines,
@@ -112,7 +134,7 @@ export class GroupService implements Service {
         name: GROUP_METHOD.checkMembership,
         handle: (payload) => {
           const node = this.#host.servingNode;
-          if (node && isNotified(node, payload)) this.#removal.handleNotification(node);
+          if (node && isNotified(node, payload)) removal.handleNotification(node);
         },
       },
       {
@@ -120,10 +142,15 @@ export class GroupService implements Service {
         name: GROUP_METHOD.noSpace,
         handle: (payload) => space.receive(getStartedNode(host), payload),
       },
-      { kind: 'unary', name: GROUP_METHOD.endSessions, handle: (payload) => duties.endSessions(payload) },
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.endSessions,
+        handle: async (payload) =>
+          new ByteWriter(4).u32(await sessions.endSessions(decodeText(payload))).finish(),
+      },
       { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },
-      ...this.#live.methods,
-      ...new ShardService(host, this.#queries, this.#admission).methods,
+      ...live.methods,
+      ...new ShardService(host, this.#queries, admission).methods,
       ...new PeerService(host).methods,
     ];
   }
@@ -139,68 +166,6 @@ export class GroupService implements Service {
 
   get pendingUpgrades(): readonly PendingUpgrade[] {
     return this.#upgrades.waiting;
-  }
-
-  /** Must be called after this node has gained or lost leadership. */
-  leadershipChanged(): void {
-    this.#commands.leadershipChanged();
-    const node = this.#host.servingNode;
-    if (node?.isLeader) this.#upgrades.becameLeader(node);
-    if (node) this.#removal.membersChanged(node);
-    this.duties.leadershipChanged();
-  }
-
-  /**
-   * Must be called when this server stops serving: ends live queries, and the streams and commands that it
-   * forwards.
-   */
-  stopForwarding(): void {
-    this.#live.endAll();
-    this.endElection();
-    this.#forwarder.endOutdatedStreams({ leaderAddress: undefined });
-  }
-
-  /**
-   * Must be called when a new leader is known, and when this node stops: releases the commands that wait for
-   * a leader.
-   */
-  endElection(): void {
-    this.#commands.endElection();
-  }
-
-  /** Must be called after a change of members. */
-  membersChanged(): void {
-    this.#upgrades.membersChanged();
-    const node = this.#host.servingNode;
-    if (node) this.#removal.membersChanged(node);
-  }
-
-  /** Runs periodic maintenance. Must be called regularly. */
-  maintain(): void {
-    const node = this.#host.servingNode;
-    if (!node) return;
-    this.duties.maintain();
-    this.#space.maintain(node);
-    this.#upgrades.maintain(node);
-    this.#forwarder.endOutdatedStreams(node);
-    if (node.awaitsTurn) return;
-    node.locator.maintain();
-    this.#removal.maintain(node);
-  }
-
-  #waits(): readonly Wait[] {
-    const node = this.#host.servingNode;
-    if (!node) return [];
-    const { channels } = this.#host.ports;
-    const { waiting: versions } = this.#upgrades;
-    return groupWaits({
-      node,
-      channels,
-      admission: this.#admission,
-      isDiskFull: this.duties.isDiskFull,
-      versions,
-      usages: this.#space.usages,
-    });
   }
 
   #info(): GroupInfo {
@@ -221,7 +186,7 @@ export class GroupService implements Service {
       areUpgradesHeld: node.replica.machines.activations.isHeld,
       hasPendingUpgrades: this.#upgrades.waiting.length > 0,
       waiting: this.#host.ports.waits.list(),
-      ...(node.isLeader && this.#host.backup && { backup: this.#host.backup.state }),
+      ...this.#duties.describe(node),
     };
   }
 }

@@ -1,8 +1,6 @@
 import type { Wait } from '../../base/index.js';
 import { NO_NODE } from '../../raft/index.js';
 import type { Channels } from '../common/ports.js';
-import type { PendingUpgrade } from '../duties/machine-versions.js';
-import type { SpaceUsage } from '../duties/space-quota.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { AdmissionControllers } from './admission-controller.js';
 
@@ -10,26 +8,18 @@ export interface GroupWaitsOptions {
   readonly node: RaftNode;
   readonly channels: Channels;
   readonly admission: AdmissionControllers;
-  readonly isDiskFull: boolean;
-  readonly usages: readonly SpaceUsage[];
-  /** Machine versions that the group cannot switch to yet. */
-  readonly versions: readonly PendingUpgrade[];
 }
 
-/** Lists the pending waits of a node in one group: see `PendingWaits`. */
+/** Lists the waits of a node for a leader, and for its pending calls: see `PendingWaits`. */
 export function groupWaits(options: GroupWaitsOptions): readonly Wait[] {
-  const { isDiskFull, node } = options;
+  const { node } = options;
   const waits: Wait[] = [];
-  if (isDiskFull) waits.push({ what: 'free disk space', details: 'commands fail until there is free space' });
-  for (const { description } of options.usages.filter(({ isFull }) => isFull))
-    waits.push({ what: 'space for more data', details: description });
   if (node.state.leader === NO_NODE) waits.push({ what: 'a leader', details: describeVoters(options) });
   if (node.awaitedMachine !== undefined) {
     const details = 'the log is not compacted meanwhile; if that method hangs, restart this node';
     waits.push({ what: `snapshot() of machine ${node.awaitedMachine}`, details });
   }
-  if (node.isLeader) waits.push(...membershipWaits(options));
-  return [...waits, ...node.locator.waits, ...versionWaits(options), ...callWaits(options)];
+  return [...waits, ...callWaits(options)];
 }
 
 /** Client calls that this node has accepted but not answered. */
@@ -52,41 +42,6 @@ function callWaits(options: GroupWaitsOptions): readonly Wait[] {
     waits.push({ what: 'queries to see the latest state', sinceMs: query.sinceMs, details });
   }
   return waits;
-}
-
-function membershipWaits({ node }: GroupWaitsOptions): readonly Wait[] {
-  const { commit, configuration, progress } = node.status();
-  const waits: Wait[] = [];
-  if (configuration.votersOutgoing.length > 0) {
-    const details = `from voters ${configuration.votersOutgoing.join(', ')} to ${configuration.voters.join(', ')}`;
-    waits.push({ what: 'a change of members to complete', details });
-  }
-  for (const { id, promote } of node.members.all) {
-    if (!promote) continue;
-    const peer = progress.find((other) => other.id === id);
-    const details = peer?.recentlyActive
-      ? `it has ${peer.match} of ${commit} committed entries`
-      : 'it does not respond';
-    waits.push({ what: `learner ${id} to catch up and become a voter`, details });
-  }
-  return waits;
-}
-
-function versionWaits({ node, versions }: GroupWaitsOptions): readonly Wait[] {
-  return versions.flatMap(({ machine, members, version }) => {
-    const subject = `version ${version} of machine ${machine}`;
-    if (members.length > 0) {
-      return {
-        what: `all members to run ${subject}`,
-        details: `${members.join(', ')} cannot run it, or did not respond`,
-      };
-    }
-    if (!node.replica.machines.activations.isHeld) return [];
-    return {
-      what: `an operator to release ${subject}`,
-      details: 'all members can run it; call raft.releaseUpgrades()',
-    };
-  });
 }
 
 /** `1 of 3 voters reachable (b: connection refused, c: not connected)`. This node counts as reachable. */

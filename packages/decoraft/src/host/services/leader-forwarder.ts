@@ -6,6 +6,7 @@ import {
 } from '../../base/index.js';
 import { type CallContext, type Channel, methodId } from '../../rpc/index.js';
 import type { Channels } from '../common/ports.js';
+import type { Duty } from '../duties/duty.js';
 
 /** The address of the leader, if this server has one. */
 export interface LeaderView {
@@ -16,7 +17,7 @@ export interface LeaderView {
  * Forwards requests for the leader that clients sent to this server, over at most one hop: forwarded requests
  * use other method names and are never forwarded again.
  */
-export class LeaderForwarder {
+export class LeaderForwarder implements Duty {
   readonly #service: number;
   readonly #channels: Channels;
   readonly #metadata: CallContext['metadata'] | undefined;
@@ -88,8 +89,12 @@ export class LeaderForwarder {
   }
 
   /** Ends the streams served by any server but the current leader. Their clients open new ones. */
-  endOutdatedStreams({ leaderAddress }: LeaderView): void {
+  maintain({ leaderAddress }: LeaderView): void {
     for (const [ending, address] of this.#streams) if (address !== leaderAddress) ending.abort();
+  }
+
+  removed(): void {
+    this.maintain({ leaderAddress: undefined });
   }
 
   hasStreams(address: string): boolean {

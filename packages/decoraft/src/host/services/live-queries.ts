@@ -32,6 +32,7 @@ import { type Account, type CallContext, decodeValue, encodeValue, type Method }
 import { areEqualOutcomes, toErrorOutcome, type WatchedResult } from '../../state-machine/index.js';
 import { createAccessCheck, createNewCallCheck, measure, measureWhenReady } from '../common/access.js';
 import type { HostPorts } from '../common/ports.js';
+import type { Duty } from '../duties/duty.js';
 import { getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { AdmissionControllers } from './admission-controller.js';
@@ -278,7 +279,7 @@ class LiveStream {
 }
 
 /** The methods `live` and `watch` of a group. */
-export class LiveQueryService {
+export class LiveQueryService implements Duty {
   readonly methods: readonly Method[];
   readonly #host: GroupHost;
   readonly #queries: QueryService;
@@ -303,8 +304,12 @@ export class LiveQueryService {
     ];
   }
 
+  removed(): void {
+    this.#endAll(createRefusal('Unavailable', 'this node is stopping; retry on another node'));
+  }
+
   /** Ends all streams. Their clients continue on another node. */
-  endAll(error = createRefusal('Unavailable', 'this node is stopping; retry on another node')): void {
+  #endAll(error: DecoraftError): void {
     for (const id of this.#streams.keys()) this.#end(id, error);
   }
 
@@ -364,7 +369,7 @@ export class LiveQueryService {
       try {
         this.#queries.assertHasLeader(getStartedNode(this.#host));
       } catch (thrown) {
-        return this.endAll(DecoraftError.from(thrown));
+        return this.#endAll(DecoraftError.from(thrown));
       }
       for (const stream of this.#streams.values()) measure(stream.context, () => stream.check());
       this.#scheduleCheck();

@@ -1,6 +1,6 @@
 import { type Archive, type BackupSource, openArchive, Uploader, UploadLimits } from '../../archive/index.js';
 import { type Clock, DecoraftError, is, NO_BYTES, parseOptions, withTimeout } from '../../base/index.js';
-import { callPeer, type GroupMeters, type HostPorts, type RaftNode } from '../../host/index.js';
+import { callPeer, type Duty, type GroupMeters, type HostPorts, type RaftNode } from '../../host/index.js';
 import {
   type BackupState,
   DEFAULT_GROUP,
@@ -113,7 +113,7 @@ interface BackedUpGroup {
  * The continuous backup of one group on one node. Uploads while the node leads. In every role, keeps the
  * entries that are not uploaded yet in the log, so that the next leader can continue without a gap.
  */
-export class GroupBackup {
+export class GroupBackup implements Duty {
   /** Failed uploads, verifications and deletions of this node. */
   errorCount = 0;
   readonly #group: BackedUpGroup;
@@ -186,7 +186,10 @@ export class GroupBackup {
     return this.state;
   }
 
-  /** Must be called after this node has gained or lost leadership. */
+  describe(node: RaftNode): Partial<GroupInfo> {
+    return node.isLeader ? { backup: this.state } : {};
+  }
+
   leadershipChanged(): void {
     const { log, node } = this.#group;
     const previous = this.#uploader;
@@ -204,7 +207,6 @@ export class GroupBackup {
     await Promise.all([this.#finishing, this.#uploader && this.#flush(this.#uploader)]);
   }
 
-  /** Must be called after the node has stopped, and before its log is closed. */
   async close(): Promise<void> {
     await this.#finishing;
     this.#destination.backlogs.delete(this);

@@ -23,6 +23,7 @@ import {
   BOOTSTRAP_TERM,
   type ConfiguredPeers,
   Discovery,
+  Duties,
   addAccess,
   type GroupHost,
   GroupMeters,
@@ -127,8 +128,7 @@ export class GroupLifecycle implements GroupHost {
   readonly observers: LocalEventObservers;
   readonly meters: GroupMeters;
   readonly backup: GroupBackup | undefined;
-  /** Called after entries or a snapshot have been applied. Must not throw. */
-  onApplied: (() => void) | undefined;
+  readonly duties = new Duties();
   /** ID of the group's RPC service. */
   readonly service: number;
   readonly #options: GroupLifecycleOptions;
@@ -195,6 +195,7 @@ export class GroupLifecycle implements GroupHost {
     this.replica.subscriptions.localListener = this.observers;
     this.#service = new GroupService({
       host: this,
+      duties: this.duties,
       service: this.service,
       settings: this.#settings,
       maxMessageBytes: server.limits.maxMessageBytes,
@@ -202,6 +203,7 @@ export class GroupLifecycle implements GroupHost {
       getAccount: (principal) => server.getAccount(principal),
       limits,
     });
+    if (this.backup) this.duties.add(this.backup);
     this.#group = new GroupState(new MemberDirectory(), this.replica);
     addStandardMachines(this.replica, () => listMembers(this.#group.members, this.#group.configuration));
     // From now on, callers receive the reason why the node is not ready instead of an unknown service.
@@ -271,7 +273,7 @@ export class GroupLifecycle implements GroupHost {
   }
 
   get isDiskFull(): boolean {
-    return this.#service.duties.isDiskFull;
+    return this.#service.disk.isFull;
   }
 
   get spaceUsages(): readonly SpaceUsage[] {
@@ -331,7 +333,7 @@ export class GroupLifecycle implements GroupHost {
     this.#scheduleMaintenance();
     try {
       this.#links.open((payload, call) => this.#service.messages.step(payload, call));
-      const { onDiskFull } = this.#service.duties;
+      const onDiskFull = (isFull: boolean): void => this.#service.disk.setFull(isFull);
       this.#opening = this.#options.storage.open({ nodeId: nodeId(this.#options.id), onDiskFull });
       const log = await this.#opening;
       this.#assertOpen();
@@ -359,9 +361,9 @@ export class GroupLifecycle implements GroupHost {
     const wasRunning = this.#phase === 'running';
     this.#phase = 'closed';
     if (wasRunning && handOver) await this.#prepareStop();
-    if (this.backup && wasRunning && handOver) await this.backup.flush();
+    if (wasRunning && handOver) await this.duties.finish('flush');
     this.#stop();
-    if (this.backup) await this.backup.close();
+    await this.duties.finish('close');
     // If the log is still opening, wait for it; otherwise its directory would stay locked.
     const log = this.#log ?? (await this.#opening?.catch(() => undefined));
     this.replica.machines.close();
@@ -465,9 +467,9 @@ export class GroupLifecycle implements GroupHost {
       meters: this.meters,
       limitCompaction: this.backup?.limitCompaction.bind(this.backup),
       onState: (state, previous) => this.#emitStateChange(state, previous),
-      onApplied: () => this.onApplied?.(),
+      onApplied: () => this.duties.applied(),
       onConfiguration: () => {
-        this.#service.membersChanged();
+        this.duties.notify('membersChanged', this.#node!);
         emitSafely(() => events.emit('membersChanged', { members: this.members }));
       },
       onVersion: (change) => emitSafely(() => events.emit('versionChanged', change)),
@@ -487,7 +489,7 @@ export class GroupLifecycle implements GroupHost {
     const dueMs = clock.monotonicMs() + delayMs;
     this.#maintenance = clock.after(delayMs, () => {
       this.meters.eventLoopDelay.record(Math.max(0, clock.monotonicMs() - dueMs));
-      this.#service.maintain();
+      if (this.#node) this.duties.notify('maintain', this.#node);
       this.ports.waits.report();
       const jump = this.#node?.logClock.maintain();
       if (jump) emitSafely(() => this.#options.events.emit('clockJumped', jump));
@@ -498,12 +500,11 @@ export class GroupLifecycle implements GroupHost {
   #emitStateChange(state: NodeState, previous: NodeState): void {
     const { events } = this.#options;
     if (state.role !== previous.role) {
-      this.#service.leadershipChanged();
-      this.backup?.leadershipChanged();
+      this.duties.notify('leadershipChanged', this.#node!);
       emitSafely(() => events.emit('roleChanged', { role: state.role, previous: previous.role }));
     }
     if (state.leader !== previous.leader) {
-      if (state.leader) this.#service.endElection();
+      if (state.leader) this.duties.notify('leaderFound', this.#node!);
       emitSafely(() => events.emit('leaderChanged', { leader: getNodeName(state.leader) || undefined }));
     }
     if (state.term !== previous.term) emitSafely(() => events.emit('termChanged', { term: state.term }));
@@ -536,7 +537,8 @@ export class GroupLifecycle implements GroupHost {
     if (hasMoved) this.ports.logger.log('info', 'the group has left this node');
     else this.ports.logger.log('error', getErrorMessageWithoutCode(reason));
     this.#node?.stop(this.#outOfService);
-    this.#service.stopForwarding();
+    this.duties.end('removed');
+    this.duties.end('stopped');
     this.observers.close();
     emitSafely(() => this.#options.events.emit('removed', reason));
   }
@@ -555,7 +557,7 @@ export class GroupLifecycle implements GroupHost {
     this.#hasStopped = true;
     this.#maintenance?.cancel();
     this.#node?.stop();
-    this.#service.endElection();
+    this.duties.end('stopped');
     this.observers.close();
     // A node out of service stays registered, so that its callers receive the reason.
     if (!this.#outOfService || this.#phase === 'closed') {

@@ -1,5 +1,5 @@
 import { backoff, DecoraftError, getErrorMessage, sleep, type Wait } from '../../base/index.js';
-import type { RaftNode } from '../../host/index.js';
+import type { Duty, RaftNode } from '../../host/index.js';
 import {
   encodeProposal,
   GROUP_METHOD,
@@ -28,7 +28,7 @@ interface Run {
  * While this node leads a split group, carries the items in its queues to the leaders of its neighbours. Has
  * no state that matters: receivers drop repeated parts, so several leaders may deliver the same ones.
  */
-export class Courier {
+export class Courier implements Duty {
   readonly #group: GroupLifecycle;
   readonly #view: ClusterView;
   /** By neighbour and lane. */
@@ -38,12 +38,20 @@ export class Courier {
   constructor(group: GroupLifecycle, view: ClusterView) {
     this.#group = group;
     this.#view = view;
-    group.onApplied = () => this.#deliverAll();
-    group.ports.waits.watch(() => this.#listWaits());
   }
 
-  /** Must be called regularly. */
-  maintain(): void {
+  applied(): void {
+    this.#deliverAll();
+  }
+
+  waits(): readonly Wait[] {
+    return [...this.#runs].flatMap(([key, { problem }]) =>
+      problem === undefined ? [] : { what: `a delivery to the group ${key}`, details: problem },
+    );
+  }
+
+  /** Must be called in each round of placement: the table also changes while this group is quiescent. */
+  followTable(): void {
     this.#deliverAll();
     const node = this.#leader;
     if (!node || this.#isFollowingTable) return;
@@ -126,12 +134,6 @@ export class Courier {
     return isCopied && tables !== node.replica.exchange.tables
       ? 'it runs other versions of the entities'
       : undefined;
-  }
-
-  #listWaits(): readonly Wait[] {
-    return [...this.#runs].flatMap(([key, { problem }]) =>
-      problem === undefined ? [] : { what: `a delivery to the group ${key}`, details: problem },
-    );
   }
 
   #log(message: string, thrown: unknown): void {

@@ -270,8 +270,13 @@ export class NodePlacement implements PlacementHost {
     const replicas = [...this.#replicas.running.values()];
     this.#mover.maintain(replicas);
     for (const group of [getLifecycle(this.#view.main), ...replicas]) {
-      if (!this.#couriers.has(group)) this.#couriers.set(group, new Courier(group, this.#view));
-      this.#couriers.get(group)!.maintain();
+      let courier = this.#couriers.get(group);
+      if (!courier) {
+        courier = new Courier(group, this.#view);
+        this.#couriers.set(group, courier);
+        group.duties.add(courier);
+      }
+      courier.followTable();
     }
     if (++this.#rounds % SAMPLE_ROUNDS !== 0) return;
     for (const replica of replicas)

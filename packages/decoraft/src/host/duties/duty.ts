@@ -1,0 +1,66 @@
+import type { Wait } from '../../base/index.js';
+import type { GroupInfo } from '../../protocol/index.js';
+import type { RaftNode } from '../node/raft-node.js';
+
+/** Work of a node that no request causes. The hooks run in every role, and must not throw or reject. */
+export interface Duty {
+  /** Called four times per second while the node runs; once per second while its group is quiescent. */
+  maintain?(node: RaftNode): void;
+  /** The role of the node has changed, possibly because it stops. A new leader has not handled a request yet. */
+  leadershipChanged?(node: RaftNode): void;
+  /** The node has a new leader, which may be the node itself. */
+  leaderFound?(): void;
+  membersChanged?(node: RaftNode): void;
+  /** Entries or a snapshot have been applied. Runs within the apply loop, so it delays commands. */
+  applied?(): void;
+  /** Lists the conditions that the duty is waiting for: see `PendingWaits`. */
+  waits?(node: RaftNode): readonly Wait[];
+  /** Adds to the description of the group, which every client may read. */
+  describe?(node: RaftNode): Partial<GroupInfo>;
+  /** The node is about to close in an orderly way, and still runs. Must resolve within a few seconds. */
+  flush?(): Promise<void>;
+  /** The node is no longer a member. Its service stays registered, so no stream ends by itself. */
+  removed?(): void;
+  /** The node has stopped for any reason, or will never start. May be called repeatedly. */
+  stopped?(): void;
+  /** Called once, after {@link stopped}. The log stays open until this resolves. */
+  close?(): Promise<void>;
+}
+
+/** The duties of one node in one group. Calls each hook in the order in which the duties were added. */
+export class Duties {
+  readonly #all: Duty[] = [];
+  /** The few duties that follow the apply loop. */
+  readonly #following: Duty[] = [];
+
+  add(...duties: readonly Duty[]): void {
+    this.#all.push(...duties);
+    this.#following.push(...duties.filter((duty) => 'applied' in duty));
+  }
+
+  notify(hook: 'maintain' | 'leadershipChanged' | 'leaderFound' | 'membersChanged', node: RaftNode): void {
+    for (const duty of this.#all) duty[hook]?.(node);
+  }
+
+  applied(): void {
+    for (const duty of this.#following) duty.applied!();
+  }
+
+  waits(node: RaftNode): readonly Wait[] {
+    return this.#all.flatMap((duty) => duty.waits?.(node) ?? []);
+  }
+
+  describe(node: RaftNode): Partial<GroupInfo> {
+    const info = {};
+    for (const duty of this.#all) Object.assign(info, duty.describe?.(node));
+    return info;
+  }
+
+  end(hook: 'removed' | 'stopped'): void {
+    for (const duty of this.#all) duty[hook]?.();
+  }
+
+  async finish(hook: 'flush' | 'close'): Promise<void> {
+    await Promise.all(this.#all.flatMap((duty) => duty[hook]?.() ?? []));
+  }
+}

@@ -1,0 +1,102 @@
+import { getErrorMessage, type Principal } from '../../base/index.js';
+import type { Proposal, SessionId } from '../../protocol/index.js';
+import { getLeaderNode, type GroupHost } from '../node/group-host.js';
+import type { RaftNode } from '../node/raft-node.js';
+import type { Duty } from './duty.js';
+import { SessionMonitor } from './session-monitor.js';
+import type { SessionQuotas } from './session-quotas.js';
+
+/** How often the leader checks for expired sessions. */
+const SESSION_CHECK_MS = 1_000;
+
+export interface SessionKeeperOptions {
+  readonly host: GroupHost;
+  readonly quotas: SessionQuotas;
+  /** Must not throw. */
+  readonly isRevoked: (principal: Principal) => boolean;
+}
+
+/**
+ * Keeps sessions on the leader: logs the events that they have acknowledged, and ends sessions without a sign
+ * of life or above their quota.
+ */
+export class SessionKeeper implements Duty {
+  readonly #options: SessionKeeperOptions;
+  readonly #host: GroupHost;
+  readonly #monitor = new SessionMonitor();
+  /** The sessions of each proposal to expire them that is still pending. */
+  readonly #expiring = new Set<ReadonlySet<SessionId>>();
+  #checkedMs = 0;
+
+  constructor(options: SessionKeeperOptions) {
+    this.#options = options;
+    this.#host = options.host;
+  }
+
+  leadershipChanged(): void {
+    this.#monitor.forgetAll();
+  }
+
+  maintain(node: RaftNode): void {
+    if (!node.isLeader) return;
+    this.proposeAcknowledged(node);
+    this.#checkSessions(node);
+  }
+
+  /** Records a sign of life of a session. */
+  touch(session: SessionId): void {
+    this.#monitor.touch(session, this.#nowMs);
+  }
+
+  /** Whether this leader has proposed to end the session, so that a heartbeat comes too late. */
+  isExpiring(session: SessionId): boolean {
+    return [...this.#expiring].some((sessions) => sessions.has(session));
+  }
+
+  /** Proposes the event positions that clients have acknowledged. */
+  proposeAcknowledged(node: RaftNode): void {
+    for (const proposal of node.events.takeAcknowledged()) void this.#proposeInBackground(node, proposal);
+  }
+
+  /** Ends all sessions of a principal. Resolves with their number. */
+  async endSessions(principal: string): Promise<number> {
+    const node = getLeaderNode(this.#host);
+    if (node.replica.shard.isChild) throw node.replica.shard.createRootError('open or close sessions');
+    await node.linearize();
+    const sessions = node.replica.sessions.ofPrincipal(principal).map(({ id }) => id);
+    if (sessions.length > 0) await node.proposeOwn({ kind: 'expire-sessions', sessions });
+    return sessions.length;
+  }
+
+  get #nowMs(): number {
+    return this.#host.ports.clock.monotonicMs();
+  }
+
+  #checkSessions(node: RaftNode): void {
+    const nowMs = this.#nowMs;
+    if (nowMs - this.#checkedMs < SESSION_CHECK_MS) return;
+    this.#checkedMs = nowMs;
+    // The root decides for all its descendants whether a client is alive.
+    const monitored = node.replica.shard.isChild ? [] : node.replica.sessions.alive();
+    const sessions = [
+      ...this.#monitor.expired(monitored, nowMs, this.#options.isRevoked),
+      ...this.#options.quotas.findExcess(node.replica, nowMs),
+    ];
+    if (sessions.length === 0) return;
+    const expiring = new Set(sessions);
+    this.#expiring.add(expiring);
+    const proposing = this.#proposeInBackground(node, { kind: 'expire-sessions', sessions });
+    void proposing.then(() => this.#expiring.delete(expiring));
+  }
+
+  /** Never rejects. Periodic maintenance repeats a failed proposal. */
+  async #proposeInBackground(node: RaftNode, proposal: Proposal): Promise<void> {
+    await node.proposeOwn(proposal).catch((thrown: unknown) => {
+      const { logger } = this.#host.ports;
+      logger.log('debug', 'could not append a maintenance entry; retrying', {
+        kind: proposal.kind,
+        reason: getErrorMessage(thrown),
+      });
+    });
+  }
+}
