@@ -9,7 +9,6 @@ import { createDeferred } from 'decoraft/internal/base';
 import { decodeSnapshotHead, hashSnapshot } from 'decoraft/internal/state-machine';
 import { Readable } from 'node:stream';
 import { describe, expect, expectTypeOf, it } from 'vitest';
-import { getLifecycle } from '../../packages/decoraft/dist/server/group/raft-service.js';
 import { ClosingLedgerClient } from './generated/closing-ledger.client.js';
 import { LedgerClient } from './generated/ledger.client.js';
 import { ClosingLedger, TextLedger } from './generated/operations.js';
@@ -300,7 +299,7 @@ describe('many subscriptions', () => {
     const texts = ['1', '2', '3', '4', '5'].map((text) => text.repeat(20_000));
     for (const name of ['audit', 'bookings']) await cluster.during(subscribe(ledger, name).create());
     await book(...texts);
-    const { replica } = getLifecycle(cluster.node(await cluster.leader()));
+    const { replica } = cluster.node(await cluster.leader());
     const [expected, view] = [replica.snapshot(), replica.view()];
     expect(decodeSnapshotHead(expected.subarray(0, 10_000)).subscriptions.named).toHaveLength(2);
     await cluster.during(subscribe(ledger, 'audit').delete());

@@ -3,7 +3,6 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { getLifecycle } from '../../packages/decoraft/dist/server/group/raft-service.js';
 import { Bucket } from '../backup/bucket.js';
 import { AccountClient } from '../entities/generated/account.client.js';
 import { Account, CentAccount, Room } from '../entities/generated/operations.js';
@@ -66,7 +65,7 @@ async function recordHistory() {
   const terms = new Set<number>();
   function observe(): void {
     for (const { raft } of cluster.nodes.values()) {
-      const { replica } = getLifecycle(raft);
+      const { replica } = raft;
       const { appliedIndex, time, visibleIndex } = replica;
       if (visibleIndex === appliedIndex && !states.has(appliedIndex))
         states.set(appliedIndex, { timeMs: time, snapshot: replica.snapshot() });

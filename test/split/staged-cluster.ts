@@ -1,7 +1,6 @@
 import { decodeProposal, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
 import { type Dialer, methodId, readFrames, serviceId } from 'decoraft/internal/rpc';
 import type { RaftService } from 'decoraft/server';
-import { getLifecycle } from '../../packages/decoraft/dist/server/group/raft-service.js';
 import { FaultyLinks } from '../support/faulty-links.js';
 import { SplitCluster } from './support.js';
 
@@ -37,8 +36,7 @@ export class StagedCluster extends SplitCluster {
   }
 
   async continueUntil(stage: Stage): Promise<void> {
-    const getStates = (group: string) =>
-      this.replicas(group).map((raft) => getLifecycle(raft).replica.shard.state);
+    const getStates = (group: string) => this.replicas(group).map((raft) => raft.replica.shard.state);
     if (stage === 'done') {
       this.unblock();
       await this.until(

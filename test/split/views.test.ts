@@ -2,7 +2,6 @@ import { SLOT_COUNT } from 'decoraft/internal/protocol';
 import { expect, it, onTestFinished } from 'vitest';
 import { describePlacement } from '../../packages/cli/src/cluster/describe-placement.js';
 import { createDataBrowser } from '../../packages/decoraft/dist/dashboard/data-browser.js';
-import { getLifecycle } from '../../packages/decoraft/dist/server/group/raft-service.js';
 import { MOVES, SplitCluster } from './support.js';
 
 it('status counts keys for the parent until its child has received them', () => {
@@ -36,7 +35,7 @@ it('the data browser of a child that is still importing names its parent', async
   const { replica } = await cluster.until('a replica has begun to import', () =>
     cluster
       .replicas('chat--2')
-      .map(getLifecycle)
+      .map((raft) => raft.groupStatus)
       .find(({ replica: { shard } }) => shard.isImporting && shard.state.to > 0),
   );
   const browser = createDataBrowser(replica);

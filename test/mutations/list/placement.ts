@@ -25,7 +25,7 @@ export const PLACEMENT: readonly Mutation[] = [
     file: 'packages/decoraft/src/server/placement/replicas.ts',
     find: '      if (!nodes.includes(main.id) || this.#tasks.has(name)) continue;',
     replace: `      if (!nodes.includes(main.id))
-        this.running.get(name)?.handleRemoval(new DecoraftError('NotMember', '', { data: { isRetired: true } }));
+        this.#options.groups.all.get(name)?.emit('removed', new DecoraftError('NotMember', '', { data: { isRetired: true } }));
       if (!nodes.includes(main.id) || this.#tasks.has(name)) continue;`,
   },
   {

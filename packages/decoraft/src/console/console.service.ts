@@ -23,7 +23,7 @@ const PROBE_TIMEOUT_MS = 2_000;
 /** The thresholds of the shipped alert for named subscriptions. */
 const HIGH_LAG = { ageMs: 300_000, usedFraction: 0.5 } as const;
 
-/** One group on this node. Implemented by `GroupLifecycle`. */
+/** One group on this node. Implemented by `GroupStatus`. */
 export interface ConsoleGroup {
   readonly group: string;
   readonly node: RaftNode | undefined;

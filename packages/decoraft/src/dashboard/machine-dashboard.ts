@@ -19,7 +19,7 @@ const MAX_SURVEY_AGE_MS = 300_000;
 const REUSE_FACTOR = 4;
 const SUBJECTS_PER_TURN = 1_000;
 
-/** One group on this node. Implemented by `GroupLifecycle`. */
+/** One group on this node. Implemented by `GroupStatus`. */
 export interface DashboardGroup {
   readonly group: string;
   readonly servingNode: RaftNode | undefined;

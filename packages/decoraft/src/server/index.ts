@@ -8,6 +8,7 @@
  * - `options.ts` defines the options of nodes and groups, `check-options.ts` checks them, and
  *   `environment.ts` and `peers.ts` complete them. `signals.ts` closes nodes on SIGTERM.
  * - `node-groups.ts` manages the Raft groups of a node. `raft-service.ts` is the public API of one group.
+ * - `assemble-group.ts` builds a group, `group-status.ts` reports on it, and `hand-over.ts` prepares its stop.
  * - `group-lifecycle.ts` starts and stops a group; `cluster-bootstrap.ts` decides whether it creates or joins
  *   a cluster, and `join-cluster.ts` sends the requests through `leader-client.ts`.
  * - `placement/` runs the groups whose nodes the cluster chooses, from `node-placement.ts`.

@@ -1,10 +1,10 @@
 import type { SnapshotHeader } from '../../archive/index.js';
 import { DecoraftError, NO_BYTES } from '../../base/index.js';
-import { listMembers, type RaftNode } from '../../host/index.js';
+import { type GroupHost, type GroupMeters, listMembers, type RaftNode } from '../../host/index.js';
 import { getNodeName, type GroupMember } from '../../protocol/index.js';
 import type { LogStore, StoredSnapshot } from '../../raft/index.js';
 import { encodeValue, type Method, type Service } from '../../rpc/index.js';
-import type { GroupLifecycle } from '../group/group-lifecycle.js';
+import type { NodeLog } from '../../storage/index.js';
 
 /** Name of the server stream that serves backups. Never rename it. */
 export const BACKUP_METHOD = 'backup';
@@ -20,7 +20,10 @@ const MAX_ITEM_BYTES = 64 * 1024;
 const PROGRESS_INTERVAL_MS = 1_000;
 
 /** The group whose backups are served. */
-type BackedUpGroup = Pick<GroupLifecycle, 'group' | 'log' | 'meters' | 'ports' | 'servingNode'>;
+interface BackedUpGroup extends Pick<GroupHost, 'group' | 'ports' | 'servingNode'> {
+  readonly log: NodeLog | undefined;
+  readonly meters: GroupMeters;
+}
 
 /**
  * Serves backups from any node, as part of the group's service. The stream has a {@link BackupHeader}, then

@@ -106,7 +106,6 @@ interface BackedUpGroup {
   readonly node: RaftNode | undefined;
   readonly log: NodeLog | undefined;
   readonly ports: HostPorts;
-  readonly meters: GroupMeters;
 }
 
 /**
@@ -117,6 +116,7 @@ export class GroupBackup implements Duty {
   /** Failed uploads, verifications and deletions of this node. */
   errorCount = 0;
   readonly #group: BackedUpGroup;
+  readonly #meters: GroupMeters;
   readonly #destination: Destination;
   #uploader: Uploader | undefined;
   /** The last uploads of earlier terms. */
@@ -134,10 +134,11 @@ export class GroupBackup implements Duty {
   /** @throws DecoraftError `InvalidArgument` for invalid options or missing credentials. */
   constructor(
     group: BackedUpGroup,
-    { clock, server }: { clock: Clock; server: object },
+    { clock, meters, server }: { clock: Clock; meters: GroupMeters; server: object },
     options: BackupOptions,
   ) {
     this.#group = group;
+    this.#meters = meters;
     this.#destination = getDestination(server, clock, options);
     if (group.group === DEFAULT_GROUP) this.#destination.main = group;
     this.#completeAtMs = clock.monotonicMs();
@@ -234,7 +235,7 @@ export class GroupBackup implements Duty {
   }
 
   #startUploader(node: RaftNode, log: NodeLog): Uploader {
-    const { group, meters, ports } = this.#group;
+    const { group, ports } = this.#group;
     const { clock, logger } = ports;
     const uploader = new Uploader({
       ...this.#destination,
@@ -242,7 +243,7 @@ export class GroupBackup implements Duty {
       source: createSource(group, node, log, this.#destination),
       onComplete: (atMs) => {
         this.#completeAtMs = Math.max(this.#completeAtMs, atMs);
-        meters.lastBackupMs = clock.now() - (clock.monotonicMs() - atMs);
+        this.#meters.lastBackupMs = clock.now() - (clock.monotonicMs() - atMs);
         if (this.#error) logger.log('info', 'the backup is complete again');
         this.#error = undefined;
       },

@@ -2,8 +2,10 @@ import { DecoraftError, type PendingWait } from '../../base/index.js';
 import {
   createNotLeaderError,
   deriveClusterId,
+  type Duty,
   type NodeState,
   type Observed,
+  type RaftNode,
   type ReadCounts,
 } from '../../host/index.js';
 import {
@@ -26,8 +28,10 @@ import {
   type StateMachine,
 } from '../../state-machine/index.js';
 import type { NodeLog } from '../../storage/index.js';
+import { type AssembledGroup, assembleGroup } from './assemble-group.js';
 import { ClusterBootstrap } from './cluster-bootstrap.js';
-import { GroupLifecycle } from './group-lifecycle.js';
+import { type GroupLifecycle, isClosed } from './group-lifecycle.js';
+import type { GroupStatus } from './group-status.js';
 import {
   ClusterJoiner,
   createStartupContext,
@@ -40,20 +44,16 @@ import type { RaftServiceOptions } from './options.js';
 import { findListedAddress, isWildcard, parsePeers, type Peers } from './peers.js';
 import { RaftEventEmitter } from './raft-events.js';
 
-/** Returns the inner parts of a group, for probes and metrics. Not exported from the package. */
-export let getLifecycle: (raft: RaftService) => GroupLifecycle;
-
 /** One Raft group on this server. Replicates its machines to all members of the group. */
 export class RaftService extends RaftEventEmitter {
   readonly id: string;
   readonly group: string;
+  /** @internal For probes, metrics, the console and placement. */
+  readonly groupStatus: GroupStatus;
   readonly #options: RaftServiceOptions;
+  readonly #assembled: AssembledGroup;
   readonly #lifecycle: GroupLifecycle;
   readonly #joiner: ClusterJoiner;
-
-  static {
-    getLifecycle = (raft) => raft.#lifecycle;
-  }
 
   constructor(options: RaftServiceOptions) {
     super();
@@ -62,7 +62,9 @@ export class RaftService extends RaftEventEmitter {
     this.id = id;
     this.group = checkGroupName(group);
     this.#options = options;
-    this.#lifecycle = new GroupLifecycle({ ...options, group, events: this });
+    this.#assembled = assembleGroup({ ...options, group, events: this });
+    this.#lifecycle = this.#assembled.lifecycle;
+    this.groupStatus = this.#assembled.status;
     this.#joiner = new ClusterJoiner({ id, service: this.#lifecycle.service, ports: this.#lifecycle.ports });
   }
 
@@ -73,18 +75,18 @@ export class RaftService extends RaftEventEmitter {
    *   already started.
    */
   register(name: string, machine: StateMachine): void {
-    if (this.#lifecycle.phase !== 'new') {
+    if (this.groupStatus.phase !== 'new') {
       throw new DecoraftError(
         'InvalidArgument',
         `cannot register machine ${name} after the node has started; register it before`,
       );
     }
-    this.#lifecycle.replica.register(name, machine);
+    this.replica.register(name, machine);
   }
 
   /** The registered machines by name. */
   get machines(): ReadonlyMap<string, StateMachine> {
-    const registered = Array.from(this.#lifecycle.replica.machines.registered());
+    const registered = Array.from(this.replica.machines.registered());
     return new Map(registered.map(({ instance, name }) => [name, instance]));
   }
 
@@ -137,7 +139,7 @@ export class RaftService extends RaftEventEmitter {
   }
 
   #join(node: Omit<JoiningNode, 'assertRunnable'>, options: JoinOptions): Promise<StartupContext> {
-    const { machines } = this.#lifecycle.replica;
+    const { machines } = this.replica;
     return this.#joiner.join(
       { ...node, assertRunnable: (machine) => machines.assertRunnable(machine) },
       options,
@@ -161,6 +163,20 @@ export class RaftService extends RaftEventEmitter {
     });
   }
 
+  /** @internal Starts a placed replica. If its disk is empty, `enter` founds or joins the group. */
+  startPlaced(address: string, enter: (log: NodeLog) => Promise<StartupContext>): Promise<void> {
+    // The peers only locate members: none is dropped because they lack it.
+    const peers = { expect: Infinity, resolve: async () => this.#options.placed!.findHosts() };
+    return this.#lifecycle.start({ address, peers }, (log) =>
+      isEmptyLog(log) ? enter(log) : createStartupContext(),
+    );
+  }
+
+  /** @internal The duty stays until the group is closed. */
+  addDuty(duty: Duty): void {
+    this.#assembled.duties.add(duty);
+  }
+
   /**
    * Leaves the cluster permanently and closes the node. A leader first transfers leadership.
    * Only a node with an empty disk can use the id again.
@@ -177,7 +193,7 @@ export class RaftService extends RaftEventEmitter {
    * {@link leave}, and `NotFound` if there never was such a member.
    */
   async remove(id: string): Promise<void> {
-    this.#lifecycle.getRunningNode();
+    this.#getRunningNode();
     await this.#joiner.remove(id, this.#getLeaderCandidates());
   }
 
@@ -197,7 +213,7 @@ export class RaftService extends RaftEventEmitter {
    *   in time.
    */
   async transferLeadership(to?: string): Promise<void> {
-    const node = this.#lifecycle.getRunningNode();
+    const node = this.#getRunningNode();
     if (node.isLeader) await node.transferLeadership(to);
     else await this.#joiner.transfer(to, this.#getLeaderCandidates());
   }
@@ -241,8 +257,8 @@ export class RaftService extends RaftEventEmitter {
         `observe ${event}: the listener must be a function, got ${typeof listener}`,
       );
     }
-    const key = selectEvent(this.#lifecycle.replica.machines.registered(), { machine, event, parameters });
-    return this.#lifecycle.observers.observe(key, listener as (observed: Observed<unknown>) => void);
+    const key = selectEvent(this.replica.machines.registered(), { machine, event, parameters });
+    return this.#assembled.observers.observe(key, listener as (observed: Observed<unknown>) => void);
   }
 
   /**
@@ -279,22 +295,22 @@ export class RaftService extends RaftEventEmitter {
 
   /** Whether upgrades are held, as applied by this node: see {@link holdUpgrades}. */
   get areUpgradesHeld(): boolean {
-    return this.#lifecycle.replica.machines.activations.isHeld;
+    return this.replica.machines.activations.isHeld;
   }
 
   async #configure(change: Proposal): Promise<void> {
-    this.#lifecycle.getRunningNode();
+    this.#getRunningNode();
     await this.#joiner.configure(change, this.#getLeaderCandidates());
   }
 
   /** Limits of what the group keeps for its clients, as applied by this node. */
   get limits(): GroupLimits {
-    return this.#lifecycle.replica.limits.current;
+    return this.replica.limits.current;
   }
 
   /** Activated versions of the machines by name, as applied by this node. */
   get versions(): Readonly<Record<string, number>> {
-    const { all } = this.#lifecycle.replica.machines.activations;
+    const { all } = this.replica.machines.activations;
     return Object.fromEntries(all.map(({ name, version }) => [name, version]));
   }
 
@@ -305,7 +321,7 @@ export class RaftService extends RaftEventEmitter {
    * @throws DecoraftError `Cancelled` if the node closes or installs the leader's snapshot in the meantime.
    */
   async takeSnapshot(): Promise<number> {
-    return this.#lifecycle.getRunningNode().takeSnapshot();
+    return this.#getRunningNode().takeSnapshot();
   }
 
   /**
@@ -318,7 +334,7 @@ export class RaftService extends RaftEventEmitter {
 
   /** Members of the group, as applied by this node. */
   get members(): readonly GroupMember[] {
-    return this.#lifecycle.members;
+    return this.groupStatus.members;
   }
 
   /** Whether this node is the leader, as far as it knows. */
@@ -328,17 +344,17 @@ export class RaftService extends RaftEventEmitter {
 
   /** Whether this node is running and has a leader, so that it can answer calls to the group's machines. */
   get isServing(): boolean {
-    return this.#lifecycle.isRunning && this.leader !== undefined;
+    return this.groupStatus.phase === 'running' && this.leader !== undefined;
   }
 
   /** @internal For the checks of the simulator. */
   get replica(): Replica {
-    return this.#lifecycle.replica;
+    return this.groupStatus.replica;
   }
 
   /** @internal */
   get isClosed(): boolean {
-    return this.#lifecycle.phase === 'closed';
+    return isClosed(this.groupStatus.phase);
   }
 
   get role(): NodeState['role'] {
@@ -364,7 +380,7 @@ export class RaftService extends RaftEventEmitter {
    *   `Unavailable` before the node has started and after it has stopped.
    */
   async confirmLeadership(): Promise<number> {
-    const node = this.#lifecycle.getRunningNode();
+    const node = this.#getRunningNode();
     const { term } = node.state;
     if (!node.isLeader) throw createNotLeaderError(node);
     await node.linearize();
@@ -378,7 +394,7 @@ export class RaftService extends RaftEventEmitter {
 
   /** The last index applied to the machines of this node. */
   get appliedIndex(): number {
-    return this.#lifecycle.replica.appliedIndex;
+    return this.replica.appliedIndex;
   }
 
   /** The last index in this node's log. */
@@ -399,7 +415,7 @@ export class RaftService extends RaftEventEmitter {
    * heartbeat rounds that a leader has started for reads: `readRounds`.
    */
   get readCounts(): ReadCounts {
-    return this.#lifecycle.readCounts;
+    return this.groupStatus.readCounts;
   }
 
   /**
@@ -408,7 +424,7 @@ export class RaftService extends RaftEventEmitter {
    * For tests: it blocks the node while it encodes the whole state.
    */
   get stateHash(): string {
-    return this.#lifecycle.stateHash;
+    return this.#assembled.getStateHash();
   }
 
   /** The open log, for measurements; `undefined` before the start. */
@@ -429,6 +445,13 @@ export class RaftService extends RaftEventEmitter {
   ): Promise<void> {
     this.#joiner.close();
     await this.#lifecycle.close(options.handOver);
+  }
+
+  /** @throws DecoraftError `Unavailable` before the node has started and after it was closed. */
+  #getRunningNode(): RaftNode {
+    const { node } = this.#lifecycle;
+    if (node && !this.isClosed) return node;
+    throw new DecoraftError('Unavailable', `node ${this.id} is not running`);
   }
 
   /** Addresses that may lead to the leader, the known leader first. */

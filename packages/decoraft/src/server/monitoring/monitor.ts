@@ -5,8 +5,9 @@ import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
 import type { HttpRequest, HttpResponse, RpcServer } from '../../rpc/server/index.js';
 import type { Health } from '../../service/standard/index.js';
 import { getStatistics } from '../../storage/index.js';
-import type { GroupLifecycle } from '../group/group-lifecycle.js';
-import { getLifecycle, type RaftService } from '../group/raft-service.js';
+import { isClosed } from '../group/group-lifecycle.js';
+import type { GroupStatus } from '../group/group-status.js';
+import type { RaftService } from '../group/raft-service.js';
 import { writeGroupMetrics, writeProcessMetrics, writeServerMetrics } from './metrics.js';
 import { MetricsWriter, PROMETHEUS_CONTENT_TYPE } from './prometheus.js';
 
@@ -106,7 +107,7 @@ function shareWhilePending<Result>(work: () => Promise<Result>): () => Promise<R
 
 function checkLiveness({ groups }: MonitorOptions): readonly string[] {
   return [...groups()].flatMap((raft) => {
-    const { failure, log } = getLifecycle(raft);
+    const { failure, log } = raft.groupStatus;
     // Other groups fail on their own, and the node continues.
     if (failure && raft.group === DEFAULT_GROUP) return `group ${raft.group}: ${describeStop(failure)}`;
     const flushingMs = (log && getStatistics(log)?.flushingMs) ?? 0;
@@ -117,7 +118,7 @@ function checkLiveness({ groups }: MonitorOptions): readonly string[] {
 
 /** Placed groups change their leaders by themselves, which must not take a node out of service. */
 async function checkReadiness(options: MonitorOptions): Promise<readonly string[]> {
-  const clock = [...options.groups()].map(getLifecycle).find(({ findHosts }) => findHosts)?.ports.clock;
+  const clock = [...options.groups()].find((raft) => raft.groupStatus.isPlaced)?.groupStatus.ports.clock;
   if (!clock) return checkOnce(options, READY_TIMEOUT_MS);
   const deadlineMs = clock.monotonicMs() + READY_TIMEOUT_MS;
   const getRemainingMs = (): number => Math.max(0, deadlineMs - clock.monotonicMs());
@@ -135,7 +136,7 @@ async function checkOnce(
   timeoutMs: number,
 ): Promise<readonly string[]> {
   const checks = [...groups()].map(async (raft) => {
-    const group = getLifecycle(raft);
+    const group = raft.groupStatus;
     const problem = findLocalProblem(group) ?? (await findLag(group, timeoutMs)) ?? findMissingVote(group);
     return problem === undefined ? [] : `group ${raft.group}: ${problem}`;
   });
@@ -144,10 +145,10 @@ async function checkOnce(
   return ['the node is shutting down, or its health was set to not-serving'];
 }
 
-function findLocalProblem(group: GroupLifecycle): string | undefined {
+function findLocalProblem(group: GroupStatus): string | undefined {
   const reason = group.failure ?? group.outOfService;
   if (reason) return describeStop(reason);
-  if (group.phase === 'closed') return 'shutting down';
+  if (isClosed(group.phase)) return 'shutting down';
   if (group.node?.state.leader && !group.isDiskFull) return undefined;
   return group.ports.waits.list().map(describeWait).join('; ') || 'starting';
 }
@@ -156,7 +157,7 @@ function findLocalProblem(group: GroupLifecycle): string | undefined {
  * Runs an empty linearizable read, like etcd: it proves that a majority works and that this node has caught
  * up.
  */
-async function findLag({ node, ports }: GroupLifecycle, timeoutMs: number): Promise<string | undefined> {
+async function findLag({ node, ports }: GroupStatus, timeoutMs: number): Promise<string | undefined> {
   // A quiescent group has applied everything, and wakes by itself if a member fails.
   if (!node || node.isQuiescent) return undefined;
   const caller = { isAwaited: true };
@@ -173,10 +174,10 @@ async function findLag({ node, ports }: GroupLifecycle, timeoutMs: number): Prom
 }
 
 /** A rolling restart stops the next voter when this node is ready. Permanent learners are not affected. */
-function findMissingVote({ findHosts, isVoter, node }: GroupLifecycle): string | undefined {
+function findMissingVote({ isPlaced, isVoter, node }: GroupStatus): string | undefined {
   const member = node?.members.get(node.id);
   // A placed group has no permanent learners.
-  const isComplete = findHosts ? isVoter : member && !member.promote;
+  const isComplete = isPlaced ? isVoter : member && !member.promote;
   return isComplete ? undefined : 'joining; the leader has not made this node a voter yet';
 }
 
@@ -189,12 +190,12 @@ async function collectMetrics(options: MonitorOptions): Promise<string> {
   const omitted = new Set(unmeasured.map(({ group }) => groupServiceName(group)));
   const measured = groups.filter(({ group }) => !omitted.has(groupServiceName(group)));
   await Promise.all(
-    measured.map((raft) => writeGroupMetrics(out.with({ group: raft.group }), getLifecycle(raft))),
+    measured.map((raft) => writeGroupMetrics(out.with({ group: raft.group }), raft.groupStatus)),
   );
   out.gauge('decoraft_groups', 'Groups on this node.', groups.length);
   out.gauge('decoraft_groups_led', 'Groups that it leads.', groups.filter((raft) => raft.isLeader).length);
   out.gauge('decoraft_groups_idle', 'Quiescent groups.', groups.filter(isIdle).length);
-  const delay = groups[0] && getLifecycle(groups[0]).meters.eventLoopDelay;
+  const delay = groups[0] && groups[0].groupStatus.meters.eventLoopDelay;
   out.histogram('decoraft_event_loop_delay_seconds', 'Lateness of a periodic timer.', delay);
   out.gauge('decoraft_live', 'Whether /livez succeeds.', checkLiveness(options).length === 0);
   writeServerMetrics(out, options.server, omitted);

@@ -18,7 +18,7 @@ import type { JoinOptions } from '../group/join-cluster.js';
 import { NodeGroups, type ServedGroup } from '../group/node-groups.js';
 import type { GroupDescription, NodeDescription, NodePorts, ServiceRegistration } from '../group/options.js';
 import { findListedAddress, parsePeers, type Peers } from '../group/peers.js';
-import { getLifecycle, type RaftService } from '../group/raft-service.js';
+import type { RaftService } from '../group/raft-service.js';
 import { addMonitor, type Monitor } from '../monitoring/monitor.js';
 import { createPlacedError } from '../placement/declarations.js';
 import { NodePlacement } from '../placement/node-placement.js';
@@ -232,7 +232,10 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   const findProblems = () => placement?.findProblems() ?? [];
   const monitor = addMonitor({ ...standard, health, findProblems, token: node.monitorToken });
   if (node.reflection !== false) reflect(server, listServed);
-  server.register(DASHBOARD_SERVICE, new Dashboards(() => Array.from(groups.all.values(), getLifecycle)));
+  server.register(
+    DASHBOARD_SERVICE,
+    new Dashboards(() => Array.from(groups.all.values(), (raft) => raft.groupStatus)),
+  );
   const http = createHttpApi({
     ...ports,
     server,

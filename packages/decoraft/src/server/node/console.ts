@@ -12,7 +12,6 @@ import {
 } from '../../rpc/server/index.js';
 import { ClusterAdmin } from '../admin/cluster-admin.js';
 import { splitAddress } from '../group/peers.js';
-import { getLifecycle } from '../group/raft-service.js';
 import type { DecoraftNode } from './assemble-node.js';
 
 type ConsoleMode = boolean | 'open';
@@ -68,7 +67,7 @@ export function addConsole(
     id: raft.id,
     server,
     placesGroups: raft.machines.has(PLACEMENT_NAME),
-    groups: () => Array.from(groups.values(), getLifecycle),
+    groups: () => Array.from(groups.values(), (raft) => raft.groupStatus),
     createAdmin: ({ group, members }) =>
       new ClusterAdmin({
         addresses: members.map(({ address }) => address),

@@ -13,7 +13,7 @@ import { serviceId } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import { LeaderClient } from '../group/leader-client.js';
 import type { NodePorts } from '../group/options.js';
-import { getLifecycle, type RaftService } from '../group/raft-service.js';
+import type { RaftService } from '../group/raft-service.js';
 
 const TABLE_TIMEOUT_MS = 5_000;
 
@@ -55,7 +55,7 @@ export class ClusterView {
   /** The same object until the table changes. */
   get table(): TableCopy {
     const { table } = this.#options;
-    const { node } = getLifecycle(this.main);
+    const { node } = this.main.groupStatus;
     if (!node || node.whenRestored() || table.changeCount() === this.#changeCount) return this.#copy;
     const { draining, groups } = table.view();
     this.#changeCount = table.changeCount();
@@ -71,7 +71,9 @@ export class ClusterView {
 
   /** Resolves when {@link table} contains all earlier changes. Rejects without a leader. */
   async catchUp(): Promise<void> {
-    await getLifecycle(this.main).getRunningNode().linearize();
+    const { groupStatus, id, isClosed } = this.main;
+    if (!groupStatus.node || isClosed) throw new DecoraftError('Unavailable', `node ${id} is not running`);
+    await groupStatus.node.linearize();
   }
 
   /** Returns the addresses of the other nodes in a group's entry, its preferred leader first. */
@@ -92,7 +94,7 @@ export class ClusterView {
       throw new DecoraftError('Unavailable', `group ${group} does not run on any node yet; retry`);
     let client = this.#leaders.get(group);
     client ??= new LeaderClient({
-      ...getLifecycle(this.main).ports,
+      ...this.main.groupStatus.ports,
       service: serviceId(groupServiceName(group)),
     });
     this.#leaders.set(group, client);

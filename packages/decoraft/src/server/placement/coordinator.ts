@@ -9,7 +9,6 @@ import {
   type PlannedNode,
 } from '../../placement/index.js';
 import type { GroupMember } from '../../protocol/index.js';
-import { getLifecycle } from '../group/raft-service.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
 import type { Declarations } from './declarations.js';
 import { findReadyMembers, guessStep, takeStep } from './take-step.js';
@@ -58,13 +57,13 @@ export class Coordinator {
 
   constructor(options: CoordinatorOptions) {
     this.#options = options;
-    this.#ports = getLifecycle(options.view.main).ports;
+    this.#ports = options.view.main.groupStatus.ports;
     this.#logger = new ThrottledLogger(this.#ports.logger, this.#ports.clock, 2);
   }
 
   /** Must be called regularly. */
   maintain(): void {
-    const node = getLifecycle(this.#options.view.main).servingNode;
+    const node = this.#options.view.main.groupStatus.servingNode;
     if (!node?.isLeader || this.#isBusy) return;
     this.#isBusy = true;
     void this.#coordinate(node)

@@ -9,7 +9,7 @@ import {
   type Receipt,
 } from '../../protocol/index.js';
 import { decodeValue } from '../../rpc/index.js';
-import type { GroupLifecycle } from '../group/group-lifecycle.js';
+import type { GroupStatus } from '../group/group-status.js';
 import type { ClusterView } from './cluster-view.js';
 
 /** The limits of one delivery, which is one entry of the receiver. */
@@ -29,13 +29,13 @@ interface Run {
  * no state that matters: receivers drop repeated parts, so several leaders may deliver the same ones.
  */
 export class Courier implements Duty {
-  readonly #group: GroupLifecycle;
+  readonly #group: GroupStatus;
   readonly #view: ClusterView;
   /** By neighbour and lane. */
   readonly #runs = new Map<string, Run>();
   #isFollowingTable = false;
 
-  constructor(group: GroupLifecycle, view: ClusterView) {
+  constructor(group: GroupStatus, view: ClusterView) {
     this.#group = group;
     this.#view = view;
   }

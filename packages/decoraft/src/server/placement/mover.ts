@@ -2,8 +2,7 @@ import { getErrorMessage, Semaphore } from '../../base/index.js';
 import type { RaftNode } from '../../host/index.js';
 import { type GroupPlacement, isMoving } from '../../placement/index.js';
 import { getNodeName } from '../../protocol/index.js';
-import type { GroupLifecycle } from '../group/group-lifecycle.js';
-import { getLifecycle } from '../group/raft-service.js';
+import type { GroupStatus } from '../group/group-status.js';
 import type { ClusterView } from './cluster-view.js';
 import { findReadyMembers, type Goal, guessStep, takeStep } from './take-step.js';
 
@@ -18,7 +17,7 @@ const toGoal = ({ nodes }: GroupPlacement): Goal => ({ target: nodes, preferred:
 export class Mover {
   readonly #view: ClusterView;
   readonly #steps = new Semaphore(MAX_STEPS);
-  readonly #busy = new Set<GroupLifecycle>();
+  readonly #busy = new Set<GroupStatus>();
   /**
    * The applied index and the revision at which each group was in its place. Spares idle groups the check.
    */
@@ -30,15 +29,15 @@ export class Mover {
   }
 
   /** Must be called regularly. */
-  maintain(replicas: readonly GroupLifecycle[]): void {
+  maintain(replicas: readonly GroupStatus[]): void {
     this.#leaderless = replicas.filter(({ node }) => !node?.state.leader).length;
     for (const replica of replicas) this.#maybeMove(replica);
   }
 
-  #maybeMove(group: GroupLifecycle): void {
+  #maybeMove(group: GroupStatus): void {
     const node = group.servingNode;
     if (!node?.isLeader || this.#busy.has(group)) return;
-    const hasLeftMain = getLifecycle(this.#view.main).outOfService !== undefined;
+    const hasLeftMain = this.#view.main.groupStatus.outOfService !== undefined;
     if (!hasLeftMain && !this.#hasWork(group, node)) return;
     this.#busy.add(group);
     void this.#steps
@@ -51,7 +50,7 @@ export class Mover {
       .finally(() => this.#busy.delete(group));
   }
 
-  #hasWork(group: GroupLifecycle, node: RaftNode): boolean {
+  #hasWork(group: GroupStatus, node: RaftNode): boolean {
     const { main, table } = this.#view;
     const entry = table.groups.get(group.group);
     if (!entry?.nodes.length || !main.isServing) return false;
@@ -65,7 +64,7 @@ export class Mover {
   }
 
   /** A node outside of `main` no longer receives the table, so its groups need another leader to move. */
-  async #handOver(group: GroupLifecycle, node: RaftNode): Promise<void> {
+  async #handOver(group: GroupStatus, node: RaftNode): Promise<void> {
     // Without the nodes that were removed earlier, which would hand the group back.
     const members = new Set(this.#view.main.members.map(({ id }) => id));
     const candidates = node.voters.filter((id) => id !== node.id && members.has(getNodeName(id)));
@@ -75,7 +74,7 @@ export class Mover {
     if (successor !== undefined) await node.transferLeadership(successor);
   }
 
-  async #move(group: GroupLifecycle, node: RaftNode): Promise<void> {
+  async #move(group: GroupStatus, node: RaftNode): Promise<void> {
     const view = this.#view;
     while (!view.closed.aborted && this.#hasWork(group, node)) {
       // With an outdated table, a step would still be safe, but the next leader would undo it.

@@ -13,10 +13,10 @@ import { DEFAULT_GROUP_LIMITS, type GroupMember, isChildGroup } from '../../prot
 import { decodeValue, encodeValue } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import { Replica } from '../../state-machine/index.js';
-import type { GroupLifecycle } from '../group/group-lifecycle.js';
+import type { GroupStatus } from '../group/group-status.js';
 import type { NodeGroups, ServedGroup } from '../group/node-groups.js';
 import type { NodePorts, PlacementOptions } from '../group/options.js';
-import { getLifecycle, type RaftService } from '../group/raft-service.js';
+import type { RaftService } from '../group/raft-service.js';
 import { ClusterView } from './cluster-view.js';
 import { Coordinator } from './coordinator.js';
 import { Courier } from './courier.js';
@@ -56,8 +56,8 @@ export class NodePlacement implements PlacementHost {
   readonly #mover: Mover;
   readonly #coordinator: Coordinator;
   /** The last two samples of each replica, the older one first. */
-  readonly #samples = new WeakMap<GroupLifecycle, readonly Sample[]>();
-  readonly #couriers = new WeakMap<GroupLifecycle, Courier>();
+  readonly #samples = new WeakMap<GroupStatus, readonly Sample[]>();
+  readonly #couriers = new WeakMap<GroupStatus, Courier>();
   readonly #described = new Map<string, ServedGroup>();
   #timer: Timer | undefined;
   #rounds = 0;
@@ -230,13 +230,13 @@ export class NodePlacement implements PlacementHost {
       const [{ id, zone }, reports] = await Promise.all([node.label(), node.leaders()]);
       if (id === member.id) return { ...member, zone, reports };
     } catch (thrown) {
-      const { logger } = getLifecycle(this.#view.main).ports;
+      const { logger } = this.#view.main.groupStatus.ports;
       logger.log('debug', `node ${member.id} did not report its groups`, { reason: getErrorMessage(thrown) });
     }
     return { ...member, zone: '' };
   }
 
-  async #report(replica: GroupLifecycle): Promise<LeaderReport> {
+  async #report(replica: GroupStatus): Promise<LeaderReport> {
     const { group: name, log, node, ports } = replica;
     const now = this.#takeSample(replica);
     const [before = now] = this.#samples.get(replica) ?? [];
@@ -254,7 +254,7 @@ export class NodePlacement implements PlacementHost {
     return { name, term, commandsPerSecond, diskBytes: usage ? usage.logBytes + usage.snapshotBytes : 0 };
   }
 
-  #takeSample({ meters, ports }: GroupLifecycle): Sample {
+  #takeSample({ meters, ports }: GroupStatus): Sample {
     let commands = 0;
     for (const methods of meters.commands.values())
       for (const { count } of methods.values()) commands += count;
@@ -269,12 +269,12 @@ export class NodePlacement implements PlacementHost {
     this.#coordinator.maintain();
     const replicas = [...this.#replicas.running.values()];
     this.#mover.maintain(replicas);
-    for (const group of [getLifecycle(this.#view.main), ...replicas]) {
+    for (const group of [this.#view.main.groupStatus, ...replicas]) {
       let courier = this.#couriers.get(group);
       if (!courier) {
         courier = new Courier(group, this.#view);
         this.#couriers.set(group, courier);
-        group.duties.add(courier);
+        this.#options.groups.all.get(group.group)!.addDuty(courier);
       }
       courier.followTable();
     }

@@ -14,16 +14,11 @@ import { serviceId } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import type { NodeLog, ReplicaStore } from '../../storage/index.js';
 import { BACKUP_METHOD } from '../backup/backup.js';
-import type { GroupLifecycle } from '../group/group-lifecycle.js';
-import {
-  ClusterJoiner,
-  createStartupContext,
-  isEmptyLog,
-  type StartupContext,
-} from '../group/join-cluster.js';
+import type { GroupStatus } from '../group/group-status.js';
+import { ClusterJoiner, createStartupContext, type StartupContext } from '../group/join-cluster.js';
 import type { NodeGroups } from '../group/node-groups.js';
 import type { PlacedGroup } from '../group/options.js';
-import { getLifecycle, type RaftService } from '../group/raft-service.js';
+import type { RaftService } from '../group/raft-service.js';
 import { bootstrapChild } from './bootstrap-child.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
 import { createPlacedError, type Declarations } from './declarations.js';
@@ -53,7 +48,7 @@ export interface ReplicasOptions {
  */
 export class Replicas {
   /** The replicas that run or start. */
-  readonly running = new Map<string, GroupLifecycle>();
+  readonly running = new Map<string, GroupStatus>();
   readonly #options: ReplicasOptions;
   readonly #relays = new Map<string, GroupRelay>();
   /** At most one task for each group, until its storage is deleted. A failed replica keeps its entry. */
@@ -168,7 +163,7 @@ export class Replicas {
   /** Never rejects. */
   async #keepHosting(name: string, onResumed: () => void): Promise<void> {
     const { declarations, groups, store, view } = this.#options;
-    const { clock } = getLifecycle(view.main).ports;
+    const { clock } = view.main.groupStatus.ports;
     for (let failures = 0; !view.closed.aborted; failures++) {
       let group: PlacedGroup | undefined;
       try {
@@ -210,7 +205,7 @@ export class Replicas {
     raft.once('failed', () => end('stopped'));
     raft.once('leaderChanged', () => this.#founding.delete(name));
     try {
-      await this.#start(getLifecycle(raft), onResumed);
+      await this.#start(raft, onResumed);
     } catch (thrown) {
       end('stopped');
       await groups.remove(name, raft);
@@ -237,7 +232,7 @@ export class Replicas {
         wrap: (method) => relay.addTo(method, isServing),
         findHosts: () => view.findHosts(name),
       });
-      this.running.set(name, getLifecycle(raft));
+      this.running.set(name, raft.groupStatus);
       return raft;
     } catch (thrown) {
       this.#registerRelay(name);
@@ -245,21 +240,17 @@ export class Replicas {
     }
   }
 
-  async #start(lifecycle: GroupLifecycle, onEmpty: () => void): Promise<void> {
-    const { view } = this.#options;
-    const { address } = getLifecycle(view.main).discovery.identity;
-    // The peers only locate members: none is dropped because they lack it.
-    const peers = { expect: Infinity, resolve: async () => view.findHosts(lifecycle.group) };
-    await lifecycle.start({ address, peers }, (log) => {
-      if (!isEmptyLog(log)) return createStartupContext();
+  async #start(raft: RaftService, onEmpty: () => void): Promise<void> {
+    const { address } = this.#options.view.main.groupStatus;
+    await raft.startPlaced(address, (log) => {
       onEmpty();
-      return this.#entering.run(() => this.#enter(lifecycle, log, address));
+      return this.#entering.run(() => this.#enter(raft.groupStatus, log, address));
     });
   }
 
   /** @throws DecoraftError With `data.isUnwanted` if the group should not run on this node. */
   async #enter(
-    { group, ports, replica, service }: GroupLifecycle,
+    { group, ports, replica }: GroupStatus,
     log: NodeLog,
     address: string,
   ): Promise<StartupContext> {
@@ -280,7 +271,7 @@ export class Replicas {
     // A group that was restored from a backup may run on any node.
     const others = view.main.members.filter((member) => member.id !== id).map((member) => member.address);
     const seeds = [...new Set([...view.findHosts(group), ...others])];
-    const joiner = new ClusterJoiner({ id, service, ports });
+    const joiner = new ClusterJoiner({ id, service: serviceId(groupServiceName(group)), ports });
     const assertRunnable = replica.machines.assertRunnable.bind(replica.machines);
     const removeListener = onAbort(view.closed, () => joiner.close());
     return joiner
@@ -296,7 +287,7 @@ export class Replicas {
     const relay = new GroupRelay({
       group: name,
       service: serviceId(groupServiceName(name)),
-      ports: getLifecycle(view.main).ports,
+      ports: view.main.groupStatus.ports,
       findHosts: () => view.findHosts(name),
       streams: [BACKUP_METHOD],
     });

@@ -1,0 +1,255 @@
+import {
+  afterEventLoopTurn,
+  createChildLogger,
+  createMemoryTable,
+  type CreateScratchTable,
+  emitSafely,
+  type EventEmitter,
+  IS_LEADER,
+  type Logger,
+  PendingWaits,
+  systemClock,
+  systemRandom,
+} from '../../base/index.js';
+import { CommandHistory } from '../../console/index.js';
+import {
+  addAccess,
+  assertCanReplay,
+  Duties,
+  type Duty,
+  GroupMeters,
+  GroupService,
+  GroupState,
+  type HostPorts,
+  listMembers,
+  LocalEventObservers,
+  MemberDirectory,
+  RaftNode,
+  type RaftNodeOptions,
+  resolveSettings,
+} from '../../host/index.js';
+import {
+  checkGroupLimits,
+  checkMaxMessageBytes,
+  CONFIGURATION_NAME,
+  DEFAULT_GROUP,
+  getNodeName,
+  groupServiceName,
+  MASTER_NAME,
+  toMemberId,
+} from '../../protocol/index.js';
+import { nodeId } from '../../raft/index.js';
+import { decodeValue, encodeValue, type Method, serviceId } from '../../rpc/index.js';
+import { Configuration, Master } from '../../service/standard/index.js';
+import { type NondeterministicCommand, Replica } from '../../state-machine/index.js';
+import { BackupService } from '../backup/backup.js';
+import { GroupBackup } from '../backup/continuous-backup.js';
+import { GroupLifecycle, type LifecycleSteps } from './group-lifecycle.js';
+import { GroupStatus } from './group-status.js';
+import type { RaftServiceOptions } from './options.js';
+import { processHeap } from './process-heap.js';
+import type { RaftEvents } from './raft-events.js';
+import { GroupPeerLinks } from './server-links.js';
+import { stderrLogger } from './stderr-logger.js';
+
+const LARGE_ENTITY =
+  'an entity is larger than 1 MB, so waking it delays other commands; divide its data among several keys';
+
+interface GroupOptions extends RaftServiceOptions {
+  readonly group: string;
+  /** Emits the group's events. */
+  readonly events: EventEmitter<RaftEvents>;
+}
+
+export interface AssembledGroup {
+  readonly lifecycle: GroupLifecycle;
+  readonly status: GroupStatus;
+  readonly duties: Duties;
+  /** Listeners for events in this process. */
+  readonly observers: LocalEventObservers;
+  /** Encodes the whole state at once. */
+  readonly getStateHash: () => string;
+}
+
+/** A replica exists before its log is open, so that machines can register. The start completes it. */
+interface LocalState {
+  readonly replica: Replica;
+  readonly history: CommandHistory;
+  group: GroupState;
+  createScratchTable?: CreateScratchTable | undefined;
+}
+
+/**
+ * Builds one group on this node and registers its RPC service, without starting it.
+ *
+ * @throws DecoraftError `InvalidArgument`
+ */
+export function assembleGroup(options: GroupOptions): AssembledGroup {
+  const { group, id, priority = 0, server, storage } = options;
+  const settings = resolveSettings(options.settings);
+  const limits = options.groupLimits === undefined ? undefined : checkGroupLimits(options.groupLimits);
+  const { maxMessageBytes } = server.limits;
+  checkMaxMessageBytes(maxMessageBytes);
+  const service = serviceId(groupServiceName(group));
+  const ports = createPorts(options, service);
+  const { channels: links, clock, logger, soon } = ports;
+  const meters = new GroupMeters(clock, logger);
+  const state = createState(options, ports, meters);
+  const { history, replica } = state;
+  const duties = new Duties();
+  const common = { duties, meters, ports, service, settings };
+
+  const steps: LifecycleSteps = {
+    openLog() {
+      links.open((payload, call) => rpc.messages.step(payload, call));
+      return storage.open({ nodeId: nodeId(id), onDiskFull: (isFull) => rpc.disk.setFull(isFull) });
+    },
+    async openState() {
+      if (replica.machines.entities.size > 0) state.createScratchTable = await storage.prepareScratch?.();
+    },
+    restoreState(log, { hints }) {
+      state.group = new GroupState(new MemberDirectory(hints), replica);
+      return state.group.restoreNewest(log, () => new Promise((resolve) => soon(resolve)));
+    },
+    createNode(log, inputs) {
+      assertCanReplay(log, replica);
+      return new RaftNode({
+        ...common,
+        ...inputs,
+        ...createListeners(options, status, duties),
+        id: nodeId(toMemberId(id, log.owner.generation)),
+        disk: log.diskId,
+        joinedClusterId: log.owner.clusterId,
+        group: state.group,
+        priority,
+        log,
+        shared: links.shared(settings),
+        limitCompaction: backup?.limitCompaction.bind(backup),
+      });
+    },
+    closeState: () => replica.machines.close(),
+  };
+  const lifecycle = new GroupLifecycle({ ...options, ...common, links, steps });
+  const rpc = new GroupService({
+    ...common,
+    host: lifecycle,
+    maxMessageBytes,
+    isRevoked: (principal) => server.isRevoked(principal),
+    getAccount: (principal) => server.getAccount(principal),
+    limits,
+  });
+
+  const isLeader = (): boolean => lifecycle.node?.isLeader ?? false;
+  const observers = new LocalEventObservers({ soon, logger, decode: decodeValue, isLeader });
+  replica.subscriptions.localListener = observers;
+  duties.add(createClockDuty(options), { stopped: () => observers.close() });
+  const backup = options.backup && new GroupBackup(lifecycle, { server, clock, meters }, options.backup);
+  if (backup) duties.add(backup);
+  const status = new GroupStatus({ backup, history, lifecycle, meters, replica, service: rpc });
+
+  // From now on, callers receive the reason why the node is not ready instead of an unknown service.
+  const { wrap = (method: Method) => method } = options.placed ?? {};
+  const methods = [...rpc.methods, ...new BackupService(status).methods].map(addAccess).map(wrap);
+  server.register(groupServiceName(group), { methods, ignoresContext: true });
+  // `IS_LEADER` in the handlers of other services refers to the default group.
+  if (group === DEFAULT_GROUP) server.wrapHandlers((handle) => IS_LEADER.run(isLeader(), handle));
+  return { lifecycle, status, duties, observers, getStateHash: () => state.group.stateHash };
+}
+
+function createPorts(options: GroupOptions, service: number): HostPorts & { channels: GroupPeerLinks } {
+  const { group, id: node, server, transport } = options;
+  const {
+    clock = systemClock,
+    logger = stderrLogger(),
+    random = systemRandom,
+    soon = afterEventLoopTurn,
+  } = options;
+  const ownLogger = createChildLogger(logger, { node, group });
+  return {
+    clock,
+    random,
+    logger: ownLogger,
+    heap: processHeap,
+    waits: new PendingWaits(clock, ownLogger),
+    channels: new GroupPeerLinks({ server, node, clock, random, logger, soon, transport }, service),
+    soon,
+  };
+}
+
+function createState({ events }: GroupOptions, { logger }: HostPorts, meters: GroupMeters): LocalState {
+  const history = new CommandHistory();
+  const replica: Replica = new Replica(
+    { encode: encodeValue, decode: decodeValue },
+    {
+      getExternalHashes: () => state.group.getExternalHashes(),
+      createScratchTable: () => (state.createScratchTable ?? createMemoryTable)(),
+      onLargeEntity: (entity) => logger.log('warn', LARGE_ENTITY, { ...entity }),
+      onCommand: (call, position, outcome) =>
+        history.add(replica.machines.activations.of(call.machine), call, position, outcome),
+      ...(process.env['NODE_ENV'] !== 'production' && {
+        verifyQueries: true,
+        onNondeterminism(differed: NondeterministicCommand) {
+          logNondeterminism(logger, differed);
+          emitSafely(() => events.emit('nondeterminism', differed));
+        },
+      }),
+    },
+  );
+  const state: LocalState = { replica, history, group: new GroupState(new MemberDirectory(), replica) };
+  const { machines } = replica;
+  machines.getObserver = (machine, method) => meters.getCommand(machine, method);
+  machines.getQueryObserver = (machine, method) => meters.getQuery(machine, method);
+  // Clients query a group's machines and configuration through these two.
+  const members = () => listMembers(state.group.members, state.group.configuration);
+  machines.registerBuiltIn(MASTER_NAME, new Master(() => machines.registered()));
+  machines.registerBuiltIn(CONFIGURATION_NAME, new Configuration({ replica, members }));
+  return state;
+}
+
+/** Passes each change of the node to the duties, and then to the listeners of the application. */
+function createListeners({ events }: GroupOptions, status: GroupStatus, duties: Duties) {
+  return {
+    onState({ leader, role, term }, previous) {
+      if (role !== previous.role) {
+        duties.notify('leadershipChanged', status.node!);
+        emitSafely(() => events.emit('roleChanged', { role, previous: previous.role }));
+      }
+      if (leader !== previous.leader) {
+        if (leader) duties.notify('leaderFound', status.node!);
+        emitSafely(() => events.emit('leaderChanged', { leader: getNodeName(leader) || undefined }));
+      }
+      if (term !== previous.term) emitSafely(() => events.emit('termChanged', { term }));
+    },
+    onApplied: () => duties.applied(),
+    onConfiguration() {
+      duties.notify('membersChanged', status.node!);
+      emitSafely(() => events.emit('membersChanged', { members: status.members }));
+    },
+    onVersion: (change) => emitSafely(() => events.emit('versionChanged', change)),
+    onDiverged(found) {
+      status.meters.hasDiverged = true;
+      emitSafely(() => events.emit('diverged', found));
+    },
+  } satisfies Partial<RaftNodeOptions>;
+}
+
+/** Corrects the drift of log time, and reports jumps of the wall clock. */
+function createClockDuty({ events }: GroupOptions): Duty {
+  return {
+    maintain({ logClock }) {
+      const jump = logClock.maintain();
+      if (jump) emitSafely(() => events.emit('clockJumped', jump));
+    },
+  };
+}
+
+function logNondeterminism(logger: Logger, differed: NondeterministicCommand): void {
+  const { command, first, machine, path, second, what, ...where } = differed;
+  const message =
+    what === 'rollback'
+      ? `${machine}.${command} threw but changed ${machine}${path} from ${second} to ${first}; ` +
+        'keep all state in the fields of the machine'
+      : `${machine}.${command} is not deterministic: when repeated from the same state, its ${what}` +
+        `${path === '' ? '' : ` at ${path}`} changed from ${first} to ${second}`;
+  logger.log('error', message, where);
+}

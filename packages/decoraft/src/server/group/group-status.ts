@@ -1,0 +1,114 @@
+import type { DecoraftError } from '../../base/index.js';
+import type { CommandHistory } from '../../console/index.js';
+import {
+  type GroupMeters,
+  type GroupService,
+  type HostPorts,
+  listMembers,
+  type PendingUpgrade,
+  type RaftNode,
+  type ReadCounts,
+  type SpaceUsage,
+} from '../../host/index.js';
+import type { BackupState, GroupMember } from '../../protocol/index.js';
+import type { Replica } from '../../state-machine/index.js';
+import type { NodeLog } from '../../storage/index.js';
+import type { GroupLifecycle, GroupPhase } from './group-lifecycle.js';
+
+interface BackupStatus {
+  readonly url: string;
+  readonly errorCount: number;
+  readState(): Promise<BackupState>;
+}
+
+interface GroupStatusSources extends Pick<GroupStatus, 'backup' | 'history' | 'meters' | 'replica'> {
+  readonly lifecycle: GroupLifecycle;
+  readonly service: GroupService;
+}
+
+/** The current condition of one group on this node, for probes, metrics, the console and placement. */
+export class GroupStatus {
+  /** The name of the group. */
+  readonly group: string;
+  readonly isPlaced: boolean;
+  readonly ports: HostPorts;
+  readonly replica: Replica;
+  readonly meters: GroupMeters;
+  readonly history: CommandHistory;
+  /** Set if the group has a continuous backup. */
+  readonly backup: BackupStatus | undefined;
+  readonly #lifecycle: GroupLifecycle;
+  readonly #service: GroupService;
+
+  constructor({ backup, history, lifecycle, meters, replica, service }: GroupStatusSources) {
+    this.group = lifecycle.group;
+    this.isPlaced = lifecycle.findHosts !== undefined;
+    this.ports = lifecycle.ports;
+    this.replica = replica;
+    this.meters = meters;
+    this.history = history;
+    this.backup = backup;
+    this.#lifecycle = lifecycle;
+    this.#service = service;
+  }
+
+  get phase(): GroupPhase {
+    return this.#lifecycle.state.phase;
+  }
+
+  /** The fatal error that has stopped the node. */
+  get failure(): DecoraftError | undefined {
+    return this.#lifecycle.state.failure;
+  }
+
+  /** Set when this node refuses all requests. */
+  get outOfService(): DecoraftError | undefined {
+    return this.#lifecycle.outOfService;
+  }
+
+  /** The advertised address; empty before the start. */
+  get address(): string {
+    return this.#lifecycle.discovery.identity.address;
+  }
+
+  /** Set once the node has started; stays set after it has stopped. */
+  get node(): RaftNode | undefined {
+    return this.#lifecycle.node;
+  }
+
+  /** The node, unless it is out of service. */
+  get servingNode(): RaftNode | undefined {
+    return this.#lifecycle.servingNode;
+  }
+
+  get log(): NodeLog | undefined {
+    return this.#lifecycle.log;
+  }
+
+  get members(): readonly GroupMember[] {
+    const { node } = this;
+    return node ? listMembers(node.members, node.status().configuration) : [];
+  }
+
+  /** Whether the node runs, and votes as far as it has applied the log. */
+  get isVoter(): boolean {
+    const { node, phase } = this;
+    return (phase === 'running' || phase === 'closing') && node?.voters.includes(node.id) === true;
+  }
+
+  get isDiskFull(): boolean {
+    return this.#service.disk.isFull;
+  }
+
+  get spaceUsages(): readonly SpaceUsage[] {
+    return this.#service.spaceUsages;
+  }
+
+  get pendingUpgrades(): readonly PendingUpgrade[] {
+    return this.#service.pendingUpgrades;
+  }
+
+  get readCounts(): ReadCounts {
+    return this.#service.readCounts;
+  }
+}
