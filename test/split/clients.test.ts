@@ -59,7 +59,7 @@ describe('a client of a split group', () => {
     await cluster.during(room.enter());
     const root = cluster.getLeader('chat');
     const sessions = Array.from(root.replica.sessions.alive(), ({ id }) => id);
-    await cluster.during(root.proposeOwn({ kind: 'expire-sessions', sessions }));
+    await cluster.during(root.proposer.proposeOwn({ kind: 'expire-sessions', sessions }));
     expect(await cluster.during(ended)).toMatchObject({ code: 'SessionExpired' });
     for (const key of [STAYS, MOVES])
       await expect(cluster.during(rooms.get(key).post('late'))).rejects.toMatchObject({

@@ -51,7 +51,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
     replace: '',
     // Otherwise a leader removes itself only after a failed transfer, which is rare.
     also: {
-      file: 'packages/decoraft/src/host/node/raft-node.ts',
+      file: 'packages/decoraft/src/host/node/proposer.ts',
       find: 'await this.#handOverBeforeRemoval();',
       replace: 'void 0;',
     },

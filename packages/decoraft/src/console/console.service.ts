@@ -264,7 +264,10 @@ async function probe(
   const id = node?.members.findByName(member.id)?.id ?? member.id;
   // A group is only quiescent while all members respond and have applied everything.
   if (!node || id === node.id || node.isQuiescent) return replica.appliedIndex;
-  return withTimeout(ports.clock, PROBE_TIMEOUT_MS, node.probeMember(id), () => new Error('timed out')).catch(
-    () => undefined,
-  );
+  return withTimeout(
+    ports.clock,
+    PROBE_TIMEOUT_MS,
+    node.locator.probe(id),
+    () => new Error('timed out'),
+  ).catch(() => undefined);
 }

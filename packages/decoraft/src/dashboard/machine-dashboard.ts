@@ -141,7 +141,7 @@ export class MachineDashboard {
     // A quiescent group has applied everything.
     if (node.isQuiescent) return true;
     const caller = { isAwaited: true };
-    const hasCaughtUp = await this.#endsWithin(CATCH_UP_TIMEOUT_MS, node.linearize('round', caller));
+    const hasCaughtUp = await this.#endsWithin(CATCH_UP_TIMEOUT_MS, node.reads.linearize('round', caller));
     caller.isAwaited = false;
     return hasCaughtUp;
   }
@@ -154,7 +154,7 @@ export class MachineDashboard {
       new DecoraftError('DeadlineExceeded', `the dashboard of ${name} took more than ${timeoutMs} ms`);
     const nextTurn = async (): Promise<void> => {
       await new Promise<void>((resolve) => ports.soon(resolve));
-      while (this.#getNode().whenRestored()) await this.#getNode().whenRestored();
+      while (this.#getNode().snapshots.whenRestored()) await this.#getNode().snapshots.whenRestored();
       if (hasEnded) throw createError();
     };
     const query = async (operation: number, args: readonly unknown[]): Promise<unknown> => {

@@ -32,7 +32,7 @@ export class FullDiskHandover implements Duty {
   maintain(): void {
     const { ports, servingNode: node } = this.#host;
     if (!this.#isFull || !node?.isLeader) return;
-    node.transferLeadership().catch((thrown: unknown) => {
+    node.leadership.transfer().catch((thrown: unknown) => {
       ports.logger.log('debug', 'no voter has taken over from this leader, whose disk is full; retrying', {
         reason: getErrorMessage(thrown),
       });

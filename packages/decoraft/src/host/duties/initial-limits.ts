@@ -22,6 +22,6 @@ export class InitialLimitsProposer implements Duty {
     const proposal: SetGroupLimitsProposal = { kind: 'configure', onlyFirst: true, limits };
     const release = (): void => void (this.#isProposing = false);
     // The next call retries a failed proposal.
-    node.proposeOwn(proposal).then(release, release);
+    node.proposer.proposeOwn(proposal).then(release, release);
   }
 }

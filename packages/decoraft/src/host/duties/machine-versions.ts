@@ -287,7 +287,7 @@ export class MachineUpgradeCoordinator implements Duty {
 
   async #propose(node: RaftNode, onlyFirst: boolean, machines: readonly MachineDefinition[]): Promise<void> {
     if (!node.isLeader || machines.length === 0) return;
-    const { effects = [] } = await node.proposeOwn({ kind: 'agree-machines', onlyFirst, machines });
+    const { effects = [] } = await node.proposer.proposeOwn({ kind: 'agree-machines', onlyFirst, machines });
     for (const effect of effects) {
       if (effect.kind !== 'migration-failed') continue;
       const failed = machines.find(({ name }) => name === effect.machine);

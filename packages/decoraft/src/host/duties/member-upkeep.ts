@@ -13,7 +13,7 @@ export const completeMemberChanges: Duty = {
 /** Follows members that move, vanish and return. */
 export const locateMembers: Duty = {
   maintain(node) {
-    if (!node.awaitsTurn) node.locator.maintain();
+    if (!node.leadership.awaitsTurn) node.locator.maintain();
   },
   waits: (node) => node.locator.waits,
 };

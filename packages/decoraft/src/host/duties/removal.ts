@@ -59,7 +59,7 @@ export class RemovalCheck implements Duty {
   }
 
   maintain(node: RaftNode): void {
-    if (node.awaitsTurn) return;
+    if (node.leadership.awaitsTurn) return;
     if (node.members.isRetired(node.id)) this.#host.handleRemoval(createRemovedError(node.id, 'removed'));
     else if (node.state.leader === '') this.queryMembers(node);
   }

@@ -62,9 +62,9 @@ export class SessionKeeper implements Duty {
   async endSessions(principal: string): Promise<number> {
     const node = getLeaderNode(this.#host);
     if (node.replica.shard.isChild) throw node.replica.shard.createRootError('open or close sessions');
-    await node.linearize();
+    await node.reads.linearize();
     const sessions = node.replica.sessions.ofPrincipal(principal).map(({ id }) => id);
-    if (sessions.length > 0) await node.proposeOwn({ kind: 'expire-sessions', sessions });
+    if (sessions.length > 0) await node.proposer.proposeOwn({ kind: 'expire-sessions', sessions });
     return sessions.length;
   }
 
@@ -91,7 +91,7 @@ export class SessionKeeper implements Duty {
 
   /** Never rejects. Periodic maintenance repeats a failed proposal. */
   async #proposeInBackground(node: RaftNode, proposal: Proposal): Promise<void> {
-    await node.proposeOwn(proposal).catch((thrown: unknown) => {
+    await node.proposer.proposeOwn(proposal).catch((thrown: unknown) => {
       const { logger } = this.#host.ports;
       logger.log('debug', 'could not append a maintenance entry; retrying', {
         kind: proposal.kind,

@@ -75,7 +75,7 @@ export class SessionQuotas {
     try {
       if (findNoEffect(node.replica, proposal)) {
         // A new leader must first apply the entries of its predecessors.
-        await node.linearize('round', context);
+        await node.reads.linearize('round', context);
         assertOwnSession(node.replica, getSession(proposal), context);
         const outcome = findNoEffect(node.replica, proposal);
         const reply = outcome && { index: NOT_LOGGED, term: 0, outcome };

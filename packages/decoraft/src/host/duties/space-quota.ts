@@ -194,6 +194,6 @@ export class SpaceQuota implements Duty {
   #sample(node: RaftNode): void {
     this.#unsampledBytes = 0;
     this.#heap?.sample(this.#options.ports.heap);
-    this.#snapshot.sample(node.snapshotGauge);
+    this.#snapshot.sample(node.snapshots.gauge);
   }
 }

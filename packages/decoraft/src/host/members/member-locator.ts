@@ -6,6 +6,7 @@ import type { HostPorts } from '../common/ports.js';
 import type { HostSettings } from '../common/settings.js';
 import type { ConfiguredPeers, Discovery, NodeIdentity } from '../peers/discovery.js';
 import type { MembershipChanger } from './membership-changer.js';
+import { queryMember } from './supported-versions.js';
 
 export interface MemberLocatorOptions {
   readonly node: NodeView;
@@ -14,6 +15,8 @@ export interface MemberLocatorOptions {
   readonly moveMember: (id: string, address: string) => void;
   readonly discovery: Discovery;
   readonly peers: ConfiguredPeers | undefined;
+  /** ID of the group's RPC service. */
+  readonly service: number;
   readonly ports: HostPorts;
   readonly settings: HostSettings;
 }
@@ -59,6 +62,13 @@ export class MemberLocator {
     node.members.recordAddress(id, address);
     if (!node.isLeader || !node.members.getDropped(id)) return;
     this.#run(`add ${id}`, () => this.#options.membership.readmit(other));
+  }
+
+  /**
+   * Returns the applied index of another member; `undefined` without a response within two election timeouts.
+   */
+  async probe(id: string): Promise<number | undefined> {
+    return (await queryMember(this.#options.node, id, this.#options))?.appliedIndex;
   }
 
   /** Must be called regularly. */

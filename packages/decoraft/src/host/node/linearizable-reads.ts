@@ -80,7 +80,7 @@ export class LinearizableReads {
    * `NoLeader`, `NotLeader` or `Overloaded`; with the error passed to {@link close} afterwards; with
    * `Cancelled` once `caller` has gone.
    */
-  async linearize(proof: ReadProof, caller?: ReadCaller): Promise<void> {
+  async linearize(proof: ReadProof = 'round', caller?: ReadCaller): Promise<void> {
     const confirmed = this.#readIndex(proof);
     this.#options.turnSoon();
     await this.waitApplied(await confirmed, caller);

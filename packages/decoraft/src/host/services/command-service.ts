@@ -232,7 +232,7 @@ export class CommandService implements Duty {
   ): Promise<Applied> {
     // The output of a schema may be larger than its input.
     checkRequestBytes(payload.length, this.#options.maxMessageBytes);
-    const append = (): Promise<Applied> => node.proposeStamped(payload, context.caller);
+    const append = (): Promise<Applied> => node.proposer.proposeStamped(payload, context.caller);
     if (!('origin' in proposal)) return append();
     const { origin } = proposal;
     if (!findConsumerRefusal(node.replica, origin.session, context, this.#host.group))

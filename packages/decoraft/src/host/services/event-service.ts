@@ -77,7 +77,7 @@ export class EventService {
    * deposed leader cannot promise that: its successor does not receive the heartbeat.
    */
   async #confirm(node: RaftNode, session: SessionId, term: number, call: CallContext): Promise<void> {
-    await node.linearize('round', call);
+    await node.reads.linearize('round', call);
     if (!node.isLeader || node.state.term !== term) throw createNotLeaderError(node);
     if (this.#options.sessions.isExpiring(session))
       throw createRefusal('Unavailable', `session ${session} is about to expire`);
@@ -101,7 +101,7 @@ export class EventService {
       const node = getStartedNode(this.#host);
       await this.#checkSession(node, request.session, call);
       // A new leader must apply its predecessors' entries before it can rule out that a subscription exists.
-      if (!hasSubscriptions(node, request)) await node.linearize('round', call);
+      if (!hasSubscriptions(node, request)) await node.reads.linearize('round', call);
       const checkAccess = createAccessCheck(call, this.#host.group);
       return measureWhenReady(call, () => node.events.open(request, checkAccess, call.caller?.account));
     });
@@ -113,7 +113,7 @@ export class EventService {
    */
   async #checkSession(node: RaftNode, session: SessionId, call: CallContext): Promise<void> {
     if (!node.isLeader) throw createNotLeaderError(node);
-    if (!node.replica.sessions.get(session)) await node.linearize('round', call);
+    if (!node.replica.sessions.get(session)) await node.reads.linearize('round', call);
     node.replica.shard.assertReady(session);
     assertOwnSession(node.replica, session, call);
     getSession(node, session);

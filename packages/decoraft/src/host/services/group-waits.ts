@@ -15,9 +15,9 @@ export function groupWaits(options: GroupWaitsOptions): readonly Wait[] {
   const { node } = options;
   const waits: Wait[] = [];
   if (node.state.leader === NO_NODE) waits.push({ what: 'a leader', details: describeVoters(options) });
-  if (node.awaitedMachine !== undefined) {
+  if (node.snapshots.awaitedMachine !== undefined) {
     const details = 'the log is not compacted meanwhile; if that method hangs, restart this node';
-    waits.push({ what: `snapshot() of machine ${node.awaitedMachine}`, details });
+    waits.push({ what: `snapshot() of machine ${node.snapshots.awaitedMachine}`, details });
   }
   return [...waits, ...callWaits(options)];
 }

@@ -213,7 +213,7 @@ class LiveStream {
       const updates = await this.#budget.run<readonly LiveUpdate[] | void>((untilMs) => {
         if (this.#error) throw this.#error;
         const node = getStartedNode(this.#host);
-        const ready = node.whenRestored() ?? this.#account?.whenReady();
+        const ready = node.snapshots.whenRestored() ?? this.#account?.whenReady();
         return ready ?? measure(this.context, () => this.#runOutdated(node, untilMs));
       });
       if (updates?.length) return encodeLiveUpdates(updates);

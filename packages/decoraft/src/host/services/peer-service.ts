@@ -89,7 +89,7 @@ export class PeerService {
 
   async #transfer(payload: Uint8Array): Promise<Uint8Array> {
     const to = decodeText(payload);
-    await getLeaderNode(this.#host).transferLeadership(to === '' ? undefined : to);
+    await getLeaderNode(this.#host).leadership.transfer(to === '' ? undefined : to);
     return NO_BYTES;
   }
 
@@ -101,7 +101,7 @@ export class PeerService {
     }
     const { shard } = node.replica;
     if (shard.isChild) throw shard.createRootError('have its own limits, or hold upgrades');
-    await node.proposeOwn(proposal);
+    await node.proposer.proposeOwn(proposal);
     return NO_BYTES;
   }
 
@@ -115,7 +115,7 @@ export class PeerService {
     }
     if (node.members.isOtherDisk(message.from, disk)) throw createDiskMismatchError(message.from);
     node.members.recordAddress(message.from, senderAddress);
-    return encodeReceivedBytes(await node.receiveSnapshot(chunk));
+    return encodeReceivedBytes(await node.snapshots.receive(chunk));
   }
 
   /**
@@ -129,7 +129,7 @@ export class PeerService {
       throw new DecoraftError('ClusterMismatch', 'the state hashes come from another cluster');
     }
     if (node.members.isOtherDisk(proposal.node, disk)) throw createDiskMismatchError(proposal.node);
-    await node.proposeOwn(proposal);
+    await node.proposer.proposeOwn(proposal);
     return NO_BYTES;
   }
 

@@ -43,7 +43,7 @@ export class QueryService {
     const node = getStartedNode(this.#host);
     const request = decodeQuery(payload);
     const fresh = this.waitUntilFresh(node, request, call);
-    if (!fresh && !node.whenRestored()) return this.#answer(node, request, call);
+    if (!fresh && !node.snapshots.whenRestored()) return this.#answer(node, request, call);
     return this.#respondWhenFresh(node, request, fresh, call);
   }
 
@@ -55,7 +55,7 @@ export class QueryService {
   ): Promise<Uint8Array> {
     await fresh;
     // All queries that have waited for one confirmation continue in this turn.
-    const whenReady = () => node.whenRestored() ?? call.caller?.account?.whenReady();
+    const whenReady = () => node.snapshots.whenRestored() ?? call.caller?.account?.whenReady();
     do await whenReady();
     while (call.isAwaited && whenReady());
     getStartedNode(this.#host);
@@ -87,7 +87,7 @@ export class QueryService {
    *   outdated.
    */
   assertHasLeader(node: RaftNode): void {
-    if (node.leaderlessMs > this.#settings.maxLeaderlessMs) throw createCutOffError(node);
+    if (node.leadership.leaderlessMs > this.#settings.maxLeaderlessMs) throw createCutOffError(node);
   }
 
   /** Resolves when the node is fresh enough; `undefined` if it already is. */
@@ -138,7 +138,7 @@ async function linearize(
   proof: 'round' | 'lease',
   call: CallContext,
 ): Promise<void> {
-  await node.linearize(proof, call);
+  await node.reads.linearize(proof, call);
   if (hasSeen(node, request)) return;
   if (proof === 'lease') return linearize(node, request, 'round', call);
   const { minIndex } = request;
@@ -157,7 +157,7 @@ function assertSameCluster(node: RaftNode, { cluster }: QueryRequest): void {
   throw new DecoraftError('ClusterMismatch', message);
 }
 
-function createCutOffError({ id, leaderlessMs }: RaftNode): DecoraftError {
+function createCutOffError({ id, leadership: { leaderlessMs } }: RaftNode): DecoraftError {
   return new DecoraftError(
     'NoLeader',
     `node ${id} has had no leader for ${Math.round(leaderlessMs / 1_000)} s, so its state may be outdated; retry on ` +

@@ -35,7 +35,7 @@ export class RaftMessageService {
     node.members.recordAddress(message.from, senderAddress);
     node.membership.recordDisk(message.from, disk);
     if (clocks) node.logClock.receive(message, clocks);
-    node.step(message);
+    node.driver.step(message);
   }
 
   /** @param header The message without its entries: checked before this node spends memory on the parts. */

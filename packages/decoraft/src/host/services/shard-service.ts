@@ -29,7 +29,7 @@ export class ShardService {
   async #describe(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const node = getStartedNode(this.#host);
     await this.#queries.waitUntilFresh(node, { ...readFreshness(new ByteReader(payload)), calls: [] }, call);
-    await node.whenRestored();
+    await node.snapshots.whenRestored();
     const { appliedIndex: index, shard } = node.replica;
     const { children, settingsIndex } = shard.state;
     return encodeValue({ cluster: node.cluster, index, children, settingsIndex } satisfies ShardInfo);
@@ -41,7 +41,7 @@ export class ShardService {
       throw new DecoraftError('InvalidArgument', 'deliver only takes proposals of that kind');
     if (node.replica.machines.activations.isEmpty)
       throw createRefusal('Unavailable', 'the group has not agreed on its machines yet; retry');
-    const { outcome } = await node.proposeStamped(payload);
+    const { outcome } = await node.proposer.proposeStamped(payload);
     if (outcome.kind === 'value') return outcome.value;
     throw new DecoraftError(outcome.code, outcome.message);
   }

@@ -108,10 +108,10 @@ async function takeCurrentSnapshot(
   log: LogStore,
   signal: AbortSignal,
 ): Promise<StoredSnapshot> {
-  await node.linearize();
+  await node.reads.linearize();
   const minIndex = node.replica.appliedIndex;
   signal.throwIfAborted();
-  if ((log.snapshot()?.index ?? 0) < minIndex) await node.takeSnapshot();
+  if ((log.snapshot()?.index ?? 0) < minIndex) await node.snapshots.take();
   const snapshot = await log.readSnapshot();
   if (snapshot && snapshot.index >= minIndex) return snapshot;
   await snapshot?.close();

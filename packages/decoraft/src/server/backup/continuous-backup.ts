@@ -277,8 +277,8 @@ function createSource(group: string, node: RaftNode, log: NodeLog, destination: 
       return [...new Set([...(main?.log ? [main.log.diskId] : []), ...listDisks(main?.node)])];
     },
     now: () => node.logClock.now(),
-    linearize: () => node.linearize(),
-    takeSnapshot: () => node.takeSnapshot(),
+    linearize: () => node.reads.linearize(),
+    takeSnapshot: () => node.snapshots.take(),
   };
 }
 

@@ -232,7 +232,7 @@ export class GroupLifecycle implements GroupHost {
       onFatal: (error) => this.#failed(error),
     });
     this.#state = { phase: 'running' };
-    this.#node.start();
+    this.#node.driver.start();
   }
 
   #scheduleMaintenance(): void {
@@ -274,7 +274,7 @@ export class GroupLifecycle implements GroupHost {
     this.#becomeStopped({ refusal });
     if (hasMoved) this.ports.logger.log('info', 'the group has left this node');
     else this.ports.logger.log('error', getErrorMessageWithoutCode(reason));
-    this.#node?.stop(refusal);
+    this.#node?.driver.stop(refusal);
     this.#options.duties.end('removed');
     this.#options.duties.end('stopped');
     emitSafely(() => this.#options.events.emit('removed', reason));
@@ -301,7 +301,7 @@ export class GroupLifecycle implements GroupHost {
 
   #stop(cause: StopCause = {}): void {
     this.#becomeStopped(cause);
-    this.#node?.stop();
+    this.#node?.driver.stop();
     this.#options.duties.end('stopped');
     // A node out of service stays registered, so that its callers receive the reason.
     if (!this.#state.refusal || this.#state.phase === 'closed') {

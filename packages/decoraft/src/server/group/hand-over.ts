@@ -26,7 +26,7 @@ export async function prepareStop({ hasStopped, node, ports, server }: ClosingNo
   const transfer = transferLeadership(node, ports);
   closingTransfers.set(server, closingTransfers.get(server)?.then(() => transfer) ?? transfer);
   await transfer;
-  if (hasStopped() || node.replayLength < MIN_CLOSING_SNAPSHOT_COMMANDS) return;
+  if (hasStopped() || node.snapshots.replayLength < MIN_CLOSING_SNAPSHOT_COMMANDS) return;
   // After a failed transfer, the others elect a leader only when this one has stopped.
   if (node.isLeader && node.voters.length > 1) return;
   // Encoding a state would delay the transfers of other groups.
@@ -43,7 +43,7 @@ async function takeClosingSnapshot(node: RaftNode, { clock, logger }: HostPorts)
     timeout.reject(new Error(`timed out after ${CLOSING_SNAPSHOT_TIMEOUT_MS} ms`)),
   );
   try {
-    await Promise.race([node.takeSnapshot(), timeout.promise]);
+    await Promise.race([node.snapshots.take(), timeout.promise]);
   } catch (thrown) {
     const reason = getErrorMessage(thrown);
     logger.log('warn', 'closed without a snapshot; the next start replays the log', { reason });
@@ -55,7 +55,7 @@ async function takeClosingSnapshot(node: RaftNode, { clock, logger }: HostPorts)
 /** Best effort: otherwise the other nodes elect a leader after a timeout. */
 async function transferLeadership(node: RaftNode, { logger }: HostPorts): Promise<void> {
   if (!node.isLeader || listMembers(node.members, node.status().configuration).length < 2) return;
-  await node.transferLeadership().catch((thrown: unknown) => {
+  await node.leadership.transfer().catch((thrown: unknown) => {
     logger.log('info', 'closed without transferring leadership', {
       reason: getErrorMessage(thrown),
     });

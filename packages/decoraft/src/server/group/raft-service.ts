@@ -214,7 +214,7 @@ export class RaftService extends RaftEventEmitter {
    */
   async transferLeadership(to?: string): Promise<void> {
     const node = this.#getRunningNode();
-    if (node.isLeader) await node.transferLeadership(to);
+    if (node.isLeader) await node.leadership.transfer(to);
     else await this.#joiner.transfer(to, this.#getLeaderCandidates());
   }
 
@@ -321,7 +321,7 @@ export class RaftService extends RaftEventEmitter {
    * @throws DecoraftError `Cancelled` if the node closes or installs the leader's snapshot in the meantime.
    */
   async takeSnapshot(): Promise<number> {
-    return this.#getRunningNode().takeSnapshot();
+    return this.#getRunningNode().snapshots.take();
   }
 
   /**
@@ -383,7 +383,7 @@ export class RaftService extends RaftEventEmitter {
     const node = this.#getRunningNode();
     const { term } = node.state;
     if (!node.isLeader) throw createNotLeaderError(node);
-    await node.linearize();
+    await node.reads.linearize();
     if (!node.isLeader || node.state.term !== term) throw createNotLeaderError(node);
     return term;
   }

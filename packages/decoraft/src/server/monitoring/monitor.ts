@@ -162,7 +162,7 @@ async function findLag({ node, ports }: GroupStatus, timeoutMs: number): Promise
   if (!node || node.isQuiescent) return undefined;
   const caller = { isAwaited: true };
   try {
-    await withTimeout(ports.clock, timeoutMs, node.linearize('round', caller), timedOut);
+    await withTimeout(ports.clock, timeoutMs, node.reads.linearize('round', caller), timedOut);
     return undefined;
   } catch (thrown) {
     // Taking busy nodes out of service would overload the others.

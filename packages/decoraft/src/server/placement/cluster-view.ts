@@ -56,7 +56,8 @@ export class ClusterView {
   get table(): TableCopy {
     const { table } = this.#options;
     const { node } = this.main.groupStatus;
-    if (!node || node.whenRestored() || table.changeCount() === this.#changeCount) return this.#copy;
+    if (!node || node.snapshots.whenRestored() || table.changeCount() === this.#changeCount)
+      return this.#copy;
     const { draining, groups } = table.view();
     this.#changeCount = table.changeCount();
     const unfinishedSplits = groups.flatMap(({ name, split }) =>
@@ -73,7 +74,7 @@ export class ClusterView {
   async catchUp(): Promise<void> {
     const { groupStatus, id, isClosed } = this.main;
     if (!groupStatus.node || isClosed) throw new DecoraftError('Unavailable', `node ${id} is not running`);
-    await groupStatus.node.linearize();
+    await groupStatus.node.reads.linearize();
   }
 
   /** Returns the addresses of the other nodes in a group's entry, its preferred leader first. */

@@ -65,7 +65,7 @@ export class Courier implements Duty {
 
   get #leader(): RaftNode | undefined {
     const node = this.#group.servingNode;
-    return node?.isLeader && !node.whenRestored() && !this.#view.closed.aborted ? node : undefined;
+    return node?.isLeader && !node.snapshots.whenRestored() && !this.#view.closed.aborted ? node : undefined;
   }
 
   /** Starts a split that the table lists, or reports that this group has received its slots. */
@@ -142,6 +142,6 @@ export class Courier implements Duty {
 }
 
 async function propose(node: RaftNode, proposal: Proposal): Promise<void> {
-  const { outcome } = await node.proposeOwn(proposal);
+  const { outcome } = await node.proposer.proposeOwn(proposal);
   if (outcome.kind === 'error') throw new DecoraftError(outcome.code, outcome.message);
 }

@@ -71,7 +71,7 @@ export class Mover {
     if (candidates.length === 0) return;
     const ready = await findReadyMembers(node, group.ports);
     const successor = candidates.find((id) => ready.has(id));
-    if (successor !== undefined) await node.transferLeadership(successor);
+    if (successor !== undefined) await node.leadership.transfer(successor);
   }
 
   async #move(group: GroupStatus, node: RaftNode): Promise<void> {

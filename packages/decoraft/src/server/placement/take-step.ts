@@ -21,13 +21,13 @@ export async function findReadyMembers(
   const { commit, progress } = node.status();
   const isReady = async (id: string): Promise<boolean> => {
     if (id === node.id || !channels.peek(node.members.findAddress(id) ?? '')) return false;
-    const applied = await node.probeMember(id);
+    const applied = await node.locator.probe(id);
     if (applied === undefined) return false;
     if (applied >= commit) return true;
     await sleep(clock, MAX_LAG_MS / 10);
-    if (((await node.probeMember(id)) ?? 0) >= commit) return true;
+    if (((await node.locator.probe(id)) ?? 0) >= commit) return true;
     await sleep(clock, MAX_LAG_MS);
-    return ((await node.probeMember(id)) ?? 0) >= commit;
+    return ((await node.locator.probe(id)) ?? 0) >= commit;
   };
   const results = await Promise.all(progress.map(({ id }) => isReady(id)));
   return new Set(progress.filter((_, at) => results[at]).map(({ id }) => id));
@@ -49,7 +49,7 @@ export async function takeStep(node: RaftNode, goal: Goal, ready: ReadonlySet<st
       await node.membership.removeLearner(step.learner);
       return step;
     case 'transfer':
-      await node.transferLeadership(step.to);
+      await node.leadership.transfer(step.to);
       return step;
     case 'wait':
     case 'done':

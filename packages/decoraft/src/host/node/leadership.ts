@@ -1,0 +1,134 @@
+import { createDeferred, DecoraftError, type Deferred } from '../../base/index.js';
+import { NO_NODE, nodeId, type NodeId, type Raft, type Ready } from '../../raft/index.js';
+import { createClosedError } from '../common/errors.js';
+import type { NodeState } from '../common/node-view.js';
+import { getElectionTimeoutMs } from '../common/settings.js';
+import type { RaftNodeOptions } from './node-options.js';
+
+interface LeadershipParts {
+  readonly raft: Raft;
+  readonly turnSoon: () => void;
+  readonly isStopped: () => boolean;
+  /** Ends the work that only a leader can finish. Called before {@link changed}. */
+  readonly resigned: () => void;
+  /** Called after role, leader or term has changed. */
+  readonly changed: (state: NodeState, previous: NodeState) => void;
+}
+
+/** Tracks which node leads, and transfers the leadership of this one (thesis §3.10). */
+export class Leadership {
+  readonly #options: RaftNodeOptions;
+  readonly #parts: LeadershipParts;
+  /** The callers that wait for a transfer. */
+  readonly #waiting = new Set<Deferred<void>>();
+  #state: NodeState;
+  /** Monotonic time at which this node started or last had a leader. */
+  #leaderLostMs: number;
+
+  constructor(options: RaftNodeOptions, parts: LeadershipParts) {
+    this.#options = options;
+    this.#parts = parts;
+    this.#leaderLostMs = options.ports.clock.monotonicMs();
+    this.#state = { role: 'follower', leader: NO_NODE, term: options.log.hardState().term };
+  }
+
+  get state(): NodeState {
+    return this.#state;
+  }
+
+  /** Milliseconds for which this node has had no leader; 0 while it has one. */
+  get leaderlessMs(): number {
+    return this.#state.leader ? 0 : this.#options.ports.clock.monotonicMs() - this.#leaderLostMs;
+  }
+
+  /** Whether this node has no leader, and must let other groups find theirs first. */
+  get awaitsTurn(): boolean {
+    const { service, shared } = this.#options;
+    return !this.#state.leader && !this.#parts.isStopped() && shared.pacer?.hasTurn(service) === false;
+  }
+
+  update({ hardState, softState }: Ready): void {
+    this.#enter({
+      role: softState?.role ?? this.#state.role,
+      leader: softState?.leader ?? this.#state.leader,
+      term: hardState?.term ?? this.#state.term,
+    });
+  }
+
+  /** Makes a stopped node a follower without a leader. */
+  stop(): void {
+    this.#enter({ role: 'follower', leader: NO_NODE, term: this.#state.term });
+  }
+
+  /**
+   * Transfers leadership to `to`, by default to the most up-to-date voter. Resolves when this node no longer
+   * leads.
+   *
+   * Rejects with `InvalidArgument` if the node cannot lead, and with `Unavailable` if it does not take over
+   * in time.
+   */
+  async transfer(to?: string): Promise<void> {
+    if (this.#parts.isStopped()) throw createClosedError();
+    const ended = this.#begin(to && (this.#options.group.members.findByName(to)?.id ?? to));
+    this.#parts.turnSoon();
+    await ended;
+  }
+
+  #enter(next: NodeState): void {
+    const before = this.#state;
+    if (next.role === before.role && next.leader === before.leader && next.term === before.term) return;
+    this.#state = next;
+    if (next.leader) this.#options.meters.leaderFound(next.term);
+    else if (before.leader) this.#leaderLostMs = this.#options.ports.clock.monotonicMs();
+    if (next.leader) this.#options.shared.pacer?.leave(this.#options.service);
+    if (before.role === 'leader' && next.role !== 'leader') this.#resign();
+    this.#parts.changed(next, before);
+  }
+
+  async #begin(to: string | undefined): Promise<void> {
+    const { id, role } = this.#parts.raft.status();
+    const transferee = to === undefined ? this.#findMostUpToDate(id) : nodeId(to);
+    if (transferee === undefined) {
+      throw new DecoraftError('InvalidArgument', 'cannot transfer leadership: there is no other voter');
+    }
+    const result = this.#parts.raft.transferLeadership(transferee);
+    if (!result.ok) {
+      throw new DecoraftError('InvalidArgument', `${transferee} cannot be made leader: ${result.reason}`);
+    }
+    if (role === 'leader' && transferee !== id) await this.#untilResigned();
+  }
+
+  #resign(): void {
+    this.#parts.resigned();
+    for (const { resolve } of this.#waiting) resolve();
+  }
+
+  async #untilResigned(): Promise<void> {
+    // The core has cancelled a transfer that takes longer.
+    const limitMs = 2 * getElectionTimeoutMs(this.#options.settings);
+    const ended = createDeferred<void>();
+    this.#waiting.add(ended);
+    const timer = this.#options.ports.clock.after(limitMs, () =>
+      ended.reject(
+        new DecoraftError('Unavailable', `leadership transfer timed out after ${limitMs} ms; retry`),
+      ),
+    );
+    try {
+      await ended.promise;
+    } finally {
+      timer.cancel();
+      this.#waiting.delete(ended);
+    }
+  }
+
+  /** Returns the most up-to-date other voter, preferring recently active ones. */
+  #findMostUpToDate(self: NodeId): NodeId | undefined {
+    const { configuration, progress } = this.#parts.raft.status();
+    const others = progress.filter(({ id }) => id !== self && configuration.voters.includes(id));
+    const active = others.filter(({ recentlyActive }) => recentlyActive);
+    const [mostUpToDate] = (active.length > 0 ? active : others).toSorted(
+      (left, right) => right.match - left.match,
+    );
+    return mostUpToDate?.id;
+  }
+}

@@ -1,0 +1,92 @@
+import { DecoraftError, hasCode } from '../../base/index.js';
+import { createClosedError } from '../common/errors.js';
+import type { GroupState } from '../common/group-state.js';
+import type { SpaceGauge } from '../common/ports.js';
+import type { SnapshotChunk, SnapshotTransfers } from '../snapshots/snapshot-transfer.js';
+import type { SnapshotScheduler } from '../snapshots/snapshots.js';
+import type { ApplyLoop } from './apply-loop.js';
+
+interface NodeSnapshotsOptions {
+  readonly group: GroupState;
+  readonly scheduler: SnapshotScheduler;
+  readonly transfers: SnapshotTransfers;
+  readonly applyLoop: ApplyLoop;
+  readonly isStopped: () => boolean;
+  /** Stops the node after a fatal error. */
+  readonly fail: (error: unknown) => void;
+}
+
+/** Takes, measures and receives snapshots on request, in step with the apply loop. */
+export class NodeSnapshots {
+  /** The size that a snapshot would have. */
+  readonly gauge: SpaceGauge = {
+    read: () => ({
+      measuredBytes: this.#options.group.snapshotBytes,
+      maxBytes: this.#options.scheduler.maxBytes,
+    }),
+    measure: async () => {
+      await this.#options.applyLoop.whenBetweenEntries();
+      await this.#options.applyLoop.whenRestored();
+      if (!this.#options.isStopped()) await this.#options.scheduler.measure();
+    },
+  };
+
+  readonly #options: NodeSnapshotsOptions;
+
+  constructor(options: NodeSnapshotsOptions) {
+    this.#options = options;
+  }
+
+  /** Number of commands and other entries that a restart would replay now. */
+  get replayLength(): number {
+    return this.#options.scheduler.replayLength;
+  }
+
+  get isTaking(): boolean {
+    return this.#options.scheduler.isTaking;
+  }
+
+  /** The name of the machine whose asynchronous `snapshot()` this node is waiting for. */
+  get awaitedMachine(): string | undefined {
+    for (const { awaitedMachine } of this.#options.group.openViews)
+      if (awaitedMachine !== undefined) return this.#options.group.replica.machines.findName(awaitedMachine);
+    return undefined;
+  }
+
+  /** Takes a snapshot with all entries applied so far. @returns Its index; 0 if there are none. */
+  async take(): Promise<number> {
+    const { appliedIndex } = this.#options.group.replica;
+    for (;;) {
+      if (this.#options.isStopped()) throw createClosedError();
+      await this.#options.applyLoop.whenRestored();
+      // It may join a snapshot of an earlier state.
+      const index = await this.#options.scheduler.take();
+      if (index >= appliedIndex) return index;
+    }
+  }
+
+  /**
+   * Resolves when the restore of a snapshot has finished; `undefined` if none is in progress. The state must
+   * not be read until then.
+   */
+  whenRestored(): Promise<void> | undefined {
+    return this.#options.applyLoop.whenRestored();
+  }
+
+  /**
+   * Stores a chunk of the leader's snapshot. After the last chunk, passes the snapshot to the Raft core.
+   *
+   * @returns The number of bytes stored so far.
+   * @throws DecoraftError `NotLeader` for a chunk from an earlier term, `InvalidArgument`, `Unavailable`,
+   *   `DiskFull`
+   */
+  async receive(chunk: SnapshotChunk): Promise<number> {
+    if (this.#options.isStopped()) throw createClosedError();
+    try {
+      return await this.#options.transfers.receive(chunk);
+    } catch (thrown) {
+      if (hasCode(thrown, 'DiskFailed')) this.#options.fail(thrown);
+      throw DecoraftError.from(thrown);
+    }
+  }
+}

@@ -1,0 +1,107 @@
+import { getErrorMessage, type Logger } from '../../base/index.js';
+import {
+  encodeMembershipUpdate,
+  encodeProposal,
+  encodeTimestampedProposal,
+  type MembershipUpdate,
+  type Proposal,
+} from '../../protocol/index.js';
+import type { Raft, SingleChange } from '../../raft/index.js';
+import type { Account, Caller } from '../../rpc/index.js';
+import type { Applied } from '../../state-machine/index.js';
+import { createClosedError, createNotLeaderError, toProposalError } from '../common/errors.js';
+import type { GroupMeters } from '../common/group-meters.js';
+import type { LogClock } from '../common/log-clock.js';
+import type { NodeView } from '../common/node-view.js';
+import type { Leadership } from './leadership.js';
+import type { PendingProposals } from './pending-proposals.js';
+
+interface ProposerOptions {
+  readonly node: Pick<NodeView, 'id' | 'leaderAddress'>;
+  readonly raft: Raft;
+  readonly proposals: PendingProposals;
+  readonly leadership: Pick<Leadership, 'transfer'>;
+  readonly logClock: LogClock;
+  readonly meters: GroupMeters;
+  readonly logger: Logger;
+  readonly turnSoon: () => void;
+  readonly isStopped: () => boolean;
+  /** Resolves when one more entry has been applied. */
+  readonly nextApplied: () => Promise<void>;
+}
+
+/** Appends the entries of a leader, and waits until they have been applied here. */
+export class Proposer {
+  readonly #options: ProposerOptions;
+
+  constructor(options: ProposerOptions) {
+    this.#options = options;
+  }
+
+  /**
+   * Appends an entry on the leader, with the current time of {@link LogClock}; resolves when it has been
+   * applied here.
+   *
+   * Rejects with `NotLeader`, `Overloaded` or `Unavailable`; `mayHaveHappened` says whether the entry may be
+   * in a log.
+   */
+  proposeStamped(proposal: Uint8Array, caller?: Caller): Promise<Applied> {
+    return this.proposeData(
+      encodeTimestampedProposal(this.#options.logClock.now(), proposal, caller?.principal),
+      caller?.account,
+    );
+  }
+
+  /** {@link proposeStamped} for a proposal made by the leader itself. */
+  proposeOwn(proposal: Proposal): Promise<Applied> {
+    return this.proposeStamped(encodeProposal(proposal));
+  }
+
+  /** Appends an entry as it is. @param account Pays for the time that applying the entry takes. */
+  proposeData(data: Uint8Array, account?: Account): Promise<Applied> {
+    const { isStopped, meters, proposals, turnSoon } = this.#options;
+    if (isStopped()) return Promise.reject(createClosedError());
+    const startsBatch = !proposals.hasQueued;
+    const applied = proposals.add(data, account);
+    meters.proposed(applied, startsBatch);
+    turnSoon();
+    return applied;
+  }
+
+  /**
+   * Changes the configuration on the leader (§6). Resolves when the change is in effect here and a joint
+   * configuration, if it needed one, has been left again.
+   *
+   * Rejects like {@link proposeStamped}, and with `Overloaded` while another change is in progress. If the
+   * change removes this node, another voter takes over first and this rejects with `NotLeader`; repeat the
+   * change there.
+   */
+  async proposeChange(changes: readonly SingleChange[], update: MembershipUpdate): Promise<void> {
+    const { isStopped, nextApplied, node, proposals, raft, turnSoon } = this.#options;
+    if (isStopped()) throw createClosedError();
+    if (changes.some(({ id, kind }) => kind === 'remove' && id === node.id))
+      await this.#handOverBeforeRemoval();
+    const change = { transition: 'auto', changes, context: encodeMembershipUpdate(update) } as const;
+    const result = raft.proposeConfigurationChange(change);
+    if (!result.ok) throw toProposalError(result.reason);
+    turnSoon();
+    await proposals.wait(result.index, result.term);
+    while (raft.status().configuration.votersOutgoing.length > 0) await nextApplied();
+  }
+
+  /**
+   * Avoids an election timeout without a leader after this node removes itself. If no voter takes over, the
+   * removal continues.
+   */
+  async #handOverBeforeRemoval(): Promise<void> {
+    const { leadership, logger, node } = this.#options;
+    try {
+      await leadership.transfer();
+    } catch (thrown) {
+      const reason = getErrorMessage(thrown);
+      logger.log('warn', 'leadership transfer failed; removing this node while it leads', { reason });
+      return;
+    }
+    throw createNotLeaderError(node);
+  }
+}
