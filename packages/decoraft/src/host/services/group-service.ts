@@ -22,6 +22,7 @@ import { SpaceQuota, type SpaceUsage } from '../duties/space-quota.js';
 import { handleSupportedVersions } from '../members/supported-versions.js';
 import { getStartedNode, type GroupHost } from '../node/group-host.js';
 import { createAdmissionControllers } from './admission-controller.js';
+import { listCommandChecks } from './command-checks.js';
 import { CommandService } from './command-service.js';
 import { EventService } from './event-service.js';
 import { groupWaits } from './group-waits.js';
@@ -30,6 +31,7 @@ import { LiveQueryService } from './live-queries.js';
 import { decodeText, PeerService } from './peer-service.js';
 import { QueryService, type ReadCounts } from './query-service.js';
 import { RaftMessageService } from './raft-message-service.js';
+import { SessionSequencer } from './session-sequencer.js';
 import { ShardService } from './shard-service.js';
 
 export interface GroupServiceOptions {
@@ -74,10 +76,13 @@ export class GroupService implements Service {
     this.#duties = duties;
     this.messages = new RaftMessageService(host);
     this.#queries = new QueryService(host, settings);
-    const commands = new CommandService({ ...options, forwarder, upgrades, quotas, space, disk, sessions });
+    const sequencer = new SessionSequencer();
+    const checks = listCommandChecks({ group: host.group, disk, space, quotas, sessions, sequencer });
+    const commands = new CommandService({ ...options, forwarder, upgrades, checks });
     const live = new LiveQueryService(host, this.#queries, admission);
     const removal = new RemovalCheck(host, service);
     duties.add(
+      { leadershipChanged: () => sequencer.forgetAll() },
       commands,
       live,
       completeMemberChanges,

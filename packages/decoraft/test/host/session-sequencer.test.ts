@@ -1,6 +1,6 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import { createDeferred, type Deferred } from '../../src/base/index.js';
-import { SessionSequencer } from '../../src/host/services/command-service.js';
+import { SessionSequencer } from '../../src/host/services/session-sequencer.js';
 import type { RequestId, SessionId } from '../../src/protocol/index.js';
 
 const bytes = new Uint8Array(0);

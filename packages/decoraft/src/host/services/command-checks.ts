@@ -1,0 +1,182 @@
+import { createRefusal, DecoraftError } from '../../base/index.js';
+import {
+  type Call,
+  getCalls,
+  getSession,
+  MAX_BATCH_ARGUMENT_BYTES,
+  type Proposal,
+} from '../../protocol/index.js';
+import type { CallContext } from '../../rpc/index.js';
+import type { Applied } from '../../state-machine/index.js';
+import { assertOwnSession, createNewCallCheck, findConsumerRefusal, measure } from '../common/access.js';
+import type { FullDiskHandover } from '../duties/full-disk.js';
+import type { SessionKeeper } from '../duties/session-keeper.js';
+import type { SessionQuotas } from '../duties/session-quotas.js';
+import type { SpaceQuota } from '../duties/space-quota.js';
+import type { RaftNode } from '../node/raft-node.js';
+import type { SessionSequencer } from './session-sequencer.js';
+
+/** Proposals that only the leader itself may make. */
+const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
+  'expire-sessions',
+  'events-seen',
+  'state-check',
+  'state-hashes',
+  'configure',
+  'advance-time',
+  'agree-machines',
+  'hold-upgrades',
+  'split',
+  'deliver',
+  'delivered',
+]);
+
+/** A client's proposal, as the leader has received it. */
+export interface CommandRequest {
+  readonly node: RaftNode;
+  readonly context: CallContext;
+  readonly proposal: Proposal;
+  /** The encoding of {@link proposal}. */
+  readonly payload: Uint8Array;
+}
+
+/** The result of the checks of calls so far. */
+export interface Verdict {
+  /** The proposal, with the arguments that the schemas have returned. */
+  checked: Proposal;
+  /** The invalid calls of the request, with their errors; `undefined` if all are valid. */
+  rejections: Map<Call, unknown> | undefined;
+}
+
+/** Appends the valid part of a request. Resolves when it has been applied. */
+export type Append = (request: CommandRequest, valid: Proposal) => Promise<Applied>;
+
+/** Refuses a whole request by throwing. */
+type RequestCheck = (request: CommandRequest) => void;
+/** Rejects single calls. Runs again after an upgrade of the machines. */
+type CallCheck = (request: CommandRequest, verdict: Verdict) => void;
+/** Reserves something until the entry has been applied, or refuses it. */
+type AppendCheck = (next: Append) => Append;
+
+/** The checks between a client and the log, in their order. None defers a valid command. */
+export interface CommandChecks {
+  readonly request: readonly RequestCheck[];
+  readonly calls: readonly CallCheck[];
+  readonly append: readonly AppendCheck[];
+}
+
+interface Parts {
+  /** The name of the group. */
+  readonly group: string;
+  readonly disk: Pick<FullDiskHandover, 'isFull'>;
+  readonly space: Pick<SpaceQuota, 'count' | 'findRefusal'>;
+  readonly quotas: Pick<SessionQuotas, 'admit'>;
+  readonly sessions: Pick<SessionKeeper, 'touch'>;
+  readonly sequencer: SessionSequencer;
+}
+
+export function listCommandChecks(parts: Parts): CommandChecks {
+  return {
+    request: [checkDisk(parts), checkKind, checkOwnership, checkSession, checkBatchBytes, sampleSpace(parts)],
+    calls: [checkAccessAndArguments(parts), checkSpace(parts)],
+    append: [checkQuotas(parts), keepSessionAlive(parts), checkOrder(parts)],
+  };
+}
+
+function checkDisk({ disk }: Parts): RequestCheck {
+  const message = 'the disk of the leader is full and no other node has taken over yet; retry later';
+  return () => {
+    if (disk.isFull) throw createRefusal('Unavailable', message);
+  };
+}
+
+function checkKind({ proposal: { kind } }: CommandRequest): void {
+  if (LEADER_ONLY.has(kind))
+    throw new DecoraftError('PermissionDenied', `only the leader may propose ${kind}`);
+}
+
+function checkOwnership({ node, proposal }: CommandRequest): void {
+  const { shard } = node.replica;
+  if (shard.isChild && !('origin' in proposal)) throw shard.createRootError('open or close sessions');
+  shard.assertReady(getSession(proposal));
+}
+
+function checkSession({ context, node, proposal }: CommandRequest): void {
+  assertOwnSession(node.replica, getSession(proposal), context);
+}
+
+/** Bounds the work of one request: the limits of a call would otherwise multiply. */
+function checkBatchBytes({ context, proposal }: CommandRequest): void {
+  if (!context.caller?.account) return;
+  const calls = getCalls(proposal);
+  const bytes = calls.reduce((sum, { args }) => sum + args.length, 0);
+  if (calls.length <= 1 || bytes <= MAX_BATCH_ARGUMENT_BYTES) return;
+  const message = `a batch has ${bytes} bytes of arguments, but ${MAX_BATCH_ARGUMENT_BYTES} are allowed; split it`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
+function sampleSpace({ space }: Parts): RequestCheck {
+  return ({ node, payload }) => space.count(node, payload.length);
+}
+
+/** One check, because a rule of access may read the arguments, which are decoded only once. */
+function checkAccessAndArguments({ group }: Parts): CallCheck {
+  return ({ context, node, proposal }, verdict) => {
+    const checkAccess = createNewCallCheck(context, group);
+    verdict.checked = measure(context, () =>
+      node.replica.check(proposal, checkAccess, (call, thrown) => reject(verdict, call, thrown)),
+    );
+  };
+}
+
+/** While a member is full, rejects the calls that add data. */
+function checkSpace({ sequencer, space }: Parts): CallCheck {
+  return ({ context, node, proposal }, verdict) => {
+    const refuse = space.findRefusal(node);
+    if (!refuse || verdict.checked.kind !== 'command') return;
+    const { calls, origin } = verdict.checked;
+    const { replica } = node;
+    const logged = sequencer.getLast(origin, replica.sessions.get(origin.session)?.lastApplied ?? 0);
+    for (const [at, call] of getCalls(proposal).entries()) {
+      // A repeated command must receive its first reply.
+      if (origin.sequence + at <= logged || verdict.rejections?.has(call)) continue;
+      const growth = measure(context, () =>
+        replica.findGrowth(calls[at]!, origin.session, context.caller?.principal),
+      );
+      if (growth !== undefined) reject(verdict, call, refuse(growth));
+    }
+  };
+}
+
+function reject(verdict: Verdict, call: Call, error: unknown): void {
+  (verdict.rejections ??= new Map()).set(call, error);
+}
+
+function checkQuotas({ quotas }: Parts): AppendCheck {
+  return (next) => (request, proposal) => {
+    const { context, node } = request;
+    const account = context.caller?.account;
+    if (!account) return next(request, proposal);
+    return quotas.admit({ node, proposal, account, context }, (admitted) => next(request, admitted));
+  };
+}
+
+/** A request within the quotas counts as a heartbeat, even if it is out of order. */
+function keepSessionAlive({ group, sessions }: Parts): AppendCheck {
+  return (next) => (request, proposal) => {
+    const { context, node } = request;
+    if ('origin' in proposal && !findConsumerRefusal(node.replica, proposal.origin.session, context, group))
+      sessions.touch(proposal.origin.session);
+    return next(request, proposal);
+  };
+}
+
+function checkOrder({ sequencer }: Parts): AppendCheck {
+  return (next) => (request, proposal) => {
+    if (!('origin' in proposal)) return next(request, proposal);
+    const session = request.node.replica.sessions.get(proposal.origin.session);
+    if (!session) return next(request, proposal);
+    const count = proposal.kind === 'command' ? proposal.calls.length : 1;
+    return sequencer.take(proposal.origin, session.lastApplied, () => next(request, proposal), count);
+  };
+}
