@@ -109,6 +109,7 @@ const FURTHER_ENTRIES = new Set([
  * do not import each other. The files directly in the layer come last.
  */
 const FOLDERS: Readonly<Record<string, readonly string[]>> = {
+  host: ['common', 'peers', 'snapshots', 'members', 'node', 'duties', 'services'],
   client: ['connection', 'commands', 'reads', 'events'],
   collections: [
     'support',

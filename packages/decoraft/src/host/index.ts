@@ -2,29 +2,26 @@
  * # Host
  *
  * Drives the Raft core with real time, disks and connections, and applies what it commits to state machines.
- * In reading order:
+ * Start with `node/ready-loop.ts`: input → step → ready → { persist ∥ send } → advance → apply → reply. Each
+ * folder imports only those before it:
  *
- * - `ready-loop.ts` is the main loop: input → step → ready → { persist ∥ send } → advance → apply → reply.
- * - `raft-node.ts` is one Raft server of one group, and connects its parts. `node-view.ts` is the state that
- *   they read; `node-options.ts`, `settings.ts` and `ports.ts` are its inputs.
- * - `group-service.ts` lists the RPC methods of a group, which reach the node through `group-host.ts`:
- *   - commands: `admission-controller.ts`, `command-service.ts`, `session-quotas.ts`, `leader-forwarder.ts`,
- *     `pending-proposals.ts`;
- *   - queries: `query-service.ts`, `linearizable-reads.ts`, `live-queries.ts`;
- *   - events: `event-service.ts`, `event-delivery.ts`;
+ * - `common/` has the inputs (`ports.ts`, `settings.ts`), the state that all parts read (`node-view.ts`,
+ *   `group-state.ts`, `members.ts`), time (`ticker.ts`, `log-clock.ts`) and the rules of `access.ts`.
+ * - `peers/` reaches other nodes: `peers.ts` sends messages, and `call-peer.ts` other requests.
+ *   `quiescence.ts` silences idle groups, and `election-pacer.ts` those without a leader.
+ * - `snapshots/` saves, sends and compares the state: `snapshots.ts`, `snapshot-transfer.ts`, `divergence.ts`.
+ * - `members/` founds and changes a group: `bootstrap.ts`, `membership-changer.ts`, `member-locator.ts`.
+ *   `disaster-recovery.ts` restores backups and survives the loss of a majority.
+ * - `node/` is one Raft server of one group. `raft-node.ts` connects its parts. Ticks and messages enter
+ *   through `node-driver.ts`, entries through `proposer.ts`, and reads through `linearizable-reads.ts`.
+ *   `apply-loop.ts` applies entries, and `leadership.ts` tracks the leader.
+ * - `duties/` is the work that no request causes, such as `session-keeper.ts` and `machine-versions.ts`. New
+ *   work of that kind implements the hooks of `duty.ts`.
+ * - `services/` handles requests. `group-service.ts` lists the RPC methods and the duties of every group:
+ *   - commands: `admission-controller.ts`, `command-service.ts`, `command-checks.ts`, `leader-forwarder.ts`;
+ *   - queries and events: `query-service.ts`, `live-queries.ts`, `event-service.ts`;
  *   - other nodes: `raft-message-service.ts`, `peer-service.ts`;
  *   - on a node without a replica: `group-relay.ts`.
- * - `apply-loop.ts` applies entries to `group-state.ts`, and `effects.ts` performs their side effects.
- *   `snapshots.ts`, `snapshot-transfer.ts` and `divergence.ts` save, send and compare that state.
- * - `leader-duties.ts`, `leadership-transfer.ts` and `log-time-advancer.ts` are a leader's own work.
- * - `peers.ts` sends messages: `peer-connections.ts`, `raft-messages.ts`, `large-appends.ts`; `quiescence.ts`
- *   silences idle groups, and `election-pacer.ts` those without a leader. `call-peer.ts` sends other
- *   requests.
- * - `bootstrap.ts`, `members.ts`, `membership-changer.ts`, `machine-versions.ts` and `removal.ts` change who
- *   runs what.
- * - `discovery.ts` and `member-locator.ts` follow members that move, vanish and return.
- * - `disaster-recovery.ts` restores backups and survives the loss of a majority.
- * - `ticker.ts` counts ticks; `log-clock.ts` keeps the time of entries; `group-meters.ts` measures.
  *
  * Not implemented: repairing a server whose state has diverged. Restart it with an empty disk.
  */
