@@ -139,7 +139,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/split/scenarios.test.ts',
     title: 'stays alive in a child that the client has never called',
     point: 'C40',
-    file: 'packages/decoraft/src/host/duties/leader-duties.ts',
+    file: 'packages/decoraft/src/host/duties/session-keeper.ts',
     find: 'node.replica.shard.isChild ? [] : ',
     replace: '',
   },
