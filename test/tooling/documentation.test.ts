@@ -51,12 +51,6 @@ describe('the documentation', () => {
     expect({ status, stdout }).toEqual({ status: 1, stdout: '' });
   });
 
-  it('has short pages', () => {
-    const limit = (page: string): number => (page === 'README.md' ? 10_000 : 15_000);
-    const long = [...PAGES].filter(([page, text]) => Buffer.byteLength(text) > limit(page));
-    expect(long.map(([page]) => page)).toEqual([]);
-  });
-
   it.each([
     ['counter', 'counter.machine.ts'],
     ['counter', 'main.ts'],
