@@ -43,7 +43,7 @@ export function copyPages() {
         paths.add(target);
         return `[${label}](/${toPage(target)}${anchor})`;
       }
-      if (target.endsWith('.png')) {
+      if (/\.(png|svg)$/.test(target)) {
         write(`public/${target}`, readFileSync(join(ROOT, target)));
         return `[${label}](/${target})`;
       }

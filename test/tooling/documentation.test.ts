@@ -37,6 +37,11 @@ describe('the documentation', () => {
     expect(broken).toEqual([]);
   });
 
+  it('has plots that match their tables', () => {
+    const args = [inRepository('scripts/plots.mjs'), '--check'];
+    expect(spawnSync(process.execPath, args, { encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' });
+  });
+
   // Remove this test with the first release on npmjs: until then, anyone could publish under our names.
   it('has no instruction that downloads Decoraft from the registry', () => {
     const patterns = [
