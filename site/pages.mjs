@@ -20,7 +20,7 @@ function write(path, text) {
 
 /** Converts the path of a Markdown file in the repository to its path in the site. */
 function toPage(path) {
-  if (path === 'README.md') return 'guide/getting-started.md';
+  if (path === 'docs/README.md') return 'guide/index.md';
   if (path === 'CHANGELOG.md') return 'reference/changelog.md';
   return path.replace(/^docs\//, '').replace(/\/README\.md$/, '.md');
 }
@@ -33,7 +33,7 @@ export function copyPages() {
   const documents = readdirSync(join(ROOT, 'docs'), { recursive: true }).filter((path) =>
     path.endsWith('.md'),
   );
-  const paths = new Set(['README.md', ...documents.map((path) => `docs/${path.replaceAll('\\', '/')}`)]);
+  const paths = new Set(documents.map((path) => `docs/${path.replaceAll('\\', '/')}`));
   // The set grows during the loop.
   for (const path of paths) {
     const rewriteLink = (_, label, href, anchor = '') => {
@@ -51,7 +51,7 @@ export function copyPages() {
       return `[${label}](/source/${target}.txt)`;
     };
     const text = read(path).replaceAll(/(?<![\w\]])\[([^\]]+)\]\(([\w./-]+)(#[^)]*)?\)/g, rewriteLink);
-    write(toPage(path), path === 'README.md' ? text.replace(/^# .*/, '# Getting started') : text);
+    write(toPage(path), text);
   }
   write('index.md', read('site/front-page.md'));
 }

@@ -37,6 +37,14 @@ describe('the documentation', () => {
     expect(broken).toEqual([]);
   });
 
+  it('lists every page in its index', () => {
+    const listed = documentedLinks().flatMap(({ page, path }) => (page === 'docs/README.md' ? path : []));
+    expect([...PAGES.keys()].filter((page) => !listed.includes(page))).toEqual([
+      'README.md',
+      'docs/README.md',
+    ]);
+  });
+
   it('has plots that match their tables', () => {
     const args = [inRepository('scripts/plots.mjs'), '--check'];
     expect(spawnSync(process.execPath, args, { encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' });

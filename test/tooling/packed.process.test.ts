@@ -1,4 +1,5 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
 import {
   existsSync,
   mkdtempSync,
@@ -13,7 +14,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { connect } from 'decoraft/client';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { freePeers, until } from '../support/node-process.js';
 import { packAll, getVersion } from './packages.js';
 import { documentedFiles } from '../support/documentation.js';
@@ -69,7 +70,7 @@ afterAll(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-it('the code generator runs from its package and writes the output shown in the README', async () => {
+it('the code generator runs from its package and writes the files that the examples import', async () => {
   await run('npx', 'decoraft', 'generate');
   expect(readdirSync(join(folder, 'generated')).toSorted()).toEqual([
     'cart.client.ts',
@@ -88,6 +89,9 @@ it('the code generator runs from its package and writes the output shown in the 
     'orders.client.ts',
     'orders.operations.ts',
     'orders.table.ts',
+    'poll.client.ts',
+    'poll.operations.ts',
+    'poll.table.ts',
     'posts.client.ts',
     'posts.operations.ts',
     'posts.table.ts',
@@ -99,6 +103,27 @@ it('the code generator runs from its package and writes the output shown in the 
     'views.table.ts',
   ]);
   await run('npx', 'decoraft', 'generate', '--check');
+});
+
+it('the client of the README receives its own vote, and that of another client', async () => {
+  const start = async (file: string): Promise<() => string> => {
+    const child = spawn(process.execPath, [await compile(file)], { cwd: folder });
+    const exited = once(child, 'exit');
+    // The next example needs the port.
+    onTestFinished(async () => {
+      child.kill('SIGKILL');
+      await exited;
+    });
+    let output = '';
+    child.stdout.on('data', (text) => (output += text));
+    return () => output;
+  };
+  await start('poll-node.ts');
+  await (await connect(['127.0.0.1:2100'], { connectTimeoutMs: LIMIT_MS })).close();
+  const readOutput = await start('poll-client.ts');
+  await expect.poll(readOutput, { timeout: LIMIT_MS }).toBe('pizza: 1\n');
+  await start('poll-client.ts');
+  await expect.poll(readOutput, { timeout: LIMIT_MS }).toBe('pizza: 1\npizza: 2\n');
 });
 
 it('the counter example counts, and keeps its value after a restart', async () => {

@@ -11,8 +11,8 @@ import { ProcessCluster } from '../support/process-cluster.js';
 import { documentedFiles } from '../support/documentation.js';
 import { closeAll, later } from '../support/later.js';
 
-/** Addresses in the README. The test replaces them by free ports. */
-const README_NODES = /127\.0\.0\.1:210(\d)/g;
+/** Addresses in the guide. The test replaces them by free ports. */
+const GUIDE_NODES = /127\.0\.0\.1:210(\d)/g;
 const silent = { log: () => undefined };
 
 let program: Bundle;
@@ -102,12 +102,12 @@ describe('a page in Chromium', () => {
     await page.evaluate('page.close()');
   });
 
-  it('runs the example of the README', async (context) => {
+  it('runs the example of the guide', async (context) => {
     const chromium = chromiumFor(context);
     const peers = await freePeers();
     const addresses = ['', ...Object.values(peers)];
-    const readme = documentedFiles().get('page.ts') ?? '';
-    const text = readme.replaceAll(README_NODES, (_, number: string) => addresses[Number(number)] ?? '');
+    const example = documentedFiles().get('page.ts') ?? '';
+    const text = example.replaceAll(GUIDE_NODES, (_, number: string) => addresses[Number(number)] ?? '');
     ({ code } = await bundle('examples/counter/src/page.ts', text));
     for (const id of Object.keys(peers)) {
       const machines = { visits: new Counter() };
