@@ -56,7 +56,7 @@ after(async () => {
 
 void test('refuses invalid versions, a changed tree, and npmjs without provenance', () => {
   const changelog = join(clone, 'CHANGELOG.md');
-  const released = readFileSync(changelog, 'utf8').replace(/^## Unreleased$[^]*?(?=^## )/m, '');
+  const released = readFileSync(changelog, 'utf8').replace(/^## Unreleased$/m, '## 0.0.2');
   writeFileSync(changelog, released);
   inClone('git', 'commit', '--all', '--allow-empty', '--message', 'No changes');
   assertRefused([VERSION], /under "## Unreleased"/);

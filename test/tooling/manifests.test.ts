@@ -33,7 +33,9 @@ it('five packages are published', () => {
 
 // With another version, npm would look for the package in the registry instead of the workspace.
 it('all manifests and the lock file have the latest version of the changelog', () => {
-  const [, latest] = /^## (\d\S*)$/m.exec(read('CHANGELOG.md')) ?? [];
+  // Before the first release, the changelog has no version.
+  const [, latest = readManifest('packages/decoraft').version] =
+    /^## (\d\S*)$/m.exec(read('CHANGELOG.md')) ?? [];
   const wrong = folders.filter((folder) =>
     [readManifest(folder), locked[folder]!].flatMap(listVersions).some((version) => version !== latest),
   );
