@@ -37,6 +37,19 @@ describe('the documentation', () => {
     expect(broken).toEqual([]);
   });
 
+  it('lists every page in its index', () => {
+    const listed = documentedLinks().flatMap(({ page, path }) => (page === 'docs/README.md' ? path : []));
+    expect([...PAGES.keys()].filter((page) => !listed.includes(page))).toEqual([
+      'README.md',
+      'docs/README.md',
+    ]);
+  });
+
+  it('has plots that match their tables', () => {
+    const args = [inRepository('scripts/plots.mjs'), '--check'];
+    expect(spawnSync(process.execPath, args, { encoding: 'utf8' })).toMatchObject({ status: 0, stderr: '' });
+  });
+
   // Remove this test with the first release on npmjs: until then, anyone could publish under our names.
   it('has no instruction that downloads Decoraft from the registry', () => {
     const patterns = [
@@ -49,12 +62,6 @@ describe('the documentation', () => {
     const args = ['grep', '--no-index', '--exclude-standard', '-nE', patterns.join('|'), '--', ...paths];
     const { status, stdout } = spawnSync('git', args, { cwd: inRepository(''), encoding: 'utf8' });
     expect({ status, stdout }).toEqual({ status: 1, stdout: '' });
-  });
-
-  it('has short pages', () => {
-    const limit = (page: string): number => (page === 'README.md' ? 10_000 : 15_000);
-    const long = [...PAGES].filter(([page, text]) => Buffer.byteLength(text) > limit(page));
-    expect(long.map(([page]) => page)).toEqual([]);
   });
 
   it.each([

@@ -78,10 +78,6 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Classify changes since a release: safe, breaks clients, or breaks the log.',
     load: async () => (await import('./check.js')).checkCommand,
   },
-  docs: {
-    summary: 'Generate a Markdown reference of all machines and services.',
-    load: async () => (await import('./docs.js')).docsCommand,
-  },
   explain: {
     summary: 'Explain a problem code, with a wrong and a right example.',
     load: async () => (await import('./explain.js')).explainCommand,
@@ -171,7 +167,7 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: async () => (await import('./cluster/machines.js')).watchCommand,
   },
   inspect: {
-    summary: 'Show the contents of a data directory or backup, and any damage. Read-only.',
+    summary: 'Show the contents of a data directory, and any damage. Read-only.',
     load: async () => (await import('./inspect.js')).inspectCommand,
   },
   backup: {
@@ -179,7 +175,7 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: async () => (await import('./backup.js')).backupCommand,
   },
   backups: {
-    summary: 'List what a continuous backup can restore, and verify it.',
+    summary: 'List what a backup can restore, and verify it.',
     load: async () => (await import('./history/backups.js')).backupsCommand,
   },
   restore: {

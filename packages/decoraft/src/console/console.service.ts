@@ -23,7 +23,7 @@ const PROBE_TIMEOUT_MS = 2_000;
 /** The thresholds of the shipped alert for named subscriptions. */
 const HIGH_LAG = { ageMs: 300_000, usedFraction: 0.5 } as const;
 
-/** One group on this node. Implemented by `GroupLifecycle`. */
+/** One group on this node. Implemented by `GroupStatus`. */
 export interface ConsoleGroup {
   readonly group: string;
   readonly node: RaftNode | undefined;
@@ -264,7 +264,10 @@ async function probe(
   const id = node?.members.findByName(member.id)?.id ?? member.id;
   // A group is only quiescent while all members respond and have applied everything.
   if (!node || id === node.id || node.isQuiescent) return replica.appliedIndex;
-  return withTimeout(ports.clock, PROBE_TIMEOUT_MS, node.probeMember(id), () => new Error('timed out')).catch(
-    () => undefined,
-  );
+  return withTimeout(
+    ports.clock,
+    PROBE_TIMEOUT_MS,
+    node.locator.probe(id),
+    () => new Error('timed out'),
+  ).catch(() => undefined);
 }

@@ -8,6 +8,7 @@
  * - `options.ts` defines the options of nodes and groups, `check-options.ts` checks them, and
  *   `environment.ts` and `peers.ts` complete them. `signals.ts` closes nodes on SIGTERM.
  * - `node-groups.ts` manages the Raft groups of a node. `raft-service.ts` is the public API of one group.
+ * - `assemble-group.ts` builds a group, `group-status.ts` reports on it, and `hand-over.ts` prepares its stop.
  * - `group-lifecycle.ts` starts and stops a group; `cluster-bootstrap.ts` decides whether it creates or joins
  *   a cluster, and `join-cluster.ts` sends the requests through `leader-client.ts`.
  * - `placement/` runs the groups whose nodes the cluster chooses, from `node-placement.ts`.
@@ -16,8 +17,8 @@
  * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`. `console.ts` serves
  *   the console.
  * - `continuous-backup.ts` uploads a group to an archive while this node leads.
- * - `backup.ts` takes and inspects backups; `maintenance.ts` inspects data directories and survives
- *   the loss of a majority. `audit.ts` lists the calls of a principal.
+ * - `backup.ts` serves snapshots, and `take-backup.ts` stores them.
+ * - `maintenance.ts` inspects data directories and survives the loss of a majority.
  */
 export type { Logger, LogLevel, Principal, RequestedCall } from '../base/index.js';
 export { CONSOLE_SERVICE } from '../console/index.js';
@@ -91,7 +92,6 @@ export {
 } from '../service/standard/index.js';
 export { ShardWeights } from '../sharding/server.js';
 export {
-  type BackupDescription,
   durableReplicaStore,
   durableStorage,
   type InspectionProgress,
@@ -111,15 +111,12 @@ export {
   type JoiningGroup,
   type StandardServicesOptions,
 } from './node/assemble-node.js';
-export { type AuditedCall, type AuditLog, readAuditLog } from './admin/audit.js';
 export {
-  type BackupInspection,
+  type BackupDescription,
   type BackupProgress,
-  inspectBackup,
-  type InspectBackupOptions,
   takeBackup,
   type TakeBackupOptions,
-} from './backup/backup.js';
+} from './backup/take-backup.js';
 export {
   ClusterAdmin,
   type ClusterAdminOptions,

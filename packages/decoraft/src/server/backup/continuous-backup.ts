@@ -1,6 +1,6 @@
 import { type Archive, type BackupSource, openArchive, Uploader, UploadLimits } from '../../archive/index.js';
 import { type Clock, DecoraftError, is, NO_BYTES, parseOptions, withTimeout } from '../../base/index.js';
-import { callPeer, type GroupMeters, type HostPorts, type RaftNode } from '../../host/index.js';
+import { callPeer, type Duty, type GroupMeters, type HostPorts, type RaftNode } from '../../host/index.js';
 import {
   type BackupState,
   DEFAULT_GROUP,
@@ -106,17 +106,17 @@ interface BackedUpGroup {
   readonly node: RaftNode | undefined;
   readonly log: NodeLog | undefined;
   readonly ports: HostPorts;
-  readonly meters: GroupMeters;
 }
 
 /**
  * The continuous backup of one group on one node. Uploads while the node leads. In every role, keeps the
  * entries that are not uploaded yet in the log, so that the next leader can continue without a gap.
  */
-export class GroupBackup {
+export class GroupBackup implements Duty {
   /** Failed uploads, verifications and deletions of this node. */
   errorCount = 0;
   readonly #group: BackedUpGroup;
+  readonly #meters: GroupMeters;
   readonly #destination: Destination;
   #uploader: Uploader | undefined;
   /** The last uploads of earlier terms. */
@@ -134,10 +134,11 @@ export class GroupBackup {
   /** @throws DecoraftError `InvalidArgument` for invalid options or missing credentials. */
   constructor(
     group: BackedUpGroup,
-    { clock, server }: { clock: Clock; server: object },
+    { clock, meters, server }: { clock: Clock; meters: GroupMeters; server: object },
     options: BackupOptions,
   ) {
     this.#group = group;
+    this.#meters = meters;
     this.#destination = getDestination(server, clock, options);
     if (group.group === DEFAULT_GROUP) this.#destination.main = group;
     this.#completeAtMs = clock.monotonicMs();
@@ -186,7 +187,10 @@ export class GroupBackup {
     return this.state;
   }
 
-  /** Must be called after this node has gained or lost leadership. */
+  describe(node: RaftNode): Partial<GroupInfo> {
+    return node.isLeader ? { backup: this.state } : {};
+  }
+
   leadershipChanged(): void {
     const { log, node } = this.#group;
     const previous = this.#uploader;
@@ -204,7 +208,6 @@ export class GroupBackup {
     await Promise.all([this.#finishing, this.#uploader && this.#flush(this.#uploader)]);
   }
 
-  /** Must be called after the node has stopped, and before its log is closed. */
   async close(): Promise<void> {
     await this.#finishing;
     this.#destination.backlogs.delete(this);
@@ -232,7 +235,7 @@ export class GroupBackup {
   }
 
   #startUploader(node: RaftNode, log: NodeLog): Uploader {
-    const { group, meters, ports } = this.#group;
+    const { group, ports } = this.#group;
     const { clock, logger } = ports;
     const uploader = new Uploader({
       ...this.#destination,
@@ -240,7 +243,7 @@ export class GroupBackup {
       source: createSource(group, node, log, this.#destination),
       onComplete: (atMs) => {
         this.#completeAtMs = Math.max(this.#completeAtMs, atMs);
-        meters.lastBackupMs = clock.now() - (clock.monotonicMs() - atMs);
+        this.#meters.lastBackupMs = clock.now() - (clock.monotonicMs() - atMs);
         if (this.#error) logger.log('info', 'the backup is complete again');
         this.#error = undefined;
       },
@@ -274,8 +277,8 @@ function createSource(group: string, node: RaftNode, log: NodeLog, destination: 
       return [...new Set([...(main?.log ? [main.log.diskId] : []), ...listDisks(main?.node)])];
     },
     now: () => node.logClock.now(),
-    linearize: () => node.linearize(),
-    takeSnapshot: () => node.takeSnapshot(),
+    linearize: () => node.reads.linearize(),
+    takeSnapshot: () => node.snapshots.take(),
   };
 }
 

@@ -1,5 +1,5 @@
 import { backoff, DecoraftError, getErrorMessage, sleep, type Wait } from '../../base/index.js';
-import type { RaftNode } from '../../host/index.js';
+import type { Duty, RaftNode } from '../../host/index.js';
 import {
   encodeProposal,
   GROUP_METHOD,
@@ -9,7 +9,7 @@ import {
   type Receipt,
 } from '../../protocol/index.js';
 import { decodeValue } from '../../rpc/index.js';
-import type { GroupLifecycle } from '../group/group-lifecycle.js';
+import type { GroupStatus } from '../group/group-status.js';
 import type { ClusterView } from './cluster-view.js';
 
 /** The limits of one delivery, which is one entry of the receiver. */
@@ -28,22 +28,30 @@ interface Run {
  * While this node leads a split group, carries the items in its queues to the leaders of its neighbours. Has
  * no state that matters: receivers drop repeated parts, so several leaders may deliver the same ones.
  */
-export class Courier {
-  readonly #group: GroupLifecycle;
+export class Courier implements Duty {
+  readonly #group: GroupStatus;
   readonly #view: ClusterView;
   /** By neighbour and lane. */
   readonly #runs = new Map<string, Run>();
   #isFollowingTable = false;
 
-  constructor(group: GroupLifecycle, view: ClusterView) {
+  constructor(group: GroupStatus, view: ClusterView) {
     this.#group = group;
     this.#view = view;
-    group.onApplied = () => this.#deliverAll();
-    group.ports.waits.watch(() => this.#listWaits());
   }
 
-  /** Must be called regularly. */
-  maintain(): void {
+  applied(): void {
+    this.#deliverAll();
+  }
+
+  waits(): readonly Wait[] {
+    return [...this.#runs].flatMap(([key, { problem }]) =>
+      problem === undefined ? [] : { what: `a delivery to the group ${key}`, details: problem },
+    );
+  }
+
+  /** Must be called in each round of placement: the table also changes while this group is quiescent. */
+  followTable(): void {
     this.#deliverAll();
     const node = this.#leader;
     if (!node || this.#isFollowingTable) return;
@@ -57,7 +65,7 @@ export class Courier {
 
   get #leader(): RaftNode | undefined {
     const node = this.#group.servingNode;
-    return node?.isLeader && !node.whenRestored() && !this.#view.closed.aborted ? node : undefined;
+    return node?.isLeader && !node.snapshots.whenRestored() && !this.#view.closed.aborted ? node : undefined;
   }
 
   /** Starts a split that the table lists, or reports that this group has received its slots. */
@@ -128,18 +136,12 @@ export class Courier {
       : undefined;
   }
 
-  #listWaits(): readonly Wait[] {
-    return [...this.#runs].flatMap(([key, { problem }]) =>
-      problem === undefined ? [] : { what: `a delivery to the group ${key}`, details: problem },
-    );
-  }
-
   #log(message: string, thrown: unknown): void {
     this.#group.ports.logger.log('debug', `${message}; retrying`, { reason: getErrorMessage(thrown) });
   }
 }
 
 async function propose(node: RaftNode, proposal: Proposal): Promise<void> {
-  const { outcome } = await node.proposeOwn(proposal);
+  const { outcome } = await node.proposer.proposeOwn(proposal);
   if (outcome.kind === 'error') throw new DecoraftError(outcome.code, outcome.message);
 }
