@@ -38,6 +38,9 @@ export interface MembershipRaft {
   confirmLeadership(): Promise<number>;
 }
 
+/** Passes a heartbeat to the leader of a group that runs on other nodes. Rejects if none accepts it. */
+export type RelayHeartbeat = (member: MemberIncarnation) => Promise<HeartbeatResponse>;
+
 export interface HeartbeatsOptions {
   readonly raft: MembershipRaft;
   readonly registry: Pick<MemberRegistry, 'record' | 'version'>;
@@ -52,11 +55,17 @@ export interface HeartbeatsOptions {
 export class Heartbeats extends RpcService {
   static override readonly roles = ['admin'];
 
-  readonly #options: HeartbeatsOptions;
+  readonly #options: HeartbeatsOptions | undefined;
+  readonly #relay: RelayHeartbeat | undefined;
 
-  constructor(options: HeartbeatsOptions) {
+  /**
+   * @param options `undefined` on a node without a replica of the group.
+   * @param relay Receives the heartbeats while this node has no address of the leader.
+   */
+  constructor(options: HeartbeatsOptions | undefined, relay?: RelayHeartbeat) {
     super();
     this.#options = options;
+    this.#relay = relay;
   }
 
   override get ignoresContext(): boolean {
@@ -65,11 +74,11 @@ export class Heartbeats extends RpcService {
 
   /** Handles a heartbeat on the leader. Other nodes forward it once. */
   @rpc async beat(member: MemberIncarnation): Promise<HeartbeatResponse> {
-    const { forward, raft } = this.#options;
-    if (raft.isLeader) return this.beatHere(member);
+    if (this.#options?.raft.isLeader) return this.beatHere(member);
     const address = this.#getLeaderAddress();
-    if (address === undefined) throw this.#createNotLeaderError();
-    return forward(address, member);
+    if (this.#options && address !== undefined) return this.#options.forward(address, member);
+    if (this.#relay) return this.#relay(member);
+    throw this.#createNotLeaderError();
   }
 
   /**
@@ -78,8 +87,8 @@ export class Heartbeats extends RpcService {
    * pending reports about the member.
    */
   @rpc async beatHere(member: MemberIncarnation): Promise<HeartbeatResponse> {
+    if (!this.#options?.raft.isLeader) throw this.#createNotLeaderError();
     const { failureDetector, raft, registry } = this.#options;
-    if (!raft.isLeader) throw this.#createNotLeaderError();
     await failureDetector.recordHeartbeat(member);
     const term = await raft.confirmLeadership();
     // Again, because the first call may have belonged to an earlier term, or a report may have started since.
@@ -89,13 +98,16 @@ export class Heartbeats extends RpcService {
     const record = registry.record(member.id);
     if (!record) return { kind: 'gone', version };
     if (record.incarnation !== member.incarnation) return { kind: 'replaced', version };
-    const { onlineVersion } = record.isOnline ? record : await this.#bringOnline(term, member);
+    const { onlineVersion } = record.isOnline ? record : await this.#bringOnline(this.#options, term, member);
     const leader = this.#getLeaderAddress() ?? '';
     return { kind: 'heard', version: registry.version, onlineVersion, leader };
   }
 
-  async #bringOnline(term: number, member: MemberIncarnation): Promise<MemberRecord> {
-    const { markOnline, registry } = this.#options;
+  async #bringOnline(
+    { markOnline, registry }: HeartbeatsOptions,
+    term: number,
+    member: MemberIncarnation,
+  ): Promise<MemberRecord> {
     await markOnline(term, member);
     const record = registry.record(member.id);
     if (record?.isOnline && record.incarnation === member.incarnation) return record;
@@ -116,7 +128,7 @@ export class Heartbeats extends RpcService {
   }
 
   #getLeaderAddress(): string | undefined {
-    const { leader, members } = this.#options.raft;
+    const { leader, members = [] } = this.#options?.raft ?? {};
     return members.find(({ id }) => id === leader)?.address;
   }
 }

@@ -12,7 +12,12 @@ import type { Dialer } from '../../rpc/index.js';
 import { FailureDetector } from '../heartbeats/failure-detector.js';
 import { HeartbeatsClient } from '../heartbeats/generated/heartbeats.client.js';
 import '../heartbeats/generated/operations.js';
-import { Heartbeats, type MembershipRaft, type MembershipServer } from '../heartbeats/heartbeats.service.js';
+import {
+  Heartbeats,
+  type MembershipRaft,
+  type MembershipServer,
+  type RelayHeartbeat,
+} from '../heartbeats/heartbeats.service.js';
 import {
   type HeartbeatResponse,
   heartbeatServiceName,
@@ -31,6 +36,8 @@ export interface MembershipOptions {
   readonly logger?: Logger;
   /** Opens connections to all nodes, including this one. Default: WebSockets. */
   readonly transport?: Dialer | undefined;
+  /** @internal */
+  readonly relay?: RelayHeartbeat | undefined;
 }
 
 /**
@@ -39,7 +46,7 @@ export interface MembershipOptions {
  */
 const REPORT_TIMEOUT_MS = 60 * 60 * 1_000;
 /** Short, because members retry with their next heartbeat. */
-const HEARTBEAT_TIMEOUT_MS = 3_000;
+export const HEARTBEAT_TIMEOUT_MS = 3_000;
 /** How often a pending report checks that this node is still the leader. */
 const LEADERSHIP_CHECK_INTERVAL_MS = 100;
 
@@ -48,7 +55,7 @@ const LEADERSHIP_CHECK_INTERVAL_MS = 100;
  * every node of the Raft group, before the group starts.
  */
 export class Membership {
-  readonly #options: Required<MembershipOptions>;
+  readonly #options: Required<Omit<MembershipOptions, 'relay'>>;
   readonly #server: MembershipServer;
   readonly #raft: MembershipRaft;
   readonly #registry = new MemberRegistry();
@@ -68,13 +75,16 @@ export class Membership {
     const report = (term: number, silent: readonly SilentMember[]): Promise<void> =>
       this.#report(term, silent);
     this.#failureDetector = new FailureDetector({ raft, registry, clock, logger, report });
-    const heartbeats = new Heartbeats({
-      raft,
-      registry,
-      failureDetector: this.#failureDetector,
-      markOnline: (term, member) => this.#markOnline(term, member),
-      forward: (address, member) => this.#forward(address, member),
-    });
+    const heartbeats = new Heartbeats(
+      {
+        raft,
+        registry,
+        failureDetector: this.#failureDetector,
+        markOnline: (term, member) => this.#markOnline(term, member),
+        forward: (address, member) => this.#forward(address, member),
+      },
+      options.relay,
+    );
     raft.register(MEMBER_REGISTRY_NAME, registry);
     server.register(this.#service, heartbeats);
     this.#failureDetector.start();

@@ -1,5 +1,5 @@
 import { DecoraftError, type Logger, Semaphore, ThrottledLogger } from '../../base/index.js';
-import { Membership } from '../../membership/server/index.js';
+import { Membership, type RelayHeartbeat } from '../../membership/server/index.js';
 import { DEFAULT_GROUP } from '../../protocol/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import type { ReplicaStore, Storage } from '../../storage/index.js';
@@ -111,19 +111,19 @@ export class NodeGroups {
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    await Promise.all([...this.#memberships.keys()].map((name) => this.#closeMembership(name)));
+    await Promise.all([...this.#memberships.keys()].map((name) => this.closeMembership(name)));
     await Promise.all([...this.#groups.values()].map((raft) => raft.close()));
   }
 
   /** Closes a group. Its directory and name can be reused once this resolves. */
   async remove(name: string, raft: RaftService): Promise<void> {
-    await this.#closeMembership(name);
+    await this.closeMembership(name);
     await raft.close();
     if (this.#groups.get(name) === raft) this.#groups.delete(name);
   }
 
-  /** Closes the membership first, while its group can still complete its pending proposals. */
-  async #closeMembership(name: string): Promise<void> {
+  /** Unregisters its service at once. If possible, call it while the group can still complete proposals. */
+  async closeMembership(name: string): Promise<void> {
     const membership = this.#memberships.get(name);
     this.#memberships.delete(name);
     await membership?.close();
@@ -133,7 +133,7 @@ export class NodeGroups {
   add(
     name: string,
     group: GroupDescription,
-    placed?: PlacedReplica & { readonly store: ReplicaStore },
+    placed?: PlacedReplica & { readonly store: ReplicaStore; readonly relayHeartbeat: RelayHeartbeat },
   ): RaftService {
     if (this.#isClosed) throw new DecoraftError('Unavailable', 'the node is closed');
     if (this.#groups.has(name)) {
@@ -174,7 +174,7 @@ export class NodeGroups {
       if (group.onFatal) raft.once('failed', group.onFatal);
       for (const [machine, instance] of Object.entries(group.machines)) raft.register(machine, instance);
       if (group.membership) {
-        const options = { clock, random, logger, transport: dialer };
+        const options = { clock, random, logger, transport: dialer, relay: placed?.relayHeartbeat };
         this.#memberships.set(name, Membership.attach(server, raft, options));
       }
     } catch (thrown) {

@@ -203,7 +203,7 @@ export interface GroupDescription {
 }
 
 /** A group whose nodes the cluster chooses. */
-export type PlacedGroup = Omit<GroupDescription, 'join' | 'membership' | 'peers' | 'priority'>;
+export type PlacedGroup = Omit<GroupDescription, 'join' | 'peers' | 'priority'>;
 
 export interface PlacementOptions {
   /**

@@ -36,6 +36,7 @@ const GROUP = is.options<GroupDescription>(GROUP_TYPES, ['machines']);
 const PLACED_GROUP = is.options<PlacedGroup>(
   {
     machines: GROUP_TYPES.machines,
+    membership: is.boolean,
     settings: is.object,
     groupLimits: is.object,
     segmentBytes: GROUP_TYPES.segmentBytes,

@@ -103,11 +103,11 @@ export class ClusterView {
   }
 
   async connectToTable(timeoutMs = TABLE_TIMEOUT_MS): Promise<PlacementTableClient> {
-    return new PlacementTableClient(await this.#connect(), PLACEMENT_NAME, { timeoutMs });
+    return new PlacementTableClient(await this.connect(), PLACEMENT_NAME, { timeoutMs });
   }
 
   async connectToNode(address: string, timeoutMs: number): Promise<PlacementServiceClient> {
-    return new PlacementServiceClient((await this.#connect()).node(address), PLACEMENT_NAME, { timeoutMs });
+    return new PlacementServiceClient((await this.connect()).node(address), PLACEMENT_NAME, { timeoutMs });
   }
 
   async close(): Promise<void> {
@@ -127,7 +127,8 @@ export class ClusterView {
     return ids.flatMap((id) => members.find((member) => member.id === id)?.address ?? []);
   }
 
-  #connect(): Promise<Cluster> {
+  /** Returns the client of this node, which {@link close} closes. */
+  connect(): Promise<Cluster> {
     const { main, ports, server } = this.#options;
     const { clock, dialer, random } = ports;
     const signal = this.closed;

@@ -49,7 +49,7 @@ export class Declarations {
   describe(name: string): PlacedGroup {
     if (isChildGroup(name)) {
       const root = getRootGroup(name) === DEFAULT_GROUP ? this.#main : this.describe(getRootGroup(name));
-      return { ...root, machines: selectEntities(root.machines) };
+      return { ...root, machines: selectEntities(root.machines), membership: false };
     }
     const create = findDeclaration(this.#groups, checkGroupName(name));
     if (!create) {

@@ -9,6 +9,7 @@ import {
   sleep,
 } from '../../base/index.js';
 import { bootstrapLog, GroupRelay } from '../../host/index.js';
+import { createHeartbeatRelay, Heartbeats, heartbeatServiceName } from '../../membership/server/index.js';
 import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
 import { serviceId } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
@@ -196,6 +197,7 @@ export class Replicas {
     const ended = createDeferred<'unused' | 'stopped'>();
     const end = (outcome: 'unused' | 'stopped'): void => {
       // In the same turn, so that clients continue through the relay.
+      groups.closeMembership(name).catch(() => undefined);
       raft.close({ handOver: false }).catch(() => undefined);
       this.running.delete(name);
       this.#registerRelay(name);
@@ -219,16 +221,18 @@ export class Replicas {
     return outcome;
   }
 
-  /** Replaces the relay's service by that of a replica. */
+  /** Replaces the services of the relay by those of a replica. */
   #create(name: string, group: PlacedGroup): RaftService {
     const { groups, server, store, view } = this.#options;
     const relay = this.#getRelay(name);
     // A learner may lag for long, or be about to leave.
     const isServing = (): boolean => this.running.get(name)?.isVoter === true;
     server.unregister(groupServiceName(name));
+    if (group.membership) server.unregister(heartbeatServiceName(name));
     try {
       const raft = groups.add(name, group, {
         store,
+        relayHeartbeat: createHeartbeatRelay(name, view),
         wrap: (method) => relay.addTo(method, isServing),
         findHosts: () => view.findHosts(name),
       });
@@ -297,11 +301,17 @@ export class Replicas {
   }
 
   #registerRelay(name: string): void {
-    const { groups, server } = this.#options;
+    const { declarations, groups, server, view } = this.#options;
     const service = { methods: this.#getRelay(name).methods, ignoresContext: true };
     try {
       server.unregister(groupServiceName(name));
       server.register(groupServiceName(name), service);
+      if (!declarations.covers(name) || !declarations.describe(name).membership) return;
+      server.unregister(heartbeatServiceName(name));
+      server.register(
+        heartbeatServiceName(name),
+        new Heartbeats(undefined, createHeartbeatRelay(name, view)),
+      );
     } catch (thrown) {
       groups.logger.log('error', 'cannot relay the calls of a group', {
         group: name,
