@@ -18,7 +18,7 @@ import {
   serviceId,
   webSocketDialer,
 } from 'decoraft/internal/rpc';
-import { assembleNode, type DecoraftNode, durableStorage } from 'decoraft/server';
+import { assembleNode, type DecoraftNode, durableReplicaStore, durableStorage } from 'decoraft/server';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import '../../examples/counter/src/generated/operations.js';
 import { freePeers, until } from '../../test/support/node-process.js';
@@ -60,9 +60,7 @@ try {
   await settle(1);
   const before = await memoryBytes();
   const names = Array.from({ length: Number(count) - 1 }, (_, at) => `group-${at + 1}`);
-  for (const name of names) {
-    await Promise.all(nodes.map((node) => node.startGroup(name, { machines: { counter: new Counter() } })));
-  }
+  for (const name of names) await nodes[0]!.createGroup(name);
   await settle(Number(count));
   const growthBytes = (await memoryBytes()) - before;
   heartbeats = 0;
@@ -88,13 +86,16 @@ try {
 process.exit(0);
 
 function start(id: string): Promise<DecoraftNode> {
+  const groups = { 'group-*': () => ({ machines: { counter: new Counter() } }) };
+  const sizes = { segmentBytes: SEGMENT_BYTES };
   return assembleNode(
-    { id, peers, machines: { counter: new Counter() }, settings, onFatal: console.error },
+    { id, peers, machines: { counter: new Counter() }, groups, settings, onFatal: console.error },
     {
       clock: systemClock,
       random: systemRandom,
       logger: noopLogger,
-      storage: (group) => durableStorage(join(directory, id, group), { segmentBytes: SEGMENT_BYTES }),
+      storage: () => durableStorage(join(directory, id), sizes),
+      replicas: durableReplicaStore(join(directory, id, 'placed'), sizes),
       soon: (callback) => void setImmediate(callback),
       dialer: countHeartbeats(webSocketDialer()),
     },

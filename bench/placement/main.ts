@@ -148,8 +148,8 @@ async function spread(): Promise<void> {
   );
 }
 
-async function thousand(kind: 'listed' | 'placed'): Promise<void> {
-  await using nodes = new Nodes({ [kind]: 1_000 });
+async function thousand(): Promise<void> {
+  await using nodes = new Nodes({ placed: 1_000 });
   // Leaders are handed to their preferred nodes meanwhile, so at most moments some group is between two.
   const untilLed = (seen = new Set<string>()) =>
     nodes.until('all have had a leader', (all) => {
@@ -159,7 +159,7 @@ async function thousand(kind: 'listed' | 'placed'): Promise<void> {
   let startMs = performance.now();
   await nodes.add('abc');
   await untilLed();
-  console.log(`1,000 ${kind} groups on 3 nodes: all have a leader after ${formatSince(startMs)}`);
+  console.log(`1,000 groups on 3 nodes: all have a leader after ${formatSince(startMs)}`);
   const before = await nodes.until('all are idle', (all) =>
     all.every(({ awake, replicas }) => awake === 0 && replicas === 1_000),
   );
@@ -348,8 +348,7 @@ async function messages(): Promise<void> {
 
 const PARTS = {
   spread,
-  thousand: () => thousand('placed'),
-  'thousand-listed': () => thousand('listed'),
+  thousand,
   scale,
   cost,
   'split-cost': splitCost,

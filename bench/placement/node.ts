@@ -1,4 +1,4 @@
-/** Node process of `main.ts`. `listed` groups use the option `groups`, and `placed` ones `placement`. */
+/** Node process of `main.ts`. */
 import { createFunctionService, entities, type NodeOptions, startNode } from 'decoraft/server';
 import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
 import '../../examples/key-value/src/generated/operations.js';
@@ -8,27 +8,24 @@ import { Note } from '../state/generated/operations.js';
 process.env['NODE_ENV'] ??= 'production';
 process.env['DECORAFT_INSECURE'] ??= 'true';
 const [id = '', dataDir = '', peers = '', more = '{}'] = process.argv.slice(2);
-const {
-  hasEntities,
-  listed = 0,
-  placed,
-  ...options
-} = JSON.parse(more) as Partial<NodeOptions> & { hasEntities?: boolean; listed?: number; placed?: number };
+const { hasEntities, placed, ...options } = JSON.parse(more) as Partial<NodeOptions> & {
+  hasEntities?: boolean;
+  placed?: number;
+};
 
 const describe = () => ({ machines: { users: new KeyValue() } });
 const describeEntities = () => ({ machines: { notes: entities(Note), rooms: entities(Room) } });
-const createGroups = <Group>(count: number, create: () => Group) =>
-  Object.fromEntries(Array.from({ length: count }, (_, at) => [`g${at}`, create()]));
+const createGroups = (count: number) =>
+  Object.fromEntries(
+    Array.from({ length: count }, (_, at) => [`g${at}`, hasEntities ? describeEntities : describe]),
+  );
 
 const node = await startNode({
   id,
   dataDir,
   peers: JSON.parse(peers) as Record<string, string>,
   ...describe(),
-  groups: createGroups(listed, describe),
-  ...(placed !== undefined && {
-    placement: { groups: createGroups(placed, () => (hasEntities ? describeEntities : describe)) },
-  }),
+  ...(placed !== undefined && { groups: createGroups(placed) }),
   services: {
     bench: createFunctionService({
       split: (): Promise<unknown> => node.splitGroup('g0'),

@@ -24,7 +24,7 @@ const COMPACTING: Partial<HostSettings> = {
 const KEY = 'k'.repeat(32);
 
 /** Starts three nodes, each with its own connection to one bucket. */
-async function start(options: BackupOptions = {}, settings = COMPACTING) {
+async function start(options: BackupOptions = {}, settings = COMPACTING, groups?: readonly string[]) {
   const bucket = new Bucket();
   const links = {
     a: new Bucket(bucket.objects),
@@ -33,6 +33,7 @@ async function start(options: BackupOptions = {}, settings = COMPACTING) {
   };
   const logged: string[] = [];
   const cluster = await VirtualCluster.start(settings, {
+    ...(groups && { groups }),
     backup: (id) => ({ ...options, to: links[id as 'a'] ?? bucket }),
     logger: {
       log: (level, message, fields) => logged.push(`${level} ${message} ${String(fields?.['reason'])}`),
@@ -113,11 +114,8 @@ describe('a continuous backup', () => {
   });
 
   it('includes groups that start later, and the last commands before all nodes close', async () => {
-    const { add, cluster, restored } = await start({ intervalMs: 3_600_000 });
-    const starting = IDS.map((id) =>
-      cluster.assembled(id).startGroup('late', { machines: { counter: new Counter() } }),
-    );
-    await cluster.during(Promise.all(starting));
+    const { add, cluster, restored } = await start({ intervalMs: 3_600_000 }, COMPACTING, ['late*']);
+    await cluster.during(cluster.assembled('a').createGroup('late'));
     await cluster.during(new CounterClient(await cluster.connect({ group: 'late' }), 'counter').add(7));
     await cluster.pass(500);
     await add(3);

@@ -1,6 +1,7 @@
 import type { StateMachine } from 'decoraft';
 import { type Catalog, openArchive, readCatalog } from 'decoraft/internal/archive';
 import { GroupState, MemberDirectory } from 'decoraft/internal/host';
+import { PLACEMENT_NAME, PlacementTable } from 'decoraft/internal/placement';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Replica } from 'decoraft/internal/state-machine';
 import type { BackupOptions } from 'decoraft/server';
@@ -19,6 +20,7 @@ export async function replayInto<Machine extends StateMachine>(
 ): Promise<Machine> {
   const replica = new Replica({ encode: encodeValue, decode: decodeValue });
   replica.register(name, machine);
+  replica.register(PLACEMENT_NAME, new PlacementTable());
   const group = new GroupState(new MemberDirectory(), replica);
   const snapshot = await catalog.history.readSnapshot(
     catalog.snapshots.findLast((each) => each.index <= index)!,

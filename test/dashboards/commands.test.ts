@@ -110,7 +110,7 @@ it('shows and runs schedules, shows locks, and pages the dashboard of a user', a
 });
 
 it('names the mistake and the choices', async () => {
-  const groups = { eu: { machines: { jobs: new Queues(), bulk: new Queues() } } };
+  const groups = { eu: () => ({ machines: { jobs: new Queues(), bulk: new Queues() } }) };
   const cluster = await start({ groups });
   await new Queue<string>(cluster.group('eu'), 'bulk', 'mail').enqueue('Ada');
   const mail = 'queues mail --machine bulk';

@@ -6,7 +6,5 @@ const group = process.env['GROUP']!;
 const describe = () => ({ machines: { rooms: entities(Room), accounts: entities(Account) } });
 
 await startNode(
-  group === 'main'
-    ? { ...describe(), placement: {} }
-    : { machines: {}, placement: { groups: { [group]: describe } } },
+  group === 'main' ? { ...describe(), placement: {} } : { machines: {}, groups: { [group]: describe } },
 );

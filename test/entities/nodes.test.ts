@@ -36,7 +36,7 @@ async function collect(keys: AsyncIterable<string>): Promise<string[]> {
 it('a split frees the disk of the parent without further commands', async () => {
   const { cluster, node } = await start({
     machines: {},
-    placement: { groups: { chat: () => ({ machines: { rooms: entities(Room, { cacheBytes: 0 }) } }) } },
+    groups: { chat: () => ({ machines: { rooms: entities(Room, { cacheBytes: 0 }) } }) },
   });
   const rooms = RoomClient.entities(cluster.group('chat'), 'rooms');
   const keys = Array.from({ length: 40 }, (_, at) => `room-${at}`);

@@ -21,7 +21,7 @@ describe('an additional group', () => {
     const dataDir = await mkdtemp(join(tmpdir(), 'decoraft-groups-'));
     onTestFinished(() => rm(dataDir, { recursive: true }));
     const run = async (commands: number): Promise<number> => {
-      const groups = { small: { machines: { counter: new Counter() }, segmentBytes: 2 ** 19 } };
+      const groups = { small: () => ({ machines: { counter: new Counter() }, segmentBytes: 2 ** 19 }) };
       const options = {
         id: 'a',
         peers: { a: '127.0.0.1:0' },
@@ -36,9 +36,9 @@ describe('an additional group', () => {
       return await counter.current();
     };
     await run(1);
-    expect(await listSegmentSizes(join(dataDir, 'groups/small'))).toEqual([64, 256]);
+    expect(await listSegmentSizes(join(dataDir, 'placed/small'))).toEqual([64, 256]);
     expect(await run(6_000)).toBe(6_001);
-    expect(await listSegmentSizes(join(dataDir, 'groups/small'))).toEqual([64, 256, 512]);
+    expect(await listSegmentSizes(join(dataDir, 'placed/small'))).toEqual([64, 256, 512]);
     expect(await run(1)).toBe(6_002);
   });
 });

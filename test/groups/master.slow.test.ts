@@ -9,7 +9,14 @@ import {
   MASTER_NAME,
   MasterClient,
 } from 'decoraft/client';
-import { type DecoraftNode, type NodeOptions, startNode, takeBackup } from 'decoraft/server';
+import {
+  type DecoraftNode,
+  memoryStorage,
+  type NodeOptions,
+  RaftService,
+  startNode,
+  takeBackup,
+} from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
@@ -52,13 +59,15 @@ function start(
     dataDir: join(directory, id),
     peers: mine,
     machines: { visits: new Counter(), users: new KeyValue() },
-    groups: { orders: { machines: { stock: new Counter() } } },
     ...options,
   });
   return node.then(later);
 }
 
-const startAll = (): Promise<readonly DecoraftNode[]> => Promise.all(IDS.map((id) => start(id, IDS)));
+const groups = { orders: () => ({ machines: { stock: new Counter() } }) };
+
+const startAll = (options?: Partial<NodeOptions>): Promise<readonly DecoraftNode[]> =>
+  Promise.all(IDS.map((id) => start(id, IDS, options)));
 
 async function open(...ids: readonly string[]): Promise<Cluster> {
   const addresses = ids.length === 0 ? IDS : ids;
@@ -90,8 +99,17 @@ describe('the master machine of a group', () => {
         '@qry current',
       ]);
     }
-    const orders = await createMasterClient(cluster.group('orders')).machines();
-    expect(orders.map(({ name }) => name)).toEqual(['stock']);
+  });
+
+  it('and its configuration machine describe that group, not main', async () => {
+    await startAll({ groups });
+    const cluster = await open();
+    const orders = cluster.group('orders');
+    expect((await createMasterClient(orders).machines()).map(({ name }) => name)).toEqual(['stock']);
+    await start('d', ['d'], { join: [peers['a'] ?? ''], groups });
+    const listMembers = async (group: Cluster) =>
+      (await getConfiguration(group).with({ consistency: 'linearizable' }).members()).map(({ id }) => id);
+    expect([await listMembers(cluster), await listMembers(orders)]).toEqual([[...IDS, 'd'], IDS]);
   });
 });
 
@@ -102,20 +120,23 @@ describe('the configuration machine of a group', () => {
     const configuration = getConfiguration(cluster).with({ ...PATIENT, consistency: 'linearizable' });
     const member = (id: string) => ({ id, address: peers[id], role: 'voter' });
     expect(await configuration.members()).toEqual(IDS.map(member));
-    const joined = await start('d', ['d'], { join: [peers['a'] ?? ''], groups: {} });
+    const joined = await start('d', ['d'], { join: [peers['a'] ?? ''] });
     await until('the fourth votes', async () => {
       const members = await configuration.members();
       return members.some(({ id, role }) => id === 'd' && role === 'voter');
     });
     expect(await configuration.members()).toEqual([...IDS, 'd'].map(member));
-    const others = getConfiguration(cluster.group('orders')).with({ consistency: 'linearizable' });
-    expect(await others.members()).toEqual(IDS.map(member));
     await joined.raft.leave();
     expect(await configuration.members()).toEqual(IDS.map(member));
   });
 
   it('counts the sessions and subscriptions of its group', async () => {
     const nodes = await startAll();
+    // With the option groups, the nodes would have sessions in main.
+    const { address, server } = nodes[0]!;
+    await later(new RaftService({ server, id: 'a', group: 'orders', storage: memoryStorage() })).bootstrap({
+      a: address,
+    });
     const watcher = await open();
     const configuration = getConfiguration(watcher).with({ ...PATIENT, consistency: 'linearizable' });
     expect(await configuration.sessions()).toEqual({ count: 0, sessions: [], hasMore: false });
@@ -208,15 +229,13 @@ describe('master and configuration', () => {
   it.each([MASTER_NAME, CONFIGURATION_NAME])(
     'reserve their names: users cannot register a machine named %s',
     async (name) => {
-      const alone = { machines: { [name]: new Counter() }, groups: {} };
+      const alone = { machines: { [name]: new Counter() } };
       const refusal = {
         code: 'InvalidArgument',
         message: expect.stringContaining(`machine ${name} has the same ID as a built-in machine`) as unknown,
       };
       await expect(start('a', ['a'], alone)).rejects.toMatchObject(refusal);
-      const node = await start('b', ['b'], { groups: {} });
-      await expect(node.startGroup('orders', alone)).rejects.toThrow(/unknown option groups/);
-      await expect(node.startGroup('orders', { machines: alone.machines })).rejects.toMatchObject(refusal);
+      await expect(start('b', ['b'], { groups: { orders: () => alone } })).rejects.toMatchObject(refusal);
     },
   );
 

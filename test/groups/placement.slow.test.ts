@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { PLACEMENT_NAME, PlacementServiceClient, PlacementTableClient } from 'decoraft/internal/placement';
@@ -14,7 +14,10 @@ import { Vault } from '../security/generated/operations.js';
 import { PATIENT, POLL, SecureCluster } from '../security/secure-cluster.js';
 import { freePeers } from '../support/node-process.js';
 
-const placement = { groups: { 'tenant-*': () => ({ machines: { counter: new Counter() } }) }, zone: 'north' };
+const placing = {
+  groups: { 'tenant-*': () => ({ machines: { counter: new Counter() } }) },
+  placement: { zone: 'north' },
+};
 
 afterEach(() => void vi.unstubAllEnvs());
 
@@ -35,13 +38,13 @@ async function decoraft(line: string): Promise<string> {
 it('drains a node from the command line; it then relays calls and HTTP with the rights of their callers', async () => {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());
-  await cluster.startAll({ placement });
+  await cluster.startAll(placing);
   const address = cluster.peers['a']!;
   vi.stubEnv('DECORAFT_SECRET', cluster.secret);
   vi.stubEnv('DECORAFT_ADDRESSES', address);
   expect(await decoraft('create-group tenant-1')).toBe('0: Created the group tenant-1.');
   await expect.poll(() => readdirSync(join(cluster.directory, 'a/placed')), POLL).toEqual(['tenant-1']);
-  await cluster.start('d', { placement, peers: await freePeers(['d']), join: [address] });
+  await cluster.start('d', { ...placing, peers: await freePeers(['d']), join: [address] });
   expect(await decoraft('drain a --timeout 100')).toMatch(/^0: .*a is empty/s);
   await expect.poll(() => readdirSync(join(cluster.directory, 'a/placed')), POLL).toEqual([]);
   await expect
@@ -83,35 +86,31 @@ it('drains a node from the command line; it then relays calls and HTTP with the 
     new PlacementServiceClient(user, PLACEMENT_NAME, PATIENT).createGroup('tenant-2'),
   ).rejects.toMatchObject(refusal);
   expect(await new CounterClient(user.group('tenant-1'), 'counter', PATIENT).add(1)).toBe(6);
-
-  mkdirSync(join(cluster.directory, 'a/groups/tenant-old'), { recursive: true });
-  writeFileSync(join(cluster.directory, 'a/groups/tenant-old/metadata'), '');
-  await expect(cluster.start('a', { placement })).rejects.toThrow('holds a group that is not placed');
 });
 
 it('names the groups that stay on a draining node, because no node declares them', async () => {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());
   const ids = ['a', 'b', 'c', 'd'];
-  await cluster.startAll({ placement }, ids);
+  await cluster.startAll(placing, ids);
   await cluster.nodes.get('a')!.createGroup('tenant-1');
   const readGroup = async () => (await cluster.nodes.get('a')!.getPlacement()).groups[0];
   await expect.poll(async () => (await readGroup())?.leader, POLL).toBeTruthy();
   const [host] = (await readGroup())!.nodes;
   await Promise.all(Array.from(cluster.nodes.values(), (node) => node.close()));
-  await Promise.all(ids.map((id) => cluster.start(id, { placement: { groups: {} } })));
+  await Promise.all(ids.map((id) => cluster.start(id, { groups: {} })));
   vi.stubEnv('DECORAFT_SECRET', cluster.secret);
   vi.stubEnv('DECORAFT_ADDRESSES', cluster.peers['a']);
   await expect
     .poll(() => decoraft(`drain ${host} --timeout 1`), POLL)
-    .toMatch(/^1: .*1 group to leave \w: tenant-1 \(no leader\).*declare it in placement.groups/s);
+    .toMatch(/^1: .*1 group to leave \w: tenant-1 \(no leader\).*declare it in the option groups/s);
 });
 
 it('restores a continuous backup onto one node, from which its placed group spreads again', async () => {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());
   const from = pathToFileURL(join(cluster.directory, 'backup')).href;
-  await cluster.startAll({ placement, backup: { to: from } });
+  await cluster.startAll({ ...placing, backup: { to: from } });
   const add = async () => {
     await using client = (await cluster.connect({ secret: cluster.secret })).client;
     return await new CounterClient(client.group('tenant-1'), 'counter', PATIENT).add(1);
@@ -134,8 +133,8 @@ it('restores a continuous backup onto one node, from which its placed group spre
   await Promise.all(Array.from(cluster.nodes.values(), (node) => node.close()));
   for (const id of cluster.nodes.keys()) rmSync(join(cluster.directory, id), { recursive: true });
   const first = { id: 'a', address: cluster.peers['a']!, directory: join(cluster.directory, 'a') };
-  await restoreBackup({ ...first, from, machines: { vault: new Vault() }, placement });
-  for (const id of ['a', 'b', 'c']) await cluster.start(id, { placement });
+  await restoreBackup({ ...first, from, machines: { vault: new Vault() }, ...placing });
+  for (const id of ['a', 'b', 'c']) await cluster.start(id, placing);
   const listRoles = () =>
     cluster.nodes
       .get('a')!
@@ -148,7 +147,7 @@ it('restores a continuous backup onto one node, from which its placed group spre
 it('passes on more streams than one connection of a client may open', async () => {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());
-  await cluster.startAll({ placement, limits: { maxStreams: 2 } }, ['a', 'b', 'c', 'd']);
+  await cluster.startAll({ ...placing, limits: { maxStreams: 2 } }, ['a', 'b', 'c', 'd']);
   const node = cluster.nodes.get('a')!;
   await node.createGroup('tenant-1');
   const readGroup = async () => (await node.getPlacement()).groups[0];

@@ -1,7 +1,13 @@
 import { createRefusal, DecoraftError } from 'decoraft/internal/base';
 import type { Dialer } from 'decoraft/internal/rpc';
 import { Member, Observer } from 'decoraft/membership';
-import type { NodeDescription, PlacementOptions, PlacementOverview } from 'decoraft/server';
+import {
+  forceNewCluster,
+  type NodeDescription,
+  type PlacementOptions,
+  type PlacementOverview,
+  planForcedCluster,
+} from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
@@ -11,22 +17,24 @@ const describeGroup = () => ({ machines: { counter: new Counter() } });
 const GROUPS = { orders: describeGroup, 'tenant-*': describeGroup };
 const SEEDS = ['host-a:1', 'host-b:1', 'host-c:1'];
 
+type Options = PlacementOptions & Pick<NodeDescription, 'groups'>;
+
 let cluster: VirtualCluster;
 
 afterEach(() => cluster.close());
 
 async function start(
   ids: string,
-  placement: Partial<PlacementOptions> = {},
+  { groups = GROUPS, ...placement }: Options = {},
   more: Partial<NodeDescription> = {},
 ) {
   for (const id of ids) {
     const join = 'abc'.includes(id) ? {} : { join: SEEDS };
-    await cluster.startNode(id, { ...join, ...more, placement: { groups: GROUPS, ...placement } });
+    await cluster.startNode(id, { ...join, ...more, groups, placement });
   }
 }
 
-async function createCluster(ids: string, placement: Partial<PlacementOptions> = {}): Promise<void> {
+async function createCluster(ids: string, placement: Options = {}): Promise<void> {
   cluster = new VirtualCluster();
   await start(ids, placement);
 }
@@ -63,6 +71,15 @@ function connectOnlyTo(id: string) {
         : Promise.reject(createRefusal('Unavailable', 'no route')),
   };
   return cluster.connect({ transport }, [cluster.address(id)]);
+}
+
+async function addThrough(id: string): Promise<number> {
+  const client = await connectOnlyTo(id);
+  const sum = await cluster.during(
+    new CounterClient(client.group('orders'), 'counter', { timeoutMs: 20_000 }).add(1),
+  );
+  await cluster.during(client.close());
+  return sum;
 }
 
 describe('placed groups', () => {
@@ -188,28 +205,62 @@ describe('placed groups', () => {
     );
   });
 
-  it('can be added to a running cluster, whose own groups stay where they are', async () => {
-    cluster = await VirtualCluster.start({}, { groups: ['old'] });
-    await cluster.during(new CounterClient((await cluster.connect()).group('old'), 'counter').add(5));
+  it('start while one of three nodes has never run', async () => {
+    await createCluster('ab');
+    expect(await addThrough('a')).toBe(1);
+  });
+
+  it('find their members after all addresses have changed at once', async () => {
+    await createCluster('abc');
+    await addThrough('a');
+    await settle();
+    await cluster.closeNode('a', 'b', 'c');
+    const peers = { a: 'host-x:1', b: 'host-y:1', c: 'host-z:1' };
+    for (const [id, listen] of Object.entries(peers)) await start(id, {}, { peers, listen });
+    expect(await addThrough('x')).toBe(2);
+  });
+
+  it('continue from a survivor on which each group was forced, and spread again', async () => {
+    await createCluster('abc');
+    await addThrough('a');
+    await settle();
+    await cluster.closeNode('a', 'b', 'c');
+    for (const id of 'bc') cluster.loseDisk(id);
+    for (const storage of [
+      cluster.survivor('a').storage,
+      cluster.replicaStores.get('a')!.get('orders', {}),
+    ]) {
+      const { token } = await planForcedCluster({ id: 'a', storage });
+      await forceNewCluster({ id: 'a', storage }, { address: cluster.address('a'), token });
+    }
+    await start('a');
+    expect(await addThrough('a')).toBe(2);
+    await start('bc');
+    await cluster.until(
+      'all vote',
+      () => cluster.node('a', 'orders').status?.configuration.voters.length === 3,
+    );
+    await settleAt('A1 B1 C1');
+    await cluster.stopNode('a');
+    expect(await addThrough('b')).toBe(3);
+  });
+
+  it('can be added to a running cluster, but the option cannot be removed again', async () => {
+    cluster = await VirtualCluster.start();
+    await cluster.during(new CounterClient(await cluster.connect(), 'counter').add(5));
     for (const id of 'abc') {
       await cluster.closeNode(id);
       await start(id);
       await cluster.pass(1_000, 50);
     }
-    await start('d', {}, { groups: {} });
+    await start('d');
     await cluster.during(cluster.assembled('a').setDraining('a', true));
     await settleAt('a0 B1 C1 D1');
-    expect(cluster.node('a', 'old').members.map(({ id, role }) => `${id} ${role}`)).toEqual([
-      'a voter',
-      'b voter',
-      'c voter',
-    ]);
-    const node = cluster.assembled('b');
-    await expect(node.stopGroup('orders')).rejects.toThrow('the cluster decides where it runs');
-    await expect(node.startGroup('tenant-1', describeGroup())).rejects.toThrow('use createGroup');
-    await expect(node.createGroup('other')).rejects.toThrow(
-      'no key of placement.groups covers the group other',
+    await expect(cluster.assembled('b').createGroup('other')).rejects.toThrow(
+      'no key of the option groups covers other',
     );
+    await cluster.closeNode('b');
+    await expect(cluster.startNode('b')).rejects.toThrow('has a replica of the group orders');
   });
 });
 
@@ -285,47 +336,6 @@ describe('a node with placed groups', () => {
   });
 });
 
-describe('a name', () => {
-  const TENANTS = { groups: { 'tenant-*': describeGroup } };
-
-  it('of a placed group is refused for a static one, with or without a replica', async () => {
-    await createCluster('abcd');
-    const { nodes } = (await settle()).groups[0]!;
-    const [host, spare] = [nodes[0]!, [...cluster.nodes.keys()].find((id) => !nodes.includes(id))!];
-    const getStatic = (id: string) => ({
-      groups: { orders: { ...describeGroup(), peers: { [id]: cluster.address(id) } } },
-    });
-    await cluster.closeNode(host);
-    await expect(start(host, TENANTS, getStatic(host))).rejects.toThrow('orders is a placed group');
-    await start(host);
-    await cluster.closeNode(spare);
-    await start(spare, TENANTS, getStatic(spare));
-    await cluster.pass(2_000, 50);
-    const node = cluster.assembled(spare);
-    expect([...node.groups.keys()]).toEqual(['main']);
-    expect(await checkReadiness(spare)).toEqual([expect.stringContaining('orders is a placed group')]);
-    await expect(node.startGroup('orders', describeGroup())).rejects.toThrow('orders is a placed group');
-  });
-
-  it('of a static group is not founded as a placed one', async () => {
-    const messages: string[] = [];
-    const logger = { log: (_: string, message: string) => void messages.push(message) };
-    cluster = new VirtualCluster({}, { groups: ['orders'], logger });
-    await start('abc', TENANTS);
-    await start('d', {}, { groups: {} });
-    await cluster.during(cluster.assembled('d').setDraining('a', true));
-    await cluster.during(cluster.assembled('d').createGroup('orders'));
-    await cluster.until('d votes', () =>
-      cluster.node('d').members.some(({ id, role }) => id === 'd' && role === 'voter'),
-    );
-    await cluster.leadBy('d', ['main']);
-    await cluster.pass(2_000, 50);
-    expect(await listStored('d')).toEqual([]);
-    expect(cluster.node('b', 'orders').isServing).toBe(true);
-    expect(messages).toContainEqual(expect.stringContaining('not founding the placed group orders'));
-  });
-});
-
 describe('groups that a new node cannot run', () => {
   const placement = { replaceAfterMs: 2_000 };
   const withOld = { ...placement, groups: { ...GROUPS, 'old-*': describeGroup } };
@@ -340,7 +350,7 @@ describe('groups that a new node cannot run', () => {
     await settle();
   }
 
-  async function restart(options: Partial<PlacementOptions>): Promise<void> {
+  async function restart(options: Options): Promise<void> {
     await cluster.closeNode('a', 'b', 'c');
     await start('abc', options);
     await cluster.until('orders runs', () => cluster.assembled('a').groups.get('orders')?.leader);

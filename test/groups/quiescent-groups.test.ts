@@ -29,14 +29,14 @@ async function start(settings: Partial<HostSettings>, options: VirtualOptions): 
 }
 
 async function whenAllRest(): Promise<void> {
-  const all = [...cluster.nodes.values()].flatMap(({ groups }) => [...groups.values()]);
+  const all = cluster.listReplicas();
   await cluster.until('all are quiescent', () => all.every((raft) => raft.isQuiescent));
   // Let messages in flight arrive.
   await cluster.pass(200);
 }
 
 async function sentByGroups(settings: Partial<HostSettings>, count: number): Promise<Sent> {
-  await start(settings, { groups: names(count - 1) });
+  await start(settings, { handMadeGroups: names(count - 1) });
   if (settings.quiesceIdleGroups) await whenAllRest();
   // By then, the leaders have registered the disks of all members.
   else await cluster.pass(2_000);
@@ -78,7 +78,7 @@ describe('a quiescent group', () => {
 
   it('fires its timers on time', async () => {
     const fired: number[] = [];
-    await start(RESTING, { groups: ['orders'], machine: () => lateCounter(fired) });
+    await start(RESTING, { handMadeGroups: ['orders'], machine: () => lateCounter(fired) });
     const counter = new CounterClient((await cluster.connect()).group('orders'), 'counter');
     const dueMs = cluster.clock.now() + 20_000;
     await cluster.during(counter.add(20_000));
@@ -191,6 +191,6 @@ function lateCounter(fired: number[]): Counter {
 }
 
 async function restingGroups(): Promise<void> {
-  await start(RESTING, { groups: ['orders', 'users'] });
+  await start(RESTING, { handMadeGroups: ['orders', 'users'] });
   await whenAllRest();
 }

@@ -8,7 +8,6 @@ import {
   type RaftService,
 } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { seeds } from '../support/seeds.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
@@ -39,6 +38,7 @@ function reset(seed: number): void {
     {},
     {
       random: seededRandom(seed),
+      handMadeGroups: ['idle'],
       logger: { log: (level, message) => void (level === 'warn' && warnings.push(message)) },
       resolveHost: (id) => cachedDns.get(id) ?? dns,
     },
@@ -70,7 +70,7 @@ async function stop(...ids: readonly string[]): Promise<void> {
 async function settle(): Promise<void> {
   const members = getRunning().map((id) => ({ id, address: cluster.assembled(id).address, role: 'voter' }));
   const expected = JSON.stringify(members);
-  const all = [...cluster.nodes.values()].flatMap(({ groups }) => [...groups.values()]);
+  const all = cluster.listReplicas();
   const isSettled = (raft: RaftService): boolean => {
     const leader = all.find(({ group, isLeader }) => isLeader && group === raft.group);
     if (raft.appliedIndex !== leader?.lastIndex || raft.leader !== leader.id) return false;
@@ -89,7 +89,7 @@ async function count(): Promise<number> {
 }
 
 function usePeers(peers: string): void {
-  getOptions = () => ({ peers, settings, groups: { idle: { machines: { counter: new Counter() } } } });
+  getOptions = () => ({ peers, settings });
 }
 
 /** Starts a cluster whose counter is 1. */
@@ -212,7 +212,8 @@ describe('a second node with the id of a running member', () => {
     await create();
     await start('twin', 'twin', { id: 'c' });
     await cluster.pass(2_000);
-    expect(getWait('twin')).toContain('another node with the id c runs at c:1');
+    // During an attempt to join, the details only list the nodes.
+    await cluster.until('it names the member', () => getWait('twin').includes('another node with the id c runs at c:1'));
     expect(getVoters('a')).toBe('a b c');
     await stop('c');
     await cluster.until('it votes', () => getVoters('a') === 'a b c#2');

@@ -93,7 +93,7 @@ it('changes the leader and the members of a secured cluster through one address'
 });
 
 it('gets, calls and watches with the types of the cluster', async () => {
-  await startCluster(['a'], { groups: { other: { machines: { counter: new Counter() } } } });
+  await startCluster(['a'], { groups: { other: () => ({ machines: { counter: new Counter() } }) } });
   const watch = start('watch users.onKeyInserted 7 --json');
   await expect.poll(() => watch.errors.join(), PATIENT).toContain('Watching');
   expect(await decoraft('call users.set 7 1815 --json')).toBe('0: null');

@@ -32,8 +32,8 @@ describe('an orderly close', () => {
   afterEach(() => cluster.close());
 
   /** Starts groups that node a leads, and sends commands to the main group. */
-  async function start(commands: number, groups: readonly string[] = []) {
-    cluster = await VirtualCluster.start({ quiesceIdleGroups: false }, { groups });
+  async function start(commands: number, handMadeGroups: readonly string[] = []) {
+    cluster = await VirtualCluster.start({ quiesceIdleGroups: false }, { handMadeGroups });
     await cluster.leadBy('a');
     const counter = new CounterClient(await cluster.connect(), 'counter');
     await cluster.during(Promise.all(Array.from({ length: commands }, () => counter.add(1))));

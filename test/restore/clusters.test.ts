@@ -28,7 +28,7 @@ async function createSite() {
         peers: { a: address },
         dataDir: workspace.path(directory),
         ...describeGroup(),
-        groups: Object.fromEntries(further.map((group) => [group, describeGroup()])),
+        groups: Object.fromEntries(further.map((group) => [group, describeGroup])),
         backup: { to: pathToFileURL(from).href, intervalMs: 10 },
         settings: { tickMs: 10 },
         logger: noopLogger,
@@ -48,7 +48,7 @@ async function createSite() {
     /** Returns the names of the restored groups. */
     async restore(directory: string, options: Partial<RestoreOptions> = {}): Promise<readonly string[]> {
       const target = { directory: workspace.path(directory), id: 'a', address };
-      const code = { ...describeGroup(), groups: describeGroup };
+      const code = { ...describeGroup(), groups: { '*': describeGroup } };
       const { groups } = await restoreBackup({ from, ...target, ...code, ...options });
       return groups.map(({ group }) => group);
     },

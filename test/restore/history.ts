@@ -19,7 +19,7 @@ export function createMachines(
     rooms: entities(Room, { cacheBytes: 0 }),
     accounts: entities<Account | CentAccount>(account),
   };
-  return { machines, groups: { orders: { machines: { counter: new Counter() } } } };
+  return { machines, groups: { orders: () => ({ machines: { counter: new Counter() } }) } };
 }
 
 /** A counter of another build, which changes each amount before it adds it. */

@@ -175,7 +175,7 @@ describe('a restore changes nothing', () => {
     );
     const at = new Date(Number(/-(\d+)-\d+\.entries/.exec(lost)![1]));
     await expectRefusal({ from: copy, at }, 'NotFound', /is in a gap/);
-    expect((await restore({ from: copy, before: first })).main.sourceIndex).toBe(first - 1);
+    expect((await restore({ from: copy, before: first, skip: ['orders'] })).main.sourceIndex).toBe(first - 1);
   });
 
   it('for the latest state, if an object after the last snapshot is missing', async () => {
@@ -189,7 +189,7 @@ describe('a restore changes nothing', () => {
       'NotFound',
       new RegExp(`entry ${first} is missing; .* --before ${first}$`),
     );
-    expect((await restore({ from: copy, before: first })).main.sourceIndex).toBe(first - 1);
+    expect((await restore({ from: copy, before: first, skip: ['orders'] })).main.sourceIndex).toBe(first - 1);
   });
 
   it('for a damaged object', async () => {
@@ -216,7 +216,7 @@ describe('a restore changes nothing', () => {
       /group orders at .* leave out groups with --skip orders$/,
     );
     const { directory } = await restore({ from: copy, before: 30, skip: ['orders'] });
-    expect(existsSync(join(directory, 'groups'))).toBe(false);
+    expect(existsSync(join(directory, 'placed'))).toBe(false);
   });
 
   it('without the machines, or without the version of that time', async () => {

@@ -268,10 +268,9 @@ async function* noItems(): AsyncGenerator<Uint8Array> {}
 
 it('every built-in method has the documented permissions for every role', async () => {
   const cluster = createCluster();
-  await cluster.startAll(
-    { membership: true, placement: { groups: {} }, services: {}, quotas: { logLines: Infinity } },
-    ['a'],
-  );
+  await cluster.startAll({ membership: true, groups: {}, services: {}, quotas: { logLines: Infinity } }, [
+    'a',
+  ]);
   const { address, server } = await cluster.findLeader();
   const callers = await Promise.all(
     [

@@ -37,7 +37,7 @@ beforeAll(async () => {
       peers,
       machines: { visits: new Counter(), users: new KeyValue() },
       membership: true,
-      groups: { orders: { machines: { stock: new Counter(), customers: new KeyValue() } } },
+      groups: { orders: () => ({ machines: { stock: new Counter(), customers: new KeyValue() } }) },
       services: {
         greeter: id === 'a' ? greeter : new Greeter(),
         host: new Greeter('welcome'),

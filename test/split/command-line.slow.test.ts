@@ -12,7 +12,7 @@ afterEach(() => void vi.unstubAllEnvs().unstubAllGlobals());
 
 const createCode = () => ({
   machines: createMachines(),
-  placement: { groups: { chat: () => ({ machines: createMachines() }) } },
+  groups: { chat: () => ({ machines: createMachines() }) },
 });
 
 async function decoraft(
@@ -76,7 +76,7 @@ it('splits from the command line, which then shows, calls and backs up the parts
 
   vi.stubGlobal('createCode', createCode);
   const workspace = new Workspace({
-    'app.mjs': 'export const { machines, placement } = globalThis.createCode();',
+    'app.mjs': 'export const { machines, groups } = globalThis.createCode();',
   });
   const app = `--app ${workspace.install().path('app.mjs')}`;
   await expect.poll(() => decoraft(`backups ${backup} --verify ${app}`)).toMatch(/^0: .*Verified main--3/s);

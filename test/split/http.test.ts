@@ -41,7 +41,7 @@ async function read(reader: EventReader, length: number): Promise<unknown[]> {
 
 async function start(groupLimits = {}): Promise<void> {
   cluster = await SplitCluster.create('abcd', {
-    placement: { groups: { chat: () => describeChat(groupLimits) } },
+    groups: { chat: () => describeChat(groupLimits) },
   });
   await cluster.until('chat has a leader', () => cluster.replicas('chat').some(({ isLeader }) => isLeader));
   await cluster.pass(500);

@@ -11,9 +11,7 @@ import { collect, count, createMachines, findKeys, MOVES, STAYS } from './suppor
 
 const PATIENT = { timeoutMs: 60_000 };
 const NEW_BUILD = {
-  placement: {
-    groups: { chat: () => ({ machines: { ...createMachines(), accounts: entities(CentAccount) } }) },
-  },
+  groups: { chat: () => ({ machines: { ...createMachines(), accounts: entities(CentAccount) } }) },
 };
 
 let cluster: StagedCluster;

@@ -111,7 +111,7 @@ describe('a split', () => {
 
   it('of main moves all its entities to two placed groups', async () => {
     cluster = new SplitCluster();
-    for (const id of 'abc') await cluster.startAll(id, { machines: createMachines(), placement: {} });
+    for (const id of 'abc') await cluster.startAll(id, { machines: createMachines(), groups: {} });
     const rooms = RoomClient.entities(await cluster.connect(), 'rooms');
     await cluster.during(Promise.all([STAYS, MOVES].map((key) => rooms.get(key).post('before'))));
     expect(await cluster.split('rooms')).toEqual(['main--2', 'main--3']);

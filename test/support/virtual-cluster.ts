@@ -18,7 +18,8 @@ import {
   memoryReplicaStore,
   memoryStorage,
   type NodeDescription,
-  type RaftService,
+  type NodePorts,
+  RaftService,
   type ReplicaStore,
   type Storage,
 } from 'decoraft/server';
@@ -35,8 +36,10 @@ export interface VirtualOptions {
   readonly machine?: () => Counter;
   /** Machines of the main group in addition to the counter, by name. */
   readonly machines?: () => Readonly<Record<string, StateMachine>>;
-  /** Names of the groups in addition to `main`. Each has a counter. */
+  /** Names or prefixes of the groups that the cluster places. Each has a counter. */
   readonly groups?: readonly string[];
+  /** Like `groups`, but added to each node's server with `new RaftService`, so a test can choose their leaders. */
+  readonly handMadeGroups?: readonly string[];
   /** Limits of a node's connections. */
   readonly rpcLimits?: (id: string) => Partial<RpcLimits>;
   /** Wraps the dialer through which a node connects to others. */
@@ -66,6 +69,7 @@ export class VirtualCluster {
   /** The storages of placed groups, by node. */
   readonly replicaStores = new Map<string, ReplicaStore>();
   readonly #nodes = new Map<string, DecoraftNode>();
+  readonly #handMade = new Map<string, readonly RaftService[]>();
   readonly #clients: Cluster[] = [];
   readonly #options: VirtualOptions;
 
@@ -78,10 +82,13 @@ export class VirtualCluster {
     for (const id of Object.keys(PEERS)) this.disks.set(id, new Map([['main', getStorage(id, this.clock)]]));
   }
 
-  /** Starts the nodes a, b and c. */
+  /** Starts the nodes a, b and c, and waits until they run the groups of the option `groups`. */
   static async start(settings?: Partial<HostSettings>, options?: VirtualOptions): Promise<VirtualCluster> {
     const cluster = new VirtualCluster(settings, options);
     for (const id of Object.keys(PEERS)) await cluster.startNode(id);
+    for (const name of options?.groups?.filter((key) => !key.endsWith('*')) ?? [])
+      for (const { groups } of cluster.nodes.values())
+        await cluster.until(`${name} has a leader`, () => groups.get(name)?.leader);
     return cluster;
   }
 
@@ -96,21 +103,46 @@ export class VirtualCluster {
     const { clock, dialer, logger = noopLogger, resolveHost } = this.#options;
     const replicas = this.replicaStores.get(id) ?? memoryReplicaStore(random);
     this.replicaStores.set(id, replicas);
-    const starting = assembleNode(
-      { ...this.#describe(id), ...overrides },
-      {
-        clock: clock?.(id, this.clock) ?? this.clock,
-        random,
-        logger,
-        storage: (group) => this.#getStorage(id, group),
-        replicas,
-        soon: afterEventLoopTurn,
-        dialer: dialer?.(id, network) ?? network,
-        listener: network,
-        resolveHost: async () => [...(resolveHost?.(id) ?? [])],
-      },
+    const description = { ...this.#describe(id), ...overrides };
+    const ports = {
+      clock: clock?.(id, this.clock) ?? this.clock,
+      random,
+      logger,
+      storage: () => this.#getStorage(id, 'main'),
+      replicas,
+      soon: afterEventLoopTurn,
+      dialer: dialer?.(id, network) ?? network,
+      listener: network,
+      resolveHost: async () => [...(resolveHost?.(id) ?? [])],
+    };
+    this.#nodes.set(id, await this.during(assembleNode(description, ports)));
+    if (this.#options.handMadeGroups) await this.#startHandMade(id, description, ports);
+  }
+
+  async #startHandMade(id: string, node: NodeDescription, ports: NodePorts): Promise<void> {
+    const { handMadeGroups = [], machine = () => new Counter() } = this.#options;
+    const groups = handMadeGroups.map(
+      (group) =>
+        new RaftService({
+          ...ports,
+          server: this.assembled(id).server,
+          id: node.id,
+          advertise: node.advertise,
+          group,
+          storage: this.#getStorage(id, group),
+          settings: { quiesceIdleGroups: true, ...node.settings },
+          transport: ports.dialer!,
+        }),
     );
-    this.#nodes.set(id, await this.during(starting));
+    for (const raft of groups) raft.register('counter', machine());
+    this.#handMade.set(id, groups);
+    await this.during(Promise.all(groups.map((raft) => raft.bootstrap(node.peers))));
+  }
+
+  /** Lists the replicas of all groups on one running node, or on all. */
+  listReplicas(id?: string): readonly RaftService[] {
+    if (id === undefined) return [...this.#nodes.keys()].flatMap((each) => this.listReplicas(each));
+    return [...this.assembled(id).groups.values(), ...(this.#handMade.get(id) ?? [])];
   }
 
   /** Starts a node that joins the running cluster. */
@@ -120,7 +152,7 @@ export class VirtualCluster {
   }
 
   node(id: string, group = 'main'): RaftService {
-    const raft = this.assembled(id).groups.get(group);
+    const raft = this.listReplicas(id).find((each) => each.group === group);
     if (!raft) throw new Error(`${id} does not run group ${group}`);
     return raft;
   }
@@ -152,6 +184,8 @@ export class VirtualCluster {
     const closing = ids.map(async (id) => {
       const node = this.#nodes.get(id);
       this.#nodes.delete(id);
+      const handMade = this.#handMade.get(id);
+      if (handMade) await Promise.all(handMade.map((raft) => raft.close()));
       await node?.close();
     });
     await this.during(Promise.all(closing));
@@ -180,7 +214,10 @@ export class VirtualCluster {
   }
 
   /** Makes a node the leader of the given groups, by default of all. */
-  async leadBy(id: string, groups: Iterable<string> = this.assembled(id).groups.keys()): Promise<void> {
+  async leadBy(
+    id: string,
+    groups: Iterable<string> = this.listReplicas(id).map(({ group }) => group),
+  ): Promise<void> {
     for (const group of groups) {
       const own = this.node(id, group);
       const replicas = [...this.#nodes.keys()].map((other) => this.node(other, group));
@@ -225,13 +262,17 @@ export class VirtualCluster {
   }
 
   #describe(id: string): NodeDescription {
-    const { groups = [], limits, machine = () => new Counter(), machines, rpcLimits } = this.#options;
+    const { groups, limits, machine = () => new Counter(), machines, rpcLimits } = this.#options;
     return {
       id,
       peers: { ...PEERS, [id]: this.address(id) },
       listen: this.address(id),
       machines: { counter: machine(), ...machines?.() },
-      groups: Object.fromEntries(groups.map((name) => [name, { machines: { counter: machine() } }])),
+      ...(groups && {
+        groups: Object.fromEntries(
+          groups.map((name) => [name, () => ({ machines: { counter: machine() } })]),
+        ),
+      }),
       settings: this.settings,
       backup: this.#options.backup?.(id),
       ...(rpcLimits && { limits: rpcLimits(id) }),

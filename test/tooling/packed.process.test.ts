@@ -179,7 +179,11 @@ it.each([
 });
 
 it('one port serves several groups, one of which starts at run time', async () => {
-  expect(await runExample('groups.ts')).toBe('stock: 7\nreturned: 1\nmain, orders, returns\n');
+  expect(await runExample('groups.ts')).toBe('stock: 7\nreturned: 1\nmain, orders, returns-eu\n');
+});
+
+it('a hand-assembled server hosts several groups', async () => {
+  expect(await runExample('own-groups.ts')).toBe('stock: 7\n');
 });
 
 it('a placed group is created at run time', async () => {

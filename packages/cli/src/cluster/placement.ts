@@ -10,11 +10,11 @@ import { withAdmin } from './members.js';
 const POLL_MS = 500;
 const NAMED_GROUPS = 10;
 const SEE_SPLIT = 'Run `decoraft status` to see whether the split has begun: a repetition would split again.';
-const NEXT_STEPS = { Unimplemented: 'Start all nodes with the option `placement`.' };
+const NEXT_STEPS = { Unimplemented: 'Start all nodes with the option `groups` or `placement`.' };
 
 export const createGroupCommand = defineClusterCommand({
   description:
-    'Creates a group that a prefix in `placement.groups` covers. The cluster chooses its nodes. Safe to repeat.',
+    'Creates a group that a prefix in the option `groups` covers. The cluster chooses its nodes. Safe to repeat.',
   define: (command) => command.argument('<name>'),
   nextSteps: NEXT_STEPS,
   run: withAdmin(async (admin, { positionals: [group = ''], report }) => {
@@ -101,5 +101,5 @@ function describeRemaining({ groups }: PlacementOverview, id: string): string {
   );
   const list = `: ${names.join(', ')}${remaining.length > names.length ? ', …' : ''}`;
   if (remaining.every(({ leader }) => leader)) return list;
-  return `${list}; a group without a leader cannot move: start a majority of its nodes, or declare it in placement.groups again`;
+  return `${list}; a group without a leader cannot move: start a majority of its nodes, or declare it in the option groups again`;
 }

@@ -18,7 +18,7 @@ const START_TIMEOUT_MS = 30_000;
 
 export const APP_HELP =
   'The program that calls startNode, in JavaScript or TypeScript. It runs up to that call, and no node ' +
-  'starts. Or a module that exports `machines`, and perhaps `groups` and `membership`. ' +
+  'starts. Or a module that exports `machines`, and perhaps `groups`, `placement` and `membership`. ' +
   `Default: ${DEFAULT_APP}.`;
 
 /** A module runs only once per URL. */

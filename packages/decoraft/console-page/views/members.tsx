@@ -17,7 +17,7 @@ interface Change {
 }
 
 /** Only the new node can request to join, because the group records the identity of its disk. */
-function AddMember({ group: { members, name } }: Pick<ViewProps, 'group'>) {
+function AddMember({ group: { members } }: Pick<ViewProps, 'group'>) {
   const [id, setId] = useState('');
   const [address, setAddress] = useState('');
   const added = { id: id || 'ID', address: address || 'HOST:PORT' };
@@ -27,27 +27,18 @@ function AddMember({ group: { members, name } }: Pick<ViewProps, 'group'>) {
   return (
     <section class="card panel">
       <h2>Add a member</h2>
-      {name === DEFAULT_GROUP ? (
-        <>
-          <div class="split">
-            <label>
-              ID
-              <input onInput={(event) => setId(event.currentTarget.value.trim())} />
-            </label>
-            <label>
-              Address
-              <input
-                placeholder="host:port"
-                onInput={(event) => setAddress(event.currentTarget.value.trim())}
-              />
-            </label>
-          </div>
-          <p>Start a node with an empty data directory, the same secret, and these variables:</p>
-          <pre>{`DECORAFT_ID=${added.id}\nDECORAFT_PEERS=${peers.join()}`}</pre>
-        </>
-      ) : (
-        <pre>{`await node.joinGroup("${name}", ${JSON.stringify(members.map((member) => member.address))}, { machines });`}</pre>
-      )}
+      <div class="split">
+        <label>
+          ID
+          <input onInput={(event) => setId(event.currentTarget.value.trim())} />
+        </label>
+        <label>
+          Address
+          <input placeholder="host:port" onInput={(event) => setAddress(event.currentTarget.value.trim())} />
+        </label>
+      </div>
+      <p>Start a node with an empty data directory, the same secret, and these variables:</p>
+      <pre>{`DECORAFT_ID=${added.id}\nDECORAFT_PEERS=${peers.join()}`}</pre>
       <p class="muted">The node appears above as a learner, and votes when it has caught up.</p>
     </section>
   );
@@ -84,7 +75,11 @@ export function Members({ group, node, service }: ViewProps) {
       >
         This node has not joined the group yet.
       </Table>
-      <AddMember group={group} />
+      {group.name === DEFAULT_GROUP ? (
+        <AddMember group={group} />
+      ) : (
+        <p class="muted">The cluster chooses the nodes of this group, and overrules these actions.</p>
+      )}
       {change && (
         <Dialog
           title={`Member ${change.id} of group ${group.name}`}

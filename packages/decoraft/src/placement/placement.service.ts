@@ -1,9 +1,9 @@
 import { rpc, RpcService } from '../service/index.js';
-import type { LeaderReport, NodeReport, PlacementOverview } from './records.js';
+import type { LeaderReport, NodeLabel, PlacementOverview } from './records.js';
 
 /** Implemented by the placement of a node. */
 export interface PlacementHost {
-  readonly label: NodeReport;
+  readonly label: NodeLabel;
   reportLeaders(): Promise<readonly LeaderReport[]>;
   getOverview(): Promise<PlacementOverview>;
   createGroup(name: string): Promise<boolean>;
@@ -23,7 +23,7 @@ export class PlacementService extends RpcService {
   }
 
   /** The leader of `main` calls this every second, to find the nodes that are up. */
-  @rpc label(): NodeReport {
+  @rpc label(): NodeLabel {
     return this.#host.label;
   }
 

@@ -70,12 +70,6 @@ export interface NodeLabel {
   readonly zone: string;
 }
 
-/** The response of a node to the poll of the leader of `main`. */
-export interface NodeReport extends NodeLabel {
-  /** The groups that it runs outside of placement. No placed group of such a name is founded. */
-  readonly staticGroups: readonly string[];
-}
-
 /** The figures of a group, from its leader. */
 export interface LeaderReport {
   readonly name: string;
@@ -129,7 +123,7 @@ export function selectGroups(groups: readonly GroupOverview[], limit: number): r
     .toSorted((left, right) => left.name.localeCompare(right.name, 'en', { numeric: true }));
 }
 
-/** Returns the value for a group in `placement.groups`: by its name, or else by its longest prefix. */
+/** Returns the value for a group in the option `groups`: by its name, or else by its longest prefix. */
 export function findDeclaration<Value>(
   groups: Readonly<Record<string, Value>>,
   name: string,

@@ -15,31 +15,29 @@ export interface NodeMachines {
   /** The machines of the main group: new instances, by name. */
   readonly machines?: GroupMachines['machines'] | undefined;
   readonly membership?: boolean | undefined;
-  /** The other groups by name. A function also covers groups that the program starts later. */
-  readonly groups?:
-    | Readonly<Record<string, GroupMachines>>
-    | ((name: string) => GroupMachines | undefined)
-    | undefined;
-  /** Placed groups, and their table in the main group. */
-  readonly placement?:
-    | { readonly groups?: Readonly<Record<string, (name: string) => GroupMachines>> | undefined }
-    | undefined;
+  /** The other groups, by name or by a prefix with `*`. Each function returns new machines. */
+  readonly groups?: Readonly<Record<string, (name: string) => GroupMachines>> | undefined;
+  /** Only its presence matters: see {@link hasPlacement}. */
+  readonly placement?: object | undefined;
 }
 
-export function isPlaced({ placement }: NodeMachines, group: string): boolean {
-  if (isChildGroup(group)) return true;
-  return group !== DEFAULT_GROUP && findDeclaration(placement?.groups ?? {}, group) !== undefined;
+/** Whether the main group has the table of the placed groups. */
+export function hasPlacement({ groups, placement }: NodeMachines): boolean {
+  return (groups ?? placement) !== undefined;
 }
 
 /** @throws DecoraftError `InvalidArgument` if the group is unknown. */
 export function findMachines(node: NodeMachines, group: string): GroupMachines {
   if (isChildGroup(group))
     return { machines: selectEntities(findMachines(node, getRootGroup(group)).machines), membership: false };
-  const { groups = {}, machines, membership = false, placement } = node;
-  const findOther = (): GroupMachines | undefined =>
-    findDeclaration(placement?.groups ?? {}, group)?.(group) ??
-    (typeof groups === 'function' ? groups(group) : new Map(Object.entries(groups)).get(group));
-  const table = placement && { [PLACEMENT_NAME]: new PlacementTable() };
+  const { groups = {}, machines, membership = false } = node;
+  const findOther = (): GroupMachines | undefined => {
+    const create = findDeclaration(groups, group);
+    if (create === undefined || typeof create === 'function') return create?.(group);
+    const message = `groups.${group} must be a function, such as () => ({ machines }), got ${typeof create}`;
+    throw new DecoraftError('InvalidArgument', message);
+  };
+  const table = hasPlacement(node) && { [PLACEMENT_NAME]: new PlacementTable() };
   const found =
     group === DEFAULT_GROUP ? machines && { machines: { ...machines, ...table }, membership } : findOther();
   if (found) return { machines: found.machines, membership: found.membership ?? false };

@@ -21,7 +21,6 @@ import {
   beginWithSnapshot,
   durableStorage,
   getGroupDirectory,
-  getPlacedDirectory,
   makeDirectory,
   MIN_SEGMENT_BYTES,
   type ObjectStore,
@@ -29,7 +28,7 @@ import {
 import { assertSplitsFit, listChildren, type ListedChild } from './check-splits.js';
 import { type ChosenHistory, findRelatedHistory } from './choose-history.js';
 import { findStart, locate, type Position } from './history.js';
-import { findMachines, isPlaced, type NodeMachines } from './machines.js';
+import { findMachines, hasPlacement, type NodeMachines } from './machines.js';
 import { countBytes, Replay } from './replay.js';
 import { openSource, select, type Selection, type Source, type SourceOptions } from './sources.js';
 
@@ -119,9 +118,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
         const earlier = groups.findLast(({ group }) => getRootGroup(group) === getRootGroup(chain.group));
         const minIndex = earlier ? earlier.index + INDEX_JUMP : 0;
         const index = Math.max(minIndex, chooseRestoredIndex(sourceIndex, random));
-        const own = isPlaced(options, chain.group)
-          ? `${getPlacedDirectory(temporary)}/${chain.group}`
-          : getGroupDirectory(temporary, chain.group);
+        const own = getGroupDirectory(temporary, chain.group);
         const target = { clusterId, index, directory: own, scratchDirectory: `${temporary}/scratch` };
         const { children, shard, verifiedIndex } = await restoreGroup(position, target, options);
         groups.push({ group: chain.group, sourceIndex, verifiedIndex, timeMs, index });
@@ -209,7 +206,7 @@ async function restoreGroup(
   const { ignoresHashes, onProgress, signal } = options;
   const { group } = chain;
   const start = findStart(chain, index);
-  const hasTable = group === DEFAULT_GROUP && !!options.placement && !!options.machines;
+  const hasTable = group === DEFAULT_GROUP && hasPlacement(options) && !!options.machines;
   if (start.open && start.index === index && !hasTable) {
     const snapshot = await start.open();
     const onRead = (done: number): void =>

@@ -14,10 +14,9 @@ import { decodeMembershipSnapshot, DEFAULT_GROUP } from '../protocol/index.js';
 import { type Entry, type LogReader, toIndex } from '../raft/index.js';
 import { readSnapshotHead } from '../state-machine/index.js';
 import {
+  assertNoStaticGroups,
   getGroupDirectory,
   getPathKind,
-  getPlacedDirectory,
-  listPlacedGroups,
   listStoredGroups,
   type ObjectStore,
   readLog,
@@ -72,15 +71,15 @@ export async function openSource(
   assertLocation('from', from);
   const name = typeof from === 'string' ? from : from.url;
   const isPath = typeof from === 'string' && !isUrl(from);
-  if (isPath) await assertDirectory(name);
-  const placed = isPath ? await listPlacedGroups(name) : [];
-  const stored = isPath ? [...new Set([...(await listStoredGroups(name)), ...placed])] : [];
+  if (isPath) {
+    await assertDirectory(name);
+    await assertNoStaticGroups(name);
+  }
+  const stored = isPath ? await listStoredGroups(name) : [];
   if (stored.length > 0) {
-    const getPath = (group: string): string =>
-      placed.includes(group) ? `${getPlacedDirectory(name)}/${group}` : getGroupDirectory(name, group);
     const readHistories = async (group: string): Promise<GroupHistories> => ({
       group,
-      histories: stored.includes(group) ? [await readDirectory(getPath(group), group)] : [],
+      histories: stored.includes(group) ? [await readDirectory(getGroupDirectory(name, group), group)] : [],
       incomplete: [],
     });
     return { kind: 'directory', name, groups: stored, readHistories };

@@ -108,7 +108,6 @@ export {
   addReflection,
   assembleNode,
   type DecoraftNode,
-  type JoiningGroup,
   type StandardServicesOptions,
 } from './node/assemble-node.js';
 export {
@@ -133,16 +132,10 @@ export {
   type Survivor,
 } from './admin/maintenance.js';
 export { addMonitor, type Monitor, type MonitorOptions } from './monitoring/monitor.js';
-export type {
-  GroupDescription,
-  NodeDescription,
-  NodeOptions,
-  NodePorts,
-  PlacedGroup,
-  PlacementOptions,
-  RaftServiceOptions,
-  ServiceRegistration,
-} from './group/options.js';
+export type { GroupDescription } from './group/node-groups.js';
+export type { NodePorts, RaftServiceOptions } from './group/options.js';
+export type { NodeDescription, NodeOptions, ServiceRegistration } from './node/options.js';
+export type { PlacementOptions } from './placement/node-placement.js';
 export type { Peers, ResolveHost } from './group/peers.js';
 export type { RaftEvents } from './group/raft-events.js';
 export { RaftService } from './group/raft-service.js';

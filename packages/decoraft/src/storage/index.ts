@@ -34,7 +34,7 @@ export type {
   LockState,
   SegmentState,
 } from './inspection/inspect-directory.js';
-export { getGroupDirectory, listPlacedGroups, listStoredGroups, readLog } from './inspection/read-log.js';
+export { assertNoStaticGroups, getGroupDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
 export { prepareScratchFiles } from './scratch-files.js';
 export { isObjectStore, type ObjectStore } from './objects/object-store.js';
 export { type ObjectStoreOptions, openObjectStore } from './objects/open-store.js';

@@ -25,7 +25,7 @@ export interface ReplicaStore {
 /** The metadata file has this name while the other files are deleted. */
 const REMOVED_FILE = 'removed';
 
-/** The part of a data directory that holds placed groups. Separate, because a node deletes directories in it. */
+/** The part of a data directory that holds all groups but `main`. A node deletes directories in it. */
 export function getPlacedDirectory(dataDir: string): string {
   return `${dataDir}/placed`;
 }

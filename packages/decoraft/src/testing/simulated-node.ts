@@ -299,7 +299,8 @@ export class SimulatedNode {
           ...(access && toSecurityOptions(access)),
           ...(join && { join }),
           ...(onDeleting && {
-            placement: { groups: { [PLACED_GROUP]: describePlaced }, replaceAfterMs: REPLACE_AFTER_MS },
+            groups: { [PLACED_GROUP]: describePlaced },
+            placement: { replaceAfterMs: REPLACE_AFTER_MS },
           }),
         },
         {

@@ -2,7 +2,7 @@
 /* eslint-disable */
 import { ServiceClient } from '../../client/index.js';
 import type { PlacementService } from '../placement.service.js';
-import type { LeaderReport, NodeReport, PlacementOverview } from '../records.js';
+import type { LeaderReport, NodeLabel, PlacementOverview } from '../records.js';
 import { TABLE } from './placement-service.table.js';
 
 /**
@@ -16,7 +16,7 @@ export class PlacementServiceClient extends ServiceClient {
    * The leader of `main` calls this every second, to find the nodes that are up.
    * @see {@link PlacementService.label}
    */
-  label(): Promise<NodeReport> {
+  label(): Promise<NodeLabel> {
     return this.unary('label', []);
   }
 

@@ -4,18 +4,18 @@
 /** The operations of `PlacementService` and their types, for its client and for nodes. */
 export const TABLE = `
 service PlacementService
-rpc label(): NodeReport
+rpc label(): NodeLabel
 rpc leaders(): LeaderReport[]
 rpc overview(): PlacementOverview
 rpc createGroup(name: string): boolean
 rpc startSplit(name: string): string[]
 rpc setDraining(node: string, isDraining: boolean): void
-type GroupOverview = { leader: string; diskBytes: number; commandsPerSecond: number; joining: string[];
-  leaving: string[]; name: string; split?: SplitRecord; nodes: string[] }
+type GroupOverview = { leader: string; diskBytes: number; commandsPerSecond: number; split?: SplitRecord;
+  nodes: string[]; name: string; joining: string[]; leaving: string[] }
 type LeaderReport = { name: string; term: number; diskBytes: number; commandsPerSecond: number }
+type NodeLabel = { id: string; zone: string }
 type NodeOverview = { address: string; isUp: boolean; isDraining: boolean; votesInMain: boolean;
   replicas: number; leaders: number; id: string; zone: string }
-type NodeReport = { staticGroups: string[]; id: string; zone: string }
 type PlacementOverview = { nodes: NodeOverview[]; groups: GroupOverview[] }
 type SplitRecord = { parent: string; from: number; to: number; index: number; isDone: boolean }
 `;

@@ -1,15 +1,43 @@
 import { DecoraftError, type Logger, Semaphore, ThrottledLogger } from '../../base/index.js';
+import type { HostSettings } from '../../host/index.js';
 import { Membership, type RelayHeartbeat } from '../../membership/server/index.js';
-import { DEFAULT_GROUP } from '../../protocol/index.js';
+import { DEFAULT_GROUP, type GroupLimits } from '../../protocol/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
+import type { StateMachine } from '../../state-machine/index.js';
 import type { ReplicaStore, Storage } from '../../storage/index.js';
-import { checkGroup } from '../node/check-options.js';
-import type { GroupDescription, NodeDescription, NodePorts, PlacedReplica } from './options.js';
-import { findListedAddress, parsePeers } from './peers.js';
+import type { NodePorts, PlacedReplica, RaftServiceOptions } from './options.js';
 import { RaftService } from './raft-service.js';
 
+/** A Raft group in the option `groups`. Omitted settings, limits and sizes are those of the node. */
+export interface GroupDescription {
+  /** Machines by name; must be the same on all nodes. */
+  readonly machines: Readonly<Record<string, StateMachine>>;
+  /** Keeps a membership in this group, like the node's `membership` option in its main group. */
+  readonly membership?: boolean;
+  /** Overrides settings of the node. `quiesceIdleGroups` is true unless either sets it. */
+  readonly settings?: Partial<HostSettings>;
+  /** See `RaftServiceOptions.groupLimits`. */
+  readonly groupLimits?: Partial<GroupLimits>;
+  /** See `NodeDescription.segmentBytes`. The files of the group grow to this size from 64 KiB. */
+  readonly segmentBytes?: number;
+  /**
+   * Called before each attempt to start a replica on this node, also for the parts of a split. Listen to its
+   * events, or `observe` its machines here. If it throws, the node logs the error and retries.
+   */
+  readonly onReplica?: (raft: RaftService) => void;
+  /**
+   * Called when the group has stopped on this node because its disk failed or its state differs from the
+   * other nodes'. By default, the error is only logged; all other groups continue.
+   */
+  readonly onFatal?: (error: unknown) => void;
+}
+
+/** The options of a node that apply to all its groups. */
+type SharedOptions = Pick<RaftServiceOptions, 'advertise' | 'backup' | 'id' | 'priority'> &
+  Pick<GroupDescription, 'groupLimits' | 'segmentBytes' | 'settings'>;
+
 export interface NodeGroupsOptions {
-  readonly node: NodeDescription;
+  readonly node: SharedOptions;
   readonly ports: NodePorts;
   readonly server: RpcServer;
 }
@@ -43,72 +71,6 @@ export class NodeGroups {
     return this.#groups;
   }
 
-  /** Adds the main group and registers its machines, without starting it. */
-  addMain(): RaftService {
-    const { machines, membership = false, onFatal } = this.#options.node;
-    return this.add(DEFAULT_GROUP, { machines, membership, onFatal });
-  }
-
-  /** Starts the main group. Throws like `RaftService.bootstrap` and `join`. */
-  async enterMain(raft: RaftService): Promise<void> {
-    await startOrJoin(raft, this.#options.node);
-  }
-
-  /**
-   * Starts the additional groups of a new node. An invalid option is an error of the node; any other error
-   * only fails its own group.
-   *
-   * @throws DecoraftError `InvalidArgument`
-   */
-  async startAll(groups: Readonly<Record<string, GroupDescription>>): Promise<void> {
-    await Promise.all(
-      Object.entries(groups).map(async ([name, group]) => {
-        try {
-          await this.start(name, group);
-        } catch (thrown) {
-          const error = DecoraftError.from(thrown);
-          if (error.code === 'InvalidArgument') throw error;
-          const reason = error.message;
-          this.#options.ports.logger.log('error', 'could not start a group', {
-            group: name,
-            reason,
-            err: error,
-          });
-          group.onFatal?.(error);
-        }
-      }),
-    );
-  }
-
-  /** Throws like `DecoraftNode.startGroup`. */
-  async start(name: string, group: GroupDescription): Promise<RaftService> {
-    checkGroup(name, group);
-    const { node } = this.#options;
-    const raft = this.add(name, group);
-    try {
-      const { join = group.peers ? undefined : node.join, peers = node.peers } = group;
-      await startOrJoin(raft, { peers, ...(join && { join }) });
-    } catch (thrown) {
-      // A group that failed before it started is still registered at the server.
-      await this.remove(name, raft);
-      throw DecoraftError.from(thrown);
-    }
-    return raft;
-  }
-
-  /** Throws like `DecoraftNode.stopGroup`. */
-  async stop(name: string): Promise<void> {
-    const raft = this.#groups.get(name);
-    if (!raft) throw new DecoraftError('NotFound', `this node has no group ${JSON.stringify(name)}`);
-    if (name === DEFAULT_GROUP) {
-      throw new DecoraftError(
-        'InvalidArgument',
-        `group ${name} cannot be stopped on its own; close the node`,
-      );
-    }
-    await this.remove(name, raft);
-  }
-
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all([...this.#memberships.keys()].map((name) => this.closeMembership(name)));
@@ -129,34 +91,27 @@ export class NodeGroups {
     await membership?.close();
   }
 
-  /** Adds a group and registers its machines, without starting it. */
+  /** Adds a group and registers its machines, without starting it. All but `main` are `placed`. */
   add(
     name: string,
     group: GroupDescription,
     placed?: PlacedReplica & { readonly store: ReplicaStore; readonly relayHeartbeat: RelayHeartbeat },
   ): RaftService {
     if (this.#isClosed) throw new DecoraftError('Unavailable', 'the node is closed');
-    if (this.#groups.has(name)) {
-      throw new DecoraftError('InvalidArgument', `group ${name} is already running on this node`);
-    }
     const { node, ports, server } = this.#options;
-    const {
-      groupLimits = node.groupLimits,
-      priority = node.priority,
-      segmentBytes = node.segmentBytes,
-    } = group;
+    const { groupLimits = node.groupLimits, segmentBytes = node.segmentBytes } = group;
+    const { advertise, priority } = node;
     const isAdditional = name !== DEFAULT_GROUP;
     // Most additional groups are idle, so they become quiescent by default.
     const settings = { quiesceIdleGroups: isAdditional, ...node.settings, ...group.settings };
     const { clock, dialer, random, soon } = ports;
     const logger = isAdditional ? this.logger : ports.logger;
     const sizes = { startsSmall: isAdditional, ...(segmentBytes === undefined ? {} : { segmentBytes }) };
-    const storage = placed ? placed.store.get(name, sizes) : ports.storage(name, sizes);
     const raft = new RaftService({
       server,
-      storage: isAdditional ? limitOpening(storage, this.#opening) : storage,
+      storage: placed ? limitOpening(placed.store.get(name, sizes), this.#opening) : ports.storage(sizes),
       id: node.id,
-      advertise: node.advertise ?? findListedAddress(parsePeers(group.peers ?? node.peers), node.id),
+      advertise,
       resolveHost: ports.resolveHost,
       group: name,
       backup: node.backup,
@@ -173,6 +128,7 @@ export class NodeGroups {
     try {
       if (group.onFatal) raft.once('failed', group.onFatal);
       for (const [machine, instance] of Object.entries(group.machines)) raft.register(machine, instance);
+      group.onReplica?.(raft);
       if (group.membership) {
         const options = { clock, random, logger, transport: dialer, relay: placed?.relayHeartbeat };
         this.#memberships.set(name, Membership.attach(server, raft, options));
@@ -198,13 +154,4 @@ function limitOpening(storage: Storage, opening: Semaphore): Storage {
     open: (options) => opening.run(() => storage.open(options)),
     prepareScratch: async () => storage.prepareScratch?.(),
   };
-}
-
-async function startOrJoin(
-  raft: RaftService,
-  { join, peers }: Pick<NodeDescription, 'join' | 'peers'>,
-): Promise<void> {
-  if (!join) return raft.bootstrap(peers);
-  const { seeds, ...options } = 'seeds' in join ? join : { seeds: join };
-  return raft.join(seeds, options);
 }

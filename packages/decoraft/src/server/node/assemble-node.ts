@@ -3,7 +3,7 @@ import { DASHBOARD_SERVICE } from '../../dashboard/index.js';
 import { Dashboards } from '../../dashboard/server.js';
 import type { HttpHandlers } from '../../http/index.js';
 import type { PlacementOverview } from '../../placement/index.js';
-import { API_PATH, groupServiceName, isChildGroup } from '../../protocol/index.js';
+import { API_PATH, DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
 import type { Service } from '../../rpc/index.js';
 import { RpcServer } from '../../rpc/server/index.js';
 import {
@@ -14,16 +14,16 @@ import {
   Reflection,
   REFLECTION_SERVICE,
 } from '../../service/standard/index.js';
-import type { JoinOptions } from '../group/join-cluster.js';
 import { NodeGroups, type ServedGroup } from '../group/node-groups.js';
-import type { GroupDescription, NodeDescription, NodePorts, ServiceRegistration } from '../group/options.js';
+import type { NodePorts } from '../group/options.js';
 import { findListedAddress, parsePeers, type Peers } from '../group/peers.js';
 import type { RaftService } from '../group/raft-service.js';
 import { addMonitor, type Monitor } from '../monitoring/monitor.js';
-import { createPlacedError } from '../placement/declarations.js';
+import { Declarations } from '../placement/declarations.js';
 import { NodePlacement } from '../placement/node-placement.js';
 import { checkRoles } from './check-roles.js';
 import { createHttpApi } from './http.js';
+import type { NodeDescription, ServiceRegistration } from './options.js';
 
 /**
  * Registers the services of a node. Throws like `RpcServer.register`.
@@ -106,38 +106,19 @@ function toHealthStatus(isServing: boolean): HealthStatus {
 export interface DecoraftNode {
   /** The main group, `main`, with the machines of the option `machines`. */
   readonly raft: RaftService;
-  /** All groups of this node by name, including `main`, its replicas of placed groups, and failed groups that
-   * have not been stopped. */
+  /**
+   * The replicas on this node by group, including `main` and failed ones. Changes as the cluster places groups:
+   * see `GroupDescription.onReplica`.
+   */
   readonly groups: ReadonlyMap<string, RaftService>;
   /**
-   * Starts an additional group: creates it together with the other nodes that do the same, or resumes it.
-   *
-   * @param name Lowercase letters, digits, dashes and underscores. Also names its directory and service.
-   * @throws DecoraftError `InvalidArgument` if the name is invalid or in use; also like
-   *   `RaftService.bootstrap` and `join`. The group is not started then.
-   */
-  startGroup(name: string, group: GroupDescription): Promise<RaftService>;
-  /**
-   * Starts a group that runs on other nodes, and joins it like `RaftService.join`.
-   *
-   * @param seeds Addresses of members of the group, at least one of which must respond.
-   * @throws DecoraftError Like {@link startGroup}.
-   */
-  joinGroup(name: string, seeds: readonly string[], group: JoiningGroup): Promise<RaftService>;
-  /**
-   * Stops a group: transfers leadership, stops it and releases its disk. This node remains a member and can
-   * start the group again from its directory. To leave permanently, first call `groups.get(name).leave()`.
-   *
-   * @throws DecoraftError `NotFound`; `InvalidArgument` for `main`, which only stops with the node.
-   */
-  stopGroup(name: string): Promise<void>;
-  /**
-   * Creates a group that a prefix in `placement.groups` covers. The cluster chooses its nodes, and starts it
+   * Creates a group that a prefix in the option `groups` covers. The cluster chooses its nodes, and starts it
    * again after restarts. Clients can call it at once through any node; their calls wait until it runs.
    *
+   * @param name Lowercase letters, digits, dashes and underscores. Also names its directory and service.
    * @returns False if the group exists.
    * @throws DecoraftError `InvalidArgument` if no key covers the name; `Unavailable` or `Indeterminate` if
-   *   `main` has no leader for 25 s; `SchemaMismatch` while a node runs without `placement`.
+   *   `main` has no leader for 25 s; `SchemaMismatch` while a node runs without `groups`.
    */
   createGroup(name: string): Promise<boolean>;
   /**
@@ -163,7 +144,7 @@ export interface DecoraftNode {
   /**
    * Lists the nodes and the placed groups. Needs no leader, and waits up to 3 s for nodes that are down.
    *
-   * @throws DecoraftError `InvalidArgument` without the option `placement`.
+   * @throws DecoraftError `InvalidArgument` with neither the option `groups` nor `placement`.
    */
   getPlacement(): Promise<PlacementOverview>;
   readonly server: RpcServer;
@@ -180,11 +161,6 @@ export interface DecoraftNode {
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** A group to join on other nodes. */
-export interface JoiningGroup extends Omit<GroupDescription, 'join' | 'peers'> {
-  readonly joining?: JoinOptions;
-}
-
 const DRAIN_MS = 2_000;
 
 /**
@@ -193,38 +169,31 @@ const DRAIN_MS = 2_000;
  * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use.
  */
 export async function assembleNode(node: NodeDescription, ports: NodePorts): Promise<DecoraftNode> {
-  const storedReplicas = (await ports.replicas?.list()) ?? [];
-  const hidden = storedReplicas.find((name) => Object.hasOwn(node.groups ?? {}, name));
-  if (hidden !== undefined) throw createPlacedError(hidden);
+  const { machines, membership = false, onFatal, placement: placing = node.groups && {} } = node;
+  const declarations = new Declarations(node.groups ?? {}, node);
+  const [stored] = (await ports.replicas?.list()) ?? [];
+  if (stored !== undefined && !placing) {
+    const message = `node ${node.id} has a replica of the group ${stored}; pass the option groups or placement`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
   const server = createServer(node, ports);
-  const groups = new NodeGroups({ node, ports, server });
-  const raft = groups.addMain();
+  const advertise = node.advertise ?? findListedAddress(parsePeers(node.peers), node.id);
+  const groups = new NodeGroups({ node: { ...node, advertise }, ports, server });
+  const raft = groups.add(DEFAULT_GROUP, { machines, membership, onFatal });
   const { clock } = ports;
   const started = createDeferred<void>();
   // The caller receives the reason of a failed start, and no service may be waiting.
   started.promise.catch(() => undefined);
   registerServices(server, node.services ?? {}, started.promise);
   const placement =
-    node.placement && new NodePlacement({ placement: node.placement, main: raft, groups, server, ports });
-  for (const name of Object.keys(node.groups ?? {})) placement?.assertNotPlaced(name);
+    placing && new NodePlacement({ placement: placing, declarations, main: raft, groups, server, ports });
   const listStaying = () => [...groups.all.values()].filter((group) => !placement?.isPassing(group));
-  const listServed = (): readonly ServedGroup[] => {
-    const placed = new Set(placement?.listServed());
-    return [
-      ...[...groups.all.values()].filter((own) => !placed.has(own) && !isChildGroup(own.group)),
-      ...placed,
-    ];
-  };
-  const startGroup = async (name: string, group: GroupDescription): Promise<RaftService> => {
-    placement?.assertNotPlaced(name);
-    if (storedReplicas.includes(name)) throw createPlacedError(name);
-    return groups.start(name, group);
-  };
+  const listServed = (): readonly ServedGroup[] => [raft, ...(placement?.listServed() ?? [])];
   const usePlacement = (): NodePlacement => {
     if (placement) return placement;
     throw new DecoraftError(
       'InvalidArgument',
-      `node ${node.id} places no groups; pass the option placement to all nodes`,
+      `node ${node.id} places no groups; pass the option groups or placement to all nodes`,
     );
   };
   const standard = { server, groups: listStaying, clock };
@@ -253,27 +222,23 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   };
   try {
     await server.listen();
-    await Promise.all([groups.enterMain(raft), groups.startAll(node.groups ?? {})]);
+    await startOrJoin(raft, node);
     await placement?.start();
   } catch (thrown) {
     started.reject(new DecoraftError('Unavailable', `node ${node.id} did not start`));
     await close();
     throw DecoraftError.from(thrown);
   }
-  for (const warning of checkRoles(Object.keys(node.roles ?? {}), server, groups.all.values()))
+  for (const warning of checkRoles(Object.keys(node.roles ?? {}), server, [
+    ...groups.all.values(),
+    ...listServed(),
+  ]))
     ports.logger.log('warn', warning);
   // Release waiting calls after the caller has received the node.
   ports.soon(started.resolve);
   return {
     raft,
     groups: groups.all,
-    startGroup,
-    joinGroup: (name, seeds, { joining, ...group }) =>
-      startGroup(name, { ...group, join: { ...joining, seeds } }),
-    async stopGroup(name) {
-      placement?.assertNotPlaced(name);
-      await groups.stop(name);
-    },
     createGroup: async (name) => usePlacement().createGroup(name),
     splitGroup: async (name) => usePlacement().splitGroup(name),
     setDraining: async (id, isDraining) => usePlacement().setDraining(id, isDraining),
@@ -286,6 +251,12 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
     close,
     [Symbol.asyncDispose]: close,
   };
+}
+
+async function startOrJoin(raft: RaftService, { join, peers }: NodeDescription): Promise<void> {
+  if (!join) return raft.bootstrap(peers);
+  const { seeds, ...options } = 'seeds' in join ? join : { seeds: join };
+  return raft.join(seeds, options);
 }
 
 function createServer(node: NodeDescription, { clock, listener, logger }: NodePorts): RpcServer {

@@ -2,7 +2,7 @@ import { SUBSCRIPTIONS_NAME } from '../../protocol/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import { getHostedOperations, getRoles } from '../../state-machine/index.js';
 import { SubscriptionsMachine } from '../../state-machine/features/named/index.js';
-import type { RaftService } from '../group/raft-service.js';
+import type { ServedGroup } from '../group/node-groups.js';
 
 /**
  * Returns a warning for each key of the option `roles` that has no effect. These are not errors: a group may
@@ -11,9 +11,9 @@ import type { RaftService } from '../group/raft-service.js';
 export function* checkRoles(
   keys: readonly string[],
   server: RpcServer,
-  groups: Iterable<RaftService>,
+  groups: Iterable<ServedGroup>,
 ): Iterable<string> {
-  const machines = new Map([...groups].flatMap((raft) => [...raft.machines]));
+  const machines = new Map([...groups].flatMap((group) => [...group.machines]));
   machines.set(SUBSCRIPTIONS_NAME, new SubscriptionsMachine());
   const services = new Map(server.services().map(({ methods, name }) => [name, methods]));
   const listMethods = (target: string): readonly string[] | undefined => {

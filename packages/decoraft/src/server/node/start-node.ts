@@ -4,32 +4,27 @@ import {
   describeUnfinished,
   getErrorMessageWithoutCode,
   hasCode,
-  type Logger,
   processWorkers,
   SHUTDOWN_TIMEOUT_MS,
   systemClock,
   systemRandom,
 } from '../../base/index.js';
-import { DEFAULT_GROUP } from '../../protocol/index.js';
 import { offerProgram } from '../../replay/index.js';
 import { hasAuthentication } from '../../rpc/server/index.js';
 import {
+  assertNoStaticGroups,
   durableReplicaStore,
   durableStorage,
-  getGroupDirectory,
   getPlacedDirectory,
-  listStoredGroups,
   memoryReplicaStore,
   memoryStorage,
-  type Storage,
 } from '../../storage/index.js';
-import type { NodeOptions, NodePorts, PlacementOptions } from '../group/options.js';
 import { stderrLogger } from '../group/stderr-logger.js';
-import { Declarations } from '../placement/declarations.js';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
 import { addConsole, resolveConsoleMode } from './console.js';
 import { type Placement, readEnvironment, resolvePlacement } from './environment.js';
+import type { NodeOptions } from './options.js';
 import { closeOnSignal } from './signals.js';
 
 const IN_MEMORY = ':memory:';
@@ -41,7 +36,8 @@ const IN_MEMORY = ':memory:';
  * `NODE_ENV=production`, the node needs authentication or `insecure: true`.
  *
  * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use,
- *   `SchemaMismatch` if the stored data does not fit the machines.
+ *   `SchemaMismatch` if the stored data does not fit the machines, `Unimplemented` if it has a format or
+ *   layout that this build cannot read.
  */
 export async function startNode(options: NodeOptions): Promise<DecoraftNode> {
   // The command line runs a program up to here, to replay a backup through its machines.
@@ -90,18 +86,19 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
     );
   }
   const mode = resolveConsoleMode(options);
-  const placement = options.placement && {
+  const placement = (options.placement ?? options.groups) && {
     zone: process.env['DECORAFT_ZONE']?.trim() || undefined,
     ...options.placement,
   };
-  if (placement && dataDir !== IN_MEMORY) await assertNoDataIsHidden(dataDir, placement);
+  if (dataDir !== IN_MEMORY) await assertNoStaticGroups(dataDir);
   const node = await assembleNode(
     { ...description, backup, insecure, monitorToken, onFatal, secret, ...(placement && { placement }) },
     {
       clock: systemClock,
       random: systemRandom,
       logger,
-      storage: dataDir === IN_MEMORY ? () => memoryStorage() : createStorages(dataDir, logger),
+      storage: (sizes) =>
+        dataDir === IN_MEMORY ? memoryStorage() : durableStorage(dataDir, { ...sizes, logger }),
       replicas:
         dataDir === IN_MEMORY
           ? memoryReplicaStore()
@@ -116,17 +113,6 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   return node;
 }
 
-/** A placed group with the name of an existing one would start empty. */
-async function assertNoDataIsHidden(dataDir: string, placement: PlacementOptions): Promise<void> {
-  const declarations = new Declarations(placement);
-  const name = (await listStoredGroups(dataDir)).find(
-    (each) => each !== DEFAULT_GROUP && declarations.covers(each),
-  );
-  if (name === undefined) return;
-  const message = `placement.groups covers ${name}, but ${getGroupDirectory(dataDir, name)} holds a group that is not placed; keep that group in the option groups, or, if it was restored from a placed group, move it to ${getPlacedDirectory(dataDir)}/`;
-  throw new DecoraftError('InvalidArgument', message);
-}
-
 /** In development, stored data that does not fit the code is often not worth a migration. */
 function offerReset(thrown: unknown, dataDir: string): unknown {
   if (!hasCode(thrown, 'SchemaMismatch') || dataDir === IN_MEMORY || process.env['NODE_ENV'] === 'production')
@@ -134,26 +120,6 @@ function offerReset(thrown: unknown, dataDir: string): unknown {
   const reset = `In development, you can start over without the data: stop all nodes, and delete ${dataDir} and the data directories of the other nodes.`;
   const { data } = thrown as DecoraftError;
   return new DecoraftError('SchemaMismatch', `${getErrorMessageWithoutCode(thrown)}\n    ${reset}`, { data });
-}
-
-/** Further groups wait for the lock of the main group, whose directory encloses theirs. */
-function createStorages(dataDir: string, logger: Logger): NodePorts['storage'] {
-  let isLocked = Promise.resolve(false);
-  return (group, sizes) => {
-    const create = (isNested: boolean): Storage =>
-      durableStorage(getGroupDirectory(dataDir, group), { ...sizes, isNested, logger });
-    const storage = create(false);
-    const openMain: Storage['open'] = (owner) => {
-      const opening = storage.open(owner);
-      isLocked = opening.then(
-        () => true,
-        () => false,
-      );
-      return opening;
-    };
-    const openNested: Storage['open'] = async (owner) => create(await isLocked).open(owner);
-    return { ...storage, open: group === DEFAULT_GROUP ? openMain : openNested };
-  };
 }
 
 /**

@@ -25,7 +25,6 @@ export interface CoordinatorOptions {
 
 interface Contact {
   readonly zone: string;
-  readonly staticGroups: readonly string[];
   /** Set while the node does not respond. */
   readonly downSinceMs: number | undefined;
   readonly isDead: boolean;
@@ -46,8 +45,6 @@ export class Coordinator {
   readonly #logger: Logger;
   /** Empty in each new term, so a node is only dead after one leader has missed it for the whole time. */
   #contacts = new Map<string, Contact>();
-  /** The groups for which the log says why they are not founded. */
-  readonly #reported = new Set<string>();
   #moves = new Map<string, Move>();
   #term = 0;
   #nextPollMs = 0;
@@ -89,7 +86,7 @@ export class Coordinator {
     const { members } = view.main;
     const isDue = this.#ports.clock.monotonicMs() >= this.#nextPollMs;
     if (isActive && (isDue || members.some(({ id }) => !this.#contacts.has(id)))) await this.#poll(members);
-    const missing = declarations.names.filter((name) => !view.table.groups.has(name) && this.#mayFound(name));
+    const missing = declarations.names.filter((name) => !view.table.groups.has(name));
     if (missing.length > 0) {
       const table = await view.connectToTable();
       await Promise.all(missing.map((name) => table.create(name)));
@@ -112,31 +109,14 @@ export class Coordinator {
       const label = await (await view.connectToNode(address, POLL_MS)).label().catch(() => undefined);
       if (label?.id === id) return [id, { ...label, downSinceMs: undefined, isDead: false }];
       const known = this.#contacts.get(id);
-      const {
-        downSinceMs = clock.monotonicMs(),
-        isDead: wasDead,
-        staticGroups = [],
-        zone = '',
-      } = known ?? {};
+      const { downSinceMs = clock.monotonicMs(), isDead: wasDead, zone = '' } = known ?? {};
       const isDead = clock.monotonicMs() - downSinceMs >= replaceAfterMs;
       if (isDead && !wasDead)
         logger.log('warn', `node ${id} has been down for ${replaceAfterMs} ms; replacing its replicas`);
-      return [id, { zone, staticGroups, downSinceMs, isDead }];
+      return [id, { zone, downSinceMs, isDead }];
     });
     this.#contacts = new Map(await Promise.all(contacts));
     this.#nextPollMs = clock.monotonicMs() + POLL_MS;
-  }
-
-  /** Logs the reason if not. */
-  #mayFound(name: string): boolean {
-    const [host] = [...this.#contacts].find(([, { staticGroups }]) => staticGroups.includes(name)) ?? [];
-    if (host === undefined) return true;
-    if (!this.#reported.has(name)) {
-      const message = `not founding the placed group ${name}: node ${host} runs a group of that name that is not placed; keep it in the option groups on all nodes, or choose another name`;
-      this.#ports.logger.log('error', message);
-    }
-    this.#reported.add(name);
-    return false;
   }
 
   #describe(id: string): PlannedNode {
@@ -148,11 +128,9 @@ export class Coordinator {
   async #assign(nodes: readonly PlannedNode[], members: readonly GroupMember[]): Promise<void> {
     const { declarations, replicas, view } = this.#options;
     const { table } = view;
-    const groups = [...table.groups.values()].filter(
-      (group) => group.nodes.length > 0 || this.#mayFound(group.name),
-    );
+    const groups = [...table.groups.values()];
     const { stalled, weakened } = this.#reviewMoves(groups, nodes);
-    const input = { table, key: JSON.stringify([nodes, groups.length, stalled.size, [...weakened]]) };
+    const input = { table, key: JSON.stringify([nodes, stalled.size, [...weakened]]) };
     if (table === this.#planned?.table && input.key === this.#planned.key) return;
     // No node could run the others, so their moves would never end.
     const declared = groups.filter(({ name }) => declarations.covers(name));

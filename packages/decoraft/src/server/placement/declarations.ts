@@ -1,39 +1,57 @@
-import { DecoraftError } from '../../base/index.js';
+import { DecoraftError, is, parseOptions } from '../../base/index.js';
+import { resolveSettings } from '../../host/index.js';
+import { MEMBER_REGISTRY_NAME, MemberRegistry } from '../../membership/server/index.js';
 import { findDeclaration } from '../../placement/index.js';
 import {
   assertNotChildGroup,
+  checkGroupLimits,
   checkGroupName,
   DEFAULT_GROUP,
+  DEFAULT_GROUP_LIMITS,
   getRootGroup,
+  groupServiceName,
   isChildGroup,
 } from '../../protocol/index.js';
-import { selectEntities } from '../../state-machine/index.js';
-import type { PlacedGroup, PlacementOptions } from '../group/options.js';
-import { checkPlacedGroup } from '../node/check-options.js';
+import { decodeValue, encodeValue, serviceId } from '../../rpc/index.js';
+import { Replica, selectEntities, type StateMachine } from '../../state-machine/index.js';
+import { MIN_SEGMENT_BYTES } from '../../storage/index.js';
+import type { GroupDescription, ServedGroup } from '../group/node-groups.js';
+
+/** The options that the main group and further groups have in common. */
+export const GROUP_TYPES = {
+  // Registration reports a class in place of an instance with a better error.
+  machines: is.recordOf(is.either('a machine', is.object, is.callback), 'an object of machines by name'),
+  membership: is.boolean,
+  settings: is.object,
+  groupLimits: is.object,
+  segmentBytes: is.integer(MIN_SEGMENT_BYTES),
+  onFatal: is.callback,
+};
+
+const GROUP = is.options<GroupDescription>({ ...GROUP_TYPES, onReplica: is.callback }, ['machines']);
 
 const isPattern = (key: string): boolean => key.endsWith('*');
 
-/** For a group outside of placement that has the name of a placed one. */
-export function createPlacedError(name: string): DecoraftError {
-  const message = `${name} is a placed group, and a second group of that name would not have its data; declare it in placement.groups, or choose another name`;
-  return new DecoraftError('InvalidArgument', message);
-}
+type Groups = Readonly<Record<string, (name: string) => GroupDescription>>;
 
-/** The groups that the option `placement` declares, by name or by prefix, and the children of splits. */
+/** The groups that the option `groups` declares, by name or by prefix, and the children of splits. */
 export class Declarations {
   /** The groups that are declared by name. */
   readonly names: readonly string[];
-  readonly #groups: NonNullable<PlacementOptions['groups']>;
-  readonly #main: PlacedGroup;
+  readonly #groups: Groups;
+  readonly #main: GroupDescription;
+  readonly #served = new Map<string, ServedGroup>();
 
-  /** @throws DecoraftError `InvalidArgument` for an invalid key. */
-  constructor({ groups = {} }: PlacementOptions, main: PlacedGroup = { machines: {} }) {
+  /** @throws DecoraftError `InvalidArgument` for an invalid key, and like {@link check} for each name. */
+  constructor(groups: Groups, main: GroupDescription) {
     const keys = Object.keys(groups);
     this.#groups = groups;
     this.#main = main;
     keys.forEach(assertNotChildGroup);
     this.names = keys.filter((key) => !isPattern(key)).map(checkGroupName);
     for (const pattern of keys.filter(isPattern)) if (pattern !== '*') checkGroupName(pattern.slice(0, -1));
+    for (const name of this.names) this.check(name);
+    assertDistinctIds([DEFAULT_GROUP, ...this.names]);
   }
 
   covers(name: string): boolean {
@@ -46,18 +64,68 @@ export class Declarations {
    *
    * @throws DecoraftError `InvalidArgument` if no key covers the name, or the description is invalid.
    */
-  describe(name: string): PlacedGroup {
+  describe(name: string): GroupDescription {
+    if (name === DEFAULT_GROUP) {
+      const message = `group ${name} is the node's main group; pass its machines in the option machines`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
     if (isChildGroup(name)) {
-      const root = getRootGroup(name) === DEFAULT_GROUP ? this.#main : this.describe(getRootGroup(name));
+      const root =
+        getRootGroup(name) === DEFAULT_GROUP
+          ? { machines: this.#main.machines }
+          : this.describe(getRootGroup(name));
       return { ...root, machines: selectEntities(root.machines), membership: false };
     }
     const create = findDeclaration(this.#groups, checkGroupName(name));
     if (!create) {
-      const message = `no key of placement.groups covers the group ${name}; add '${name}' or a prefix with *, on all nodes`;
+      const message = `no key of the option groups covers ${name}; add '${name}' or a prefix with *, on all nodes`;
       throw new DecoraftError('InvalidArgument', message);
     }
     const group = create(name);
-    checkPlacedGroup(name, group);
+    parseOptions(`group ${name}`, GROUP, group);
     return group;
+  }
+
+  /**
+   * Fails now instead of on the nodes that receive the group.
+   *
+   * @throws DecoraftError `InvalidArgument` for invalid machines, settings or limits, and like {@link describe}.
+   */
+  check(name: string): void {
+    const group = this.describe(name);
+    resolveSettings({ ...this.#main.settings, ...group.settings });
+    checkGroupLimits(group.groupLimits ?? {});
+    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    for (const [machine, instance] of listMachines(group)) replica.register(machine, instance);
+  }
+
+  /** Describes a group that has no replica on this node to its clients. Throws like {@link describe}. */
+  getServed(name: string): ServedGroup {
+    let served = this.#served.get(name);
+    if (!served) {
+      const group = this.describe(name);
+      const limits = { ...DEFAULT_GROUP_LIMITS, ...(group.groupLimits ?? this.#main.groupLimits) };
+      served = { group: name, machines: new Map(listMachines(group)), limits };
+      this.#served.set(name, served);
+    }
+    return served;
+  }
+}
+
+function* listMachines({ machines, membership }: GroupDescription): Iterable<[string, StateMachine]> {
+  yield* Object.entries(machines);
+  if (membership) yield [MEMBER_REGISTRY_NAME, new MemberRegistry()];
+}
+
+/** The table would refuse the second name only after the start. */
+function assertDistinctIds(names: readonly string[]): void {
+  const known = new Map<number, string>();
+  for (const name of names) {
+    const id = serviceId(groupServiceName(name));
+    if (known.has(id)) {
+      const message = `groups ${name} and ${known.get(id)} have the same hash; choose another name`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    known.set(id, name);
   }
 }

@@ -2,25 +2,23 @@ import { DecoraftError, getErrorMessage, sleep, type Timer, withTimeout } from '
 import {
   type GroupOverview,
   type LeaderReport,
-  type NodeReport,
+  type NodeLabel,
   PLACEMENT_NAME,
   type PlacementHost,
   type PlacementOverview,
   PlacementService,
   PlacementTable,
 } from '../../placement/index.js';
-import { DEFAULT_GROUP_LIMITS, type GroupMember, isChildGroup } from '../../protocol/index.js';
-import { decodeValue, encodeValue } from '../../rpc/index.js';
+import { type GroupMember, isChildGroup } from '../../protocol/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
-import { Replica } from '../../state-machine/index.js';
 import type { GroupStatus } from '../group/group-status.js';
 import type { NodeGroups, ServedGroup } from '../group/node-groups.js';
-import type { NodePorts, PlacementOptions } from '../group/options.js';
+import type { NodePorts } from '../group/options.js';
 import type { RaftService } from '../group/raft-service.js';
 import { ClusterView } from './cluster-view.js';
 import { Coordinator } from './coordinator.js';
 import { Courier } from './courier.js';
-import { createPlacedError, Declarations } from './declarations.js';
+import type { Declarations } from './declarations.js';
 import { Mover } from './mover.js';
 import { Replicas } from './replicas.js';
 import { startSplit } from './start-split.js';
@@ -32,7 +30,21 @@ const CHANGE_TIMEOUT_MS = 25_000;
 /** Longer than a restart or a rolling update of one node. */
 const DEFAULT_REPLACE_AFTER_MS = 300_000;
 
+/** How the cluster spreads groups over its nodes. */
+export interface PlacementOptions {
+  /** The number of nodes of each group, if the cluster has that many; 3 by default. */
+  readonly replicas?: 3 | 5;
+  /**
+   * The part of the cluster that may fail together with this node, such as an availability zone. Replicas of
+   * a group go to different zones. `startNode` defaults to `DECORAFT_ZONE`.
+   */
+  readonly zone?: string | undefined;
+  /** Milliseconds after which the replicas of a node that is down are replaced; 300,000 by default. */
+  readonly replaceAfterMs?: number;
+}
+
 export interface NodePlacementOptions {
+  readonly declarations: Declarations;
   readonly placement: PlacementOptions;
   /** Must not have started. */
   readonly main: RaftService;
@@ -58,18 +70,17 @@ export class NodePlacement implements PlacementHost {
   /** The last two samples of each replica, the older one first. */
   readonly #samples = new WeakMap<GroupStatus, readonly Sample[]>();
   readonly #couriers = new WeakMap<GroupStatus, Courier>();
-  readonly #described = new Map<string, ServedGroup>();
   #timer: Timer | undefined;
   #rounds = 0;
 
   /** @throws DecoraftError `InvalidArgument` */
   constructor(options: NodePlacementOptions) {
-    const { groups, main, placement, ports, server } = options;
+    const { declarations, groups, main, placement, ports, server } = options;
     const { replaceAfterMs = DEFAULT_REPLACE_AFTER_MS, replicas = 3 } = placement;
     const { replicas: store } = ports;
-    if (!store) throw new DecoraftError('InvalidArgument', 'the option placement needs the port replicas');
+    if (!store)
+      throw new DecoraftError('InvalidArgument', 'the options groups and placement need the port replicas');
     const table = new PlacementTable();
-    const declarations = new Declarations(placement, { machines: Object.fromEntries(main.machines) });
     const view = new ClusterView({ main, table, server, ports });
     this.#options = options;
     this.#replicaCount = replicas;
@@ -78,14 +89,13 @@ export class NodePlacement implements PlacementHost {
     this.#replicas = new Replicas({ view, groups, server, store, declarations });
     this.#mover = new Mover(view);
     this.#coordinator = new Coordinator({ view, declarations, replicas, replaceAfterMs });
-    for (const name of declarations.names) this.#check(name);
     main.register(PLACEMENT_NAME, table);
     server.register(PLACEMENT_NAME, new PlacementService(this));
   }
 
-  get label(): NodeReport {
+  get label(): NodeLabel {
     const { main, placement } = this.#options;
-    return { id: main.id, zone: placement.zone ?? '', staticGroups: this.#replicas.listStatic() };
+    return { id: main.id, zone: placement.zone ?? '' };
   }
 
   /** Resolves when the replicas on disk run. Call it when `main` has started, or waits for its peers. */
@@ -102,15 +112,6 @@ export class NodePlacement implements PlacementHost {
     await this.#replicas.close();
   }
 
-  /** @throws DecoraftError `InvalidArgument` if the cluster decides where this group runs. */
-  assertNotPlaced(name: string): void {
-    if (name !== this.#view.main.group && this.#declarations.covers(name)) {
-      const message = `placement.groups covers the group ${name}, so the cluster decides where it runs; use createGroup, or another name`;
-      throw new DecoraftError('InvalidArgument', message);
-    }
-    if (this.#view.table.groups.get(name)?.nodes.length) throw createPlacedError(name);
-  }
-
   /** Whether a replica is on its way to or from this node, and so says nothing about its health. */
   isPassing({ group }: RaftService): boolean {
     return this.#replicas.isPassing(group);
@@ -123,14 +124,15 @@ export class NodePlacement implements PlacementHost {
 
   /** Lists the placed groups that clients name, also those on other nodes, in the same order on every node. */
   listServed(): readonly ServedGroup[] {
-    const names = [...this.#view.table.groups.keys()].filter(
+    // The table lacks the declared groups of a new cluster, but their calls can already wait.
+    const names = [...new Set([...this.#view.table.groups.keys(), ...this.#declarations.names])].filter(
       (name) => !isChildGroup(name) && this.#declarations.covers(name),
     );
-    return names.map((name) => this.#options.groups.all.get(name) ?? this.#describe(name));
+    return names.map((name) => this.#options.groups.all.get(name) ?? this.#declarations.getServed(name));
   }
 
   async createGroup(name: string): Promise<boolean> {
-    this.#check(name);
+    this.#declarations.check(name);
     return (await this.#view.connectToTable(CHANGE_TIMEOUT_MS)).create(name);
   }
 
@@ -284,23 +286,5 @@ export class NodePlacement implements PlacementHost {
         ...(this.#samples.get(replica) ?? []).slice(-1),
         this.#takeSample(replica),
       ]);
-  }
-
-  /** Fails now instead of on the nodes that receive the group. */
-  #check(name: string): void {
-    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
-    for (const [machine, instance] of Object.entries(this.#declarations.describe(name).machines))
-      replica.register(machine, instance);
-  }
-
-  #describe(name: string): ServedGroup {
-    let served = this.#described.get(name);
-    if (!served) {
-      const { groupLimits, machines } = this.#declarations.describe(name);
-      const limits = { ...DEFAULT_GROUP_LIMITS, ...groupLimits };
-      served = { group: name, machines: new Map(Object.entries(machines)), limits };
-      this.#described.set(name, served);
-    }
-    return served;
   }
 }

@@ -10,19 +10,18 @@ import {
 } from '../../base/index.js';
 import { bootstrapLog, GroupRelay } from '../../host/index.js';
 import { createHeartbeatRelay, Heartbeats, heartbeatServiceName } from '../../membership/server/index.js';
-import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
+import { groupServiceName } from '../../protocol/index.js';
 import { serviceId } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import type { NodeLog, ReplicaStore } from '../../storage/index.js';
 import { BACKUP_METHOD } from '../backup/backup.js';
 import type { GroupStatus } from '../group/group-status.js';
 import { ClusterJoiner, createStartupContext, type StartupContext } from '../group/join-cluster.js';
-import type { NodeGroups } from '../group/node-groups.js';
-import type { PlacedGroup } from '../group/options.js';
+import type { GroupDescription, NodeGroups } from '../group/node-groups.js';
 import type { RaftService } from '../group/raft-service.js';
 import { bootstrapChild } from './bootstrap-child.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
-import { createPlacedError, type Declarations } from './declarations.js';
+import type { Declarations } from './declarations.js';
 
 const RETRY_MS = 1_000;
 /** A start that keeps failing is a warning after a few seconds, and then once a minute. */
@@ -57,8 +56,6 @@ export class Replicas {
   readonly #entering = new Semaphore(MAX_ENTERING);
   /** New replicas that may be founders, until their group has its first leader. */
   readonly #founding = new Set<string>();
-  /** Static groups that were stopped, because a placed group has their name. */
-  readonly #refused = new Set<string>();
   #seen: TableCopy | undefined;
   /** `done` once the table has been up to date. Until then, an entry that looks new may be an old one. */
   #catchUp: 'due' | 'running' | 'done' = 'due';
@@ -75,15 +72,11 @@ export class Replicas {
 
   /** Must be called regularly. */
   maintain(): void {
-    const { declarations, view } = this.#options;
-    const { main, table } = view;
+    const { main, table } = this.#options.view;
     if (this.#catchUp === 'due' && main.isServing) void this.#catchUpOnce();
     if (table === this.#seen) return;
     this.#seen = table;
     for (const { name, nodes } of table.groups.values()) {
-      if (nodes.length > 0 && this.#isStatic(name)) this.#refuse(name);
-      // A group without nodes may never be founded, because its name is that of a static group.
-      if (this.#refused.has(name) || (nodes.length === 0 && !declarations.covers(name))) continue;
       this.#getRelay(name);
       if (!nodes.includes(main.id) || this.#tasks.has(name)) continue;
       if (this.#catchUp === 'done') this.#founding.add(name);
@@ -103,17 +96,11 @@ export class Replicas {
     return !replica.isVoter && (entry.joining.includes(main.id) || !entry.nodes.includes(main.id));
   }
 
-  /** Lists the additional groups that this node runs outside of placement. */
-  listStatic(): readonly string[] {
-    return [...this.#options.groups.all.keys()].filter((name) => this.#isStatic(name));
-  }
-
-  /** Returns a line for each refused group, and each that counts on a vote which this node cannot cast. */
+  /** Returns a line for each group that counts on a vote which this node cannot cast. */
   findProblems(): readonly string[] {
     const { declarations, view } = this.#options;
     const { id } = view.main;
     return [...view.table.groups.values()].flatMap(({ joining, name, nodes }) => {
-      if (this.#refused.has(name)) return `group ${name}: ${createPlacedError(name).message}`;
       if (!nodes.includes(id) || joining.includes(id) || this.running.get(name)?.isVoter) return [];
       const isNew = this.#founding.has(name) || (this.#catchUp === 'done' && !this.#tasks.has(name));
       // A rolling update that adds or removes a declaration must be able to continue.
@@ -139,20 +126,6 @@ export class Replicas {
     }
   }
 
-  #isStatic(name: string): boolean {
-    return name !== DEFAULT_GROUP && !this.#relays.has(name) && this.#options.groups.all.has(name);
-  }
-
-  /** Stops a static group that started before this node had the table. Its directory stays. */
-  #refuse(name: string): void {
-    if (this.#refused.has(name)) return;
-    const { groups, view } = this.#options;
-    this.#refused.add(name);
-    const fields = { node: view.main.id, group: name, reason: createPlacedError(name).message };
-    groups.logger.log('error', 'stopped a group', fields);
-    groups.stop(name).catch(() => undefined);
-  }
-
   #host(name: string, onResumed: () => void = () => undefined): void {
     const hosting = this.#keepHosting(name, onResumed).finally(() => {
       this.#founding.delete(name);
@@ -166,7 +139,7 @@ export class Replicas {
     const { declarations, groups, store, view } = this.#options;
     const { clock } = view.main.groupStatus.ports;
     for (let failures = 0; !view.closed.aborted; failures++) {
-      let group: PlacedGroup | undefined;
+      let group: GroupDescription | undefined;
       try {
         group = declarations.describe(name);
         if ((await this.#run(name, group, onResumed)) === 'stopped') return;
@@ -191,7 +164,7 @@ export class Replicas {
   }
 
   /** Runs a replica to its end. @returns `unused` if its log is closed and may be deleted. */
-  async #run(name: string, group: PlacedGroup, onResumed: () => void): Promise<'unused' | 'stopped'> {
+  async #run(name: string, group: GroupDescription, onResumed: () => void): Promise<'unused' | 'stopped'> {
     const { groups, view } = this.#options;
     const raft = this.#create(name, group);
     const ended = createDeferred<'unused' | 'stopped'>();
@@ -222,7 +195,7 @@ export class Replicas {
   }
 
   /** Replaces the services of the relay by those of a replica. */
-  #create(name: string, group: PlacedGroup): RaftService {
+  #create(name: string, group: GroupDescription): RaftService {
     const { groups, server, store, view } = this.#options;
     const relay = this.#getRelay(name);
     // A learner may lag for long, or be about to leave.

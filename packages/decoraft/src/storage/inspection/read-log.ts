@@ -54,28 +54,32 @@ async function* readSnapshot(directory: string, position: SnapshotPosition): Asy
 }
 
 const MAIN_GROUP = 'main';
-const GROUPS_DIRECTORY = 'groups';
 
 /** The main group uses the data directory itself. */
 export function getGroupDirectory(directory: string, group: string): string {
-  return group === MAIN_GROUP ? directory : `${directory}/${GROUPS_DIRECTORY}/${group}`;
+  return group === MAIN_GROUP ? directory : `${getPlacedDirectory(directory)}/${group}`;
 }
 
 /** Returns the groups that have a log in a data directory, the main group first. */
 export async function listStoredGroups(directory: string): Promise<readonly string[]> {
   const groups: string[] = [];
-  for (const group of [MAIN_GROUP, ...(await listNames(join(directory, GROUPS_DIRECTORY))).toSorted()])
+  for (const group of [MAIN_GROUP, ...(await listNames(getPlacedDirectory(directory))).toSorted()])
     if ((await listNames(getGroupDirectory(directory, group))).includes(METADATA_FILE)) groups.push(group);
   return groups;
 }
 
-/** Returns the placed groups that have a log in a data directory. */
-export async function listPlacedGroups(directory: string): Promise<readonly string[]> {
-  const groups: string[] = [];
-  for (const group of (await listNames(getPlacedDirectory(directory))).toSorted())
-    if ((await listNames(join(getPlacedDirectory(directory), group))).includes(METADATA_FILE))
-      groups.push(group);
-  return groups;
+/**
+ * Refuses a data directory with a log in `groups/`. A placed group of that name would start empty.
+ *
+ * @throws DecoraftError `Unimplemented`
+ */
+export async function assertNoStaticGroups(directory: string): Promise<void> {
+  for (const group of await listNames(join(directory, 'groups'))) {
+    const path = join(directory, 'groups', group);
+    if (!(await listNames(path)).includes(METADATA_FILE)) continue;
+    const message = `${path} holds a static group, which this build cannot run; nothing was changed. Use the build that wrote it, or move it out of ${directory} to continue without its data`;
+    throw new DecoraftError('Unimplemented', message);
+  }
 }
 
 function listNames(path: string): Promise<readonly string[]> {

@@ -1,0 +1,152 @@
+import type { Logger } from '../../base/index.js';
+import type { HostSettings } from '../../host/index.js';
+import type { GroupLimits } from '../../protocol/index.js';
+import type { RpcLimits, Service } from '../../rpc/index.js';
+import type { SecurityOptions, ServerInterceptor, ServiceOptions } from '../../rpc/server/index.js';
+import type { StateMachine } from '../../state-machine/index.js';
+import type { BackupOptions } from '../backup/continuous-backup.js';
+import type { JoinTarget } from '../group/join-cluster.js';
+import type { GroupDescription } from '../group/node-groups.js';
+import type { Peers } from '../group/peers.js';
+import type { PlacementOptions } from '../placement/node-placement.js';
+
+/** Options of `startNode`. */
+export interface NodeOptions extends Omit<NodeDescription, 'id' | 'peers' | 'onFatal'> {
+  /** Name of this node in its cluster. Default: `DECORAFT_ID`, or the host name. */
+  readonly id?: string;
+  /** See {@link NodeDescription.peers}. Default: `DECORAFT_PEERS`, or a single node at `127.0.0.1:2100`. */
+  readonly peers?: Peers;
+  /**
+   * Whether SIGTERM and SIGINT close the node; true by default. Before that, they stop the queue and cron
+   * workers of this process, and wait for running jobs. The process then exits, unless the program listens
+   * for the signal itself.
+   */
+  readonly handleSignals?: boolean;
+  /**
+   * How long SIGTERM and SIGINT wait for running jobs, in milliseconds; 15,000 by default. Jobs that run
+   * longer are logged, and repeated later. Keep it below the time after which the process is killed.
+   */
+  readonly shutdownTimeoutMs?: number;
+  /**
+   * Data directory; created if missing. The group `x` of `groups` uses the subdirectory `placed/x`.
+   * `':memory:'` stores nothing on disk, for tests. Default: `DECORAFT_DATA`, or `./data/<id>`.
+   */
+  readonly dataDir?: string;
+  /**
+   * Whether to serve the page `/console`. With authentication, it needs a token with the role `admin`.
+   * `'open'` is for development: the node must listen on loopback, and issues that token to every user of
+   * this computer. Default: `DECORAFT_CONSOLE`, or true.
+   */
+  readonly console?: boolean | 'open';
+  readonly logger?: Logger;
+  /**
+   * Called when the node has stopped because its disk failed. By default, the process exits with the error:
+   * without its disk, a node has nothing left to do.
+   */
+  readonly onFatal?: (error: unknown) => void;
+}
+
+/** Describes a node, independent of the environment it runs in. */
+export interface NodeDescription extends SecurityOptions {
+  /** Id of this node in `peers`. */
+  readonly id: string;
+  /**
+   * The nodes of the cluster, including this one. With an empty disk, the node joins their cluster, or
+   * creates it with them. Afterwards, the members stored on disk apply, and the peers only provide addresses.
+   */
+  readonly peers: Peers;
+  /**
+   * Joins a running cluster instead: addresses of members, at least one of which must respond. `peers` then
+   * only needs the address of this node.
+   */
+  readonly join?: JoinTarget;
+  /** Machines of the group `main` by name; must be the same on all nodes. */
+  readonly machines: Readonly<Record<string, StateMachine>>;
+  /**
+   * Keeps a membership in the group, which processes can join and observe. Must be the same on all nodes. See
+   * `Membership`.
+   */
+  readonly membership?: boolean;
+  /**
+   * Further Raft groups, each with its own log, which the cluster spreads over its nodes. Must be the same on
+   * all nodes. A key such as `orders` creates that group. A key such as `tenant-*` covers the groups with that
+   * prefix, which `DecoraftNode.createGroup` creates; the longest prefix applies. A function may be called at
+   * any time, and must return new machines each time. Implies `placement: {}`.
+   */
+  readonly groups?: Readonly<Record<string, (name: string) => GroupDescription>>;
+  /**
+   * How the cluster spreads groups. Without `groups`, it allows splitting the entities of `main`. Set it on all
+   * nodes or on none. With it, `main` keeps three or five voters, and its other members are learners.
+   */
+  readonly placement?: PlacementOptions;
+  /**
+   * Additional RPC services by name, optionally each with its own ID, limits and interceptors. Calls that
+   * arrive before the node has started wait within their deadlines.
+   */
+  readonly services?: Readonly<Record<string, Service | ServiceRegistration>>;
+  /**
+   * Continuously backs up all groups to S3 or a directory. `startNode` also does if `DECORAFT_BACKUP` is set.
+   */
+  readonly backup?: BackupOptions | undefined;
+  /** Whether to serve the health of the node; true by default. See `HealthClient` of `decoraft/client`. */
+  readonly health?: boolean;
+  /**
+   * Whether to serve a list of services and machines with their types; true by default. See
+   * `ReflectionClient` of `decoraft/client`.
+   */
+  readonly reflection?: boolean;
+  /**
+   * Whether the node's port also serves machines and services as JSON over HTTP, below `/api`; false by
+   * default. Tokens, roles and quotas apply as to all other calls. `/api/openapi.json` describes the API.
+   */
+  readonly http?: boolean;
+  /**
+   * Restricts `/metrics` and the reasons of failed probes to requests with
+   * `Authorization: Bearer <monitorToken>`. Any random text other than the secret. `startNode` defaults to
+   * `DECORAFT_MONITOR_TOKEN`; without one, they are public, unless the `Host` of a plain HTTP request is a
+   * public name other than a member's.
+   */
+  readonly monitorToken?: string | undefined;
+  /** Address to listen on, if it differs from the node's address in `peers`. */
+  readonly listen?: string;
+  /**
+   * Address at which other nodes and clients reach this node; by default, from `peers`. May change between
+   * restarts.
+   */
+  readonly advertise?: string;
+  /**
+   * Accepts unencrypted connections from other machines. With a `secret`, clients still need a token.
+   * Without one, also lets the node start in production. `startNode` defaults to `DECORAFT_INSECURE`.
+   */
+  readonly insecure?: boolean;
+  /**
+   * Origins of web pages that may connect, such as `https://app.example.com`; none by default. See
+   * `RpcServerOptions.origins`.
+   */
+  readonly origins?: readonly string[];
+  /** Interceptors for all services, including the machines. See `ServerInterceptor`. */
+  readonly interceptors?: readonly ServerInterceptor[];
+  /** Timing and limits; must be the same on all nodes. */
+  readonly settings?: Partial<HostSettings>;
+  /** Limits of connections and of the server: see `RpcLimits`. */
+  readonly limits?: Partial<RpcLimits>;
+  /** Initial limits of what the group keeps for its clients: see `RaftServiceOptions.groupLimits`. */
+  readonly groupLimits?: Partial<GroupLimits>;
+  /** See `RaftServiceOptions.priority`. */
+  readonly priority?: number;
+  /**
+   * Size of a log file in bytes, for all groups without their own value: at least 4,096, 16 MiB by default. A
+   * log preallocates the current file and, while it writes, the next one. May change between restarts.
+   */
+  readonly segmentBytes?: number;
+  /**
+   * Called when the node has stopped because the disk of its main group failed, or its state differs from the
+   * other nodes'. Failures of `groups` are reported to their own `GroupDescription.onFatal`.
+   */
+  readonly onFatal: (error: unknown) => void;
+}
+
+/** A service with its own ID, limits or interceptors. */
+export interface ServiceRegistration extends Omit<ServiceOptions, 'ready'> {
+  readonly service: Service;
+}
