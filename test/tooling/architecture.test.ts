@@ -121,6 +121,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'features/checks features/named features/space features/split',
   ],
   host: ['common', 'peers', 'snapshots', 'members', 'node', 'duties', 'services'],
+  server: ['backup', 'group', 'placement monitoring admin', 'node'],
   client: ['connection', 'commands', 'reads', 'events'],
   collections: [
     'support',

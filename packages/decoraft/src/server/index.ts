@@ -1,24 +1,25 @@
 /**
  * # Server
  *
- * Assembles a node from the layers below; it contains no protocol logic of its own. In reading order:
+ * Assembles a node from the layers below; it contains no protocol logic of its own. Each folder imports only
+ * those after it:
  *
- * - `start-node.ts` starts a node in this process; `assemble-node.ts` does the same with any clock, disk and
- *   network, as the simulator needs.
- * - `options.ts` defines the options of nodes and groups, `check-options.ts` checks them, and
- *   `environment.ts` and `peers.ts` complete them. `signals.ts` closes nodes on SIGTERM.
- * - `node-groups.ts` manages the Raft groups of a node. `raft-service.ts` is the public API of one group.
- * - `assemble-group.ts` builds a group, `group-status.ts` reports on it, and `hand-over.ts` prepares its stop.
- * - `group-lifecycle.ts` starts and stops a group; `cluster-bootstrap.ts` decides whether it creates or joins
- *   a cluster, and `join-cluster.ts` sends the requests through `leader-client.ts`.
- * - `placement/` runs the groups whose nodes the cluster chooses, from `node-placement.ts`.
- * - `server-links.ts` shares connections, ticks and heartbeats between the groups of a server.
- * - `cluster-admin.ts` inspects and changes a running group from outside.
- * - `monitoring/` serves probes and metrics: `monitor.ts`, `metrics.ts`, `prometheus.ts`. `console.ts` serves
- *   the console.
- * - `continuous-backup.ts` uploads a group to an archive while this node leads.
- * - `backup.ts` serves snapshots, and `take-backup.ts` stores them.
- * - `maintenance.ts` inspects data directories and survives the loss of a majority.
+ * - `node/`: `start-node.ts` starts a node in this process; `assemble-node.ts` does the same with any clock,
+ *   disk and network, as the simulator needs. `options.ts` defines their options.
+ * - `admin/`: `cluster-admin.ts` inspects and changes a running group from outside. `maintenance.ts` inspects
+ *   data directories and survives the loss of a majority.
+ * - `monitoring/`: probes and metrics, from `monitor.ts`.
+ * - `placement/`: runs all groups of a node but `main`, from `node-placement.ts`. `declarations.ts` reads the
+ *   option `groups`, and `replicas.ts` starts and deletes the replicas that the cluster assigns.
+ * - `group/`: `raft-service.ts` is the public API of one group. `assemble-group.ts` builds it,
+ *   `group-lifecycle.ts` starts and stops it, and `group-status.ts` reports on it. `cluster-bootstrap.ts`
+ *   decides whether it creates or joins a cluster. `node-groups.ts` holds the groups of a node, and
+ *   `server-links.ts` shares connections, ticks and heartbeats between them.
+ * - `backup/`: `continuous-backup.ts` uploads a group to an archive while this node leads. `backup.ts` serves
+ *   snapshots, and `take-backup.ts` stores them.
+ *
+ * `startNode` cannot choose the nodes of a group, because two kinds of groups would compete for names. A
+ * hand-assembled server can, with one `RaftService` for each group.
  */
 export type { Logger, LogLevel, Principal, RequestedCall } from '../base/index.js';
 export { CONSOLE_SERVICE } from '../console/index.js';
