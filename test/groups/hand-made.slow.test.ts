@@ -2,12 +2,21 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'decoraft/client';
-import { createFunctionService, durableStorage, RaftService, RpcServer } from 'decoraft/server';
+import {
+  createFunctionService,
+  durableStorage,
+  RaftService,
+  restoreBackup,
+  RpcServer,
+  takeBackup,
+} from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { closeAll, later } from '../support/later.js';
 import { until } from '../support/node-process.js';
+
+const describeGroup = () => ({ machines: { counter: new Counter() } });
 
 let directory: string;
 
@@ -24,8 +33,8 @@ async function listen(id: string) {
   const server = later(new RpcServer({ address: '127.0.0.1:0' }));
   server.register('greeter', createFunctionService({ greet: () => 'hello' }));
   await server.listen();
-  function add(group: string): RaftService {
-    const storage = durableStorage(join(directory, id, group), { segmentBytes: 65_536 });
+  function add(group: string, path = join(directory, id, group)): RaftService {
+    const storage = durableStorage(path, { segmentBytes: 65_536 });
     const raft = later(new RaftService({ server, storage, id, group }));
     raft.register('counter', new Counter());
     return raft;
@@ -62,6 +71,28 @@ describe('the groups of hand-assembled servers', () => {
     await onC.leave();
     await expect.poll(() => onB.members.map(({ id }) => id)).toEqual(['a', 'b']);
     expect([await orders.current(), await main.add(10)]).toEqual([2, 20]);
+  });
+
+  it('continue from a restored backup', async () => {
+    const { add, address } = await listen('a');
+    const groups = ['main', 'orders'];
+    async function addToAll(): Promise<readonly number[]> {
+      await using cluster = await connect([address]);
+      return await Promise.all(
+        groups.map((group, at) => new CounterClient(cluster.group(group), 'counter').add(at + 1)),
+      );
+    }
+    const old = groups.map((group) => add(group));
+    for (const raft of old) await raft.bootstrap({ a: address });
+    await addToAll();
+    const [from, restored] = [join(directory, 'backup'), join(directory, 'restored')];
+    await takeBackup({ from: [address], groups, to: from });
+    for (const raft of old) await raft.close();
+    const code = { ...describeGroup(), groups: { orders: describeGroup } };
+    await restoreBackup({ from, directory: restored, id: 'a', address, ...code });
+    await add('main', restored).start();
+    await add('orders', join(restored, 'placed', 'orders')).start();
+    expect(await addToAll()).toEqual([2, 4]);
   });
 
   it('release their directory and name at once if closed while starting or joining', async () => {
