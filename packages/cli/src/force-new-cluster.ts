@@ -1,3 +1,5 @@
+import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
+import { assertNoStaticGroups, getGroupDirectory, listStoredGroups } from 'decoraft/internal/storage';
 import {
   durableStorage,
   type ForcedClusterPlan,
@@ -56,10 +58,21 @@ async function run(
   const path = resolve(terminal.cwd, directory);
   if (!existsSync(join(path, METADATA_FILE)))
     throw new Error(`${directory} is not the data directory of a node`);
+  await assertNoStaticGroups(path);
   const survivor = { id, storage: durableStorage(path) };
   if (token === undefined) explain(await planForcedCluster(survivor), { address, directory }, terminal);
   else await force(survivor, { address, token }, terminal);
+  warnOfGroups(await listStoredGroups(path), directory, terminal);
   return EXIT.done;
+}
+
+function warnOfGroups(stored: readonly string[], directory: string, { print }: Terminal): void {
+  const groups = stored.filter((group) => group !== DEFAULT_GROUP);
+  if (groups.length === 0) return;
+  print('');
+  print('This covers only the group main. Before you start the node, repeat both steps with:');
+  for (const group of groups) print(`  ${getGroupDirectory(directory, group)}`);
+  print('  !! Any further group exists only on other nodes. Keep their disks until you have recovered it.');
 }
 
 function explain(

@@ -1,6 +1,7 @@
 import { noopLogger } from 'decoraft/internal/base';
 import { connect } from 'decoraft/internal/client';
 import { type DecoraftNode, startNode } from 'decoraft/internal/server';
+import { cpSync, renameSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { LedgerClient } from '../src/self-test/ledger.js';
 import { SELF_TEST } from '../src/self-test/self-test.js';
@@ -81,6 +82,17 @@ describe('decoraft force-new-cluster', () => {
     expect(await ledger.set('second', 'key', 'alone')).toBe('kept');
     expect((await client.info()).members).toEqual([{ id: 'a', address, role: 'leader' }]);
     await client.close();
+  });
+
+  test('names the directories of further groups, and refuses a static group', async () => {
+    const workspace = new Workspace();
+    const address = await findFreeAddress();
+    await (await startNodeWithLedger(workspace, 'a', { a: address })).close();
+    cpSync(workspace.path('a/metadata'), workspace.path('a/placed/orders/metadata'));
+    const args = ['force-new-cluster', 'a', '--id', 'a', '--address', address];
+    expect((await workspace.run(...args)).output).toContain('repeat both steps with:\n  a/placed/orders\n');
+    renameSync(workspace.path('a/placed'), workspace.path('a/groups'));
+    expect((await workspace.run(...args)).errors).toContain('holds a static group');
   });
 
   test('is refused while the node runs or if --id is another node', async () => {
