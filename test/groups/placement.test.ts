@@ -8,7 +8,7 @@ import {
   type PlacementOverview,
   planForcedCluster,
 } from 'decoraft/server';
-import { afterEach, describe, expect, it } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
@@ -164,6 +164,24 @@ describe('placed groups', () => {
     expect(await add(first)).toBe(2);
     expect(cluster.node(first).leader).toBeUndefined();
     await start('abcde'.replace(first, '').replace(second, ''));
+  });
+
+  it('are deleted after a restart, if the node stopped between their departure and their deletion', async () => {
+    await createCluster('abcd');
+    const [drained = ''] = (await settle()).groups[0]!.nodes;
+    const store = cluster.replicaStores.get(drained)!;
+    const remove = vi.spyOn(store, 'remove').mockResolvedValue();
+    await cluster.during(cluster.assembled('a').setDraining(drained, true));
+    await cluster.until('the deletion is due', () => remove.mock.calls.length > 0);
+    // The restart must not pass through an earlier table, which lists the replica.
+    await cluster.during(cluster.node(drained).takeSnapshot());
+    await cluster.stopNode(drained);
+    remove.mockRestore();
+    expect(await store.list()).toEqual(['orders']);
+
+    await start(drained);
+    await cluster.pass(5_000, 50);
+    expect(await store.list()).toEqual([]);
   });
 
   it('replace the replicas of a node that stays dead, and of one that lost its disk', async () => {

@@ -4,6 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const CLIENTS: readonly Mutation[] = [
   {
     name: 'replies are not cached for retries',
+    test: 'packages/decoraft/test/state-machine/sessions.test.ts',
     point: 'C39',
     theme: 'everything',
     file: 'packages/decoraft/src/state-machine/replica/sessions.ts',
@@ -12,6 +13,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'replies are discarded before the client acknowledges them',
+    test: 'packages/decoraft/test/state-machine/sessions.test.ts',
     point: 'C39',
     theme: 'everything',
     file: 'packages/decoraft/src/state-machine/replica/sessions.ts',
@@ -20,6 +22,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'a retry receives the reply to another command',
+    test: 'packages/decoraft/test/state-machine/sessions.test.ts',
     point: 'C39',
     theme: 'everything',
     file: 'packages/decoraft/src/state-machine/replica/sessions.ts',
@@ -29,6 +32,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'a client retries with a new sequence number',
+    test: 'packages/decoraft/test/client/command-pipeline.test.ts',
     point: 'C39',
     theme: 'everything',
     file: 'packages/decoraft/src/client/commands/command-pipeline.ts',
@@ -37,6 +41,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'a command with a lost reply is reported as not executed',
+    test: 'packages/decoraft/test/client/command-pipeline.test.ts',
     point: 'C39',
     theme: 'hasty',
     file: 'packages/decoraft/src/client/commands/command-pipeline.ts',
@@ -45,6 +50,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'error replies are not cached for retries',
+    test: 'packages/decoraft/test/state-machine/sessions.test.ts',
     point: 'C39',
     theme: 'retries',
     file: 'packages/decoraft/src/state-machine/replica/sessions.ts',
@@ -53,6 +59,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'sessions expire by the wall clock',
+    test: 'test/sessions/session-expiry.test.ts',
     point: 'C40',
     theme: 'snapshots',
     file: 'packages/decoraft/src/host/duties/session-keeper.ts',
@@ -61,6 +68,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'log time goes backwards under a new leader',
+    test: 'packages/decoraft/test/state-machine/replica.test.ts',
     point: 'C40',
     theme: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
@@ -69,6 +77,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'an event stream skips its first event',
+    test: 'test/events/events.test.ts',
     point: 'C41',
     theme: 'everything',
     file: 'packages/decoraft/src/host/node/event-delivery.ts',
@@ -77,6 +86,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'an acknowledgement discards one event too many',
+    test: 'packages/decoraft/test/state-machine/topic.test.ts',
     point: 'C41',
     theme: 'everything',
     file: 'packages/decoraft/src/state-machine/replica/events/topic.ts',
@@ -85,6 +95,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'all events of a command have the same position',
+    test: 'packages/decoraft/test/state-machine/replica.test.ts',
     point: 'C41',
     theme: 'everything',
     file: 'packages/decoraft/src/state-machine/replica/calls/run-command.ts',
@@ -93,6 +104,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'subscribers are not notified of new events',
+    test: 'test/events/events.test.ts',
     point: 'C41',
     theme: 'events',
     file: 'packages/decoraft/src/host/node/apply-loop.ts',
@@ -101,6 +113,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'an event above the message limit of its subscriber is sent in one piece',
+    test: 'test/commands/message-limits.test.ts',
     point: 'C41',
     theme: 'limits',
     file: 'packages/decoraft/src/host/node/event-delivery.ts',

@@ -4,6 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const DETERMINISM: readonly Mutation[] = [
   {
     name: 'each replica seeds the random numbers of a command itself',
+    test: 'packages/decoraft/test/state-machine/context.test.ts',
     point: 'C48',
     theme: 'everything',
     file: 'packages/decoraft/src/state-machine/replica/calls/running-command.ts',
@@ -12,6 +13,7 @@ export const DETERMINISM: readonly Mutation[] = [
   },
   {
     name: 'a command reads the local clock of its replica',
+    test: 'packages/decoraft/test/state-machine/context.test.ts',
     point: 'C48',
     theme: 'everything',
     file: 'packages/decoraft/src/state-machine/replica/calls/running-command.ts',
@@ -20,6 +22,7 @@ export const DETERMINISM: readonly Mutation[] = [
   },
   {
     name: 'an entry is applied twice after a restart',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
     point: 'C46',
     theme: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',

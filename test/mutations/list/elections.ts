@@ -4,6 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const ELECTIONS: readonly Mutation[] = [
   {
     name: 'a vote is not persisted',
+    test: 'packages/decoraft/test/raft/election.test.ts',
     point: 'C1',
     theme: 'disks',
     file: 'packages/decoraft/src/raft/outbox.ts',
@@ -12,6 +13,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'the term is lost on restart',
+    test: 'packages/decoraft/test/raft/election.test.ts',
     point: 'C1',
     theme: 'everything',
     file: 'packages/decoraft/src/raft/state.ts',
@@ -29,6 +31,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'stepping down in the same term clears the vote',
+    test: 'packages/decoraft/test/raft/election.test.ts',
     point: 'C2',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/roles.ts',
@@ -37,6 +40,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a node votes for several candidates in one term',
+    test: 'packages/decoraft/test/raft/election.test.ts',
     point: 'C2',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/election.ts',
@@ -45,6 +49,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'logs are compared by length only',
+    test: 'packages/decoraft/test/raft/election.test.ts',
     point: 'C3',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/log.ts',
@@ -53,6 +58,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'logs are compared by term only',
+    test: 'packages/decoraft/test/raft/election.test.ts',
     point: 'C3',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/log.ts',
@@ -61,6 +67,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a duplicate vote counts twice',
+    test: 'packages/decoraft/test/raft/election.test.ts',
     point: 'C4',
     theme: 'storms',
     file: 'packages/decoraft/src/raft/tracker.ts',
@@ -70,6 +77,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a pre-vote request advances the term of its receiver',
+    test: 'packages/decoraft/test/raft/election.test.ts',
     point: 'C5',
     theme: 'storms',
     file: 'packages/decoraft/src/raft/terms.ts',
@@ -79,6 +87,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a stale leader receives no response',
+    test: 'packages/decoraft/test/raft/election.test.ts',
     point: 'C5',
     theme: 'stuck',
     file: 'packages/decoraft/src/raft/terms.ts',
@@ -87,6 +96,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a follower with a live leader grants votes',
+    test: 'packages/decoraft/test/raft/election.test.ts',
     point: 'C6',
     theme: 'quiet',
     file: 'packages/decoraft/src/raft/terms.ts',
@@ -95,6 +105,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'one follower that is refused by its leader unseats it',
+    test: 'packages/decoraft/test/raft/failover.test.ts',
     point: 'C6',
     theme: 'failovers',
     file: 'packages/decoraft/src/raft/failover.ts',
@@ -103,6 +114,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a vote request is dropped while its connection opens',
+    test: 'packages/decoraft/test/host/peers.test.ts',
     point: 'C10',
     theme: 'maintenance',
     file: 'packages/decoraft/src/host/peers/peers.ts',
@@ -115,7 +127,7 @@ export const ELECTIONS: readonly Mutation[] = [
     title: 'also ends on a server that may not campaign',
     point: 'C8',
     file: 'packages/decoraft/src/raft/election.ts',
-    find: ' + delay || !isPromotable(state)) return;',
-    replace: ' + delay) return;',
+    find: 'isVoter(state.id))\n    state.leader = NO_NODE;',
+    replace: 'isVoter(state.id)) state.electionElapsed = 0;',
   },
 ];

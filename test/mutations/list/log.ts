@@ -4,6 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const LOG: readonly Mutation[] = [
   {
     name: 'a leader commits entries of earlier terms by counting replicas',
+    test: 'packages/decoraft/test/raft/replication.test.ts',
     point: 'C11',
     theme: 'disks',
     file: 'packages/decoraft/src/raft/replication.ts',
@@ -12,6 +13,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'an append truncates without a conflict',
+    test: 'packages/decoraft/test/raft/log.test.ts',
     point: 'C12',
     theme: 'storms',
     file: 'packages/decoraft/src/raft/log.ts',
@@ -20,6 +22,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'an append is accepted without checking the previous term',
+    test: 'packages/decoraft/test/raft/replication.test.ts',
     point: 'C12',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/follower.ts',
@@ -28,6 +31,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'a heartbeat commits beyond the match index',
+    test: 'packages/decoraft/test/raft/replication.test.ts',
     point: 'C13',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/heartbeat.ts',
@@ -36,6 +40,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'a follower commits before it has compared logs',
+    test: 'packages/decoraft/test/raft/replication.test.ts',
     point: 'C13',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/follower.ts',
@@ -45,6 +50,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'the quorum size is one too small',
+    test: 'packages/decoraft/test/raft/quorum.test.ts',
     point: 'C14',
     theme: 'everything',
     file: 'packages/decoraft/src/raft/quorum.ts',
@@ -53,6 +59,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'two of four voters form a quorum',
+    test: 'packages/decoraft/test/raft/quorum.test.ts',
     point: 'C14',
     theme: 'members',
     file: 'packages/decoraft/src/raft/quorum.ts',
@@ -61,6 +68,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'the commit index is computed from unsorted match indexes',
+    test: 'packages/decoraft/test/raft/quorum.test.ts',
     point: 'C14',
     theme: 'everything',
     file: 'packages/decoraft/src/raft/quorum.ts',
@@ -69,6 +77,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'an acknowledgement of replaced entries counts for the new ones',
+    test: 'packages/decoraft/test/raft/log.test.ts',
     point: 'C15',
     theme: 'hasty',
     file: 'packages/decoraft/src/raft/log.ts',
@@ -86,6 +95,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'a leader counts itself before its own flush',
+    test: 'packages/decoraft/test/raft/replication.test.ts',
     point: 'C17',
     theme: 'disks',
     file: 'packages/decoraft/src/raft/replication.ts',
@@ -94,6 +104,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'a lost append is never resent',
+    test: 'packages/decoraft/test/raft/replication.test.ts',
     point: 'C19',
     theme: 'storms',
     file: 'packages/decoraft/src/raft/heartbeat.ts',
@@ -102,6 +113,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'the leader probes the same index again after a conflict',
+    test: 'packages/decoraft/test/raft/replication.test.ts',
     point: 'C20',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/progress.ts',
@@ -110,6 +122,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'a rejected append counts as acknowledged',
+    test: 'packages/decoraft/test/raft/replication.test.ts',
     point: 'C20',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/replication.ts',
@@ -118,6 +131,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'an entry above the message limit of a follower is sent in one piece',
+    test: 'test/commands/message-limits.test.ts',
     point: 'C19',
     theme: 'limits',
     file: 'packages/decoraft/src/host/peers/large-appends.ts',

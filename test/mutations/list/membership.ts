@@ -4,6 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const MEMBERSHIP: readonly Mutation[] = [
   {
     name: 'a new leader accepts a configuration change before its first commit',
+    test: 'packages/decoraft/test/raft/membership.test.ts',
     point: 'C21',
     theme: 'members',
     file: 'packages/decoraft/src/raft/roles.ts',
@@ -12,6 +13,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'two configuration changes are pending at once',
+    test: 'packages/decoraft/test/raft/membership.test.ts',
     point: 'C22',
     theme: 'members',
     file: 'packages/decoraft/src/raft/configuration.ts',
@@ -20,6 +22,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'the leader never leaves the joint configuration',
+    test: 'packages/decoraft/test/raft/membership.test.ts',
     point: 'C23',
     theme: 'members',
     file: 'packages/decoraft/src/raft/configuration.ts',
@@ -28,6 +31,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a joint election ignores the outgoing voters',
+    test: 'packages/decoraft/test/raft/quorum.test.ts',
     point: 'C23',
     theme: 'replacements',
     file: 'packages/decoraft/src/raft/quorum.ts',
@@ -36,6 +40,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a joint commit ignores the outgoing voters',
+    test: 'packages/decoraft/test/raft/quorum.test.ts',
     point: 'C23',
     theme: 'replacements',
     file: 'packages/decoraft/src/raft/quorum.ts',
@@ -44,6 +49,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a removed leader does not step down',
+    test: 'packages/decoraft/test/raft/membership.test.ts',
     point: 'C24',
     theme: 'members',
     file: 'packages/decoraft/src/raft/configuration.ts',
@@ -58,6 +64,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a snapshot has no configuration',
+    test: 'packages/decoraft/test/host/group-state.test.ts',
     point: 'C25',
     theme: 'snapshots',
     file: 'packages/decoraft/src/host/common/group-state.ts',
@@ -66,6 +73,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'an installed snapshot does not change the configuration',
+    test: 'packages/decoraft/test/raft/snapshots.test.ts',
     point: 'C25',
     theme: 'members',
     file: 'packages/decoraft/src/raft/follower.ts',
@@ -74,6 +82,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'the configuration is not restored from the snapshot',
+    test: 'packages/decoraft/test/host/group-state.test.ts',
     point: 'C25',
     theme: 'snapshots',
     file: 'packages/decoraft/src/host/common/group-state.ts',
@@ -82,6 +91,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'addresses are left out of the snapshot',
+    test: 'packages/decoraft/test/host/group-state.test.ts',
     point: 'C25',
     theme: 'members',
     file: 'packages/decoraft/src/host/common/group-state.ts',
@@ -90,6 +100,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a node that lost its disk is readmitted',
+    test: 'packages/decoraft/test/host/bootstrap.decision.test.ts',
     point: 'C45',
     theme: 'members',
     file: 'packages/decoraft/src/host/members/bootstrap.ts',
@@ -98,6 +109,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'the leader leaves the joint configuration during a transfer',
+    test: 'packages/decoraft/test/raft/membership.test.ts',
     point: 'C23',
     theme: 'maintenance',
     file: 'packages/decoraft/src/raft/configuration.ts',

@@ -12,6 +12,7 @@ export const PLACEMENT: readonly Mutation[] = [
   },
   {
     name: 'a voter loses its vote before its successor has caught up',
+    test: 'packages/decoraft/test/placement/steps.test.ts',
     point: 'C26',
     theme: 'moves',
     file: 'packages/decoraft/src/placement/steps.ts',
@@ -30,6 +31,7 @@ export const PLACEMENT: readonly Mutation[] = [
   },
   {
     name: 'the planner never replaces a dead node',
+    test: 'packages/decoraft/test/placement/planner.test.ts',
     point: 'C26',
     theme: 'moves',
     file: 'packages/decoraft/src/placement/planner.ts',
@@ -39,7 +41,7 @@ export const PLACEMENT: readonly Mutation[] = [
   {
     name: 'a restarted node only resumes the replicas that the table lists',
     test: 'test/groups/placement.test.ts',
-    title: 'resume after a restart, and serve while main has no leader',
+    title: 'are deleted after a restart, if the node stopped between their departure and their deletion',
     point: 'C27',
     file: 'packages/decoraft/src/server/placement/replicas.ts',
     find: '    const names = await this.#options.store.list();\n',

@@ -4,6 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const READS: readonly Mutation[] = [
   {
     name: 'a read is served without confirmation by a quorum',
+    test: 'packages/decoraft/test/raft/reads.test.ts',
     point: 'C35',
     theme: 'reads',
     file: 'packages/decoraft/src/raft/reads.ts',
@@ -12,6 +13,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'a read begins before the first commit of the term',
+    test: 'packages/decoraft/test/raft/reads.test.ts',
     point: 'C35',
     theme: 'tied',
     file: 'packages/decoraft/src/raft/reads.ts',
@@ -21,6 +23,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'a session read ignores the last index that its client saw',
+    test: 'test/reads/reads.test.ts',
     point: 'C36',
     theme: 'elections',
     file: 'packages/decoraft/src/host/services/query-service.ts',
@@ -29,6 +32,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'a read does not wait until its index is applied',
+    test: 'packages/decoraft/test/host/linearizable-reads.test.ts',
     point: 'C36',
     theme: 'tied',
     file: 'packages/decoraft/src/host/node/linearizable-reads.ts',
@@ -37,6 +41,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'a lease lasts two election timeouts',
+    test: 'packages/decoraft/test/raft/lease.test.ts',
     point: 'C37',
     theme: 'leases',
     file: 'packages/decoraft/src/raft/lease.ts',
@@ -45,6 +50,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'a lease is renewed without confirmation by a quorum',
+    test: 'packages/decoraft/test/raft/lease.test.ts',
     point: 'C37',
     theme: 'leases',
     file: 'packages/decoraft/src/raft/lease.ts',
@@ -53,6 +59,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'followers that are refused by their leader disregard its lease',
+    test: 'packages/decoraft/test/raft/failover.test.ts',
     point: 'C37',
     theme: 'firewalls',
     file: 'packages/decoraft/src/raft/failover.ts',
@@ -61,6 +68,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'a lease stays valid during a leadership transfer',
+    test: 'packages/decoraft/test/raft/lease.test.ts',
     point: 'C38',
     theme: 'leases',
     file: 'packages/decoraft/src/raft/lease.ts',

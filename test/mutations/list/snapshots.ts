@@ -4,6 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const SNAPSHOTS: readonly Mutation[] = [
   {
     name: 'installing a snapshot keeps conflicting entries',
+    test: 'packages/decoraft/test/storage/contract.test.ts',
     point: 'C29',
     theme: 'snapshots',
     file: 'packages/decoraft/src/storage/log/log-change.ts',
@@ -12,6 +13,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'the index of a snapshot is one too high',
+    test: 'packages/decoraft/test/host/group-state.test.ts',
     point: 'C28',
     theme: 'snapshots',
     file: 'packages/decoraft/src/host/common/group-state.ts',
@@ -20,6 +22,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'a received snapshot is not installed in the machines',
+    test: 'packages/decoraft/test/host/apply-loop.test.ts',
     point: 'C30',
     theme: 'snapshots',
     file: 'packages/decoraft/src/host/node/apply-loop.ts',
@@ -28,6 +31,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'an older snapshot is installed',
+    test: 'packages/decoraft/test/raft/snapshots.test.ts',
     point: 'C31',
     theme: 'hasty',
     file: 'packages/decoraft/src/raft/follower.ts',
@@ -38,6 +42,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'sessions are left out of the snapshot',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
     point: 'C32',
     theme: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
@@ -46,6 +51,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'cached replies are left out of the snapshot',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
     point: 'C32',
     theme: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
@@ -54,6 +60,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'subscriptions are not restored',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
     point: 'C32',
     theme: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
@@ -62,6 +69,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'log time is not restored',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
     point: 'C32',
     theme: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
@@ -70,6 +78,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'machines are not restored',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
     point: 'C32',
     theme: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
@@ -78,6 +87,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'pending events are left out of the snapshot',
+    test: 'packages/decoraft/test/state-machine/replica-snapshot.test.ts',
     point: 'C32',
     theme: 'events',
     file: 'packages/decoraft/src/state-machine/replica/events/subscriptions.ts',

@@ -6,6 +6,7 @@ const SHARD = 'packages/decoraft/src/state-machine/features/split';
 export const SPLITS: readonly Mutation[] = [
   {
     name: 'an entity that changes during the copy is not sent again',
+    test: 'test/split/attacks.test.ts',
     point: 'C39',
     theme: 'hand-overs',
     file: 'packages/decoraft/src/state-machine/features/entities/entity-store.ts',
@@ -14,6 +15,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the parent serves a key that has moved',
+    test: 'test/split/attacks.test.ts',
     point: 'C39',
     theme: 'hand-overs',
     file: `${SHARD}/shard.ts`,
@@ -54,6 +56,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the log of the child starts below the index of its parent',
+    test: 'test/split/attacks.test.ts',
     point: 'C41',
     theme: 'hand-overs',
     file: 'packages/decoraft/src/placement/splits.ts',
@@ -70,6 +73,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'subscriptions do not move to the child',
+    test: 'test/split/attacks.test.ts',
     point: 'C41',
     theme: 'hand-overs',
     file: `${SHARD}/split.ts`,
@@ -78,6 +82,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the parent accepts a subscription to a key that has moved',
+    test: 'test/split/subscribe.test.ts',
     point: 'C41',
     theme: 'hand-overs',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',

@@ -4,6 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const STORAGE: readonly Mutation[] = [
   {
     name: 'an append is acknowledged without a flush',
+    test: 'packages/decoraft/test/storage/crash.test.ts',
     point: 'C43',
     theme: 'disks',
     file: 'packages/decoraft/src/storage/disk.ts',
@@ -12,6 +13,7 @@ export const STORAGE: readonly Mutation[] = [
   },
   {
     name: 'a failed flush is ignored',
+    test: 'packages/decoraft/test/storage/disk-failure.test.ts',
     point: 'C43',
     theme: 'disks',
     file: 'packages/decoraft/src/storage/disk.ts',
@@ -20,6 +22,7 @@ export const STORAGE: readonly Mutation[] = [
   },
   {
     name: 'a failed flush is retried',
+    test: 'packages/decoraft/test/storage/disk-failure.test.ts',
     point: 'C43',
     theme: 'disks',
     file: 'packages/decoraft/src/storage/disk.ts',
@@ -29,6 +32,7 @@ export const STORAGE: readonly Mutation[] = [
   },
   {
     name: 'the checksum of a record is not verified',
+    test: 'packages/decoraft/test/storage/recovery.test.ts',
     point: 'C44',
     theme: 'disks',
     file: 'packages/decoraft/src/storage/log/record.ts',
@@ -37,6 +41,7 @@ export const STORAGE: readonly Mutation[] = [
   },
   {
     name: 'corruption in the middle of the log is treated as a torn tail',
+    test: 'packages/decoraft/test/storage/recovery.test.ts',
     point: 'C44',
     theme: 'disks',
     file: 'packages/decoraft/src/storage/log/recovery.ts',
@@ -45,6 +50,7 @@ export const STORAGE: readonly Mutation[] = [
   },
   {
     name: 'the directory is not flushed after a new segment is renamed',
+    test: 'packages/decoraft/test/storage/crash.test.ts',
     point: 'C44',
     theme: 'large',
     file: 'packages/decoraft/src/storage/log/segment.ts',
@@ -53,6 +59,7 @@ export const STORAGE: readonly Mutation[] = [
   },
   {
     name: 'a snapshot is used before it is durable',
+    test: 'packages/decoraft/test/storage/snapshot-files.test.ts',
     point: 'C28',
     theme: 'snapshots',
     file: 'packages/decoraft/src/storage/snapshots/snapshot-file.ts',
