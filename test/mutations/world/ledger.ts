@@ -26,6 +26,12 @@ export interface PutEvent {
   readonly index: number;
 }
 
+export interface KeyEvent {
+  readonly key: string;
+  readonly before: string | null;
+  readonly value: string;
+}
+
 /**
  * A key-value store that records which client's command took effect, when, with which random number, and how
  * many events it published. Faults in lower layers change one of these fields.
@@ -44,8 +50,9 @@ export class Ledger extends StateMachine {
   private timeWentBack = 0;
 
   @sub onPut = event<() => PutEvent>();
+  @sub onKey = event<(key: string) => KeyEvent>();
 
-  /** Publishes two events per command: both must arrive, or neither. */
+  /** Publishes two events of `onPut` per command: both must arrive, or neither. */
   @cmd put(client: string, number: number, key: string, value: string): Effect {
     const before = this.values[key] ?? null;
     // Events contain a summary, because some commands are large enough to be sent separately.
@@ -55,6 +62,7 @@ export class Ledger extends StateMachine {
       this.told += 1;
       this.onPut().notify({ number: this.told, index: this.context.index });
     }
+    this.onKey(key).notify({ key, before, value: this.values[key] });
     return { version: this.version, index: this.context.index, before };
   }
 
@@ -125,6 +133,13 @@ defineOperations(Ledger, {
     },
     { id: toOperationId('toldSoFar'), name: 'toldSoFar', kind: 'qry', parameters: [], result: NUMBER },
     { id: toOperationId('onPut'), name: 'onPut', kind: 'sub', parameters: [], result: ANYTHING },
+    {
+      id: toOperationId('onKey'),
+      name: 'onKey',
+      kind: 'sub',
+      parameters: [parameter('key', TEXT)],
+      result: ANYTHING,
+    },
   ],
   types: {},
 });
@@ -153,5 +168,9 @@ export class LedgerClient extends MachineClient {
 
   onPut(listener: (event: PutEvent) => void): Promise<Unsubscribe> {
     return this.subscribe<PutEvent>('onPut', [], listener) as Promise<Unsubscribe>;
+  }
+
+  onKey(key: string, listener: (event: KeyEvent) => void): Promise<Unsubscribe> {
+    return this.subscribe<KeyEvent>('onKey', [key], listener) as Promise<Unsubscribe>;
   }
 }

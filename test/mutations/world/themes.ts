@@ -4,6 +4,7 @@ import { FAULT_KINDS, type FaultWeights } from 'decoraft/internal/testing';
 /** A kind of simulated world. Each makes certain faults frequent, to reveal certain bugs. */
 export type Theme =
   | 'everything'
+  | 'soak'
   | 'reads'
   | 'disks'
   | 'elections'
@@ -51,6 +52,8 @@ export interface ThemeOptions {
   readonly refusedShare: number;
   /** Whether every client must receive all events by the end. */
   readonly expectsAllEvents: boolean;
+  /** Whether each writer also subscribes to the changes of one key. Requires `expectsAllEvents`. */
+  readonly watchesKeys: boolean;
   /** Timeout of client calls. With a long one, clients stay with a leader that has lost its followers. */
   readonly timeoutMs: number;
   /** Average time between two faults. */
@@ -78,6 +81,7 @@ const DEFAULTS: ThemeOptions = {
   tiedClients: 0,
   refusedShare: 0.03,
   expectsAllEvents: false,
+  watchesKeys: false,
   timeoutMs: 10_000,
   faultEveryMs: [250, 500, 1_000],
   durationMs: 6_000,
@@ -116,6 +120,15 @@ const SPLITS: ThemeOptions = { ...MOVES, splits: 3, thinkMs: [4, 8] };
 
 export const THEMES: Readonly<Record<Theme, ThemeOptions>> = {
   everything: { ...DEFAULTS, nodes: [3, 3, 3, 5, 5, 4, 1] },
+  // The default of `npm run soak`: all faults, in two periods, and all checks of events.
+  soak: {
+    ...DEFAULTS,
+    expectsAllEvents: true,
+    watchesKeys: true,
+    durationMs: 20_000,
+    faultEveryMs: [1_000],
+    thinkMs: [40, 80],
+  },
   disks: {
     ...DEFAULTS,
     nodes: [3, 3, 5, 1],

@@ -2,7 +2,7 @@ import { DecoraftError } from 'decoraft/internal/base';
 import type { Unsubscribe } from 'decoraft/internal/client';
 import type { Workload, WorkloadContext } from 'decoraft/internal/testing';
 import { type LedgerInput } from './ledger-facts.js';
-import { type Effect, LedgerClient, type PutEvent } from './ledger.js';
+import { type Effect, type KeyEvent, LedgerClient, type PutEvent } from './ledger.js';
 
 const KEYS = ['a', 'b', 'c'] as const;
 /** Long timeout for some promised results: longer than any fault, shorter than the recovery phase. */
@@ -20,6 +20,8 @@ export interface WorkloadOptions {
   readonly readers: number;
   /** Fraction of rounds with commands that throw. */
   readonly refusedShare: number;
+  /** Whether each writer also subscribes to the changes of one key. */
+  readonly watchesKeys: boolean;
   /** Consistency level of reads that must not be stale. */
   readonly exact: 'linearizable' | 'lease';
   /** Timeout of client calls. */
@@ -54,6 +56,7 @@ class LedgerUser {
   #lastNumber = 0;
   #listener: EventListener | undefined;
   #unsubscribe: Unsubscribe | undefined;
+  #watcher: KeyWatcher | undefined;
   #isExpecting = false;
   #failure: { readonly thrown: unknown } | undefined;
 
@@ -69,6 +72,7 @@ class LedgerUser {
     this.#listener?.assertComplete();
     if (this.#failure) throw this.#failure.thrown;
     if (!this.#unsubscribe) await this.#listen();
+    if (this.#options.watchesKeys && !this.#watcher) await this.#watch();
     if (ticket < 0.45) await this.#put();
     else if (ticket < 0.55) await Promise.all([this.#put(), this.#put(), this.#put(), this.#put()]);
     else if (ticket < 0.55 + this.#options.refusedShare) await this.#refuse();
@@ -80,6 +84,7 @@ class LedgerUser {
 
   /** Sends one more command. Its events, and all before, must be received. */
   async lastRound(): Promise<void> {
+    await this.#watcher?.assertComplete(this.#context);
     const listener = this.#listener;
     // The last event must be the client's own: earlier ones may precede the subscription.
     if (!listener || !(await this.#put())) return;
@@ -99,6 +104,7 @@ class LedgerUser {
     const effect = await record<Effect>(input, () =>
       failOnSessionExpiry(this.#ledger.put(client, number, key, sent)),
     );
+    if (effect && key === this.#watcher?.key) this.#watcher.expect(input.value);
     return effect !== undefined;
   }
 
@@ -127,6 +133,12 @@ class LedgerUser {
     this.#listener = listener;
     const after = await this.#countPublished();
     if (after !== undefined) listener.expectFirstEventBy(after + 1);
+  }
+
+  async #watch(): Promise<void> {
+    const watcher = new KeyWatcher(this.#randomKey());
+    await this.#ledger.onKey(watcher.key, (event) => watcher.receive(event));
+    this.#watcher = watcher;
   }
 
   /** Awaits all events in the background while the client continues. */
@@ -209,6 +221,44 @@ class EventListener {
 
   #fail(description: string): void {
     this.#failure ??= new EventOrderBroken(`${this.#name} received ${description}`);
+  }
+}
+
+/** Checks that a subscription to a key receives exactly its changes, in order. All values are unique. */
+class KeyWatcher {
+  readonly key: string;
+  readonly #received: KeyEvent[] = [];
+  readonly #expected: string[] = [];
+
+  constructor(key: string) {
+    this.key = key;
+  }
+
+  receive(event: KeyEvent): void {
+    this.#received.push(event);
+  }
+
+  /** Records a value that the subscriber itself has written. */
+  expect(value: string): void {
+    this.#expected.push(value);
+  }
+
+  /** Awaits the expected values. Throws unless each event continues the previous one. */
+  async assertComplete({ name, sleep }: WorkloadContext): Promise<void> {
+    let waitedMs = 0;
+    for (const value of this.#expected) {
+      for (; !this.#received.some((event) => event.value === value); waitedMs += POLL_INTERVAL_MS) {
+        if (waitedMs > FINAL_EVENT_TIMEOUT_MS)
+          throw new EventOrderBroken(`${name} received no event for its own value ${value.trim()}`);
+        await sleep(POLL_INTERVAL_MS);
+      }
+    }
+    for (const [at, event] of this.#received.entries()) {
+      const previous = this.#received[at - 1];
+      if (event.key === this.key && (!previous || event.before === previous.value)) continue;
+      const events = `${JSON.stringify(event)} after ${JSON.stringify(previous)}`;
+      throw new EventOrderBroken(`${name} subscribed to key ${this.key}, and received ${events}`);
+    }
   }
 }
 
