@@ -1,10 +1,10 @@
 /**
- * `npm run soak -- --minutes 30 [--seed N] [--nodes 3,5] [--workers 1] [--hostile]`: runs Decoraft's
- * self-test in the simulator, seed after seed, and prints the totals every minute. Each worker is a separate
+ * `npm run soak -- --minutes 30 [--seed N] [--nodes 3,5] [--workers 1] [--hostile]`: runs the theme
+ * `soak` in the simulator, seed after seed, and prints the totals every minute. Each worker is a separate
  * process; a worker that crashes or hangs counts as a violation. With `--theme splits,hand-overs`, the seeds
  * take turns with these worlds of `test/mutations/world/themes.ts` instead.
  */
-import { SELF_TEST, SimulationTotals, summarize } from '@decoraft/cli';
+import { SimulationTotals, summarize } from '@decoraft/cli';
 import { simulate, SimulationFailed } from 'decoraft/internal/testing';
 import { fork } from 'node:child_process';
 import { randomInt } from 'node:crypto';
@@ -34,7 +34,9 @@ function startWorker() {
 
 async function runSeed({ theme, ...options }) {
   try {
-    const world = theme ? createWorld(theme, options.seed) : { ...SELF_TEST, ...options };
+    const world = theme
+      ? createWorld(theme, options.seed)
+      : { ...createWorld('soak', options.seed), ...options };
     process.send({ report: await simulate(world) });
   } catch (error) {
     if (!(error instanceof SimulationFailed)) throw error;

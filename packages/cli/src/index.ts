@@ -9,13 +9,11 @@
  * - `cluster/` has the commands for a running cluster, and `history/` those that read a backup or a log.
  * - `report.ts` prints problems and stale files, `simulation-report.ts` the progress and totals of
  *   simulations.
- * - `self-test/` is the machine and workload with which `simulate` tests Decoraft itself.
  * - `vite.ts` is a separate entry point, `@decoraft/cli/vite`: the generator as a plugin.
  *
  * Commands only print; `@decoraft/codegen`, `decoraft/testing` and `decoraft/server` do the work.
  * `npm run soak` in the repository simulates seeds in several processes.
  */
-export { SELF_TEST } from './self-test/self-test.js';
 export { run } from './run.js';
 export { SimulationTotals, summarize } from './simulation-report.js';
 export { EXIT, type ExitCode, type Terminal } from './command.js';

@@ -42,12 +42,13 @@ export const simulateCommand: CliCommand<SimulateFlags> = {
           'first failure. Ctrl+C stops it and prints the totals.\n\n' +
           'Exits with 0 if all checks passed, 1 if one failed, 2 for invalid arguments.',
       )
+      // Optional only for commander, whose error would not say what to do.
+      .usage('[options] <module>')
       .argument(
         '[module]',
         'A JavaScript module whose exports, or whose default export, are the options of `simulate` from ' +
           'decoraft/testing: at least `machines` and `workload`. For TypeScript, use `node --import tsx ' +
-          'node_modules/@decoraft/cli/dist/main.js simulate MODULE`. Without a module, tests Decoraft ' +
-          'itself with a machine of texts, counters and events.',
+          'node_modules/@decoraft/cli/dist/main.js simulate MODULE`.',
       )
       .option('--seed <n>', 'First seed. Default: 1.', createIntegerParser(0))
       .option('--seeds <n>', 'Number of seeds. Default: 1 with --seed, otherwise 10.', createIntegerParser(1))
@@ -73,15 +74,22 @@ export const simulateCommand: CliCommand<SimulateFlags> = {
       .option('--hostile', 'Add a client with a valid token that sends extreme numbers, sizes and orders.')
       .option('--trace', 'Print every event.'),
   async run([module], flags, terminal) {
+    if (module === undefined) {
+      throw new UsageError(
+        'simulate needs a module that exports your `machines` and a `workload`, the options of `simulate` ' +
+          'from decoraft/testing; write one, then run: npx decoraft simulate FILE.js',
+      );
+    }
     const args = toArguments(module, flags);
-    return new SimulationRunner(args, await loadOptions(args, terminal.cwd), terminal).all();
+    const options = { ...(await loadModule(module, terminal.cwd)), ...args.options };
+    return new SimulationRunner(args, options, terminal).all();
   },
 };
 
 /** Parsed arguments of `decoraft simulate`. */
 interface SimulateArguments {
-  /** Path of the user's module as given; undefined for Decoraft's self-test. */
-  readonly module: string | undefined;
+  /** Path of the user's module as given. */
+  readonly module: string;
   readonly firstSeed: number;
   /** Number of seeds. */
   readonly seeds: number;
@@ -93,7 +101,7 @@ interface SimulateArguments {
   readonly showTrace: boolean;
 }
 
-function toArguments(module: string | undefined, flags: SimulateFlags): SimulateArguments {
+function toArguments(module: string, flags: SimulateFlags): SimulateArguments {
   const { faults, seed, seeds: givenSeeds, shrink: mayShrink, trace: showTrace = false, ...options } = flags;
   const seeds = givenSeeds ?? (seed === undefined ? DEFAULT_SEEDS : 1);
   if (options.withoutFaults && seeds > 1) {
@@ -110,15 +118,6 @@ function toArguments(module: string | undefined, flags: SimulateFlags): Simulate
     mayShrink,
     showTrace,
   };
-}
-
-async function loadOptions({ module, options }: SimulateArguments, cwd: string): Promise<SimulationOptions> {
-  // Loaded only if needed: its operation table would otherwise be registered next to the user's machines.
-  const base =
-    module === undefined
-      ? (await import('./self-test/self-test.js')).SELF_TEST
-      : await loadModule(module, cwd);
-  return { ...base, ...options };
 }
 
 /** Runs all seeds of one command. */
@@ -175,8 +174,7 @@ class SimulationRunner {
 
   #explainRefusal(error: unknown): unknown {
     if (!(error instanceof DecoraftError) || error.code !== 'InvalidArgument') return error;
-    const { module } = this.#args;
-    const place = module === undefined ? '' : `the exports of ${module} are not valid options: `;
+    const place = `the exports of ${this.#args.module} are not valid options: `;
     return new UsageError(place + getErrorMessageWithoutCode(error), { cause: error });
   }
 
@@ -297,10 +295,10 @@ function formatReproduceCommand(
     'duration-ms': options.durationMs,
     steps: options.steps,
   };
-  const program = module !== undefined && isTypeScript(module) ? formatTsxCommand(cwd) : 'npx decoraft';
+  const program = isTypeScript(module) ? formatTsxCommand(cwd) : 'npx decoraft';
   return [
     `${program} simulate`,
-    ...(module === undefined ? [] : [quoteArgument(module)]),
+    quoteArgument(module),
     ...Object.entries(numbers).flatMap(([name, value]) =>
       value === undefined ? [] : [`--${name} ${value}`],
     ),

@@ -1,24 +1,31 @@
+import type { ReplicatedMapClient } from '@decoraft/collections/client';
 import { connect } from 'decoraft/internal/client';
 import { type DecoraftNode, restoreBackup } from 'decoraft/internal/server';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createConnection, createServer, type Socket } from 'node:net';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { LedgerClient } from '../src/self-test/ledger.js';
 import { type Finished, Workspace } from './command.js';
-import { fill, findFreeAddress, startLedgerNode, snapshotDirectory, createText } from './node-directory.js';
+import {
+  fill,
+  findFreeAddress,
+  getTexts,
+  startTextNode,
+  snapshotDirectory,
+  createText,
+} from './node-directory.js';
 
 /** Starts a single-node cluster with 20 keys. */
 async function startFilledNode(workspace: Workspace): Promise<{ node: DecoraftNode; address: string }> {
   const address = await findFreeAddress();
-  const node = await startLedgerNode({ id: 'a', dataDir: workspace.path('a'), peers: { a: address } });
+  const node = await startTextNode({ id: 'a', dataDir: workspace.path('a'), peers: { a: address } });
   await fill([address], 1, 20);
   return { node, address };
 }
 
-async function connectLedger(address: string): Promise<LedgerClient> {
+async function connectTexts(address: string): Promise<ReplicatedMapClient<string>> {
   const cluster = await connect([address], { connectTimeoutMs: 20_000 });
   onTestFinished(() => cluster.close());
-  return LedgerClient.of(cluster);
+  return getTexts(cluster);
 }
 
 async function restore(workspace: Workspace, address: string, to = 'restored'): Promise<Finished> {
@@ -123,7 +130,7 @@ describe('decoraft backup', () => {
     const workspace = new Workspace();
     const peers = { a: await findFreeAddress(), b: await findFreeAddress(), c: await findFreeAddress() };
     const nodes = await Promise.all(
-      Object.keys(peers).map((id) => startLedgerNode({ id, dataDir: workspace.path(id), peers })),
+      Object.keys(peers).map((id) => startTextNode({ id, dataDir: workspace.path(id), peers })),
     );
     await fill(Object.values(peers), 1, 5);
     await Promise.all(nodes.slice(1).map((node) => node.close()));
@@ -138,7 +145,7 @@ describe('decoraft backup', () => {
     const { address } = await startFilledNode(workspace);
     const cluster = await connect([address], { connectTimeoutMs: 20_000 });
     for (let at = 0; at < 20; at++) {
-      await LedgerClient.of(cluster).set(`large${at}`, `large-${at}`, 'x'.repeat(100_000));
+      await getTexts(cluster).set(`large-${at}`, 'x'.repeat(100_000));
     }
     await cluster.close();
     const command = workspace.start(
@@ -193,21 +200,21 @@ describe('decoraft restore', () => {
     expect(inspected.output).toContain(`members    r at ${newAddress}, voter`);
     expect(inspected.code).toBe(0);
 
-    await startLedgerNode({ id: 'r', dataDir: workspace.path('restored'), peers: { r: newAddress } });
-    const ledger = await connectLedger(newAddress);
-    for (let at = 1; at <= 20; at++) expect(await ledger.text(`key-${at}`)).toBe(createText(at));
-    await ledger.set('new', 'key-1', 'new');
+    await startTextNode({ id: 'r', dataDir: workspace.path('restored'), peers: { r: newAddress } });
+    const texts = await connectTexts(newAddress);
+    for (let at = 1; at <= 20; at++) expect(await texts.get(`key-${at}`)).toBe(createText(at));
+    await texts.set('key-1', 'new');
     // The new cluster can reuse node ids of the old one.
     const joined = await findFreeAddress();
-    const node = await startLedgerNode({
+    const node = await startTextNode({
       id: 'a',
       dataDir: workspace.path('joined'),
       peers: { a: joined },
       join: [newAddress],
     });
     await expect.poll(() => node.raft.members.map(({ role }) => role)).toEqual(['voter', 'voter']);
-    expect(await (await connectLedger(joined)).text('key-1')).toBe('new');
-    expect(await (await connectLedger(address)).text('key-1')).toBe(createText(1));
+    expect(await (await connectTexts(joined)).get('key-1')).toBe('new');
+    expect(await (await connectTexts(address)).get('key-1')).toBe(createText(1));
   });
 
   test('expires the sessions of clients that reconnect from the old cluster to the new one', async () => {
@@ -215,22 +222,22 @@ describe('decoraft restore', () => {
     const { address, node } = await startFilledNode(workspace);
     const old = await connect([address], { connectTimeoutMs: 20_000 });
     onTestFinished(() => old.close());
-    const client = LedgerClient.of(old);
-    const events: number[] = [];
-    const ended = (await client.onText('key-3', ({ index }) => events.push(index))).ended;
-    await client.add('before', 'counter', 1);
+    const client = getTexts(old);
+    const events: unknown[] = [];
+    const ended = (await client.onChanged('key-3', (change) => events.push(change))).ended;
+    await client.set('last', 'before');
     await workspace.run('backup', '--addresses', address, '--to', 'backup');
-    await client.add('after', 'counter', 1);
+    await client.set('last', 'after');
     await node.close();
     expect((await restore(workspace, address)).code).toBe(0);
-    await startLedgerNode({ id: 'r', dataDir: workspace.path('restored'), peers: { r: address } });
+    await startTextNode({ id: 'r', dataDir: workspace.path('restored'), peers: { r: address } });
     // The backup contains the session. If it were restored, this command would run although its predecessors
     // were lost.
-    await expect(client.add('late', 'counter', 10)).rejects.toMatchObject({ code: 'SessionExpired' });
+    await expect(client.set('last', 'late')).rejects.toMatchObject({ code: 'SessionExpired' });
     expect(await ended).toMatchObject({ code: 'SessionExpired' });
-    const other = await connectLedger(address);
-    expect(await other.count('counter')).toBe(1);
-    await other.set('other', 'key-3', 'other');
+    const other = await connectTexts(address);
+    expect(await other.get('last')).toBe('before');
+    await other.set('key-3', 'other');
     expect(events).toEqual([]);
   });
 

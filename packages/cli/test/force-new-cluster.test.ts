@@ -1,24 +1,21 @@
+import { ReplicatedMap } from '@decoraft/collections';
 import { noopLogger } from 'decoraft/internal/base';
 import { connect } from 'decoraft/internal/client';
 import { type DecoraftNode, startNode } from 'decoraft/internal/server';
 import { cpSync, renameSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { LedgerClient } from '../src/self-test/ledger.js';
-import { SELF_TEST } from '../src/self-test/self-test.js';
 import { Workspace } from './command.js';
 import { freePeers, until } from '../../../test/support/node-process.js';
-import { findFreeAddress } from './node-directory.js';
+import { findFreeAddress, getTexts } from './node-directory.js';
 
 const IDS = ['a', 'b', 'c'] as const;
 
-async function startNodeWithLedger(
+async function startNodeWithTexts(
   workspace: Workspace,
   id: string,
   peers: Readonly<Record<string, string>>,
 ): Promise<DecoraftNode> {
-  const machines = Object.fromEntries(
-    Object.entries(SELF_TEST.machines).map(([name, create]) => [name, create()]),
-  );
+  const machines = { texts: new ReplicatedMap() };
   const dataDir = workspace.path(id);
   const node = await startNode({
     id,
@@ -35,9 +32,9 @@ async function startNodeWithLedger(
 /** Starts three nodes, writes a text, and stops them. */
 async function createStoppedCluster(workspace: Workspace): Promise<Readonly<Record<string, string>>> {
   const peers = await freePeers(IDS);
-  const nodes = await Promise.all(IDS.map((id) => startNodeWithLedger(workspace, id, peers)));
+  const nodes = await Promise.all(IDS.map((id) => startNodeWithTexts(workspace, id, peers)));
   const client = await connect(Object.values(peers), { connectTimeoutMs: 20_000 });
-  await LedgerClient.of(client).set('first', 'key', 'kept');
+  await getTexts(client).set('key', 'kept');
   await client.close();
   await until(
     'all nodes have the text',
@@ -76,10 +73,10 @@ describe('decoraft force-new-cluster', () => {
     expect(twice.code).toBe(1);
     expect(twice.errors).toContain('does not match the current log');
 
-    await startNodeWithLedger(workspace, 'a', peers);
+    await startNodeWithTexts(workspace, 'a', peers);
     const client = await connect([address], { connectTimeoutMs: 20_000 });
-    const ledger = LedgerClient.of(client);
-    expect(await ledger.set('second', 'key', 'alone')).toBe('kept');
+    const texts = getTexts(client);
+    expect(await texts.set('key', 'alone')).toBe('kept');
     expect((await client.info()).members).toEqual([{ id: 'a', address, role: 'leader' }]);
     await client.close();
   });
@@ -98,7 +95,7 @@ describe('decoraft force-new-cluster', () => {
   test('is refused while the node runs or if --id is another node', async () => {
     const workspace = new Workspace();
     const address = await findFreeAddress();
-    const node = await startNodeWithLedger(workspace, 'a', { a: address });
+    const node = await startNodeWithTexts(workspace, 'a', { a: address });
     const whileRunning = await workspace.run('force-new-cluster', 'a', '--id', 'a', '--address', address);
     expect(whileRunning.code).toBe(1);
     expect(whileRunning.errors).toContain('Unavailable');

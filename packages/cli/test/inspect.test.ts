@@ -16,7 +16,7 @@ import { Workspace } from './command.js';
 import {
   fill,
   findFreeAddress,
-  startLedgerNode,
+  startTextNode,
   snapshotDirectory,
   createStoppedNode,
 } from './node-directory.js';
@@ -119,7 +119,7 @@ describe('decoraft inspect', () => {
   test('works while the node writes', async () => {
     const workspace = new Workspace();
     const address = await findFreeAddress();
-    const node = await startLedgerNode({ id: 'a', dataDir: workspace.path('a'), peers: { a: address } });
+    const node = await startTextNode({ id: 'a', dataDir: workspace.path('a'), peers: { a: address } });
     const writer = { hasFinished: false };
     const writing = fill([address], 1, 600).finally(() => (writer.hasFinished = true));
     let inspections = 0;

@@ -1,11 +1,11 @@
+import { ReplicatedMap } from '@decoraft/collections';
+import { ReplicatedMapClient } from '@decoraft/collections/client';
 import { noopLogger, systemClock, systemRandom } from 'decoraft/internal/base';
-import { connect } from 'decoraft/internal/client';
+import { type Cluster, connect } from 'decoraft/internal/client';
 import { assembleNode, type DecoraftNode, durableStorage } from 'decoraft/internal/server';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { onTestFinished } from 'vitest';
-import { LedgerClient } from '../src/self-test/ledger.js';
-import { SELF_TEST } from '../src/self-test/self-test.js';
 import { freePeers } from '../../../test/support/node-process.js';
 
 export async function findFreeAddress(): Promise<string> {
@@ -21,18 +21,16 @@ export interface NodeOptions {
   readonly segmentBytes?: number;
 }
 
-/** Starts a real node with a ledger in this process. It stops at the end of the test. */
-export async function startLedgerNode(node: NodeOptions): Promise<DecoraftNode> {
-  const started = await assembleLedgerNode(node);
+/** Starts a real node with a map of texts in this process. It stops at the end of the test. */
+export async function startTextNode(node: NodeOptions): Promise<DecoraftNode> {
+  const started = await assembleTextNode(node);
   onTestFinished(() => started.close().catch(() => undefined));
   return started;
 }
 
-async function assembleLedgerNode(node: NodeOptions): Promise<DecoraftNode> {
+async function assembleTextNode(node: NodeOptions): Promise<DecoraftNode> {
   const { dataDir, id, join: seeds, peers, segmentBytes = 16_384 } = node;
-  const machines = Object.fromEntries(
-    Object.entries(SELF_TEST.machines).map(([name, create]) => [name, create()]),
-  );
+  const machines = { texts: new ReplicatedMap() };
   return assembleNode(
     {
       id,
@@ -52,11 +50,15 @@ async function assembleLedgerNode(node: NodeOptions): Promise<DecoraftNode> {
   );
 }
 
+export function getTexts(cluster: Cluster): ReplicatedMapClient<string> {
+  return new ReplicatedMapClient(cluster, 'texts', { consistency: 'linearizable' });
+}
+
 /** Sets `key-FROM` to `key-TO`, inclusive, each to a text of a few hundred bytes. */
 export async function fill(addresses: readonly string[], from: number, to: number): Promise<void> {
   const client = await connect(addresses, { connectTimeoutMs: 20_000 });
-  const ledger = LedgerClient.of(client);
-  for (let at = from; at <= to; at++) await ledger.set(`o${at}`, `key-${at}`, createText(at));
+  const texts = getTexts(client);
+  for (let at = from; at <= to; at++) await texts.set(`key-${at}`, createText(at));
   await client.close();
 }
 
@@ -65,7 +67,7 @@ export const createText = (at: number): string => `${at}-`.repeat(100);
 /** Creates the data directory of a stopped single-node cluster, with two snapshots and several segments. */
 export async function createStoppedNode(directory: string): Promise<void> {
   const address = await findFreeAddress();
-  const node = await assembleLedgerNode({ id: 'a', dataDir: directory, peers: { a: address } });
+  const node = await assembleTextNode({ id: 'a', dataDir: directory, peers: { a: address } });
   await fill([address], 1, 40);
   await node.raft.takeSnapshot();
   await fill([address], 41, 80);

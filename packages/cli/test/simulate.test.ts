@@ -2,10 +2,17 @@ import { describe, expect, test } from 'vitest';
 import { type Finished, Workspace } from './command.js';
 
 const SHORT = ['--duration-ms', '2000'] as const;
-/** The self-test with an extra check that fails as soon as a node restarts. */
-const FAIL_ON_RESTART = `
-import { SELF_TEST } from '@decoraft/cli';
-export const { machines, workload } = SELF_TEST;
+const COUNTING = `
+import { Counter } from '@decoraft/collections';
+import { CounterClient } from '@decoraft/collections/client';
+export const machines = { visits: () => new Counter() };
+export async function workload({ client, record }) {
+  await record({ kind: 'increment', by: 1 }, () => new CounterClient(client, 'visits').increment());
+}
+`;
+const SIMULATE = ['simulate', 'counting.mjs'] as const;
+/** Adds a check that fails as soon as a node restarts. */
+const FAIL_ON_RESTART = `${COUNTING}
 export const checks = [
   () => ({
     stepped({ id, life }) {
@@ -14,6 +21,10 @@ export const checks = [
   }),
 ];
 `;
+
+function createWorkspace(): Workspace {
+  return new Workspace({ 'counting.mjs': COUNTING }).install();
+}
 
 function readTraceHash({ errors, output }: Finished): string {
   const [, hash] = /trace hash +([0-9a-f]{16})/.exec(errors + output) ?? [];
@@ -28,8 +39,8 @@ function readReproduceCommand({ errors }: Finished): string {
 }
 
 describe('decoraft simulate', () => {
-  test('tests Decoraft itself without a module, and prints totals', async () => {
-    const { code, errors, output } = await new Workspace().run('simulate', '--seeds', '3', ...SHORT);
+  test('runs the machines of a module, and prints totals', async () => {
+    const { code, errors, output } = await createWorkspace().run(...SIMULATE, '--seeds', '3', ...SHORT);
     expect({ code, errors }).toEqual({ code: 0, errors: '' });
     const rows = Object.fromEntries(
       output.split('\n').map((line) => [line.slice(0, 20).trim(), line.slice(20)]),
@@ -48,8 +59,8 @@ describe('decoraft simulate', () => {
   });
 
   test('repeats the same run for the same seed', async () => {
-    const workspace = new Workspace();
-    const args = ['simulate', '--seed', '7', '--nodes', '5', '--clients', '3', ...SHORT];
+    const workspace = createWorkspace();
+    const args = [...SIMULATE, '--seed', '7', '--nodes', '5', '--clients', '3', ...SHORT];
     const [first, second] = [await workspace.run(...args), await workspace.run(...args)];
     expect(first.code).toBe(0);
     expect(readTraceHash(second)).toBe(readTraceHash(first));
@@ -58,7 +69,7 @@ describe('decoraft simulate', () => {
 
   test('injects only the given faults', async () => {
     const args = ['--seed', '1', '--duration-ms', '15000', '--faults', 'kill,split'];
-    const { code, output } = await new Workspace().run('simulate', ...args);
+    const { code, output } = await createWorkspace().run(...SIMULATE, ...args);
     expect(code).toBe(0);
     expect(
       output
@@ -69,8 +80,8 @@ describe('decoraft simulate', () => {
   });
 
   test('prints every event with --trace without changing the run', async () => {
-    const workspace = new Workspace();
-    const args = ['simulate', '--seed', '2', '--duration-ms', '300'];
+    const workspace = createWorkspace();
+    const args = [...SIMULATE, '--seed', '2', '--duration-ms', '300'];
     const plain = await workspace.run(...args);
     const traced = await workspace.run(...args, '--trace');
     expect(readTraceHash(traced)).toBe(readTraceHash(plain));
@@ -79,7 +90,7 @@ describe('decoraft simulate', () => {
   });
 
   test('stops faults earlier with --steps', async () => {
-    const { output } = await new Workspace().run('simulate', '--seed', '1', '--steps', '500');
+    const { output } = await createWorkspace().run(...SIMULATE, '--seed', '1', '--steps', '500');
     expect(Number(/^events +([\d,]+)/m.exec(output)?.[1]?.replaceAll(',', ''))).toBeLessThan(5_000);
   });
 });
@@ -123,16 +134,12 @@ describe('a failure', () => {
 
   test('is reported if replicas of a machine differ', async () => {
     const workspace = new Workspace({
-      'simulation.mjs': `
-import { SELF_TEST } from '@decoraft/cli';
-
-const { prototype } = SELF_TEST.machines.ledger().constructor;
-const { add } = prototype;
-prototype.add = function (command, counter, amount) {
+      'simulation.mjs': `${COUNTING}
+const { increment } = Counter.prototype;
+Counter.prototype.increment = function (by) {
   this.lastAt = Date.now();
-  return add.call(this, command, counter, amount);
+  return increment.call(this, by);
 };
-export default SELF_TEST;
 `,
     }).install();
     const { code, errors } = await workspace.runAlone('simulate', 'simulation.mjs', '--no-shrink', ...SHORT);
@@ -142,7 +149,7 @@ export default SELF_TEST;
 });
 
 test('stops on Ctrl+C and prints the totals so far', async () => {
-  const running = new Workspace().start('simulate', '--seeds', '100000', '--duration-ms', '500');
+  const running = createWorkspace().start(...SIMULATE, '--seeds', '100000', '--duration-ms', '500');
   await running.until('a line of progress', () => /^\d+\/100000 seeds/m.test(running.output));
   running.interrupt();
   const { code, output } = await running.finished;
@@ -218,14 +225,15 @@ describe('invalid arguments', () => {
     [['--clients', '1.5'], "'1.5' is invalid. It must be an integer from 1 to 100"],
     [['--duration-ms', '-5'], '--duration-ms'],
     [['--steps', ''], "'' is invalid. It must be an integer of at least 1"],
-    [['--faults', 'kill,flood'], "--faults: unknown fault 'flood'; use kill, power-cut"],
+    [['counting.mjs', '--faults', 'kill,flood'], "--faults: unknown fault 'flood'; use kill, power-cut"],
     [['--without-faults', '1,x', '--seed', '1'], "'1,x' is invalid. It must be an integer of at least 0"],
-    [['--without-faults', '1'], '--without-faults refers to the faults of one run'],
+    [['counting.mjs', '--without-faults', '1'], '--without-faults refers to the faults of one run'],
     [['--fault', 'kill'], '--fault'],
     [['a.mjs', 'b.mjs'], 'too many arguments'],
+    [[], 'simulate needs a module that exports your `machines` and a `workload`'],
     [['nothing.mjs'], 'nothing.mjs does not exist'],
   ])('%j', async (args, message) => {
-    const { code, errors, output } = await new Workspace().run('simulate', ...args);
+    const { code, errors, output } = await createWorkspace().run('simulate', ...args);
     expect({ code, output }).toEqual({ code: 2, output: '' });
     expect(errors).toContain(message);
     expect(errors).toContain('Try `decoraft simulate --help`.');
@@ -255,7 +263,7 @@ describe('invalid arguments', () => {
 });
 
 test('lists all options and faults in --help', async () => {
-  const { code, output } = await new Workspace().run('simulate', '--help');
+  const { code, output } = await createWorkspace().run('simulate', '--help');
   expect(code).toBe(0);
   for (const word of ['--seeds', '--without-faults', '--trace', 'power-cut', 'bit-flip', 'tsx']) {
     expect(output).toContain(word);
