@@ -187,9 +187,10 @@ async function respond(
   { cluster }: RaftNode,
   { maxResultBytes }: ConnectionInfo,
   applying: Promise<Applied> | undefined,
-  refusals: readonly Reply[] = [],
+  refusals?: readonly Reply[],
 ): Promise<Uint8Array> {
   const applied = await applying;
-  const replies = applied ? (applied.replies ?? [applied]).concat(refusals) : refusals;
+  const logged = applied ? (applied.replies ?? [applied]) : [];
+  const replies = refusals ? [...logged, ...refusals] : logged;
   return encodeResponse({ cluster, leaderAddress: undefined, replies }, 'command', maxResultBytes);
 }
