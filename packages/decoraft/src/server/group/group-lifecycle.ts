@@ -163,6 +163,7 @@ export class GroupLifecycle implements GroupHost {
       this.#assertOpen();
       this.#log = log;
       await steps.openState();
+      this.#assertOpen();
       const prepared = await prepare(log);
       this.#assertOpen();
       if (prepared instanceof ClusterBootstrap) await this.#startBootstrap(log, prepared);
