@@ -203,7 +203,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   if (node.reflection !== false) reflect(server, listServed);
   server.register(
     DASHBOARD_SERVICE,
-    new Dashboards(() => Array.from(groups.all.values(), (raft) => raft.groupStatus)),
+    new Dashboards(() => Array.from(groups.all.values(), ({ groupStatus }) => groupStatus)),
   );
   const http = createHttpApi({
     ...ports,

@@ -67,7 +67,7 @@ export function addConsole(
     id: raft.id,
     server,
     placesGroups: raft.machines.has(PLACEMENT_NAME),
-    groups: () => Array.from(groups.values(), (raft) => raft.groupStatus),
+    groups: () => Array.from(groups.values(), ({ groupStatus }) => groupStatus),
     createAdmin: ({ group, members }) =>
       new ClusterAdmin({
         addresses: members.map(({ address }) => address),
