@@ -25,6 +25,7 @@ const scripts = {
   stacks: ['node --import tsx --test-reporter=spec test/stacks/main.mjs'],
   crash: ['node scripts/crash.mjs'],
   blackbox: ['node scripts/blackbox.mjs'],
+  'record:semantics': ['npx tsx --tsconfig test/tsconfig.json test/semantics/record.ts'],
   release: ['node scripts/release.mjs'],
   'release:test': ['node --import tsx --test-reporter=spec test/release/main.mjs'],
   drill: [`${ISOLATED} test/drill/main.ts`],

@@ -1,0 +1,214 @@
+/**
+ * `npm run record:semantics`: runs a real node through every feature of the log, and keeps its data directory
+ * and its archive. The counts exceed what one entry or one step does, so those limits show in the hashes.
+ */
+import { type Cluster, NamedSubscription } from 'decoraft/client';
+import type { DecoraftNode } from 'decoraft/server';
+import assert from 'node:assert/strict';
+import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { basename, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { freePeers, until } from '../support/node-process.js';
+import {
+  createCode,
+  createWriterToken,
+  type Expected,
+  getJournal,
+  getPurses,
+  GROUPS,
+  KEYS,
+  query,
+  RECORDING,
+  replayHashes,
+  SECRET,
+  signIn,
+  start,
+} from './recording.js';
+
+/** More than the 500 timers, items or keys of one entry, and than the 100 entities of a migration step. */
+const MANY = 530;
+const DAY_MS = 86_400_000;
+
+if (existsSync(RECORDING)) {
+  console.error(`${RECORDING} exists and is never overwritten; raise SEMANTICS_VERSION to record again`);
+  process.exit(1);
+}
+
+const directory = mkdtempSync(join(tmpdir(), 'decoraft-recording-'));
+const [dataDir, archive] = [join(directory, 'data'), join(directory, 'archive')];
+const backup = { to: pathToFileURL(archive).href, key: SECRET, intervalMs: 500 };
+const options = { dataDir, backup, peers: await freePeers(['a']), http: true };
+try {
+  const expected: Expected = { results: await run(), hashes: await readHashes() };
+  writeFileSync(join(directory, 'expected.json'), `${JSON.stringify(expected, undefined, 2)}\n`);
+  const filter = (path: string): boolean => !['scratch', 'lock'].includes(basename(path));
+  cpSync(directory, RECORDING, { recursive: true, filter });
+  console.log(`Recorded ${RECORDING}.`);
+} finally {
+  rmSync(directory, { recursive: true });
+}
+
+async function run(): Promise<Expected['results']> {
+  const first = await start({ ...options, ...createCode(1) });
+  await untilArchived('main', 'shop');
+  const cluster = await signIn(first);
+  await useJournal(first, cluster);
+  await (await visit(first)).close();
+  await untilReleased(cluster);
+  await usePurses(first, cluster);
+  await first.raft.holdUpgrades();
+  const lost = await visit(first);
+  await takeSnapshots(first);
+  await first.close();
+  // No node receives this, so the session expires.
+  await lost.close();
+
+  const second = await start(options);
+  await upgrade(second, cluster);
+  await untilReleased(cluster);
+  await split(second, cluster);
+  await takeSnapshots(second);
+  await getJournal(cluster).write('after the snapshot');
+  assert.equal(await post(second, 'journal/write', 'once', { text: 'keyed' }), 200);
+  await payAll(cluster);
+  const results = await query(cluster);
+  await cluster.close();
+  await second.close();
+  return results;
+}
+
+/** Settings, both kinds of subscriptions, a batch with a failure, timers and idempotency keys. */
+async function useJournal(node: DecoraftNode, cluster: Cluster): Promise<void> {
+  const journal = getJournal(cluster);
+  await node.raft.configure({ timers: 1_000 });
+  await journal.onWritten(() => undefined);
+  const unsubscribe = await journal.onWritten(() => undefined);
+  await using consumer = await signIn(node);
+  const subscribe = (name: string) =>
+    new NamedSubscription(getJournal(consumer), { name, events: ['onWritten'], whenFull: 'refuse' });
+  for (const name of ['consumed', 'pending', 'deleted']) await subscribe(name).create();
+  await Promise.all([
+    journal.write('one'),
+    assert.rejects(journal.write('wrong'), /not written/),
+    journal.write('two'),
+    journal.keepValues(),
+  ]);
+  const consumed = new AbortController();
+  await subscribe('consumed').consume(() => consumed.abort(), { signal: consumed.signal });
+  await subscribe('deleted').delete();
+  await unsubscribe();
+
+  await assert.rejects(journal.tickLater(0, 1_001), /timers/);
+  await journal.tickLater(DAY_MS, 1);
+  await journal.tickLater(10, MANY);
+  await until('the timers have fired', async () => (await journal.count()).ticks >= MANY);
+
+  for (const [key, text, status] of [
+    ['once', 'keyed', 200],
+    ['once', 'keyed', 200],
+    ['once', 'other', 409],
+    ['failed', 'wrong', 409],
+  ] as const)
+    assert.equal(await post(node, 'journal/write', key, { text }), status);
+  // Too large to be kept with its key.
+  assert.equal(await post(node, 'journal/pad', 'large', { length: 16_384 }), 200);
+}
+
+/** Opens a session that holds more than one entry releases. */
+async function visit(node: DecoraftNode): Promise<Cluster> {
+  const visitor = await signIn(node, { sessionTimeoutMs: 5_000 });
+  await getJournal(visitor).onWritten(() => undefined);
+  await getJournal(visitor).hold(2 * MANY);
+  return visitor;
+}
+
+async function untilReleased(cluster: Cluster): Promise<void> {
+  await until('the sessions have ended', async () => (await getJournal(cluster).count()).holders === 0);
+}
+
+/** Entities with messages, timers, events, a failure and an idempotency key. */
+async function usePurses(node: DecoraftNode, cluster: Cluster): Promise<void> {
+  const purses = getPurses(cluster);
+  await new NamedSubscription(purses, { name: 'paid', events: ['onPaid'], whenFull: 'end' }).create();
+  await Promise.all(
+    KEYS.flatMap((key) => [purses.get(key).onPaid(() => undefined), purses.get(key).addLater(DAY_MS, 0)]),
+  );
+  await purses.get('4').addLater(10, 5);
+  await until('the timer has fired', async () => (await purses.get('4').getSum()) === 5);
+  assert.equal(await post(node, 'purses/5/add', 'once', { amount: 7 }), 200);
+  await assert.rejects(purses.get('6').add(-1), /overdrawn/);
+  await purses.get('0').pay(MANY);
+  await until('all purses exist', async () => (await purses.get(String(MANY - 1)).getSum()) === 1);
+  await purses.get('7').close();
+}
+
+async function upgrade(node: DecoraftNode, cluster: Cluster): Promise<void> {
+  await getJournal(cluster).write('held');
+  await node.raft.releaseUpgrades();
+  await until(
+    'version 2 is active',
+    () => node.raft.versions['journal'] === 2 && node.groups.get('shop')?.versions['purses'] === 2,
+  );
+  await getPurses(cluster).get('9').add(1);
+  await getJournal(cluster).write('upgraded');
+}
+
+/** Afterwards, messages, events and the end of a session pass between the parts. */
+async function split(node: DecoraftNode, cluster: Cluster): Promise<void> {
+  await node.splitGroup('shop');
+  await untilArchived('shop--2');
+  await using visitor = await signIn(node);
+  await payAll(visitor);
+  await getJournal(cluster).write('split');
+}
+
+/** Makes the purses of {@link KEYS} pay each other, and waits for the messages. */
+async function payAll(cluster: Cluster): Promise<void> {
+  const before = (await query(cluster)).sums;
+  await Promise.all(KEYS.map((key) => getPurses(cluster).get(key).pay(KEYS.length)));
+  await until('the messages have arrived', async () =>
+    (await query(cluster)).sums.every((sum, at) => sum === before[at]! + KEYS.length),
+  );
+}
+
+async function takeSnapshots(node: DecoraftNode): Promise<void> {
+  for (const raft of new Set([node.raft, ...node.groups.values()])) await raft.takeSnapshot();
+}
+
+/** Runs a command with an idempotency key, and returns the status. */
+async function post(node: DecoraftNode, path: string, key: string, args: object): Promise<number> {
+  const headers = {
+    authorization: `Bearer ${await createWriterToken()}`,
+    'content-type': 'application/json',
+    'idempotency-key': key,
+  };
+  const request = new Request(`http://localhost/api/${path}`, {
+    method: 'POST',
+    headers,
+    body: JSON.stringify(args),
+  });
+  return (await node.http.fetch(request)).status;
+}
+
+async function untilArchived(...groups: readonly string[]): Promise<void> {
+  for (const folder of groups.map((group) => join(archive, group))) {
+    const list = () => readdirSync(folder, { recursive: true, encoding: 'utf8' });
+    await until(
+      `${folder} has a snapshot`,
+      () => existsSync(folder) && list().some((name) => name.endsWith('.snapshot')),
+    );
+  }
+}
+
+async function readHashes(): Promise<Expected['hashes']> {
+  const hashes: Expected['hashes'] = {};
+  for (const group of GROUPS) {
+    const own: Record<number, string> = (hashes[group] = {});
+    for (const from of [dataDir, archive]) {
+      for await (const [index, hash] of replayHashes(from, group))
+        assert.equal((own[index] ??= hash), hash, `two replays of ${group} differ after entry ${index}`);
+    }
+  }
+  return hashes;
+}

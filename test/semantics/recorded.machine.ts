@@ -1,0 +1,128 @@
+/** The recordings have run these classes, so a change of their fields or commands changes the hashes. */
+import { cmd, event, qry, type SessionId, StateMachine, sub } from 'decoraft';
+
+export class Journal extends StateMachine {
+  static override readonly roles = ['writer'];
+
+  protected lines: string[] = [];
+  /** The ticks at each log index: shows how the timers were divided among the entries. */
+  protected ticks = new Map<number, number>();
+  protected held = new Map<SessionId, number>();
+  /** The limit of each call of `sessionEnded`. */
+  protected limits: number[] = [];
+  protected values: unknown[] = [];
+
+  @sub onWritten = event<() => string>();
+
+  override sessionEnded(session: SessionId, limit: number): void | 'more' {
+    const left = (this.held.get(session) ?? 0) - limit;
+    this.limits.push(limit);
+    if (left <= 0) return void this.held.delete(session);
+    this.held.set(session, left);
+    return 'more';
+  }
+
+  /** Fails after its changes if `text` is `wrong`. */
+  @cmd write(text: string): number {
+    const { index, ordinal, principal, random, term, time, version } = this.context;
+    this.lines.push([text, principal.id, index, ordinal, term, time, version, random()].join(' '));
+    this.onWritten().notify(text);
+    this.schedule(0, 'tick');
+    if (text === 'wrong') throw new Error('not written');
+    return this.lines.length;
+  }
+
+  @cmd keepValues(): void {
+    const shared = { date: new Date(this.context.time), bytes: Uint8Array.of(1, 2) };
+    this.values.push(shared, new Set([shared]), 2n ** 70n, -0.5, undefined, null, 'é😀');
+  }
+
+  @cmd hold(count: number): void {
+    this.held.set(this.context.session!, count);
+  }
+
+  @cmd tickLater(delayMs: number, count: number): void {
+    this.cancel(this.schedule(delayMs, 'write', 'cancelled'));
+    for (let at = 0; at < count; at++) this.schedule(delayMs, 'tick');
+  }
+
+  @cmd tick(): void {
+    const { index } = this.context;
+    this.ticks.set(index, (this.ticks.get(index) ?? 0) + 1);
+  }
+
+  @cmd pad(length: number): string {
+    return '.'.repeat(length);
+  }
+
+  @qry list(): string[] {
+    return this.lines;
+  }
+
+  @qry count(): { ticks: number; holders: number } {
+    return {
+      ticks: [...this.ticks.values()].reduce((sum, count) => sum + count, 0),
+      holders: this.held.size,
+    };
+  }
+}
+
+export class LoudJournal extends Journal {
+  static override readonly version = 2;
+
+  override previous(): StateMachine {
+    return new Journal();
+  }
+
+  override migrate(_from: number, state: { lines: string[] }): unknown {
+    return { ...state, lines: state.lines.map((line) => line.toUpperCase()) };
+  }
+}
+
+/** An entity. Its keys are numbers. */
+export class Purse extends StateMachine {
+  static override readonly roles = ['writer'];
+
+  protected sum = 0;
+
+  @sub onPaid = event<() => number>();
+
+  override sessionEnded(): void {
+    this.schedule(0, 'add', 0);
+  }
+
+  @cmd add(amount: number): void {
+    this.sum += amount;
+    if (this.sum < 0) throw new Error('overdrawn');
+  }
+
+  @cmd addLater(delayMs: number, amount: number): void {
+    this.schedule(delayMs, 'add', amount);
+  }
+
+  /** Sends 1 to each of the first purses. */
+  @cmd pay(count: number): void {
+    for (let key = 0; key < count; key++) this.send(Purse, 'purses', String(key)).add(1);
+    this.onPaid().notify(this.context.session ?? 0);
+  }
+
+  @cmd close(): void {
+    this.destroy();
+  }
+
+  @qry getSum(): number {
+    return this.sum;
+  }
+}
+
+export class CentPurse extends Purse {
+  static override readonly version = 2;
+
+  override previous(): StateMachine {
+    return new Purse();
+  }
+
+  override migrate(_from: number, { sum }: { sum: number }): { sum: number } {
+    return { sum: 100 * sum };
+  }
+}

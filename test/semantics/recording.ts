@@ -1,0 +1,89 @@
+/** The code that the recorder and the test share. */
+import { type Cluster, connect, type ConnectOptions } from 'decoraft/client';
+import { noopLogger } from 'decoraft/internal/base';
+import { SEMANTICS_VERSION } from 'decoraft/internal/protocol';
+import { openSource, select, toProgram } from 'decoraft/internal/replay';
+import { createToken, type DecoraftNode, entities, type NodeOptions, startNode } from 'decoraft/server';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { JournalClient } from './generated/journal.client.js';
+import { CentPurse, Journal, LoudJournal, Purse } from './generated/operations.js';
+import { PurseClient } from './generated/purse.client.js';
+
+/** The folder with `data`, `archive` and `expected.json`. */
+export const RECORDING = join(import.meta.dirname, 'recordings', String(SEMANTICS_VERSION));
+export const GROUPS = ['main', 'shop', 'shop--2'] as const;
+/** Purses in both parts of the split. */
+export const KEYS = Array.from({ length: 10 }, (_, key) => String(key));
+/** The secret of the cluster, and the key of its archive. */
+export const SECRET = 'not-a-secret-0123456789abcdefghijklmnopqrstuvwxyz';
+const PATIENT = { timeoutMs: 60_000, consistency: 'linearizable' } as const;
+
+/** The content of `expected.json`. */
+export interface Expected {
+  readonly results: Awaited<ReturnType<typeof query>>;
+  /** By group, then by index. */
+  readonly hashes: Record<string, Record<number, string>>;
+}
+
+export function createCode(version: 1 | 2 = 2) {
+  const shop = () => ({ machines: { purses: entities(version === 1 ? Purse : CentPurse) } });
+  return {
+    machines: { journal: version === 1 ? new Journal() : new LoudJournal() },
+    groups: { shop },
+  };
+}
+
+export function start(options: Partial<NodeOptions>): Promise<DecoraftNode> {
+  return startNode({
+    ...createCode(),
+    id: 'a',
+    secret: SECRET,
+    segmentBytes: 32_768,
+    settings: { stateCheckEntries: 20 },
+    logger: noopLogger,
+    handleSignals: false,
+    ...options,
+  });
+}
+
+export const createWriterToken = () => createToken({ secret: SECRET, id: 'ada', roles: ['writer', 'admin'] });
+
+export async function signIn({ address }: DecoraftNode, options?: ConnectOptions): Promise<Cluster> {
+  return connect([address], { token: await createWriterToken(), connectTimeoutMs: 60_000, ...options });
+}
+
+export const getJournal = (cluster: Cluster) => new JournalClient(cluster, 'journal', PATIENT);
+export const getPurses = (cluster: Cluster) => PurseClient.entities(cluster.group('shop'), 'purses', PATIENT);
+
+/** Reads state of all groups that no remaining timer or session changes. */
+export async function query(cluster: Cluster) {
+  const purses = getPurses(cluster);
+  const sums = await Promise.all(KEYS.map((key) => purses.get(key).getSum()));
+  return { lines: await getJournal(cluster).list(), sums };
+}
+
+/**
+ * Replays a group from its oldest state, and again from each snapshot. Yields the hash after each entry.
+ * Throws if the state differs from a snapshot or a state check of the recorded node.
+ */
+export async function* replayHashes(
+  from: string,
+  group: string,
+): AsyncGenerator<[index: number, hash: string]> {
+  const { chain } = (await select(await openSource(from, { key: SECRET }), { group })).position;
+  const scratchDirectory = mkdtempSync(join(tmpdir(), 'decoraft-semantics-'));
+  const replay = await toProgram(createCode()).openReplay({ chain, scratchDirectory, verifies: true });
+  try {
+    for (const [at, state] of chain.starts.entries()) {
+      await replay.startAt(state);
+      yield [state.index, replay.replica.stateHash()];
+      for await (const { index } of replay.run((chain.starts[at + 1] ?? chain.end).index))
+        yield [index, replay.replica.stateHash()];
+    }
+  } finally {
+    await replay.close();
+    rmSync(scratchDirectory, { recursive: true, force: true });
+  }
+}
