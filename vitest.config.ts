@@ -1,6 +1,38 @@
-import { existsSync } from 'node:fs';
+/**
+ * Assigns each test to a tier; see `docs/contributing/tests.md`. `fast` takes every test that no other tier
+ * claims, so no test can be left out.
+ */
+import { existsSync, readFileSync } from 'node:fs';
 import { posix } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { globSync } from 'tinyglobby';
 import { defaultExclude, defineConfig, type Plugin } from 'vitest/config';
+import { BaseSequencer, type TestSpecification } from 'vitest/node';
+
+const ROOT = fileURLToPath(new URL('.', import.meta.url));
+const ALL = ['test/**/*.test.ts', 'packages/*/test/**/*.test.ts', 'codegen/test/**/*.test.ts'];
+
+/** Tests of packed packages and examples, and those that need a browser, promtool, git or other compilers. */
+const PACKAGES = [
+  'test/{examples,tooling,web}/**/*.{process,slow}.test.ts',
+  'test/dashboards/{collections.slow,dashboards}.test.ts',
+  'test/monitoring/{alerts,probes}.test.ts',
+  'packages/cli/test/{check,vite}.test.ts',
+  'codegen/test/compiles.test.ts',
+];
+
+/** Files that start processes, or whose tests take seconds. */
+const FAULTS = ALL.map((pattern) => pattern.replace('.test.ts', '.{process,slow}.test.ts'));
+
+const tags = [
+  { name: 'slow', description: 'Runs in `faults`, although its file belongs to `fast`.' },
+  { name: 'sampled', description: 'Runs a few of its random cases in `fast`, and all of them in `faults`.' },
+];
+
+/** Only these files are loaded again for their tagged tests. A tag must be written out in the test file. */
+const TAGGED = globSync(ALL, { cwd: ROOT, ignore: defaultExclude }).filter((path) =>
+  /\btags: \[?'(?:slow|sampled)'/.test(readFileSync(ROOT + path, 'utf8')),
+);
 
 /**
  * vitest reads decorator flags only from a tsconfig that includes the file, so they are said here as well.
@@ -30,6 +62,7 @@ const runBuiltFiles: Plugin = {
  */
 const shared = {
   server,
+  tags,
   isolate: false,
   setupFiles: ['test/support/setup.ts'],
   // Simulations and compilers create much short-lived garbage: a larger young generation collects it less
@@ -41,13 +74,7 @@ const shared = {
   expect: { poll: { timeout: 60_000 } },
 };
 
-/** Tests that start processes, and others that take many seconds. `npm run check` leaves them out. */
-const SLOW = '**/*.{process,slow}.test.ts';
-const LOWER_LAYERS =
-  'packages/decoraft/test/{base,protocol,raft,rpc,state-machine,client,host,service,server}';
-
-/** The second group mostly waits for timeouts and other processes, so it has more workers than CI has cores. */
-const project = (name: string, groupOrder: 0 | 1, include: string[], exclude: string[] = []) => ({
+const project = (name: string, include: string[], exclude: string[], tagsFilter?: string[]) => ({
   oxc,
   plugins: [runBuiltFiles],
   test: {
@@ -55,24 +82,28 @@ const project = (name: string, groupOrder: 0 | 1, include: string[], exclude: st
     name,
     include,
     exclude: [...defaultExclude, ...exclude],
-    sequence: { groupOrder },
-    maxWorkers: groupOrder === 0 ? 2 : 3,
+    tagsFilter,
+    provide: { taggedFiles: TAGGED },
+    // The later tiers often wait for timeouts and other processes, so they have more workers than CI has
+    // cores.
+    sequence: { groupOrder: name === 'fast' ? 0 : 1 },
+    maxWorkers: name === 'fast' ? 2 : 3,
   },
 });
 
-export default defineConfig({
-  oxc,
-  test: {
-    projects: [
-      project('fast', 0, [`${LOWER_LAYERS}/**/*.test.ts`, 'test/**/*.test.ts'], [SLOW]),
-      project(
-        'packages',
-        0,
-        ['packages/*/test/**/*.test.ts', 'codegen/test/**/*.test.ts'],
-        [`${LOWER_LAYERS}/**`],
-      ),
-      // Real processes and disks. They run after the simulations, which would take the processor from them.
-      project('system', 1, [`test/${SLOW}`, `${LOWER_LAYERS}/${SLOW}`]),
-    ],
-  },
-});
+const projects = [
+  project('fast', ALL, [...PACKAGES, ...FAULTS], ['!slow']),
+  project('packages', PACKAGES, []),
+  project('faults', FAULTS, PACKAGES),
+  project('faults:tagged', TAGGED, [...PACKAGES, ...FAULTS], ['slow || sampled']),
+];
+
+/** Keeps the order of `projects`: the longest files start first, so that no core is idle at the end. */
+class ProjectSequencer extends BaseSequencer {
+  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const sorted = await super.sort(files);
+    return projects.flatMap(({ test }) => sorted.filter((file) => file.project.name === test.name));
+  }
+}
+
+export default defineConfig({ oxc, test: { projects, sequence: { sequencer: ProjectSequencer } } });

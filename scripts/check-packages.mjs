@@ -8,13 +8,13 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { publint } from 'publint';
 import { formatMessage } from 'publint/utils';
-import { packAll } from '../test/tooling/packages.js';
+import { pack, PACKAGES } from './workspace.mjs';
 
 /** All packages are ES modules. Every supported Node.js can `require` them, which attw does not assume. */
 const HARMLESS = 'CJSResolvesToESM';
 
 const scratch = mkdtempSync(join(tmpdir(), 'decoraft-pack-'));
-for (const path of await packAll(scratch)) {
+for (const { path } of pack(Object.keys(PACKAGES), scratch)) {
   const tarball = new Uint8Array(readFileSync(path));
   for (const problem of [...(await findManifestProblems(tarball)), ...(await findTypeProblems(tarball))]) {
     console.log(`${basename(path)}: ${problem}`);

@@ -1,6 +1,6 @@
 /**
  * `npm run crash -- --rounds 500 [--seed N]`: runs `test/storage/crash.process.test.ts` longer than
- * `npm test`. It kills real processes at random moments under load and checks their disks. Prints progress
+ * `test:faults`. It kills real processes at random moments under load and checks their disks. Prints progress
  * every ten rounds and stops at the first violation.
  */
 import { spawnSync } from 'node:child_process';
@@ -12,7 +12,7 @@ import { parseArgs } from 'node:util';
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const { rounds, seed = String(randomInt(2 ** 31)) } = parseOrExit();
 const env = { ...process.env, DECORAFT_CRASH_ROUNDS: rounds, DECORAFT_TEST_SEED: seed };
-const command = 'npx vitest run --project system test/storage/crash.process.test.ts';
+const command = 'npx vitest run test/storage/crash.process.test.ts';
 const { status } = spawnSync(command, { cwd: root, env, shell: true, stdio: 'inherit' });
 process.exitCode = status ?? 1;
 

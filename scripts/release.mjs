@@ -17,7 +17,7 @@ const program = new Command('npm run release --')
   .description('Sets the version of all packages, builds, tests, commits, and adds the tag vVERSION.')
   .argument('<version>', 'Such as 1.2.0, or 1.2.0-rc.1, which is published as `next`.', parseVersion)
   .option('--publish-to <registry>', 'Also publish, to this URL. There is no default.', parseRegistry)
-  .option('--skip-tests', 'Do not run `npm test`, because this commit has already passed it.')
+  .option('--skip-tests', 'Do not run `npm run test:all`, because this commit has already passed it.')
   .showHelpAfterError()
   .parse();
 
@@ -40,7 +40,7 @@ function release(version, { publishTo: registry, skipTests }) {
     for (const folder of Object.values(PACKAGES))
       rmSync(join(ROOT, folder, 'dist'), { recursive: true, force: true });
     run(['npm', 'run', '--silent', 'build']);
-    if (!skipTests) run(['npm', 'test']);
+    if (!skipTests) run(['npm', 'run', 'test:all']);
     if (!isTagged && listChanges() !== '')
       run(['git', 'commit', '--quiet', '--message', `Release ${version}`, '--', ...EDITED]);
     // The tests take minutes, during which files may have been edited.

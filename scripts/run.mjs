@@ -13,8 +13,11 @@ const ISOLATED =
 const scripts = {
   create: ['node scripts/create.mjs'],
   demo: ['node examples/key-value/dist/demo.js'],
-  test: ['node scripts/test.mjs'],
-  check: ['node scripts/test.mjs --fast'],
+  test: ['node scripts/test.mjs fast'],
+  'test:faults': ['node scripts/test.mjs faults'],
+  'test:packages': ['node scripts/test.mjs packages'],
+  'test:all': ['node scripts/test.mjs fast faults packages'],
+  'test:long': ['node scripts/test-long.mjs'],
   bench: ['npx tsx bench/main.ts'],
   docs: ['node site/main.mjs --serve'],
   'docs:build': ['node site/main.mjs'],

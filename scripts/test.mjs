@@ -1,96 +1,112 @@
 /**
- * `npm test`: lint, formatting, types (also with the older compilers of our users), generated code, packages
- * and every test. `npm run check` is the same without the slow parts, for use after every edit. The last line
- * has the run's real counts: each check and each test is one.
+ * `node scripts/test.mjs TIER…`: runs the static checks and the tests of the tiers `fast`, `faults` and
+ * `packages`, and prints only what fails. `vitest.config.ts` assigns the tests. The last line has the real
+ * counts: each check and each test is one.
+ *
+ * With `DECORAFT_TEST_RESULTS=FILE`, it appends a line of JSON with the duration of each to that file, and
+ * counts the whole file. So several runs end with their total.
  */
 import { spawn, spawnSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { once } from 'node:events';
+import { appendFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { join, resolve } from 'node:path';
+import { ROOT } from './workspace.mjs';
 
-const isFast = process.argv.includes('--fast');
-const root = join(dirname(fileURLToPath(import.meta.url)), '..');
-const scratch = mkdtempSync(join(tmpdir(), 'decoraft-test-'));
-const report = join(scratch, 'report.json');
-
-const FAST_CHECKS = {
-  lint: 'npx oxlint --type-aware --deny-warnings',
-  format: 'npx oxfmt --check',
-  'types of tests and scripts': 'node node_modules/typescript-7/bin/tsc -p test/tsconfig.json',
-  'generated code is fresh': 'npm run --silent generate -- --check',
-};
-const SLOW_CHECKS = {
-  'types under TypeScript 5.9': 'node node_modules/typescript-5.9/bin/tsc -p test/tsconfig.users.json',
-  'types under TypeScript 6': 'node node_modules/typescript/bin/tsc -p test/tsconfig.users.json',
-  'nothing is unused': 'npx knip',
-  'packages are sound': 'node --import tsx scripts/check-packages.mjs',
+/** The static checks by tier, longest first. */
+const CHECKS = {
+  fast: {
+    'generated code': 'node scripts/generate.mjs --check',
+    lint: 'npx oxlint --type-aware --deny-warnings',
+    types: 'node node_modules/typescript-7/bin/tsc -p test/tsconfig.json',
+    format: 'npx oxfmt --check',
+  },
+  faults: {},
+  packages: {
+    'packed manifests and types': 'node scripts/check-packages.mjs',
+    'unused code': 'npx knip',
+    'TypeScript 5.9': 'node node_modules/typescript-5.9/bin/tsc -p test/tsconfig.users.json',
+    'TypeScript 6': 'node node_modules/typescript/bin/tsc -p test/tsconfig.users.json',
+  },
 };
 /** Several times the usual duration on two busy cores, so that a hanging test ends. */
 const MAX_TESTS_MS = 60 * 60_000;
 
-const checks = Object.entries({ ...FAST_CHECKS, ...(isFast ? {} : SLOW_CHECKS) });
-const failed = [];
-const runNext = async () => {
-  for (let next = checks.shift(); next; next = checks.shift())
-    if (!(await passes(next))) failed.push(next[0]);
-};
-const checkCount = checks.length;
-await Promise.all([runNext(), runNext()]);
-
-const vitest = join(root, 'node_modules', 'vitest', 'vitest.mjs');
-const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${report}`];
-const run = spawnSync(
-  process.execPath,
-  [vitest, 'run', ...reporters, ...(isFast ? ['--project=fast'] : [])],
-  {
-    cwd: root,
-    stdio: 'inherit',
-    timeout: MAX_TESTS_MS,
-    killSignal: 'SIGKILL',
-  },
-);
-if (run.error)
-  console.log(`FAILED: the tests were stopped after ${MAX_TESTS_MS / 60_000} minutes: ${run.error.message}`);
-const tests = readReport();
-rmSync(scratch, { recursive: true, force: true });
-
-for (const name of tests.notRun) console.log(`NOT RUN: ${name}`);
-for (const name of failed) console.log(`FAILED check: ${name}`);
-const failedCount = failed.length + tests.failed;
-console.log(`${checkCount - failed.length + tests.passed} passed, ${failedCount} failed`);
-process.exitCode = failedCount === 0 ? 0 : 1;
-
-/** Prints the output of a check at once, because two of them run at the same time. */
-function passes([name, command]) {
-  return new Promise((resolve) => {
-    const child = spawn(command, { cwd: root, shell: true, stdio: ['ignore', 'pipe', 'pipe'] });
-    const output = [];
-    child.stdout.on('data', (data) => output.push(data));
-    child.stderr.on('data', (data) => output.push(data));
-    child.on('close', (code) => {
-      console.log(`— ${name}: ${command}\n${code === 0 ? '' : Buffer.concat(output).toString()}`.trimEnd());
-      resolve(code === 0);
-    });
-  });
+const tiers = process.argv.slice(2);
+if (tiers.length === 0 || !tiers.every((tier) => Object.hasOwn(CHECKS, tier))) {
+  const known = Object.keys(CHECKS).join(', ');
+  console.error(
+    `test: the tiers are ${known}, got '${tiers.join(' ')}'; for one file, use npx vitest run FILE`,
+  );
+  process.exit(2);
 }
 
-/**
- * A run has also failed without a report, with a file that could not be loaded, or with an unhandled error.
- */
-function readReport() {
-  try {
-    const { numFailedTests, numFailedTestSuites, numPassedTests, success, testResults } = JSON.parse(
-      readFileSync(report, 'utf8'),
-    );
-    const broken = numFailedTests === 0 && (run.status !== 0 || !success || numFailedTestSuites > 0) ? 1 : 0;
-    if (broken) console.log('FAILED: vitest reported an error outside the tests; see above');
-    const notRun = testResults
-      .flatMap(({ assertionResults }) => assertionResults)
-      .filter(({ status }) => status !== 'passed' && status !== 'failed')
-      .map(({ fullName }) => fullName);
-    return { passed: numPassedTests, failed: numFailedTests + broken, notRun };
-  } catch {
-    return { passed: 0, failed: 1, notRun: [] };
+const scratch = mkdtempSync(join(tmpdir(), 'decoraft-test-'));
+const resultsPath = resolve(process.env.DECORAFT_TEST_RESULTS ?? join(scratch, 'results.jsonl'));
+appendFileSync(resultsPath, '');
+
+// Not during the tests, whose temporary files the checks would find.
+const checks = tiers.flatMap((tier) => Object.entries(CHECKS[tier]));
+if (checks.length > 0) console.log(`Checking: ${checks.map(([name]) => name).join(', ')}`);
+await Promise.all([runChecks(), runChecks()]);
+console.log(`Testing: ${tiers.join(', ')} (this takes minutes, and prints only failures)`);
+runTests();
+printTotal();
+rmSync(scratch, { recursive: true, force: true });
+
+/** Prints the output of a check at once, because two of them run at the same time. */
+async function runChecks() {
+  while (checks.length > 0) {
+    const [name, command] = checks.shift();
+    const startMs = Date.now();
+    const child = spawn(command, { cwd: ROOT, shell: true, stdio: ['ignore', 'pipe', 'pipe'] });
+    const output = [];
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', (data) => output.push(data));
+    const [code] = await once(child, 'close');
+    if (code !== 0) console.log(`— ${name}: ${command}\n${Buffer.concat(output).toString()}`);
+    addResult(`check: ${name}`, code === 0 ? 'passed' : 'failed', Date.now() - startMs);
   }
+}
+
+function runTests() {
+  const failedBefore = getResults('failed').length;
+  const { error, status } = spawnSync(
+    process.execPath,
+    [
+      'node_modules/vitest/vitest.mjs',
+      'run',
+      '--reporter=./scripts/test-reporter.mjs',
+      ...tiers.map((tier) => `--project=${tier}*`),
+    ],
+    {
+      cwd: ROOT,
+      env: { ...process.env, DECORAFT_TEST_RESULTS: resultsPath },
+      stdio: 'inherit',
+      timeout: MAX_TESTS_MS,
+      killSignal: 'SIGKILL',
+    },
+  );
+  if (error)
+    addResult(`vitest did not finish within ${MAX_TESTS_MS / 60_000} minutes: ${error.message}`, 'failed');
+  else if (status !== 0 && getResults('failed').length === failedBefore)
+    addResult('vitest reported an error outside the tests; see above', 'failed');
+}
+
+function printTotal() {
+  for (const { name } of getResults('skipped')) console.log(`NOT RUN: ${name}`);
+  // A sampled test runs in two tiers, and counts once.
+  const failed = new Map(getResults('failed').map(({ id, name }) => [id, name]));
+  const passed = new Set(getResults('passed').flatMap(({ id }) => (failed.has(id) ? [] : [id])));
+  for (const name of failed.values()) console.log(`FAILED: ${name}`);
+  console.log(`${passed.size} passed, ${failed.size} failed`);
+  process.exitCode = failed.size === 0 ? 0 : 1;
+}
+
+function addResult(name, state, durationMs) {
+  appendFileSync(resultsPath, `${JSON.stringify({ id: name, name, state, durationMs })}\n`);
+}
+
+function getResults(state) {
+  const lines = readFileSync(resultsPath, 'utf8').split('\n').slice(0, -1);
+  return lines.map((line) => JSON.parse(line)).filter((result) => result.state === state);
 }

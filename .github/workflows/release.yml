@@ -22,7 +22,7 @@ jobs:
           node-version: 24
           registry-url: https://registry.npmjs.org
       # In its own step, so that install scripts and tests do not receive the token.
-      - run: npm test
+      - run: npm run test:all
       - run: npm run release -- "${GITHUB_REF_NAME#v}" --skip-tests --publish-to https://registry.npmjs.org
         env:
           NODE_AUTH_TOKEN: ${{ secrets.NPM_TOKEN }}

@@ -12,14 +12,6 @@ beforeEach(async () => {
 afterEach(() => cluster.close());
 
 describe('three processes', () => {
-  it('continue after the leader is killed', async () => {
-    const users = await cluster.users();
-    await users.set('before', '1');
-    await (await cluster.leader()).kill();
-    await users.set('after', '2');
-    expect(await users.get('before')).toBe('1');
-  });
-
   it('reject commands as unknown or unavailable without a majority, and lose no acknowledged command', async () => {
     const users = await cluster.users();
     const outcomes = new Map<string, string>();

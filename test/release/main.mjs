@@ -1,6 +1,6 @@
 /**
  * `npm run release:test`: releases a temporary clone of the last commit to a local verdaccio, and starts a
- * project from there. It needs the network and a few minutes, so it is not part of `npm test`. The tests
+ * project from there. It needs the network and a few minutes, so it is not part of `test:all`. The tests
  * build on each other.
  */
 import assert from 'node:assert/strict';

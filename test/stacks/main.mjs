@@ -1,7 +1,7 @@
 /**
  * `npm run stacks [-- NAME…]`: packs the packages once, and runs the tests in `NAME/check.mjs`, or in all
  * folders. They install frameworks and runtimes in temporary folders, which takes minutes, so they are not
- * part of `npm test`.
+ * part of `test:all`.
  */
 import { existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

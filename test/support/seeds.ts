@@ -12,9 +12,18 @@ export function createRandom(): Random {
   return seededRandom(SEED);
 }
 
-/** The number of random cases to run. */
+/** The share of its cases that a test with the tag `sampled` runs in the first tier. */
+const SAMPLE = 1 / 10;
+let share = 1;
+
+/** Makes {@link scaled} and {@link seeds} return a sample, or all cases again. */
+export function setSampling(isSampling: boolean): void {
+  share = isSampling ? SAMPLE : 1;
+}
+
+/** The number of random cases to run. Only a call inside a test is sampled. */
 export function scaled(count: number): number {
-  return Math.ceil(count * SCALE);
+  return Math.ceil(count * SCALE * share);
 }
 
 /** Seeds for a randomized test, from `first` on. */

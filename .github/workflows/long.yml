@@ -1,0 +1,33 @@
+# The parts of `npm run test:long`, side by side.
+name: Long tests
+
+on:
+  schedule:
+    - cron: '17 2 * * 0'
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  long:
+    runs-on: ubuntu-latest
+    timeout-minutes: 360
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [mutations, seeds, soaks, drills, stacks, parity, site, release]
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 24
+          cache: npm
+      - uses: mamba-org/setup-micromamba@v2
+        if: matrix.part == 'stacks' || matrix.part == 'parity'
+      - name: Install promtool
+        run: sudo apt-get update -qq && sudo apt-get install -y -qq --no-install-recommends prometheus
+      - name: Allow the user namespaces of the drills
+        if: matrix.part == 'drills'
+        run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
+      - run: npm run test:long -- ${{ matrix.part }}

@@ -1,0 +1,39 @@
+/**
+ * `npm run test:long -- [PART…]`: the tests that take hours together, or need other servers. A failure does
+ * not stop the others. `.github/workflows/long.yml` lists the parts too.
+ */
+import { spawnSync } from 'node:child_process';
+import { ROOT } from './workspace.mjs';
+
+const PARTS = {
+  mutations: ['npm run mutations'],
+  seeds: ["DECORAFT_TEST_SCALE=17 npx vitest run --project=fast '--project=faults*' --testTimeout=3600000"],
+  soaks: [
+    'npm run soak -- --minutes 30',
+    'npm run soak -- --minutes 10 --hostile',
+    'npm run soak -- --minutes 20 --theme splits,hand-overs',
+    'npm run crash -- --rounds 500',
+    'npm run blackbox -- --minutes 10',
+    'npm run soak:jobs -- --minutes 30',
+  ],
+  drills: ['npm run drill', 'npm run drill:grow'],
+  stacks: ['npm run stacks'],
+  parity: ['npm run parity'],
+  site: ['npm run docs:test'],
+  release: ['npm run release:test'],
+};
+
+const names = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(PARTS);
+const unknown = names.find((name) => !Object.hasOwn(PARTS, name));
+if (unknown !== undefined) {
+  console.error(`test:long: unknown part '${unknown}'; use ${Object.keys(PARTS).join(', ')}`);
+  process.exit(2);
+}
+
+const commands = names.flatMap((name) => PARTS[name]);
+const failed = commands.filter(
+  (command) => spawnSync(command, { cwd: ROOT, shell: true, stdio: 'inherit' }).status !== 0,
+);
+for (const command of failed) console.log(`FAILED: ${command}`);
+console.log(`${commands.length - failed.length} passed, ${failed.length} failed`);
+process.exitCode = failed.length === 0 ? 0 : 1;
