@@ -94,9 +94,3 @@ it.for<[backup: unknown, message: string]>([
   vi.stubEnv('AWS_ACCESS_KEY_ID', '');
   await expect(start({ backup: backup as NodeOptions['backup'] })).rejects.toThrow(message);
 });
-
-it('S3', (context) => {
-  const reason = 'it needs a server (npm run stacks -- s3)';
-  console.warn(`NOT RUN, because ${reason}: continuous backup to S3`);
-  context.skip(reason);
-});

@@ -166,12 +166,3 @@ it('a restored backup has the pending events at their positions, and later posit
     true,
   ]);
 });
-
-it.for(['postgres', 'kafka', 'webhook'])(
-  'the recipe for %s survives kill -9 of all its parts',
-  (name, { skip }) => {
-    const reason = `it needs real servers (npm run stacks -- ${name})`;
-    console.warn(`NOT RUN, because ${reason}: export to ${name}`);
-    skip(reason);
-  },
-);
