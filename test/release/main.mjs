@@ -6,7 +6,15 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  appendFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
@@ -112,6 +120,16 @@ void test('npx decoraft init in an empty folder creates a project that passes it
   const cluster = start('npm', ['start'], newcomer);
   await until('a leader is elected', () => cluster.output.includes(' is now leader'), LIMIT_MS);
   assert.match(read(['npm', 'run', 'client'], newcomer), /^current: hello at /m);
+});
+
+void test('a project of npm run create installs again in another place, and passes its tests', () => {
+  const [created, moved] = ['my app', 'moved'].map((name) => join(scratch, name));
+  inClone('npm', 'run', 'create', '--', created);
+  renameSync(created, moved);
+  const { status, stderr } = attempt(['npm', 'ci', '--loglevel=http'], { cwd: moved, env });
+  assert.equal(status, 0, stderr);
+  assert.doesNotMatch(stderr, /https?:\S*decoraft/);
+  assert.match(read(['npm', 'test'], { cwd: moved, env }), /pass 3/);
 });
 
 function release(...args) {

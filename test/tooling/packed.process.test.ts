@@ -2,11 +2,12 @@ import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
   existsSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
-  renameSync,
   rmSync,
+  symlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,16 +17,19 @@ import { promisify } from 'node:util';
 import { connect } from 'decoraft/client';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { freePeers, until } from '../support/node-process.js';
-import { packAll, getVersion } from './packages.js';
 import { documentedFiles } from '../support/documentation.js';
 
 const execute = promisify(execFile);
+const inRepository = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 
 const LIMIT_MS = 170_000;
-const INSTALL = ['install', '--prefer-offline', '--no-audit', '--no-fund', '--loglevel=error'];
 
+let parent: string;
+/** The project that `npm run create` has installed, and the output of that command. */
+let project: string;
+let createOutput: string;
+/** The examples of the documentation, which use the packages of that project. */
 let folder: string;
-let tarballs: readonly string[];
 const nodes: ChildProcess[] = [];
 
 /** Runs a command and returns its output. */
@@ -55,19 +59,35 @@ const runExample = async (file: string, ...args: string[]): Promise<string> =>
 
 // No other test file may pack: two runs of `npm pack` delete each other's copy of the documentation.
 beforeAll(async () => {
-  folder = mkdtempSync(join(tmpdir(), 'decoraft-packed-'));
-  tarballs = await packAll(folder);
+  parent = mkdtempSync(join(tmpdir(), 'decoraft-packed-'));
+  project = join(parent, 'my app');
+  // Without `npm run`, which would build while other tests run.
+  const created = await execute(process.execPath, [inRepository('scripts/create.mjs'), 'my app'], {
+    env: {
+      ...process.env,
+      INIT_CWD: parent,
+      npm_config_prefer_offline: 'true',
+      npm_config_logs_dir: join(parent, 'logs'),
+    },
+    timeout: LIMIT_MS,
+  });
+  createOutput = created.stdout;
+
+  // Express lies above the examples, where the installed packages cannot find it.
+  folder = join(parent, 'reader/examples');
+  for (const path of [folder, join(folder, '../node_modules')]) mkdirSync(path, { recursive: true });
+  symlinkSync(join(project, 'node_modules'), join(folder, 'node_modules'));
+  symlinkSync(inRepository('node_modules/express'), join(folder, '../node_modules/express'));
   writeFileSync(
     join(folder, 'package.json'),
     JSON.stringify({ name: 'newcomer', private: true, type: 'module' }),
   );
-  await run('npm', ...INSTALL, ...tarballs, `tsx@${getVersion('tsx')}`, `express@${getVersion('express')}`);
   for (const [name, text] of documentedFiles()) writeFileSync(join(folder, name), text);
 }, 240_000);
 
 afterAll(() => {
   for (const node of nodes) node.kill('SIGKILL');
-  rmSync(folder, { recursive: true, force: true });
+  rmSync(parent, { recursive: true, force: true });
 });
 
 it('the code generator runs from its package and writes the files that the examples import', async () => {
@@ -263,31 +283,21 @@ it('neither server nor browser bundles install the compiler of the generator', (
   expect(wants('@decoraft/cli')).toContain('ts-morph');
 });
 
+// `release:test` also runs `npm ci` and `npm test` in such a project.
 describe('a new project', () => {
-  let parent: string;
-  let project: string;
   let cluster: ChildProcess | undefined;
 
   beforeAll(() => {
     for (const node of nodes) node.kill('SIGKILL');
-    parent = mkdtempSync(join(tmpdir(), 'decoraft-newcomer-'));
-    project = join(parent, 'my app');
   });
 
   afterAll(() => {
     if (cluster?.pid !== undefined) process.kill(-cluster.pid, 'SIGKILL');
-    rmSync(parent, { recursive: true, force: true });
   });
 
-  it('npm run create installs a project without requesting Decoraft from the registry', async () => {
-    // Without `npm run`, which would build while other tests run.
-    const script = fileURLToPath(new URL('../../scripts/create.mjs', import.meta.url));
+  it('npm run create installs a project without requesting Decoraft from the registry', () => {
     const logs = join(parent, 'logs');
-    const { stdout } = await execute(process.execPath, [script, 'my app'], {
-      env: { ...process.env, INIT_CWD: parent, npm_config_prefer_offline: 'true', npm_config_logs_dir: logs },
-      timeout: LIMIT_MS,
-    });
-    const commands = stdout.slice(stdout.indexOf('Next:')).match(/npm [a-z]+(?: [a-z]+)?/g);
+    const commands = createOutput.slice(createOutput.indexOf('Next:')).match(/npm [a-z]+(?: [a-z]+)?/g);
     expect(commands).toEqual(['npm test', 'npm start', 'npm run client']);
     const log = readdirSync(logs)
       .map((name) => readFileSync(join(logs, name), 'utf8'))
@@ -295,20 +305,6 @@ describe('a new project', () => {
     const requests = log.match(/ http \w+ .*https?:\S+/g) ?? [];
     expect(requests.length).toBeGreaterThan(0);
     expect(requests.filter((request) => request.includes('decoraft'))).toEqual([]);
-  });
-
-  it('npm ci installs it again in another place', async () => {
-    const moved = join(parent, 'moved');
-    renameSync(project, moved);
-    project = moved;
-    const args = ['ci', '--prefer-offline', '--no-audit', '--loglevel=http'];
-    const { stderr } = await execute('npm', args, { cwd: project, timeout: LIMIT_MS });
-    expect(stderr).not.toMatch(/https?:\S*decoraft/);
-  });
-
-  it('npm test passes with simulated faults', async () => {
-    const printed = await runIn(project, 'npm', 'test');
-    expect(printed).toMatch(/# pass 3\n# fail 0|pass 3\nℹ fail 0/);
   });
 
   it('npm run check finds no problems', async () => {
