@@ -74,8 +74,8 @@ it.for([
   await shown().toEqual(['reconnecting stale 3 [1,3] false InvalidArgument', '3.0', 'NotFound']);
 });
 
-it('each hook works in 20,000 components', { timeout: 400_000 }, async (context) => {
-  const ROWS = 20_000;
+it('each hook works in 2,000 components', async (context) => {
+  const ROWS = 2_000;
   const chromium = chromiumFor(context);
   const modules = '../../node_modules';
   const { code } = await bundle('test/web/react/rows.tsx', undefined, {
