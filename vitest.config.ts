@@ -66,8 +66,8 @@ const shared = {
   isolate: false,
   setupFiles: ['test/support/setup.ts'],
   // Simulations and compilers create much short-lived garbage: a larger young generation collects it less
-  // often.
-  execArgv: ['--expose-gc', '--min-semi-space-size=32', '--max-semi-space-size=64'],
+  // often. Most tests end before inlining has repaid its compilation.
+  execArgv: ['--expose-gc', '--min-semi-space-size=32', '--max-semi-space-size=64', '--no-turbo-inlining'],
   // These limits only end tests that hang. A busy computer must not reach them.
   testTimeout: 180_000,
   hookTimeout: 180_000,
