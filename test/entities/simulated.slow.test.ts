@@ -13,8 +13,7 @@ const builds = [
   ['a new field', [CountingAccount]],
 ] as const;
 
-// A run takes 15 s, so the seeds take turns with the builds.
-it.each(seeds(1).map((seed) => [...builds[seed % builds.length]!, seed] as const))(
+it.each(seeds(1).flatMap((seed) => builds.map(([name, later]) => [name, later, seed] as const)))(
   'transfers by message neither create nor lose money, with %s: %$',
   async (_name, later, seed) => {
     let balances: readonly number[] = [];

@@ -48,13 +48,17 @@ function observe({ id, life, raft: { log, status } }: NodeProbe): NodeObservatio
   return { id, life, status, log, hasReady: status.lastIndex !== log.lastIndex() };
 }
 
-/** The state is hashed after every entry up to this index. Most runs are shorter. */
+/** A small state is hashed after every entry up to this index. Most runs are shorter. */
 const ALWAYS_HASHED_INDEX = 4_096;
 /**
- * After that, the state is hashed only at multiples of this index, because it grows. All nodes use the same
+ * Otherwise the state is hashed only at multiples of this index, and at the end. All nodes use the same
  * indexes.
  */
 const HASH_INTERVAL = 16;
+/** The largest snapshot of a state that counts as small. */
+const SMALL_STATE_BYTES = 16_384;
+/** The size is measured with every so many hashes, because that costs as much as a hash. */
+const HASHES_PER_MEASUREMENT = 32;
 
 /** Checks that nodes with the same applied index have the same state, by a hash over all replicated state. */
 export function createEqualStateCheck(
@@ -64,6 +68,8 @@ export function createEqualStateCheck(
   // Large events, many timers and many entities make every hash expensive.
   const alwaysHashedIndex = stress || splits ? 0 : ALWAYS_HASHED_INDEX;
   const checkedIndexes = new Map<string, number>();
+  let hashCount = 0;
+  let isSmall = true;
   const check = ({ id, raft }: NodeProbe): void => {
     // Before the group has activated its machines, no command runs, and the initial state may differ between
     // builds.
@@ -72,11 +78,13 @@ export function createEqualStateCheck(
   return {
     stepped: (node) => {
       const { appliedIndex } = node.raft;
-      if (appliedIndex === 0 || (appliedIndex > alwaysHashedIndex && appliedIndex % HASH_INTERVAL !== 0))
-        return;
+      const interval = isSmall && appliedIndex <= alwaysHashedIndex ? 1 : HASH_INTERVAL;
+      if (appliedIndex === 0 || appliedIndex % interval !== 0) return;
       if (checkedIndexes.get(node.id) === appliedIndex) return;
       checkedIndexes.set(node.id, appliedIndex);
       check(node);
+      if (appliedIndex <= alwaysHashedIndex && ++hashCount % HASHES_PER_MEASUREMENT === 0)
+        isSmall = node.raft.replica.snapshot().length <= SMALL_STATE_BYTES;
     },
     healed: (nodes) => {
       for (const node of nodes) check(node);
