@@ -123,7 +123,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'a new command overtakes one that is moving to the child',
-    test: 'test/split/scenarios.test.ts',
+    test: 'test/split/scenarios.slow.test.ts',
     title: 'lets no command overtake one whose reply',
     point: 'C39',
     file: 'packages/decoraft/src/client/commands/command-executor.ts',
@@ -132,7 +132,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'pending messages stay in the parent at the hand-over',
-    test: 'test/split/scenarios.test.ts',
+    test: 'test/split/scenarios.slow.test.ts',
     title: 'if their sender moves while many of them are pending',
     point: 'C39',
     file: 'packages/decoraft/src/state-machine/features/split/split.ts',
@@ -141,7 +141,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'a child expires the sessions that send it no heartbeats',
-    test: 'test/split/scenarios.test.ts',
+    test: 'test/split/scenarios.slow.test.ts',
     title: 'stays alive in a child that the client has never called',
     point: 'C40',
     file: 'packages/decoraft/src/host/duties/session-keeper.ts',
