@@ -74,24 +74,28 @@ async function start(options: BackupOptions = {}, settings = COMPACTING, groups?
 }
 
 describe('a continuous backup', () => {
-  it('restores the state after each command, and names the log time of each snapshot', async () => {
-    const { catalogs, cluster, counter, pass } = await start({ snapshotIntervalMs: 2_000 }, {});
-    const moments: { value: number; index: number }[] = [];
-    for (let round = 0; round < 30; round++) {
-      const value = await cluster.during(counter.add(1));
-      moments.push({ value, index: cluster.node('a').appliedIndex });
-      await pass(200);
-    }
-    await pass(1_000);
-    const [catalog] = await catalogs();
-    expect(catalog!.snapshots.length).toBeGreaterThan(2);
-    for (const { index, value } of moments)
-      expect((await replayInto(catalog!, 'counter', new Counter(), index)).current()).toBe(value);
-    for (const snapshot of catalog!.snapshots) {
-      const { replica } = await readNodeSnapshot((await catalog!.history.readSnapshot(snapshot)).chunks());
-      expect(snapshot.timeMs).toBe((await readSnapshotHead(replica)).time);
-    }
-  });
+  it(
+    'restores the state after each command, and names the log time of each snapshot',
+    { tags: 'slow' },
+    async () => {
+      const { catalogs, cluster, counter, pass } = await start({ snapshotIntervalMs: 2_000 }, {});
+      const moments: { value: number; index: number }[] = [];
+      for (let round = 0; round < 30; round++) {
+        const value = await cluster.during(counter.add(1));
+        moments.push({ value, index: cluster.node('a').appliedIndex });
+        await pass(200);
+      }
+      await pass(1_000);
+      const [catalog] = await catalogs();
+      expect(catalog!.snapshots.length).toBeGreaterThan(2);
+      for (const { index, value } of moments)
+        expect((await replayInto(catalog!, 'counter', new Counter(), index)).current()).toBe(value);
+      for (const snapshot of catalog!.snapshots) {
+        const { replica } = await readNodeSnapshot((await catalog!.history.readSnapshot(snapshot)).chunks());
+        expect(snapshot.timeMs).toBe((await readSnapshotHead(replica)).time);
+      }
+    },
+  );
 
   it('makes no requests while the group is idle', async () => {
     const { ageSeconds, links, pass } = await start({ snapshotIntervalMs: 3_000 }, {});
@@ -142,29 +146,33 @@ describe('a continuous backup', () => {
     expect(await restored()).toEqual([{ value: 15, ranges: 1 }]);
   });
 
-  it('is neither overwritten nor expired by a cluster that starts again with empty disks', async () => {
-    const { add, bucket, catalogs, cluster, pass, restored } = await start({ retentionMs: 1_000 });
-    await add(20);
-    await cluster.closeNode(...IDS);
-    const before = new Map(bucket.objects);
-    for (const id of IDS) cluster.loseDisk(id);
-    cluster.clock.advance(10_000);
-    // The new log is longer than the archived one before its first upload, and has been compacted.
-    const hidden = new Bucket(bucket.objects);
-    hidden.isDown = true;
-    for (const id of IDS)
-      await cluster.startNode(id, { backup: { to: hidden, retentionMs: 1_000, maxBacklogBytes: 0 } });
-    const counter = new CounterClient(await cluster.connect(), 'counter');
-    for (let count = 0; count < 60; count++) await cluster.during(counter.add(2));
-    hidden.isDown = false;
-    await pass(8_000);
-    expect(new Set((await catalogs()).map(({ history }) => history.clusterId)).size).toBe(1);
-    expect(await restored()).toEqual([
-      { value: 20, ranges: 1 },
-      { value: 120, ranges: 1 },
-    ]);
-    expect([...before.keys()].filter((key) => !bucket.objects.has(key))).toEqual([]);
-  });
+  it(
+    'is neither overwritten nor expired by a cluster that starts again with empty disks',
+    { tags: 'slow' },
+    async () => {
+      const { add, bucket, catalogs, cluster, pass, restored } = await start({ retentionMs: 1_000 });
+      await add(20);
+      await cluster.closeNode(...IDS);
+      const before = new Map(bucket.objects);
+      for (const id of IDS) cluster.loseDisk(id);
+      cluster.clock.advance(10_000);
+      // The new log is longer than the archived one before its first upload, and has been compacted.
+      const hidden = new Bucket(bucket.objects);
+      hidden.isDown = true;
+      for (const id of IDS)
+        await cluster.startNode(id, { backup: { to: hidden, retentionMs: 1_000, maxBacklogBytes: 0 } });
+      const counter = new CounterClient(await cluster.connect(), 'counter');
+      for (let count = 0; count < 60; count++) await cluster.during(counter.add(2));
+      hidden.isDown = false;
+      await pass(8_000);
+      expect(new Set((await catalogs()).map(({ history }) => history.clusterId)).size).toBe(1);
+      expect(await restored()).toEqual([
+        { value: 20, ranges: 1 },
+        { value: 120, ranges: 1 },
+      ]);
+      expect([...before.keys()].filter((key) => !bucket.objects.has(key))).toEqual([]);
+    },
+  );
 
   it('is not continued by a cluster whose disks were reset to older copies', async () => {
     const { add, bucket, cluster, pass, restored } = await start({}, {});
@@ -410,20 +418,24 @@ describe('encryption', () => {
   });
 });
 
-it.for([{}, { key: KEY }])('a reader detects every flipped bit, cut and swap with %o', async (options) => {
-  const { add, bucket, catalogs, pass } = await start(options);
-  for (let round = 0; round < 2; round++) await add(1).then(() => pass(1_100));
-  const [{ history, segments }] = (await catalogs()) as [Awaited<ReturnType<typeof catalogs>>[0]];
-  const [other = '', key = ''] = bucket.keys(/\.entries$/).slice(-2);
-  const intact = bucket.objects.get(key)!;
-  const damaged = [...intact.keys()].flatMap((at) => [
-    intact.with(at, intact[at]! ^ 1),
-    intact.subarray(0, at),
-  ]);
-  for (const object of [...damaged, bucket.objects.get(other)!]) {
-    bucket.objects.set(key, object);
-    await expect(history.readSegment(segments.at(-1)!)).rejects.toThrow(
-      `Corrupted: test://bucket/${key} is damaged`,
-    );
-  }
-});
+it.for([{}, { key: KEY }])(
+  'a reader detects every flipped bit, cut and swap with %o',
+  { tags: 'slow' },
+  async (options) => {
+    const { add, bucket, catalogs, pass } = await start(options);
+    for (let round = 0; round < 2; round++) await add(1).then(() => pass(1_100));
+    const [{ history, segments }] = (await catalogs()) as [Awaited<ReturnType<typeof catalogs>>[0]];
+    const [other = '', key = ''] = bucket.keys(/\.entries$/).slice(-2);
+    const intact = bucket.objects.get(key)!;
+    const damaged = [...intact.keys()].flatMap((at) => [
+      intact.with(at, intact[at]! ^ 1),
+      intact.subarray(0, at),
+    ]);
+    for (const object of [...damaged, bucket.objects.get(other)!]) {
+      bucket.objects.set(key, object);
+      await expect(history.readSegment(segments.at(-1)!)).rejects.toThrow(
+        `Corrupted: test://bucket/${key} is damaged`,
+      );
+    }
+  },
+);

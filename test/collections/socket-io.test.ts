@@ -77,7 +77,7 @@ async function startPair() {
 const untilEvents = ({ events }: { events: unknown[] }, count: number) =>
   cluster.until(`${count} events have arrived`, () => events.length >= count);
 
-it('a client on another server receives the same values as a local one', async () => {
+it('a client on another server receives the same values as a local one', { tags: 'slow' }, async () => {
   const { a, ada, bob } = await startPair();
   class User {
     name = 'Ada';
@@ -172,7 +172,7 @@ it('a server that exceeds the event buffer reports the gap, and subscribes again
   await untilEvents(bob, 1);
 });
 
-it('messages above the limit cause one warning, and later ones arrive', async () => {
+it('messages above the limit cause one warning, and later ones arrive', { tags: 'slow' }, async () => {
   const { a, bob } = await startPair();
   for (let count = 0; count < 2; count++) a.io.to('nobody').emit('large', Buffer.alloc(16 * MIB));
   a.io.emit('after');

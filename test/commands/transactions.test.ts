@@ -18,12 +18,9 @@ import { NEVER, Plain, Reference, STEPS, VARIANTS } from './transactions/machine
 
 describe('a command that throws changes nothing', () => {
   // Each machine throws at 16 steps: 960 cases, and 10,560 with DECORAFT_TEST_SCALE=11.
-  it.each(seeds(6))(
-    'at any step, on every replica and after a restart: 10 random machines, seed %i',
-    (seed) => {
-      for (let at = 0; at < 10; at++) expect(runRandomMachine(seed * 10 + at)).toEqual([]);
-    },
-  );
+  it('at any step, on every replica and after a restart: random machines', { tags: 'sampled' }, () => {
+    for (const seed of seeds(60, 10)) expect(runRandomMachine(seed), `seed ${seed}`).toEqual([]);
+  });
 
   it.each([
     ['its result cannot be encoded', () => Symbol('result')],

@@ -33,7 +33,7 @@ async function collect(keys: AsyncIterable<string>): Promise<string[]> {
   return all;
 }
 
-it('a split frees the disk of the parent without further commands', async () => {
+it('a split frees the disk of the parent without further commands', { tags: 'slow' }, async () => {
   const { cluster, node } = await start({
     machines: {},
     groups: { chat: () => ({ machines: { rooms: entities(Room, { cacheBytes: 0 }) } }) },

@@ -27,7 +27,7 @@ const step = fc.oneof(
   fc.tuple(fc.constantFrom('pass', 'end', 'join')),
 );
 
-it('replicas agree, whichever entities sleep, and open snapshots do not change', () => {
+it('replicas agree, whichever entities sleep, and open snapshots do not change', { tags: 'sampled' }, () => {
   fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
       const log = createLog(Room);
@@ -75,7 +75,7 @@ describe('a new version', () => {
     return log;
   }
 
-  it('migrates an entity before its next use, and the others in steps', () => {
+  it('migrates an entity before its next use, and the others in steps', { tags: 'slow' }, () => {
     const log = fill(1_250);
     log.activate();
     log.join();

@@ -27,55 +27,63 @@ async function take(values: Subscription<number>, count: number): Promise<readon
 }
 
 describe('a subscription that is not consumed', () => {
-  it('does not delay others on the same connection, and receives all events when it is', async () => {
-    cluster = await VirtualCluster.start();
-    const client = await cluster.connect();
-    const counter = new CounterClient(client, 'counter');
-    const slow = counter.onChanged();
-    await cluster.during(slow.ready);
-    const received: number[] = [];
-    await cluster.during(counter.onChanged((value) => received.push(value)));
-    await addMany(counter, 10_000);
-    await cluster.until('the other subscriber receives all events', () => received.length === 10_000);
-    expect(slow.status.kind).toBe('live');
-    expect(await cluster.during(take(slow, 10_000))).toEqual(upTo(10_000));
-    expect(received).toEqual(upTo(10_000));
-  });
+  it(
+    'does not delay others on the same connection, and receives all events when it is',
+    { tags: 'slow' },
+    async () => {
+      cluster = await VirtualCluster.start();
+      const client = await cluster.connect();
+      const counter = new CounterClient(client, 'counter');
+      const slow = counter.onChanged();
+      await cluster.during(slow.ready);
+      const received: number[] = [];
+      await cluster.during(counter.onChanged((value) => received.push(value)));
+      await addMany(counter, 10_000);
+      await cluster.until('the other subscriber receives all events', () => received.length === 10_000);
+      expect(slow.status.kind).toBe('live');
+      expect(await cluster.during(take(slow, 10_000))).toEqual(upTo(10_000));
+      expect(received).toEqual(upTo(10_000));
+    },
+  );
 
-  it("ends on all replicas with the same reason if the group's limit is exceeded; other subscriptions continue", async () => {
-    cluster = await VirtualCluster.start({}, { limits: () => ({ pendingEvents: 1_000 }) });
-    const counter = new CounterClient(await cluster.connect(), 'counter');
-    const slow = counter.onChanged();
-    await cluster.during(slow.ready);
-    const received: number[] = [];
-    const stop = await cluster.during(counter.onChanged((value) => received.push(value)));
-    // Publishes many times the limit: a subscriber that keeps up stays subscribed between its
-    // acknowledgements.
-    await addMany(counter, 6_000);
-    await cluster.until('the other subscriber receives all events', () => received.length === 6_000);
-    await cluster.until('the slow one has ended', () => slow.status.kind === 'ended');
-    const status = slow.status as SubscriptionStatus & { kind: 'ended' };
-    expect(status.reason?.code).toBe('SubscriptionOverflow');
-    const consumed: number[] = [];
-    const reading = (async () => {
-      for await (const value of slow) consumed.push(value);
-    })();
-    const error = await cluster.during(
-      reading.then(
-        () => undefined,
-        (thrown: DecoraftError) => thrown,
-      ),
-    );
-    expect(error?.code).toBe('SubscriptionOverflow');
-    // Events before the end are delivered in order and without a gap.
-    expect(consumed).toEqual(upTo(consumed.length));
-    expect(stop.status.kind).toBe('live');
-    expect(received).toEqual(upTo(6_000));
-    const ids = ['a', 'b', 'c'];
-    const applied = (): ReadonlySet<number> => new Set(ids.map((id) => cluster.node(id).appliedIndex));
-    await cluster.until('all have applied all', () => applied().size === 1);
-    expect(new Set(ids.map((id) => cluster.node(id).stateHash)).size).toBe(1);
-  });
+  it(
+    "ends on all replicas with the same reason if the group's limit is exceeded; other subscriptions continue",
+    { tags: 'slow' },
+    async () => {
+      cluster = await VirtualCluster.start({}, { limits: () => ({ pendingEvents: 1_000 }) });
+      const counter = new CounterClient(await cluster.connect(), 'counter');
+      const slow = counter.onChanged();
+      await cluster.during(slow.ready);
+      const received: number[] = [];
+      const stop = await cluster.during(counter.onChanged((value) => received.push(value)));
+      // Publishes many times the limit: a subscriber that keeps up stays subscribed between its
+      // acknowledgements.
+      await addMany(counter, 6_000);
+      await cluster.until('the other subscriber receives all events', () => received.length === 6_000);
+      await cluster.until('the slow one has ended', () => slow.status.kind === 'ended');
+      const status = slow.status as SubscriptionStatus & { kind: 'ended' };
+      expect(status.reason?.code).toBe('SubscriptionOverflow');
+      const consumed: number[] = [];
+      const reading = (async () => {
+        for await (const value of slow) consumed.push(value);
+      })();
+      const error = await cluster.during(
+        reading.then(
+          () => undefined,
+          (thrown: DecoraftError) => thrown,
+        ),
+      );
+      expect(error?.code).toBe('SubscriptionOverflow');
+      // Events before the end are delivered in order and without a gap.
+      expect(consumed).toEqual(upTo(consumed.length));
+      expect(stop.status.kind).toBe('live');
+      expect(received).toEqual(upTo(6_000));
+      const ids = ['a', 'b', 'c'];
+      const applied = (): ReadonlySet<number> => new Set(ids.map((id) => cluster.node(id).appliedIndex));
+      await cluster.until('all have applied all', () => applied().size === 1);
+      expect(new Set(ids.map((id) => cluster.node(id).stateHash)).size).toBe(1);
+    },
+  );
 });
 
 describe('acknowledgements', () => {
@@ -113,7 +121,7 @@ describe('acknowledgements', () => {
     expect(cluster.node('a').lastIndex).toBe(before);
   });
 
-  it('are forwarded by a follower for a client that reaches only this node', async () => {
+  it('are forwarded by a follower for a client that reaches only this node', { tags: 'slow' }, async () => {
     cluster = await VirtualCluster.start({}, { limits: () => ({ pendingEvents: 600 }) });
     const leader = await cluster.leader();
     const door = ['a', 'b', 'c'].find((id) => id !== leader) ?? '';
@@ -135,7 +143,7 @@ describe('acknowledgements', () => {
     expect(received).toEqual(upTo(3_000));
   });
 
-  it('are repeated to the next leader if they were lost', async () => {
+  it('are repeated to the next leader if they were lost', { tags: 'slow' }, async () => {
     cluster = await VirtualCluster.start({}, { limits: () => ({ pendingEvents: 600 }) });
     const counter = new CounterClient(await cluster.connect(), 'counter');
     const received: number[] = [];

@@ -91,42 +91,46 @@ it('authorize decides on the subscription, and on the arguments of each event', 
   ]);
 });
 
-it('neither a standby nor a weaker token of the active ID acknowledges events or keeps its place', async () => {
-  const { admin, cluster, ledger } = await start({ quotas: { sessionTimeoutMs: 1_000 } });
-  await subscribeToBookings(admin).create();
-  await ledger.book('tea');
-  const open = async (id: string, ...roles: string[]) => {
-    const channel = await openChannel(cluster.peers['a']!, {
-      token: await cluster.createToken(id, ...roles),
-    });
-    onTestFinished(() => channel.close());
-    return new RawUser(channel);
-  };
-  const subscribe = async (user: RawUser) => {
-    const session = await user.openSession();
-    const events = [toCall('ledger', 'onBooked').operation];
-    const call = toCall(SUBSCRIPTIONS_NAME, 'consume', 'bookings', 'ledger', events, 1);
-    const { index } = await user.propose({
-      kind: 'subscribe',
-      origin: { session, sequence: 1, acknowledged: 0 },
-      ...call,
-    });
-    const positions = [{ subscription: index as SubscriptionId, position: { index: 1e9, ordinal: 0 } }];
-    return { session, acknowledgement: encodeSessionPositions({ session, positions }) };
-  };
-  const [strong, weak] = [await open('eve', 'backend', 'clerk'), await open('eve', 'clerk')];
-  const [active, standby] = [await subscribe(strong), await subscribe(strong)];
-  await strong.call(GROUP_METHOD.keepAlive, standby.acknowledgement);
-  expect(await getCode(weak.call(GROUP_METHOD.keepAlive, active.acknowledgement))).toBe(DENIED);
-  const { texts } = consumeBookings(admin);
-  let sequence = 1;
-  const sendCommand = async () => {
-    const origin = { session: active.session, acknowledged: sequence, sequence: ++sequence };
-    await weak.propose({ kind: 'command', origin, calls: [toCall('ledger', 'tag', 'alive')] });
-    return texts;
-  };
-  await expect.poll(sendCommand, POLL).toEqual(['tea']);
-});
+it(
+  'neither a standby nor a weaker token of the active ID acknowledges events or keeps its place',
+  { tags: 'slow' },
+  async () => {
+    const { admin, cluster, ledger } = await start({ quotas: { sessionTimeoutMs: 1_000 } });
+    await subscribeToBookings(admin).create();
+    await ledger.book('tea');
+    const open = async (id: string, ...roles: string[]) => {
+      const channel = await openChannel(cluster.peers['a']!, {
+        token: await cluster.createToken(id, ...roles),
+      });
+      onTestFinished(() => channel.close());
+      return new RawUser(channel);
+    };
+    const subscribe = async (user: RawUser) => {
+      const session = await user.openSession();
+      const events = [toCall('ledger', 'onBooked').operation];
+      const call = toCall(SUBSCRIPTIONS_NAME, 'consume', 'bookings', 'ledger', events, 1);
+      const { index } = await user.propose({
+        kind: 'subscribe',
+        origin: { session, sequence: 1, acknowledged: 0 },
+        ...call,
+      });
+      const positions = [{ subscription: index as SubscriptionId, position: { index: 1e9, ordinal: 0 } }];
+      return { session, acknowledgement: encodeSessionPositions({ session, positions }) };
+    };
+    const [strong, weak] = [await open('eve', 'backend', 'clerk'), await open('eve', 'clerk')];
+    const [active, standby] = [await subscribe(strong), await subscribe(strong)];
+    await strong.call(GROUP_METHOD.keepAlive, standby.acknowledgement);
+    expect(await getCode(weak.call(GROUP_METHOD.keepAlive, active.acknowledgement))).toBe(DENIED);
+    const { texts } = consumeBookings(admin);
+    let sequence = 1;
+    const sendCommand = async () => {
+      const origin = { session: active.session, acknowledged: sequence, sequence: ++sequence };
+      await weak.propose({ kind: 'command', origin, calls: [toCall('ledger', 'tag', 'alive')] });
+      return texts;
+    };
+    await expect.poll(sendCommand, POLL).toEqual(['tea']);
+  },
+);
 
 it('the backlog does not count towards the quota of a consumer', async () => {
   const { admin, ledger, signIn } = await start({ quotas: { keptBytes: 100_000 } });
@@ -139,30 +143,34 @@ it('the backlog does not count towards the quota of a consumer', async () => {
   expect(await getCode(new LedgerClient(client, 'ledger').tag('allowed'))).toBe('ok');
 });
 
-it('a restored backup has the pending events at their positions, and later positions follow all lost ones', async () => {
-  const { admin, cluster, ledger } = await start();
-  let isHandling = false;
-  const before = consumeBookings(admin, {
-    maxRetryDelayMs: 10,
-    handle: () => isHandling || Promise.reject(new Error('down')),
-  });
-  await expect.poll(() => listNamedSubscriptions(admin), POLL).toMatchObject([{ consumers: 1 }]);
-  await ledger.book('pending');
-  const [address, backup] = [cluster.peers['a']!, join(cluster.directory, 'backup')];
-  await takeBackup({ from: [address], to: backup, secret: cluster.secret });
-  isHandling = true;
-  await ledger.book('after the backup');
-  await expect.poll(() => before.texts, POLL).toHaveLength(2);
-  await admin.close();
-  const dataDir = join(cluster.directory, 'restored');
-  await restoreBackup({ from: backup, directory: dataDir, id: 'a', address });
-  await cluster.start('a', { dataDir, machines: createMachines() });
-  const { client } = await cluster.connect({ secret: cluster.secret });
-  await new LedgerClient(client, 'ledger').book('restored');
-  const after = consumeBookings(client);
-  await expect.poll(() => after.texts, POLL).toEqual(['pending', 'restored']);
-  expect([after.positions[0], after.positions[1]! > before.positions[1]!]).toEqual([
-    before.positions[0],
-    true,
-  ]);
-});
+it(
+  'a restored backup has the pending events at their positions, and later positions follow all lost ones',
+  { tags: 'slow' },
+  async () => {
+    const { admin, cluster, ledger } = await start();
+    let isHandling = false;
+    const before = consumeBookings(admin, {
+      maxRetryDelayMs: 10,
+      handle: () => isHandling || Promise.reject(new Error('down')),
+    });
+    await expect.poll(() => listNamedSubscriptions(admin), POLL).toMatchObject([{ consumers: 1 }]);
+    await ledger.book('pending');
+    const [address, backup] = [cluster.peers['a']!, join(cluster.directory, 'backup')];
+    await takeBackup({ from: [address], to: backup, secret: cluster.secret });
+    isHandling = true;
+    await ledger.book('after the backup');
+    await expect.poll(() => before.texts, POLL).toHaveLength(2);
+    await admin.close();
+    const dataDir = join(cluster.directory, 'restored');
+    await restoreBackup({ from: backup, directory: dataDir, id: 'a', address });
+    await cluster.start('a', { dataDir, machines: createMachines() });
+    const { client } = await cluster.connect({ secret: cluster.secret });
+    await new LedgerClient(client, 'ledger').book('restored');
+    const after = consumeBookings(client);
+    await expect.poll(() => after.texts, POLL).toEqual(['pending', 'restored']);
+    expect([after.positions[0], after.positions[1]! > before.positions[1]!]).toEqual([
+      before.positions[0],
+      true,
+    ]);
+  },
+);

@@ -83,47 +83,52 @@ async function addThrough(id: string): Promise<number> {
 }
 
 describe('placed groups', () => {
-  it('spread over new nodes and leave drained ones, while a client behind one address notices nothing', async () => {
-    await createCluster('abc');
-    for (const name of ['tenant-1', 'tenant-2', 'tenant-3'])
-      await cluster.during(cluster.assembled('b').createGroup(name));
-    const counter = new CounterClient((await connectOnlyTo('a')).group('orders'), 'counter');
-    const [events, values]: [number[], number[]] = [[], []];
-    await cluster.during(counter.onChanged((value) => events.push(value)));
-    const live = counter.live.current();
-    live.subscribe(({ value = 0 }) => values.push(value));
-    const stop = new AbortController();
-    const write = async (): Promise<number> => {
-      let count = 0;
-      for (; !stop.signal.aborted; await new Promise<void>((resolve) => cluster.clock.after(100, resolve)))
-        expect(await counter.add(1)).toBe(++count);
-      return count;
-    };
-    const writing = write();
+  it(
+    'spread over new nodes and leave drained ones, while a client behind one address notices nothing',
+    { tags: 'slow' },
+    async () => {
+      await createCluster('abc');
+      for (const name of ['tenant-1', 'tenant-2', 'tenant-3'])
+        await cluster.during(cluster.assembled('b').createGroup(name));
+      const counter = new CounterClient((await connectOnlyTo('a')).group('orders'), 'counter');
+      const [events, values]: [number[], number[]] = [[], []];
+      await cluster.during(counter.onChanged((value) => events.push(value)));
+      const live = counter.live.current();
+      live.subscribe(({ value = 0 }) => values.push(value));
+      const stop = new AbortController();
+      const write = async (): Promise<number> => {
+        let count = 0;
+        for (; !stop.signal.aborted; await new Promise<void>((resolve) => cluster.clock.after(100, resolve)))
+          expect(await counter.add(1)).toBe(++count);
+        return count;
+      };
+      const writing = write();
 
-    await start('def');
-    const grown = await settle(
-      (overview) =>
-        /^(?:\w2 ?){6}$/.test(describeNodes(overview)) && overview.nodes.every(({ leaders }) => leaders <= 1),
-    );
-    expect(grown.nodes.filter(({ votesInMain }) => votesInMain)).toHaveLength(5);
-    for (const id of 'abc') await cluster.during(cluster.assembled('d').setDraining(id, true));
-    await settleAt('a0 b0 c0 D4 E4 F4');
-    await cluster.pass(1_500, 50);
-    expect(await listStored('a')).toEqual([]);
-    expect([...cluster.assembled('a').groups.keys()]).toEqual(['main']);
-    await expect(cluster.during(cluster.assembled('a').setDraining('d', true))).rejects.toThrow(
-      '2 nodes would remain',
-    );
+      await start('def');
+      const grown = await settle(
+        (overview) =>
+          /^(?:\w2 ?){6}$/.test(describeNodes(overview)) &&
+          overview.nodes.every(({ leaders }) => leaders <= 1),
+      );
+      expect(grown.nodes.filter(({ votesInMain }) => votesInMain)).toHaveLength(5);
+      for (const id of 'abc') await cluster.during(cluster.assembled('d').setDraining(id, true));
+      await settleAt('a0 b0 c0 D4 E4 F4');
+      await cluster.pass(1_500, 50);
+      expect(await listStored('a')).toEqual([]);
+      expect([...cluster.assembled('a').groups.keys()]).toEqual(['main']);
+      await expect(cluster.during(cluster.assembled('a').setDraining('d', true))).rejects.toThrow(
+        '2 nodes would remain',
+      );
 
-    await cluster.during(cluster.assembled('d').setDraining('a', false));
-    await cluster.during(cluster.assembled('d').setDraining('d', true));
-    await settleAt('A4 b0 c0 d0 E4 F4');
-    stop.abort();
-    const count = await cluster.during(writing);
-    await cluster.until('all events have arrived', () => events.length >= count && values.at(-1) === count);
-    expect(events).toEqual(Array.from({ length: count }, (_, at) => at + 1));
-  });
+      await cluster.during(cluster.assembled('d').setDraining('a', false));
+      await cluster.during(cluster.assembled('d').setDraining('d', true));
+      await settleAt('A4 b0 c0 d0 E4 F4');
+      stop.abort();
+      const count = await cluster.during(writing);
+      await cluster.until('all events have arrived', () => events.length >= count && values.at(-1) === count);
+      expect(events).toEqual(Array.from({ length: count }, (_, at) => at + 1));
+    },
+  );
 
   it('keep a member online through a node that has no replica, receives one, and loses it again', async () => {
     await createCluster('abcd', { groups: { orders: () => ({ machines: {}, membership: true }) } });
@@ -384,7 +389,7 @@ describe('groups that a new node cannot run', () => {
     expect(await checkReadiness('a')).toEqual([]);
   });
 
-  it('do not block the repair of others with their moves', async () => {
+  it('do not block the repair of others with their moves', { tags: 'slow' }, async () => {
     await createOldGroups();
     await restart(withOld);
     await start('d', placement);

@@ -223,7 +223,7 @@ describe('server-sent events', () => {
     expect(await receive(await resume(1), 4)).toEqual([2, 4, 5, 6]);
   });
 
-  it('fail openly if events are lost', async () => {
+  it('fail openly if events are lost', { tags: 'slow' }, async () => {
     const { cluster, open, receive, send } = await start();
     const path = 'shop/onSold?item=tea';
     const resume = (id: string, to = path) => send(to, undefined, { ...STREAM, 'last-event-id': id });

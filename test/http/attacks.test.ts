@@ -20,7 +20,7 @@ async function start(options: Partial<NodeOptions>) {
   return { node, send };
 }
 
-it('tokens that are never verified cannot take all connections', async () => {
+it('tokens that are never verified cannot take all connections', { tags: 'slow' }, async () => {
   const auth = ({ token }: { token?: string | undefined }) =>
     token === 'good' ? { id: 'ada', roles: ['user'] } : new Promise<never>(() => undefined);
   const { node } = await start({ secret, auth, limits: { maxConnections: 8 } });

@@ -79,22 +79,26 @@ it('a key lasts for a day, also in a snapshot', () => {
   expect([group.print('ada', 'k'), group.print('ada', 'k')]).toEqual(['ran', 'repeated']);
 });
 
-it('a principal fills at most half of the store, and then only loses its own old keys', () => {
-  const group = new Group();
-  group.print('ada', 'k');
-  let count = 0;
-  while (count < 5_000 && group.print('eve', `k${count}`, 16_000) === 'ran') count += 1;
-  expect(Math.round((count * 16_300) / 2 ** 20)).toBe(64);
-  expect([group.print('eve', 'new'), group.print('eve', 'k0', 16_000), group.print('bob', 'k')]).toEqual([
-    'Overloaded',
-    'repeated',
-    'ran',
-  ]);
-  group.timeMs += 5 * MINUTE_MS;
-  expect([
-    group.print('eve', 'new'),
-    group.print('ada', 'k'),
-    group.print('eve', 'k100'),
-    group.print('eve', 'k0'),
-  ]).toEqual(['ran', 'repeated', 'repeated', 'ran']);
-});
+it(
+  'a principal fills at most half of the store, and then only loses its own old keys',
+  { tags: 'slow' },
+  () => {
+    const group = new Group();
+    group.print('ada', 'k');
+    let count = 0;
+    while (count < 5_000 && group.print('eve', `k${count}`, 16_000) === 'ran') count += 1;
+    expect(Math.round((count * 16_300) / 2 ** 20)).toBe(64);
+    expect([group.print('eve', 'new'), group.print('eve', 'k0', 16_000), group.print('bob', 'k')]).toEqual([
+      'Overloaded',
+      'repeated',
+      'ran',
+    ]);
+    group.timeMs += 5 * MINUTE_MS;
+    expect([
+      group.print('eve', 'new'),
+      group.print('ada', 'k'),
+      group.print('eve', 'k100'),
+      group.print('eve', 'k0'),
+    ]).toEqual(['ran', 'repeated', 'repeated', 'ran']);
+  },
+);

@@ -334,6 +334,7 @@ describe('an unreachable member', () => {
 
 it.each(seeds(2))(
   'nodes that start, move, vanish and lose disks at random stay one cluster, seed %i',
+  { tags: 'slow' },
   async (seed) => {
     reset(seed);
     const random = seededRandom(seed);

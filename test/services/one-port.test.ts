@@ -71,22 +71,26 @@ async function callAll(round: number): Promise<void> {
 }
 
 describe('one port', () => {
-  it('serves two groups with two machines each, membership and three services while one of them streams', async () => {
-    const observer = await Observer.open(cluster);
-    const member = await Member.join(cluster, { address: 'here:1', groups: ['readers'] });
-    const streaming = new GreeterClient(cluster.node(nodes[0]?.address ?? ''), 'greeter');
-    let [read, furthestAhead, rounds] = [0, 0, 0];
-    for await (const number of streaming.with({ timeoutMs: 100_000 }).count(ITEMS)) {
-      if (number !== ++read) throw new Error(`item ${read} is ${number}`);
-      furthestAhead = Math.max(furthestAhead, requested - read);
-      // Slow reader: awaits all other calls before it takes the next item.
-      if (read % 1_000 === 1) await callAll(++rounds);
-    }
-    expect([read, rounds]).toEqual([ITEMS, ITEMS / 1_000]);
-    expect(furthestAhead).toBeLessThan(MAX_AHEAD);
-    await observer.reached(member.version);
-    expect(observer.groupLeader('readers')?.id).toBe(member.id);
-    await member.leave();
-    await observer.close();
-  });
+  it(
+    'serves two groups with two machines each, membership and three services while one of them streams',
+    { tags: 'slow' },
+    async () => {
+      const observer = await Observer.open(cluster);
+      const member = await Member.join(cluster, { address: 'here:1', groups: ['readers'] });
+      const streaming = new GreeterClient(cluster.node(nodes[0]?.address ?? ''), 'greeter');
+      let [read, furthestAhead, rounds] = [0, 0, 0];
+      for await (const number of streaming.with({ timeoutMs: 100_000 }).count(ITEMS)) {
+        if (number !== ++read) throw new Error(`item ${read} is ${number}`);
+        furthestAhead = Math.max(furthestAhead, requested - read);
+        // Slow reader: awaits all other calls before it takes the next item.
+        if (read % 1_000 === 1) await callAll(++rounds);
+      }
+      expect([read, rounds]).toEqual([ITEMS, ITEMS / 1_000]);
+      expect(furthestAhead).toBeLessThan(MAX_AHEAD);
+      await observer.reached(member.version);
+      expect(observer.groupLeader('readers')?.id).toBe(member.id);
+      await member.leave();
+      await observer.close();
+    },
+  );
 });

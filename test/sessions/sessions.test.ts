@@ -31,7 +31,7 @@ describe('a command', () => {
     expect(await cluster.during(counter.with({ consistency: 'linearizable' }).current())).toBe(61);
   });
 
-  it('waits if the session has too many pending commands', async () => {
+  it('waits if the session has too many pending commands', { tags: 'slow' }, async () => {
     const counter = new CounterClient(await cluster.connect(), 'counter').with({ timeoutMs: 60_000 });
     await cluster.during(Promise.all(Array.from({ length: 20_000 }, () => counter.add(1))));
     expect(await cluster.during(counter.current())).toBe(20_000);
@@ -132,7 +132,7 @@ describe('a subscription', () => {
     expect(taken).toEqual([1, 2, 3]);
   });
 
-  it('loses no events if its consumer is slow', async () => {
+  it('loses no events if its consumer is slow', { tags: 'slow' }, async () => {
     const client = await cluster.connect();
     const counter = new CounterClient(client, 'counter');
     const changes = counter.onChanged();

@@ -69,23 +69,27 @@ describe('HTTP on a split group', () => {
     expect(live.values.at(-1)).toEqual(['before', 'plain', 'after']);
   });
 
-  it('continues a stream of events through two splits, and beyond the timeout of its session', async () => {
-    // Fewer than are sent, so the children must receive the acknowledgements.
-    await start({ pendingEvents: 16 });
-    const early = await open(MOVES_TWICE);
-    let sent = 0;
-    for (const name of ['chat', 'chat--2']) {
-      const splitting = cluster.assembled('a').splitGroup(name);
-      const state = { isDone: false };
-      void splitting.finally(() => (state.isDone = true));
-      while (!state.isDone) await post(MOVES_TWICE, `${sent++}`);
-    }
-    const [late, before] = [await open(MOVES_TWICE, undefined, 'd'), sent];
-    await cluster.pass(35_000, 100);
-    while (sent < before + 20) await post(MOVES_TWICE, `${sent++}`);
-    expect(await read(early, sent)).toEqual(count(sent));
-    expect(await read(late, 20)).toEqual(count(sent).slice(before));
-  });
+  it(
+    'continues a stream of events through two splits, and beyond the timeout of its session',
+    { tags: 'slow' },
+    async () => {
+      // Fewer than are sent, so the children must receive the acknowledgements.
+      await start({ pendingEvents: 16 });
+      const early = await open(MOVES_TWICE);
+      let sent = 0;
+      for (const name of ['chat', 'chat--2']) {
+        const splitting = cluster.assembled('a').splitGroup(name);
+        const state = { isDone: false };
+        void splitting.finally(() => (state.isDone = true));
+        while (!state.isDone) await post(MOVES_TWICE, `${sent++}`);
+      }
+      const [late, before] = [await open(MOVES_TWICE, undefined, 'd'), sent];
+      await cluster.pass(35_000, 100);
+      while (sent < before + 20) await post(MOVES_TWICE, `${sent++}`);
+      expect(await read(early, sent)).toEqual(count(sent));
+      expect(await read(late, 20)).toEqual(count(sent).slice(before));
+    },
+  );
 
   it('resumes after an ID from before the split, or reports the gap', async () => {
     await start({ pendingEvents: 16 });

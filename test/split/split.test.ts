@@ -93,21 +93,25 @@ describe('a split', () => {
     ]);
   });
 
-  it('copies thousands of entities, one larger than a message, and deletes them in the parent', async () => {
-    cluster = await SplitCluster.create();
-    const { rooms } = await cluster.connectToRooms();
-    const keys = count(2_500);
-    await cluster.during(Promise.all(keys.map((key) => rooms.get(key).post(key))));
-    for (const letter of 'abc') await cluster.during(rooms.get(MOVES).post(letter.repeat(500_000)));
-    await cluster.split();
-    expect(await cluster.during(Promise.all(keys.map((key) => rooms.get(key).list())))).toEqual(
-      keys.map((key) => [key]),
-    );
-    expect(await cluster.during(rooms.get(MOVES).describe())).toContain('1500000 letters');
-    expect(await cluster.during(collect(rooms.keys()))).toEqual([...keys, MOVES].toSorted());
-    await cluster.pass(1_000);
-    expect(cluster.countStored('chat') + cluster.countStored('chat--2')).toBe(keys.length + 1);
-  });
+  it(
+    'copies thousands of entities, one larger than a message, and deletes them in the parent',
+    { tags: 'slow' },
+    async () => {
+      cluster = await SplitCluster.create();
+      const { rooms } = await cluster.connectToRooms();
+      const keys = count(2_500);
+      await cluster.during(Promise.all(keys.map((key) => rooms.get(key).post(key))));
+      for (const letter of 'abc') await cluster.during(rooms.get(MOVES).post(letter.repeat(500_000)));
+      await cluster.split();
+      expect(await cluster.during(Promise.all(keys.map((key) => rooms.get(key).list())))).toEqual(
+        keys.map((key) => [key]),
+      );
+      expect(await cluster.during(rooms.get(MOVES).describe())).toContain('1500000 letters');
+      expect(await cluster.during(collect(rooms.keys()))).toEqual([...keys, MOVES].toSorted());
+      await cluster.pass(1_000);
+      expect(cluster.countStored('chat') + cluster.countStored('chat--2')).toBe(keys.length + 1);
+    },
+  );
 
   it('of main moves all its entities to two placed groups', async () => {
     cluster = new SplitCluster();

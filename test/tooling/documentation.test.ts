@@ -51,7 +51,8 @@ describe('the documentation', () => {
   });
 
   // Remove this test with the first release on npmjs: until then, anyone could publish under our names.
-  it('has no instruction that downloads Decoraft from the registry', () => {
+  // It needs git, which `npm test` must not.
+  it('has no instruction that downloads Decoraft from the registry', { tags: 'slow' }, () => {
     const patterns = [
       `(npm|pnpm|yarn|bun) (i|install|add|create|init|exec|dlx)( [-@/.a-z]+)* @?decoraft`,
       `npx( -[-a-z]+)* (@decoraft|decoraft[@-])`,

@@ -146,7 +146,7 @@ describe('a client of version 1 and a node with version 2', () => {
 });
 
 describe('a node that upgrades while a client is connected', () => {
-  it('is called with the contract that it has by then', async () => {
+  it('is called with the contract that it has by then', { tags: 'slow' }, async () => {
     const dataDir = later({ path: await mkdtemp(join(tmpdir(), 'decoraft-mismatch-')), close: remove }).path;
     const peers = await freePeers(['a']);
     const start = (till: OldTill | Till): Promise<DecoraftNode> =>

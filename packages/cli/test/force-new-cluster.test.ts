@@ -45,46 +45,50 @@ async function createStoppedCluster(workspace: Workspace): Promise<Readonly<Reco
 }
 
 describe('decoraft force-new-cluster', () => {
-  test('explains the consequences, then with the token creates a cluster of the survivor alone', async () => {
-    const workspace = new Workspace();
-    const peers = await createStoppedCluster(workspace);
-    const address = peers['a'] ?? '';
-    const args = ['force-new-cluster', 'a', '--id', 'a', '--address', address];
+  test(
+    'explains the consequences, then with the token creates a cluster of the survivor alone',
+    { tags: 'slow' },
+    async () => {
+      const workspace = new Workspace();
+      const peers = await createStoppedCluster(workspace);
+      const address = peers['a'] ?? '';
+      const args = ['force-new-cluster', 'a', '--id', 'a', '--address', address];
 
-    const plan = await workspace.run(...args);
-    expect({ code: plan.code, errors: plan.errors }).toEqual({ code: 0, errors: '' });
-    expect(plan.output).toMatch(/lost members +b, c$/m);
-    expect(plan.output).toMatch(/last log entry + \d+ of term \d+$/m);
-    expect(plan.output).toContain('DATA THAT ONLY b, c HAD IS LOST');
-    expect(plan.output).toContain('b, c MUST NEVER BE STARTED AGAIN');
-    expect(plan.output).toContain('Nothing was changed.');
-    expect(await workspace.run(...args)).toEqual(plan);
+      const plan = await workspace.run(...args);
+      expect({ code: plan.code, errors: plan.errors }).toEqual({ code: 0, errors: '' });
+      expect(plan.output).toMatch(/lost members +b, c$/m);
+      expect(plan.output).toMatch(/last log entry + \d+ of term \d+$/m);
+      expect(plan.output).toContain('DATA THAT ONLY b, c HAD IS LOST');
+      expect(plan.output).toContain('b, c MUST NEVER BE STARTED AGAIN');
+      expect(plan.output).toContain('Nothing was changed.');
+      expect(await workspace.run(...args)).toEqual(plan);
 
-    const wrong = await workspace.run(...args, '--token', 'unread');
-    expect(wrong.code).toBe(1);
-    expect(wrong.errors).toContain('the token unread does not match the current log');
+      const wrong = await workspace.run(...args, '--token', 'unread');
+      expect(wrong.code).toBe(1);
+      expect(wrong.errors).toContain('the token unread does not match the current log');
 
-    const command = /npx decoraft .*--token \S+/.exec(plan.output)?.[0] ?? '';
-    const done = await workspace.runPrinted(command);
-    expect({ code: done.code, errors: done.errors }).toEqual({ code: 0, errors: '' });
-    expect(done.output).toContain(`Node a at ${address} is the only member of a new cluster.`);
+      const command = /npx decoraft .*--token \S+/.exec(plan.output)?.[0] ?? '';
+      const done = await workspace.runPrinted(command);
+      expect({ code: done.code, errors: done.errors }).toEqual({ code: 0, errors: '' });
+      expect(done.output).toContain(`Node a at ${address} is the only member of a new cluster.`);
 
-    const twice = await workspace.runPrinted(command);
-    expect(twice.code).toBe(1);
-    expect(twice.errors).toContain('does not match the current log');
+      const twice = await workspace.runPrinted(command);
+      expect(twice.code).toBe(1);
+      expect(twice.errors).toContain('does not match the current log');
 
-    await startNodeWithTexts(workspace, 'a', peers);
-    const client = await connect([address], { connectTimeoutMs: 20_000 });
-    const texts = getTexts(client);
-    expect(await texts.set('key', 'alone')).toBe('kept');
-    expect((await client.info()).members).toEqual([{ id: 'a', address, role: 'leader' }]);
-    await client.close();
-  });
+      await startNodeWithTexts(workspace, 'a', peers);
+      const client = await connect([address], { connectTimeoutMs: 20_000 });
+      const texts = getTexts(client);
+      expect(await texts.set('key', 'alone')).toBe('kept');
+      expect((await client.info()).members).toEqual([{ id: 'a', address, role: 'leader' }]);
+      await client.close();
+    },
+  );
 
   test('names the directories of further groups, and refuses a static group', async () => {
     const workspace = new Workspace();
     const address = await findFreeAddress();
-    await (await startNodeWithLedger(workspace, 'a', { a: address })).close();
+    await (await startNodeWithTexts(workspace, 'a', { a: address })).close();
     cpSync(workspace.path('a/metadata'), workspace.path('a/placed/orders/metadata'));
     const args = ['force-new-cluster', 'a', '--id', 'a', '--address', address];
     expect((await workspace.run(...args)).output).toContain('repeat both steps with:\n  a/placed/orders\n');

@@ -181,7 +181,7 @@ describe('decoraft generate --check', () => {
 });
 
 describe('decoraft generate --watch', () => {
-  test('generates after every change, survives errors, and stops on SIGINT', async () => {
+  test('generates after every change, survives errors, and stops on SIGINT', { tags: 'slow' }, async () => {
     const workspace = new Workspace({ 'src/a.machine.ts': machine('A') });
     const running = workspace.start('generate', '--watch');
     const client = 'src/generated/a.client.ts';
@@ -216,7 +216,7 @@ describe('decoraft generate --watch', () => {
     expect((await running.finished).code).toBe(0);
   });
 
-  test('watches imported files outside the tree', async () => {
+  test('watches imported files outside the tree', { tags: 'slow' }, async () => {
     const outside = new Workspace({ 'item.ts': 'export interface Item { id: string }\n' });
     const source = machine('A', 'Item').replace(
       '\n',

@@ -116,7 +116,7 @@ describe('decoraft inspect', () => {
     expect(code).toBe(0);
   });
 
-  test('works while the node writes', async () => {
+  test('works while the node writes', { tags: 'slow' }, async () => {
     const workspace = new Workspace();
     const address = await findFreeAddress();
     const node = await startTextNode({ id: 'a', dataDir: workspace.path('a'), peers: { a: address } });

@@ -78,44 +78,49 @@ it.each([
   expect(listDue(pattern, 'UTC', Date.UTC(2030, 0), 3)).toEqual(days.map((day) => Date.parse(day)));
 });
 
-it('random patterns of node-cron have its due times, with + before the weekday', async () => {
-  const drawField = (min: number, max: number, names: string[], drawSpecial?: () => string): string => {
-    const value = (): string => names[draw(0, 2 * names.length)] ?? `${draw(min, max)}`;
-    const item = (): string =>
-      pick(
-        value,
-        () => `${value()}-${value()}`,
-        () => `${value()}-${value()}/${draw(1, 9)}`,
-        () => `*/${draw(1, 70)}`,
-        drawSpecial ?? value,
-        drawSpecial ?? value,
-      )();
-    return random() < 0.3 ? '*' : Array.from({ length: draw(1, 3) }, item).join();
-  };
-  vi.useFakeTimers({ toFake: ['Date'] });
-  let compared = 0;
-  for (let round = 0; round < scaled(300); round++) {
-    const time = `${pick('', '7 ', '50-5/9 ')}${drawField(0, 59, [])} ${drawField(0, 23, [])}`;
-    const day = drawField(1, 31, [], () => pick('L', 'lw', `${draw(1, 31)}W`, `L-${draw(1, 30)}`));
-    const month = drawField(1, 12, ['Feb', 'march', 'JULY', 'September', 'dec']);
-    const weekday = drawField(0, 7, ['sun', 'Monday', 'WED', 'friday', 'Sat'], () =>
-      pick(`${draw(0, 7)}L`, `${draw(0, 7)}#${draw(1, 5)}`, 'friL', 'Tuesday#2'),
-    );
-    // Few times a day make the search reach other months.
-    const start = `${pick(time, '0 0', '59 59 23')} ${day} ${month}`;
-    if (!validate(`${start} ${weekday}`)) continue;
-    const fromMs = Date.UTC(2030, 0) + draw(0, 4 * 8_760) * HOUR_MS + draw(0, HOUR_MS);
-    vi.setSystemTime(fromMs);
-    const task = createTask(`${start} ${weekday}`, () => undefined, { timezone: 'UTC' });
-    const ours = listDue(`${start} +${weekday}`, 'UTC', fromMs, 6);
-    if (ours.length === 0) expect(() => task.getNextRuns(1), `${start} ${weekday}`).toThrow('Could not find');
-    // node-cron searches for 100 years.
-    else expect(show(ours), `${start} ${weekday}`).toEqual(show(task.getNextRuns(6).map(Number)));
-    await task.destroy();
-    compared++;
-  }
-  expect(compared).toBeGreaterThan(scaled(250));
-});
+it(
+  'random patterns of node-cron have its due times, with + before the weekday',
+  { tags: 'sampled' },
+  async () => {
+    const drawField = (min: number, max: number, names: string[], drawSpecial?: () => string): string => {
+      const value = (): string => names[draw(0, 2 * names.length)] ?? `${draw(min, max)}`;
+      const item = (): string =>
+        pick(
+          value,
+          () => `${value()}-${value()}`,
+          () => `${value()}-${value()}/${draw(1, 9)}`,
+          () => `*/${draw(1, 70)}`,
+          drawSpecial ?? value,
+          drawSpecial ?? value,
+        )();
+      return random() < 0.3 ? '*' : Array.from({ length: draw(1, 3) }, item).join();
+    };
+    vi.useFakeTimers({ toFake: ['Date'] });
+    let compared = 0;
+    for (let round = 0; round < scaled(300); round++) {
+      const time = `${pick('', '7 ', '50-5/9 ')}${drawField(0, 59, [])} ${drawField(0, 23, [])}`;
+      const day = drawField(1, 31, [], () => pick('L', 'lw', `${draw(1, 31)}W`, `L-${draw(1, 30)}`));
+      const month = drawField(1, 12, ['Feb', 'march', 'JULY', 'September', 'dec']);
+      const weekday = drawField(0, 7, ['sun', 'Monday', 'WED', 'friday', 'Sat'], () =>
+        pick(`${draw(0, 7)}L`, `${draw(0, 7)}#${draw(1, 5)}`, 'friL', 'Tuesday#2'),
+      );
+      // Few times a day make the search reach other months.
+      const start = `${pick(time, '0 0', '59 59 23')} ${day} ${month}`;
+      if (!validate(`${start} ${weekday}`)) continue;
+      const fromMs = Date.UTC(2030, 0) + draw(0, 4 * 8_760) * HOUR_MS + draw(0, HOUR_MS);
+      vi.setSystemTime(fromMs);
+      const task = createTask(`${start} ${weekday}`, () => undefined, { timezone: 'UTC' });
+      const ours = listDue(`${start} +${weekday}`, 'UTC', fromMs, 6);
+      if (ours.length === 0)
+        expect(() => task.getNextRuns(1), `${start} ${weekday}`).toThrow('Could not find');
+      // node-cron searches for 100 years.
+      else expect(show(ours), `${start} ${weekday}`).toEqual(show(task.getNextRuns(6).map(Number)));
+      await task.destroy();
+      compared++;
+    }
+    expect(compared).toBeGreaterThan(scaled(250));
+  },
+);
 
 /** Clock changes: by an hour, half an hour, two hours and a day; at night and at midnight. */
 const CHANGES = [
@@ -151,33 +156,39 @@ function listWithCronParser(pattern: string, tz: string, fromMs: number, toMs: n
   return times;
 }
 
-it.each(CHANGES)('random patterns follow a wall clock that is read every 15 minutes: %s', (text) => {
-  const [timeZone = '', change = ''] = text.split(' ');
-  const format = new Intl.DateTimeFormat('sv', { timeZone, dateStyle: 'short', timeStyle: 'short' });
-  const clock = Array.from({ length: 400 }, (_, at) => {
-    const timeMs = Date.parse(change) + ((at - 200) * HOUR_MS) / 4;
-    return { timeMs, wallMs: Date.parse(`${format.format(timeMs)}Z`) };
-  });
-  const [first = { timeMs: 0, wallMs: 0 }, ...ticks] = clock;
-  const endMs = first.timeMs + 100 * HOUR_MS;
-  expect(clock[200]?.wallMs).not.toBe((clock[199]?.wallMs ?? 0) + HOUR_MS / 4);
+it.each(CHANGES)(
+  'random patterns follow a wall clock that is read every 15 minutes: %s',
+  { tags: 'sampled' },
+  (text) => {
+    const [timeZone = '', change = ''] = text.split(' ');
+    const format = new Intl.DateTimeFormat('sv', { timeZone, dateStyle: 'short', timeStyle: 'short' });
+    const clock = Array.from({ length: 400 }, (_, at) => {
+      const timeMs = Date.parse(change) + ((at - 200) * HOUR_MS) / 4;
+      return { timeMs, wallMs: Date.parse(`${format.format(timeMs)}Z`) };
+    });
+    const [first = { timeMs: 0, wallMs: 0 }, ...ticks] = clock;
+    const endMs = first.timeMs + 100 * HOUR_MS;
+    expect(clock[200]?.wallMs).not.toBe((clock[199]?.wallMs ?? 0) + HOUR_MS / 4);
 
-  for (let round = 0; round < scaled(12); round++) {
-    const { isEveryHour, pattern } = drawPattern();
-    const walls = listWithCronParser(pattern, 'UTC', first.wallMs, first.wallMs + 130 * HOUR_MS);
-    const due = isEveryHour
-      ? ticks.filter(({ wallMs }) => walls.includes(wallMs))
-      : [...new Set(walls.flatMap((dueMs) => ticks.find(({ wallMs }) => wallMs >= dueMs) ?? []))];
-    const expected = due.map(({ timeMs }) => timeMs);
-    expect(show(listDue(pattern, timeZone, first.timeMs, Infinity, endMs)), pattern).toEqual(show(expected));
-    // A process that starts during the change finds the same times.
-    for (const { timeMs } of clock.slice(194, 210)) {
-      const fromMs = timeMs + pick(-1, 0, 1, draw(0, HOUR_MS / 4));
-      const nextMs = expected.find((dueMs) => dueMs > fromMs);
-      expect(listDue(pattern, timeZone, fromMs, 1, endMs)[0], `${pattern} after ${fromMs}`).toBe(nextMs);
+    for (let round = 0; round < scaled(12); round++) {
+      const { isEveryHour, pattern } = drawPattern();
+      const walls = listWithCronParser(pattern, 'UTC', first.wallMs, first.wallMs + 130 * HOUR_MS);
+      const due = isEveryHour
+        ? ticks.filter(({ wallMs }) => walls.includes(wallMs))
+        : [...new Set(walls.flatMap((dueMs) => ticks.find(({ wallMs }) => wallMs >= dueMs) ?? []))];
+      const expected = due.map(({ timeMs }) => timeMs);
+      expect(show(listDue(pattern, timeZone, first.timeMs, Infinity, endMs)), pattern).toEqual(
+        show(expected),
+      );
+      // A process that starts during the change finds the same times.
+      for (const { timeMs } of clock.slice(194, 210)) {
+        const fromMs = timeMs + pick(-1, 0, 1, draw(0, HOUR_MS / 4));
+        const nextMs = expected.find((dueMs) => dueMs > fromMs);
+        expect(listDue(pattern, timeZone, fromMs, 1, endMs)[0], `${pattern} after ${fromMs}`).toBe(nextMs);
+      }
     }
-  }
-});
+  },
+);
 
 // cron-parser throws where the clock is set back by half an hour, or at a quarter to the hour. It skips a
 // whole day that lacks its last hour.

@@ -19,6 +19,7 @@ interface Observed {
 // DECORAFT_TEST_SCALE=50 runs 1,000 schedules.
 it.each(seeds(1))(
   'no due run is lost, and only interrupted ones repeat, while processes die: seed %i',
+  { tags: 'slow' },
   async (seed) => {
     useProductionMode();
     const draw = seededRandom(seed);
@@ -90,6 +91,7 @@ it.each(seeds(1))(
 
 it.each(seeds(1))(
   'living processes start every run exactly once, while nodes fail: seed %i',
+  { tags: 'slow' },
   async (seed) => {
     const starts: number[] = [];
     await simulate({

@@ -49,7 +49,7 @@ describe('an election', () => {
   });
 });
 
-it('a semaphore behaves like a plain list of requests', () => {
+it('a semaphore behaves like a plain list of requests', { tags: 'sampled' }, () => {
   const action = fc.oneof(
     fc.record({
       kind: fc.constant('acquire' as const),

@@ -153,71 +153,75 @@ const actions: fc.Arbitrary<Deed[]> = fc.array(
   { maxLength: 60 },
 );
 
-it('locks behave like plain lists of holders and waiters, and tokens only increase', () => {
-  fc.assert(
-    fc.property(actions, (script) => {
-      log = new MachineLog(() => new Locks());
-      const people = Array.from({ length: PEOPLE }, arrive);
-      const personAt = (at: number): Person => {
-        const person = people[at];
-        if (!person) throw new Error(`no client at index ${at}`);
-        return person;
-      };
-      const model = new PlainLocks();
-      const requested: { who: number; requestId: number; name: string }[] = [];
-      let lastToken = 0;
-      const heads = new Map<string, string>();
-      script.forEach((action, requestId) => {
-        log.wait(10);
-        switch (action.kind) {
-          case 'acquire': {
-            const line = model.of(action.name);
-            const isFree = line.length === 0;
-            const answer = acquire(personAt(action.who), action.name, requestId, action.shouldWait);
-            expect(answer.kind).toBe(isFree ? 'granted' : action.shouldWait ? 'waiting' : 'busy');
-            if (!isFree && !action.shouldWait) break;
-            line.push({ who: action.who, requestId });
-            requested.push({ who: action.who, requestId, name: action.name });
-            break;
+it(
+  'locks behave like plain lists of holders and waiters, and tokens only increase',
+  { tags: 'sampled' },
+  () => {
+    fc.assert(
+      fc.property(actions, (script) => {
+        log = new MachineLog(() => new Locks());
+        const people = Array.from({ length: PEOPLE }, arrive);
+        const personAt = (at: number): Person => {
+          const person = people[at];
+          if (!person) throw new Error(`no client at index ${at}`);
+          return person;
+        };
+        const model = new PlainLocks();
+        const requested: { who: number; requestId: number; name: string }[] = [];
+        let lastToken = 0;
+        const heads = new Map<string, string>();
+        script.forEach((action, requestId) => {
+          log.wait(10);
+          switch (action.kind) {
+            case 'acquire': {
+              const line = model.of(action.name);
+              const isFree = line.length === 0;
+              const answer = acquire(personAt(action.who), action.name, requestId, action.shouldWait);
+              expect(answer.kind).toBe(isFree ? 'granted' : action.shouldWait ? 'waiting' : 'busy');
+              if (!isFree && !action.shouldWait) break;
+              line.push({ who: action.who, requestId });
+              requested.push({ who: action.who, requestId, name: action.name });
+              break;
+            }
+            case 'release': {
+              const one = requested[action.which % Math.max(1, requested.length)];
+              if (!one) break;
+              const isIn = model.of(one.name).some(({ requestId: number }) => number === one.requestId);
+              expect(release(personAt(one.who), one.requestId)).toBe(isIn);
+              model.leave(({ requestId: number }) => number === one.requestId);
+              break;
+            }
+            case 'end':
+            case 'unregister': {
+              const { session, waiter } = personAt(action.who);
+              if (action.kind === 'end') log.end(session);
+              else log.command(session, 'unregister', waiter);
+              model.leave((one) => one.who === action.who);
+              people[action.who] = arrive();
+              // Requests of the previous waiter do not belong to the new one.
+              requested.splice(0, requested.length, ...requested.filter((one) => one.who !== action.who));
+              break;
+            }
+            case 'move':
+              log.join();
+              break;
           }
-          case 'release': {
-            const one = requested[action.which % Math.max(1, requested.length)];
-            if (!one) break;
-            const isIn = model.of(one.name).some(({ requestId: number }) => number === one.requestId);
-            expect(release(personAt(one.who), one.requestId)).toBe(isIn);
-            model.leave(({ requestId: number }) => number === one.requestId);
-            break;
+          const tokens: number[] = [];
+          for (const [name, [head, ...waiting]] of model.lines) {
+            const holder = log.query('holderOf', [name]) as { token: number; session: number } | undefined;
+            expect(holder?.session).toBe(head && personAt(head.who).session);
+            expect(log.query('waitingFor', [name])).toBe(waiting.length);
+            const key = `${holder?.token}`;
+            if (holder && heads.get(name) !== key) tokens.push(holder.token);
+            heads.set(name, key);
           }
-          case 'end':
-          case 'unregister': {
-            const { session, waiter } = personAt(action.who);
-            if (action.kind === 'end') log.end(session);
-            else log.command(session, 'unregister', waiter);
-            model.leave((one) => one.who === action.who);
-            people[action.who] = arrive();
-            // Requests of the previous waiter do not belong to the new one.
-            requested.splice(0, requested.length, ...requested.filter((one) => one.who !== action.who));
-            break;
+          for (const token of tokens.toSorted((left, right) => left - right)) {
+            expect(token).toBeGreaterThan(lastToken);
+            lastToken = token;
           }
-          case 'move':
-            log.join();
-            break;
-        }
-        const tokens: number[] = [];
-        for (const [name, [head, ...waiting]] of model.lines) {
-          const holder = log.query('holderOf', [name]) as { token: number; session: number } | undefined;
-          expect(holder?.session).toBe(head && personAt(head.who).session);
-          expect(log.query('waitingFor', [name])).toBe(waiting.length);
-          const key = `${holder?.token}`;
-          if (holder && heads.get(name) !== key) tokens.push(holder.token);
-          heads.set(name, key);
-        }
-        for (const token of tokens.toSorted((left, right) => left - right)) {
-          expect(token).toBeGreaterThan(lastToken);
-          lastToken = token;
-        }
-      });
-    }),
-    { numRuns: scaled(50) },
-  );
-});
+        });
+      }),
+      { numRuns: scaled(50) },
+    );
+  },
+);

@@ -36,7 +36,7 @@ function start() {
 const nest = (levels: number): Data => (levels === 0 ? 'core' : [nest(levels - 1)]);
 
 describe('the tasks of queues', () => {
-  it('share one timer, and run in order, 1,000 per entry', () => {
+  it('share one timer, and run in order, 1,000 per entry', { tags: 'slow' }, () => {
     useProductionMode();
     const { call, enqueue, log, receive, summarize } = start();
     for (let body = 0; body < 2_500; body++) enqueue('reminders', body, DAY_MS);

@@ -201,116 +201,120 @@ const actions = fc.array(
   { maxLength: 60 },
 );
 
-it('a queue behaves like plain lists: no item is lost, and old receipts are rejected', () => {
-  fc.assert(
-    fc.property(actions, (script) => {
-      log = new MachineLog(() => new Queues());
-      const people = Array.from({ length: PEOPLE }, arrive);
-      const personAt = (at: number): Person => {
-        const person = people[at];
-        if (!person) throw new Error(`no client at index ${at}`);
-        return person;
-      };
-      run(personAt(0), 'configure', { maxAttempts: 3 });
-      const model = new PlainQueue(3);
-      /** Receipts of the machine in order of delivery; the model counts its own from 1. */
-      const receipts: number[] = [];
-      const note = (items: readonly Delivered[]) => {
-        receipts.push(...items.map(({ receipt }) => receipt));
-        return items.map(({ attempts, id }) => ({ id, attempts }));
-      };
-      const assertNotified = (given: readonly Given[]): void => {
-        const all = log.takeNotifications() as (Given & { items: readonly Delivered[] })[];
-        const notifications = all.filter((notification) => !('state' in notification));
-        expect(notifications.map(({ items, requestId }) => ({ requestId, items: note(items) }))).toEqual(
-          given,
-        );
-      };
-      /** Uses a receipt in the machine and in the model, or expects the machine to reject it. */
-      const withReceipt = (
-        which: number,
-        real: (receipt: number) => unknown,
-        plain: (at: number) => void,
-      ) => {
-        if (receipts.length === 0) return;
-        const at = which % receipts.length;
-        const isValid = model.away.some(({ holder }) => holder?.receipt === at + 1);
-        if (isValid) {
-          real(receipts[at] ?? 0);
-          plain(at + 1);
-        } else {
-          expect(() => real(receipts[at] ?? 0)).toThrow('is no longer valid');
-        }
-      };
-      let items = 0;
-      let gone = 0;
-      for (const action of script) {
-        const ann = personAt(0);
-        switch (action.kind) {
-          case 'enqueue':
-            expect(enqueue(ann, items, { delayMs: action.delayMs }).id).toBe(++items);
-            assertNotified(model.enqueue(items, action.delayMs));
-            break;
-          case 'receive': {
-            const { shouldWait, max, visibilityMs } = action;
-            const answer = receive(personAt(action.who), { shouldWait, max, visibilityMs });
-            const requested = { who: action.who, requestId: lastRequestId, max, visibilityMs };
-            expect(note(getItems(answer))).toEqual(model.take(requested));
-            if (answer.kind === 'waiting') model.receivers.push(requested);
-            expect(answer.kind === 'empty').toBe(!shouldWait && getItems(answer).length === 0);
-            break;
+it(
+  'a queue behaves like plain lists: no item is lost, and old receipts are rejected',
+  { tags: 'sampled' },
+  () => {
+    fc.assert(
+      fc.property(actions, (script) => {
+        log = new MachineLog(() => new Queues());
+        const people = Array.from({ length: PEOPLE }, arrive);
+        const personAt = (at: number): Person => {
+          const person = people[at];
+          if (!person) throw new Error(`no client at index ${at}`);
+          return person;
+        };
+        run(personAt(0), 'configure', { maxAttempts: 3 });
+        const model = new PlainQueue(3);
+        /** Receipts of the machine in order of delivery; the model counts its own from 1. */
+        const receipts: number[] = [];
+        const note = (items: readonly Delivered[]) => {
+          receipts.push(...items.map(({ receipt }) => receipt));
+          return items.map(({ attempts, id }) => ({ id, attempts }));
+        };
+        const assertNotified = (given: readonly Given[]): void => {
+          const all = log.takeNotifications() as (Given & { items: readonly Delivered[] })[];
+          const notifications = all.filter((notification) => !('state' in notification));
+          expect(notifications.map(({ items, requestId }) => ({ requestId, items: note(items) }))).toEqual(
+            given,
+          );
+        };
+        /** Uses a receipt in the machine and in the model, or expects the machine to reject it. */
+        const withReceipt = (
+          which: number,
+          real: (receipt: number) => unknown,
+          plain: (at: number) => void,
+        ) => {
+          if (receipts.length === 0) return;
+          const at = which % receipts.length;
+          const isValid = model.away.some(({ holder }) => holder?.receipt === at + 1);
+          if (isValid) {
+            real(receipts[at] ?? 0);
+            plain(at + 1);
+          } else {
+            expect(() => real(receipts[at] ?? 0)).toThrow('is no longer valid');
           }
-          case 'acknowledge':
-            withReceipt(
-              action.which,
-              (receipt) => run(ann, 'acknowledge', receipt),
-              (at) => {
-                gone += model.remove(({ holder }) => holder?.receipt === at).length;
-              },
-            );
-            break;
-          case 'reject':
-            withReceipt(
-              action.which,
-              (receipt) => run(ann, 'reject', receipt, action.delayMs),
-              (at) => assertNotified(model.reject(at, action.delayMs)),
-            );
-            break;
-          case 'extend':
-            withReceipt(
-              action.which,
-              (receipt) => run(ann, 'extend', receipt, action.visibilityMs),
-              (at) => model.extend(at, action.visibilityMs),
-            );
-            break;
-          case 'pass':
-            log.pass(action.durationMs);
-            assertNotified(model.pass(action.durationMs));
-            break;
-          case 'end':
-            log.end(personAt(action.who).session);
-            assertNotified(model.end(action.who));
-            people[action.who] = arrive();
-            break;
-          case 'move':
-            log.join();
-            break;
+        };
+        let items = 0;
+        let gone = 0;
+        for (const action of script) {
+          const ann = personAt(0);
+          switch (action.kind) {
+            case 'enqueue':
+              expect(enqueue(ann, items, { delayMs: action.delayMs }).id).toBe(++items);
+              assertNotified(model.enqueue(items, action.delayMs));
+              break;
+            case 'receive': {
+              const { shouldWait, max, visibilityMs } = action;
+              const answer = receive(personAt(action.who), { shouldWait, max, visibilityMs });
+              const requested = { who: action.who, requestId: lastRequestId, max, visibilityMs };
+              expect(note(getItems(answer))).toEqual(model.take(requested));
+              if (answer.kind === 'waiting') model.receivers.push(requested);
+              expect(answer.kind === 'empty').toBe(!shouldWait && getItems(answer).length === 0);
+              break;
+            }
+            case 'acknowledge':
+              withReceipt(
+                action.which,
+                (receipt) => run(ann, 'acknowledge', receipt),
+                (at) => {
+                  gone += model.remove(({ holder }) => holder?.receipt === at).length;
+                },
+              );
+              break;
+            case 'reject':
+              withReceipt(
+                action.which,
+                (receipt) => run(ann, 'reject', receipt, action.delayMs),
+                (at) => assertNotified(model.reject(at, action.delayMs)),
+              );
+              break;
+            case 'extend':
+              withReceipt(
+                action.which,
+                (receipt) => run(ann, 'extend', receipt, action.visibilityMs),
+                (at) => model.extend(at, action.visibilityMs),
+              );
+              break;
+            case 'pass':
+              log.pass(action.durationMs);
+              assertNotified(model.pass(action.durationMs));
+              break;
+            case 'end':
+              log.end(personAt(action.who).session);
+              assertNotified(model.end(action.who));
+              people[action.who] = arrive();
+              break;
+            case 'move':
+              log.join();
+              break;
+          }
+          const counts = log.query('count', 'q') as QueueCounts;
+          const delivered = model.away.filter(({ holder }) => holder).length;
+          expect(counts).toEqual({
+            ready: model.ready.length,
+            delayed: model.away.length - delivered,
+            delivered,
+            receivers: model.receivers.length,
+          });
+          expect(log.query('count', 'q.dead')).toMatchObject({ ready: model.dead.length });
+          const left = counts.ready + counts.delayed + counts.delivered + model.dead.length;
+          expect(left + gone).toBe(items);
         }
-        const counts = log.query('count', 'q') as QueueCounts;
-        const delivered = model.away.filter(({ holder }) => holder).length;
-        expect(counts).toEqual({
-          ready: model.ready.length,
-          delayed: model.away.length - delivered,
-          delivered,
-          receivers: model.receivers.length,
-        });
-        expect(log.query('count', 'q.dead')).toMatchObject({ ready: model.dead.length });
-        const left = counts.ready + counts.delayed + counts.delivered + model.dead.length;
-        expect(left + gone).toBe(items);
-      }
-      expect(receipts).toEqual(receipts.toSorted((left, right) => left - right));
-      expect(new Set(receipts).size).toBe(receipts.length);
-    }),
-    { numRuns: scaled(75) },
-  );
-});
+        expect(receipts).toEqual(receipts.toSorted((left, right) => left - right));
+        expect(new Set(receipts).size).toBe(receipts.length);
+      }),
+      { numRuns: scaled(75) },
+    );
+  },
+);

@@ -8,6 +8,7 @@ import { runScenario, useProductionMode } from './support/scenario.js';
 
 it.each(['sliding-window', 'token-bucket'] as const)(
   '%s keeps its limit, and retryAfterMs is exact',
+  { tags: 'sampled' },
   (algorithm) => {
     const limits = testMachine(new RateLimits());
     const random = createRandom();
@@ -55,7 +56,7 @@ it('a token bucket is exact, although limit times window exceeds 2^53', () => {
   expect(limits.countFree('key', policy)).toBe(385);
 });
 
-it('a limiter that has filled the machine does not starve another', () => {
+it('a limiter that has filled the machine does not starve another', { tags: 'slow' }, () => {
   useProductionMode();
   const usage = { slots: [], debt: 0, updatedAtMs: 0, blockedUntilMs: 0, expiresAtMs: 2 ** 50 };
   const usages = new Map(Array.from({ length: 1_000_000 }, (_, at) => [`["api",1000]${at}`, usage]));
@@ -107,24 +108,28 @@ it.each(['sliding-window', 'token-bucket'] as const)(
     }),
 );
 
-it.each(seeds(1))('all clients together stay within the limit while nodes fail: seed %i', async (seed) => {
-  let allowed = 0;
-  await simulate({
-    seed,
-    machines: { limits: () => new RateLimits() },
-    workload: async ({ client, round }) => {
-      const limiter = new RateLimiter(client, 'limits', 'api', {
-        limit: 30,
-        windowMs: 1e10,
-        reserve: round % 3,
-      });
-      const results = await Promise.allSettled([1, 2, 3, 4].map(() => limiter.consume('key')));
-      allowed += results.filter((result) => result.status === 'fulfilled' && result.value.isAllowed).length;
-    },
-    durationMs: 8_000,
-    thinkMs: 200,
-    settings: { snapshotEntries: 20, snapshotTailEntries: 5 },
-  });
-  expect(allowed).toBeGreaterThan(0);
-  expect(allowed).toBeLessThanOrEqual(30);
-});
+it.each(seeds(1))(
+  'all clients together stay within the limit while nodes fail: seed %i',
+  { tags: 'slow' },
+  async (seed) => {
+    let allowed = 0;
+    await simulate({
+      seed,
+      machines: { limits: () => new RateLimits() },
+      workload: async ({ client, round }) => {
+        const limiter = new RateLimiter(client, 'limits', 'api', {
+          limit: 30,
+          windowMs: 1e10,
+          reserve: round % 3,
+        });
+        const results = await Promise.allSettled([1, 2, 3, 4].map(() => limiter.consume('key')));
+        allowed += results.filter((result) => result.status === 'fulfilled' && result.value.isAllowed).length;
+      },
+      durationMs: 8_000,
+      thinkMs: 200,
+      settings: { snapshotEntries: 20, snapshotTailEntries: 5 },
+    });
+    expect(allowed).toBeGreaterThan(0);
+    expect(allowed).toBeLessThanOrEqual(30);
+  },
+);

@@ -61,20 +61,24 @@ it('a key passes from a dead process to the next, is replayed, and is never evic
     await expect(keys.run('a', () => keys)).rejects.toThrow('the work ran');
   }));
 
-it('a result that cannot be stored is an error for duplicates too, and the work does not run again', () =>
-  runScenario(async ({ client }) => {
-    const keys = new IdempotencyKeys(client, 'store', { leaseMs: 500 });
-    const circular: unknown[] = [];
-    circular.push(circular);
-    for (const [key, result] of Object.entries({ keys, circular, large: new Uint8Array(2 ** 26) })) {
-      let runs = 0;
-      for (const _ of [1, 2]) {
-        await expect(keys.run(key, () => (runs++, result))).rejects.toThrow('its result cannot be stored');
-        await sleep(1_000);
+it(
+  'a result that cannot be stored is an error for duplicates too, and the work does not run again',
+  { tags: 'slow' },
+  () =>
+    runScenario(async ({ client }) => {
+      const keys = new IdempotencyKeys(client, 'store', { leaseMs: 500 });
+      const circular: unknown[] = [];
+      circular.push(circular);
+      for (const [key, result] of Object.entries({ keys, circular, large: new Uint8Array(2 ** 26) })) {
+        let runs = 0;
+        for (const _ of [1, 2]) {
+          await expect(keys.run(key, () => (runs++, result))).rejects.toThrow('its result cannot be stored');
+          await sleep(1_000);
+        }
+        expect(runs).toBe(1);
       }
-      expect(runs).toBe(1);
-    }
-  }));
+    }),
+);
 
 it('work that never returns is aborted, and counts as an interrupted attempt', () =>
   runScenario(async ({ client }) => {
@@ -153,20 +157,24 @@ it('an attempt that throws does not hide an earlier, interrupted one', () => {
   expect(store.claim('a', '', 100, policy)).toMatchObject({ attempt: 3 });
 });
 
-it.each(seeds(1))('all callers of a key receive one result while nodes fail: seed %i', async (seed) => {
-  const results = new Map<number, number>();
-  await simulate({
-    seed,
-    machines: { store: () => new ResultStore() },
-    workload: async ({ client, round }) => {
-      const keys = new IdempotencyKeys(client, 'store', { leaseMs: 300, waitMs: 1_000, ttlMs: 1e10 });
-      const result = await keys.run(`${round}`, ({ token }) => sleep(150).then(() => token));
-      expect(result).toBe(results.get(round) ?? result);
-      results.set(round, result);
-    },
-    clients: 3,
-    durationMs: 8_000,
-    settings: { snapshotEntries: 20, snapshotTailEntries: 5 },
-  });
-  expect(results.size).toBeGreaterThan(0);
-});
+it.each(seeds(1))(
+  'all callers of a key receive one result while nodes fail: seed %i',
+  { tags: 'slow' },
+  async (seed) => {
+    const results = new Map<number, number>();
+    await simulate({
+      seed,
+      machines: { store: () => new ResultStore() },
+      workload: async ({ client, round }) => {
+        const keys = new IdempotencyKeys(client, 'store', { leaseMs: 300, waitMs: 1_000, ttlMs: 1e10 });
+        const result = await keys.run(`${round}`, ({ token }) => sleep(150).then(() => token));
+        expect(result).toBe(results.get(round) ?? result);
+        results.set(round, result);
+      },
+      clients: 3,
+      durationMs: 8_000,
+      settings: { snapshotEntries: 20, snapshotTailEntries: 5 },
+    });
+    expect(results.size).toBeGreaterThan(0);
+  },
+);

@@ -80,13 +80,17 @@ it('the watch of a prefix ends with the signal of its subscription', () =>
     ]);
   }));
 
-it('a session that has taken all prefix watches does not keep another from watching', () => {
-  const log = new MachineLog(() => new ReplicatedMap());
-  const [greedy, modest] = [log.open(), log.open()];
-  for (let count = 0; count < 10_000; count++) log.command(greedy, 'watch', 'a');
-  expect(log.command(modest, 'watch', 'b')).toBe(10_001);
-  expect(() => log.command(greedy, 'watch', 'a')).toThrow('too many prefix subscriptions');
-});
+it(
+  'a session that has taken all prefix watches does not keep another from watching',
+  { tags: 'slow' },
+  () => {
+    const log = new MachineLog(() => new ReplicatedMap());
+    const [greedy, modest] = [log.open(), log.open()];
+    for (let count = 0; count < 10_000; count++) log.command(greedy, 'watch', 'a');
+    expect(log.command(modest, 'watch', 'b')).toBe(10_001);
+    expect(() => log.command(greedy, 'watch', 'a')).toThrow('too many prefix subscriptions');
+  },
+);
 
 it('a drain waits for work under a lock, which may take another one', () =>
   runScenario(async ({ client, spawn }) => {
@@ -105,7 +109,7 @@ it('a drain waits for work under a lock, which may take another one', () =>
     child.kill();
   }));
 
-it('3,000 locks and 500 waiters of one client take turns', () => {
+it('3,000 locks and 500 waiters of one client take turns', { tags: 'slow' }, () => {
   useProductionMode();
   return runScenario(async ({ client }) => {
     const names = Array.from({ length: 3_000 }, (_, at) => `lock ${at}`);

@@ -229,12 +229,16 @@ class Pair {
   }
 }
 
-it('barriers behave like a single list of parties, and generations only increase', () => {
-  fc.assert(
-    fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
-      const pair = new Pair();
-      for (const step of steps) pair.take(step);
-    }),
-    { numRuns: scaled(37) },
-  );
-});
+it(
+  'barriers behave like a single list of parties, and generations only increase',
+  { tags: 'sampled' },
+  () => {
+    fc.assert(
+      fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
+        const pair = new Pair();
+        for (const step of steps) pair.take(step);
+      }),
+      { numRuns: scaled(37) },
+    );
+  },
+);

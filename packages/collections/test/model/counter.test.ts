@@ -50,28 +50,32 @@ const anyInput: fc.Arbitrary<Input> = fc.oneof(
 );
 
 describe('a counter', () => {
-  it('counts exactly, rejects results beyond safe integers, and publishes every change', () => {
-    fc.assert(
-      fc.property(fc.array(anyInput, { maxLength: 60 }), fc.nat(60), (inputs, joinAt) => {
-        const log = new MachineLog(() => new Counter());
-        const session = log.open();
-        const received = log.subscribe(session, 'onChanged');
-        const changes: number[] = [];
-        let count = 0;
-        for (const [at, input] of inputs.entries()) {
-          if (at === joinAt) log.join();
-          const { output, state } = countOn(count, input);
-          expect(execute(log, session, input)).toEqual(output);
-          if (state !== count) changes.push(state);
-          count = state;
-        }
-        expect(log.query('get')).toBe(count);
-        expect(log.received(received)).toEqual(changes);
-        log.assertAgreement();
-      }),
-      { numRuns: 150 },
-    );
-  });
+  it(
+    'counts exactly, rejects results beyond safe integers, and publishes every change',
+    { tags: 'slow' },
+    () => {
+      fc.assert(
+        fc.property(fc.array(anyInput, { maxLength: 60 }), fc.nat(60), (inputs, joinAt) => {
+          const log = new MachineLog(() => new Counter());
+          const session = log.open();
+          const received = log.subscribe(session, 'onChanged');
+          const changes: number[] = [];
+          let count = 0;
+          for (const [at, input] of inputs.entries()) {
+            if (at === joinAt) log.join();
+            const { output, state } = countOn(count, input);
+            expect(execute(log, session, input)).toEqual(output);
+            if (state !== count) changes.push(state);
+            count = state;
+          }
+          expect(log.query('get')).toBe(count);
+          expect(log.received(received)).toEqual(changes);
+          log.assertAgreement();
+        }),
+        { numRuns: 150 },
+      );
+    },
+  );
 
   it.each<[string, readonly unknown[]]>([
     ['increment', [0.5]],
@@ -92,7 +96,7 @@ describe('a counter', () => {
     expect(() => log.command(log.open(), 'decrement', NaN)).toThrow(/^InvalidArgument: .* got NaN$/);
   });
 
-  it('is linearizable under faults', async () => {
+  it('is linearizable under faults', { tags: 'slow' }, async () => {
     const model = sequentialModel<number, Input, unknown>({
       name: 'counter',
       initial: () => 0,

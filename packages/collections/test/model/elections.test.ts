@@ -266,7 +266,7 @@ function leaderFrom({ member, sinceMs, term, value: said }: Candidate): object {
   return { term, value: said, session: member.session, sinceMs };
 }
 
-it('elections behave like a single list of candidates, and terms only increase', () => {
+it('elections behave like a single list of candidates, and terms only increase', { tags: 'sampled' }, () => {
   fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
       const pair = new Pair();

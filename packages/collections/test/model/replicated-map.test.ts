@@ -261,18 +261,22 @@ class Pair {
 }
 
 describe('a replicated map', () => {
-  it('behaves like a plain map, with expiry, sessions, pages, watches and restores', () => {
-    fc.assert(
-      fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
-        const pair = new Pair();
-        for (const step of steps) pair.take(step);
-        pair.assertEqual();
-        pair.shake();
-        pair.assertEqual();
-      }),
-      { numRuns: scaled(37) },
-    );
-  });
+  it(
+    'behaves like a plain map, with expiry, sessions, pages, watches and restores',
+    { tags: 'sampled' },
+    () => {
+      fc.assert(
+        fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
+          const pair = new Pair();
+          for (const step of steps) pair.take(step);
+          pair.assertEqual();
+          pair.shake();
+          pair.assertEqual();
+        }),
+        { numRuns: scaled(37) },
+      );
+    },
+  );
 
   it('publishes changes of a prefix while the watching session is open, but not those caused by its end', () => {
     const log = new MachineLog(() => new ReplicatedMap());
@@ -360,26 +364,30 @@ describe('a replicated map', () => {
       log.takeNotifications();
     });
 
-    it('hides all of them at once and removes 2,000 per entry, even if restored in between', () => {
-      const removed: number[] = [];
-      log.wait(100);
-      for (let entry = 0; entry < 5; entry++) {
-        log.pass(entry === 1 ? 0 : 25);
-        expect([log.query('size'), log.query('has', key(4_999)), log.query('get', key(4_999))]).toEqual([
-          1,
-          false,
-          undefined,
-        ]);
-        expect(log.query('keysPage')).toEqual({ keys: ['kept'] });
-        removed.push(log.takeNotifications().length);
-        if (entry === 0) log.join();
-      }
-      expect(removed).toEqual([2_000, 0, 2_000, 1_000, 0]);
-      expect(log.timers).toBe(0);
-      log.assertAgreement();
-    });
+    it(
+      'hides all of them at once and removes 2,000 per entry, even if restored in between',
+      { tags: 'slow' },
+      () => {
+        const removed: number[] = [];
+        log.wait(100);
+        for (let entry = 0; entry < 5; entry++) {
+          log.pass(entry === 1 ? 0 : 25);
+          expect([log.query('size'), log.query('has', key(4_999)), log.query('get', key(4_999))]).toEqual([
+            1,
+            false,
+            undefined,
+          ]);
+          expect(log.query('keysPage')).toEqual({ keys: ['kept'] });
+          removed.push(log.takeNotifications().length);
+          if (entry === 0) log.join();
+        }
+        expect(removed).toEqual([2_000, 0, 2_000, 1_000, 0]);
+        expect(log.timers).toBe(0);
+        log.assertAgreement();
+      },
+    );
 
-    it('publishes the expiry of an entry before it is set again', () => {
+    it('publishes the expiry of an entry before it is set again', { tags: 'slow' }, () => {
       log.pass(100);
       log.takeNotifications();
       expect(log.command(session, 'setIfVersion', key(4_999), 0, 'new')).toBeGreaterThan(0);

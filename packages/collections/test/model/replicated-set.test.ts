@@ -28,7 +28,7 @@ function collectAll(log: MachineLog, limit: number): readonly Data[] {
 }
 
 describe('a replicated set', () => {
-  it('behaves like a map by canonical keys, including events and pages', () => {
+  it('behaves like a map by canonical keys, including events and pages', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
         const log = new MachineLog(() => new ReplicatedSet());
@@ -70,7 +70,7 @@ describe('a replicated set', () => {
     );
   });
 
-  it('is linearizable under faults', async () => {
+  it('is linearizable under faults', { tags: 'slow' }, async () => {
     type Input = { readonly kind: 'add' | 'delete' | 'has'; readonly value: number };
     const model = sequentialModel<boolean, Input, boolean>({
       name: 'set',

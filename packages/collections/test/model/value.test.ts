@@ -52,7 +52,7 @@ const anyInput: fc.Arbitrary<Input> = fc.oneof(
 );
 
 describe('a value', () => {
-  it('stores any data, and compares it by content or version', () => {
+  it('stores any data, and compares it by content or version', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(fc.array(anyInput, { maxLength: 40 }), fc.nat(40), (inputs, joinAt) => {
         const log = new MachineLog(() => new Value());
@@ -84,7 +84,7 @@ describe('a value', () => {
     expect(log.query('get')).toBeUndefined();
   });
 
-  it('is linearizable under faults', async () => {
+  it('is linearizable under faults', { tags: 'slow' }, async () => {
     const model = sequentialModel<State, Input, unknown>({
       name: 'value',
       initial: () => ({ value: undefined, version: 0 }),

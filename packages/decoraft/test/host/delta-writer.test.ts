@@ -5,7 +5,7 @@ import { createDelta } from '../../src/host/services/delta-writer.js';
 import { applyDelta } from '../../src/protocol/index.js';
 import { encodeValue } from '../../src/rpc/index.js';
 
-it('a delta turns the old bytes into the new ones', () => {
+it('a delta turns the old bytes into the new ones', { tags: 'sampled' }, () => {
   // Few distinct blocks, so that anchors are found, also in wrong places.
   const blocks = fc.array(fc.tuple(fc.nat(3), fc.nat(200)), { maxLength: 30, size: 'max' });
   const bytes = blocks.map((list) =>

@@ -189,28 +189,34 @@ function subscribeToAll(log: RegistryLog): readonly SubscriptionId[] {
   ];
 }
 
-it('random commands lead to the same state as the model, and so do the changes sent to observers', () => {
-  fc.assert(
-    fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
-      const [log, model, follower] = [new RegistryLog(), new Model(), createState()];
-      const all = log.subscribe('onChanges');
-      const subscriptions = subscribeToAll(log);
-      for (const step of steps) {
-        performStep(step, log, model);
-        const view = log.query('view') as MembershipView;
-        expect(getShape(view)).toEqual(model.shape);
-      }
-      const changes = (log.getEvents(all) as readonly MembershipChanges[]).flatMap((batch) => batch.changes);
-      expect(changes.map(({ version }) => version)).toEqual(changes.map((_, at) => at + 1));
-      for (const change of changes) applyChange(follower, change);
-      expect(getMembershipView(follower)).toEqual(log.query('view'));
-      // The eleven specific events add up to the same changes.
-      const received = subscriptions.flatMap(
-        (subscription) => log.getEvents(subscription) as readonly MembershipChange[],
-      );
-      expect(received.toSorted((left, right) => left.version - right.version)).toEqual(changes);
-      log.assertReplicasAgree();
-    }),
-    { numRuns: scaled(37) },
-  );
-});
+it(
+  'random commands lead to the same state as the model, and so do the changes sent to observers',
+  { tags: 'sampled' },
+  () => {
+    fc.assert(
+      fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
+        const [log, model, follower] = [new RegistryLog(), new Model(), createState()];
+        const all = log.subscribe('onChanges');
+        const subscriptions = subscribeToAll(log);
+        for (const step of steps) {
+          performStep(step, log, model);
+          const view = log.query('view') as MembershipView;
+          expect(getShape(view)).toEqual(model.shape);
+        }
+        const changes = (log.getEvents(all) as readonly MembershipChanges[]).flatMap(
+          (batch) => batch.changes,
+        );
+        expect(changes.map(({ version }) => version)).toEqual(changes.map((_, at) => at + 1));
+        for (const change of changes) applyChange(follower, change);
+        expect(getMembershipView(follower)).toEqual(log.query('view'));
+        // The eleven specific events add up to the same changes.
+        const received = subscriptions.flatMap(
+          (subscription) => log.getEvents(subscription) as readonly MembershipChange[],
+        );
+        expect(received.toSorted((left, right) => left.version - right.version)).toEqual(changes);
+        log.assertReplicasAgree();
+      }),
+      { numRuns: scaled(37) },
+    );
+  },
+);

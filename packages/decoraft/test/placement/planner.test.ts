@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { scaled, SEED } from '../../../../test/support/seeds.js';
+import { scaled } from '../../../../test/support/seeds.js';
 import {
   chooseVoters,
   type GroupPlacement,
@@ -11,7 +11,7 @@ import {
   reassign,
 } from '../../src/placement/index.js';
 
-const RUNS = { numRuns: scaled(40), seed: SEED };
+const RUNS = 40;
 
 const createNode = (id: string, more: Partial<PlannedNode> = {}): PlannedNode => ({
   id,
@@ -73,14 +73,18 @@ const anyNodes = fc.tuple(
 );
 
 describe('the planner', () => {
-  it('ends from any state, one node of a group at a time, and only fills nodes that are up', () => {
-    fc.assert(
-      fc.property(anyNodes, anyGroups, fc.constantFrom(3, 5), (nodes, groups, replicas) => {
-        converge(nodes, [...groups, createGroup('new')], replicas);
-      }),
-      RUNS,
-    );
-  });
+  it(
+    'ends from any state, one node of a group at a time, and only fills nodes that are up',
+    { tags: 'sampled' },
+    () => {
+      fc.assert(
+        fc.property(anyNodes, anyGroups, fc.constantFrom(3, 5), (nodes, groups, replicas) => {
+          converge(nodes, [...groups, createGroup('new')], replicas);
+        }),
+        { numRuns: scaled(RUNS) },
+      );
+    },
+  );
 
   it('leaves replicas and leaders of healthy nodes within one of each other', () => {
     fc.assert(
@@ -93,7 +97,7 @@ describe('the planner', () => {
           2,
         );
       }),
-      RUNS,
+      { numRuns: scaled(RUNS) },
     );
   });
 
@@ -109,24 +113,28 @@ describe('the planner', () => {
           expect(hasMajority ? unusable : after.toSorted()).toEqual(hasMajority ? [] : before.toSorted());
         }
       }),
-      RUNS,
+      { numRuns: scaled(RUNS) },
     );
   });
 
-  it('puts the replicas of a group into different zones, also if that fills a node', () => {
-    const nodes = IDS.map((id, at) => createNode(id, { zone: 'xxxxxyyz'.charAt(at) }));
-    fc.assert(
-      fc.property(anyGroups, (start) => {
-        for (const group of converge(nodes, [...start, createGroup('new')]).groups)
-          expect(group.nodes.map((id) => 'xxxxxyyz'.charAt(IDS.indexOf(id))).toSorted()).toEqual([
-            'x',
-            'y',
-            'z',
-          ]);
-      }),
-      RUNS,
-    );
-  });
+  it(
+    'puts the replicas of a group into different zones, also if that fills a node',
+    { tags: 'sampled' },
+    () => {
+      const nodes = IDS.map((id, at) => createNode(id, { zone: 'xxxxxyyz'.charAt(at) }));
+      fc.assert(
+        fc.property(anyGroups, (start) => {
+          for (const group of converge(nodes, [...start, createGroup('new')]).groups)
+            expect(group.nodes.map((id) => 'xxxxxyyz'.charAt(IDS.indexOf(id))).toSorted()).toEqual([
+              'x',
+              'y',
+              'z',
+            ]);
+        }),
+        { numRuns: scaled(RUNS) },
+      );
+    },
+  );
 
   it('moves nothing while a node restarts, and only the share of new nodes', () => {
     const { groups, moves } = converge(createNodes('abcde'), createGroups(100));
@@ -167,7 +175,7 @@ describe('the voters of main', () => {
         expect(open.length >= 3 ? unusable : []).toEqual([]);
         expect(chooseVoters(nodes, voters.toReversed()).toSorted()).toEqual(voters.toSorted());
       }),
-      RUNS,
+      { numRuns: scaled(RUNS) },
     );
   });
 });

@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { scaled, SEED } from '../../../../test/support/seeds.js';
+import { scaled } from '../../../../test/support/seeds.js';
 import { findNextStep, type Step, type StepInput, type StepMember } from '../../src/placement/index.js';
 
-const RUNS = { numRuns: scaled(400), seed: SEED };
+const RUNS = 400;
 const IDS = 'abcdefg'.split('');
 
 const anyInput: fc.Arbitrary<StepInput> = fc
@@ -40,7 +40,7 @@ const countReady = (input: StepInput): number => listVoters(input).filter(({ isR
 const countFailed = (input: StepInput): number => listVoters(input).length - countReady(input);
 
 describe('the next step of a group', () => {
-  it('never endangers a majority, whatever the target is', () => {
+  it('never endangers a majority, whatever the target is', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(anyInput, (before) => {
         const step = findNextStep(before);
@@ -57,7 +57,7 @@ describe('the next step of a group', () => {
           Math.min(listVoters(before).length, before.target.length),
         );
       }),
-      RUNS,
+      { numRuns: scaled(RUNS) },
     );
   });
 
@@ -77,7 +77,7 @@ describe('the next step of a group', () => {
         expect(input.leader).toBe(target[0]);
         expect(input.members).toEqual(target.map((id) => ({ id, isVoter: true, isReady: true })));
       }),
-      RUNS,
+      { numRuns: scaled(RUNS) },
     );
   });
 });

@@ -168,7 +168,7 @@ function remade(value: unknown): unknown {
 }
 
 describe('for arbitrary nested values', () => {
-  it('their canonical bytes are equal exactly when they are', () => {
+  it('their canonical bytes are equal exactly when they are', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(anything, anything, (left, right) => same(left, right) === equal(left, right)),
       { numRuns: scaled(5000) },

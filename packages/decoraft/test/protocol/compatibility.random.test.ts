@@ -170,15 +170,19 @@ function isLeaf({ kind }: Schema): boolean {
   );
 }
 
-it('if no difference is found, every value of the old schema matches the new one', () => {
-  fc.assert(
-    fc.property(pairs, fc.integer(), ({ older, newer }, seed) => {
-      if (findSchemaDifferences(older, newer).length > 0) return;
-      expect(witness(older, newer, seed, 50)).toBeUndefined();
-    }),
-    { numRuns: scaled(500) },
-  );
-});
+it(
+  'if no difference is found, every value of the old schema matches the new one',
+  { tags: 'sampled' },
+  () => {
+    fc.assert(
+      fc.property(pairs, fc.integer(), ({ older, newer }, seed) => {
+        if (findSchemaDifferences(older, newer).length > 0) return;
+        expect(witness(older, newer, seed, 50)).toBeUndefined();
+      }),
+      { numRuns: scaled(500) },
+    );
+  },
+);
 
 it('if a difference is found, some value of the old schema does not match the new one', () => {
   fc.assert(

@@ -13,18 +13,23 @@ import {
 } from './support/random-values.js';
 import { decodePositional } from './support/reference-decoder.js';
 import { encodePositional } from './support/reference-encoder.js';
+import { scaled } from '../../../../test/support/seeds.js';
 
-test('composed codecs agree with the reference on random types, values and forged bytes', () => {
-  let fitting = 0;
-  fc.assert(
-    fc.property(fc.integer({ min: 0, max: 0xffff_ffff }), (seed) => {
-      const random = seededRandom(seed);
-      fitting += expectAlike(random, randomOperation(random), 8);
-    }),
-    { numRuns: 400 },
-  );
-  expect(fitting).toBeGreaterThan(1_000);
-});
+test(
+  'composed codecs agree with the reference on random types, values and forged bytes',
+  { tags: 'sampled' },
+  () => {
+    let fitting = 0;
+    fc.assert(
+      fc.property(fc.integer({ min: 0, max: 0xffff_ffff }), (seed) => {
+        const random = seededRandom(seed);
+        fitting += expectAlike(random, randomOperation(random), 8);
+      }),
+      { numRuns: scaled(400) },
+    );
+    expect(fitting).toBeGreaterThan(scaled(1_000));
+  },
+);
 
 /** @returns How many of the random arguments fitted. */
 function expectAlike(random: Random, one: RandomOperation, rounds: number): number {

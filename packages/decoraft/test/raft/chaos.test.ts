@@ -9,11 +9,11 @@ const TICKS_TO_HEAL = 120;
 
 /** To run one seed: `DECORAFT_SEED=7`; more seeds: `DECORAFT_TEST_SCALE=20`. */
 const only = process.env['DECORAFT_SEED'];
-const seeds =
-  only === undefined ? Array.from({ length: scaled(SEEDS) }, (_, seed) => seed + 1) : [Number(only)];
 
 describe('whatever messages are lost, repeated or reordered and whatever is partitioned or crashes', () => {
-  test('all facts hold after every step, and progress returns', () => {
+  test('all facts hold after every step, and progress returns', { tags: 'sampled', timeout: 600_000 }, () => {
+    const seeds =
+      only === undefined ? Array.from({ length: scaled(SEEDS) }, (_, seed) => seed + 1) : [Number(only)];
     const total: Reached[] = seeds.map((seed) => {
       const chaos = new Chaos(seed);
       try {
@@ -33,5 +33,5 @@ describe('whatever messages are lost, repeated or reordered and whatever is part
     expect(sum('installed')).toBeGreaterThan(seeds.length / 4);
     expect(sum('rests')).toBeGreaterThan(seeds.length / 10);
     expect(sum('transfers')).toBeGreaterThan(seeds.length / 10);
-  }, 600_000);
+  });
 });

@@ -165,7 +165,7 @@ describe('after any sequence of changes', () => {
   const disjoint = (left: readonly NodeId[], right: readonly NodeId[]): boolean =>
     left.every((id) => !right.includes(id));
 
-  test('every configuration keeps the invariants of its lists', () => {
+  test('every configuration keeps the invariants of its lists', { tags: 'slow' }, () => {
     forAllSteps((_before, { autoLeave, learners, learnersNext, voters, votersOutgoing }) => {
       expect(voters.length).toBeGreaterThan(0);
       for (const list of [voters, votersOutgoing, learners, learnersNext]) expect(unique(list)).toBe(true);

@@ -4,6 +4,7 @@ import { Cluster, type ClusterOptions, bytes, getText } from './support/cluster.
 import type { Disk } from './support/memory-log.js';
 import { parseMessage } from './support/message-text.js';
 import type { Server } from './support/server.js';
+import { scaled } from '../../../../test/support/seeds.js';
 
 const CORRUPTED = expect.objectContaining({ code: 'Corrupted' }) as Error;
 const OPTIONS: ClusterOptions = { checkQuorum: false, preVote: false };
@@ -156,9 +157,9 @@ describe('restoring an older copy at a random moment', () => {
     }
   }
 
-  test("leaves no running server with other committed entries than the leader's", () => {
+  test("leaves no running server with other committed entries than the leader's", { tags: 'sampled' }, () => {
     let stops = 0;
-    for (let seed = 1; seed <= 400; seed++) {
+    for (let seed = 1; seed <= scaled(400); seed++) {
       const random = seededRandom(seed);
       const oneOf = (items: readonly string[]): string => items[Math.floor(random() * items.length)] ?? '';
       const names = ['a', 'b', 'c'];
@@ -195,6 +196,6 @@ describe('restoring an older copy at a random moment', () => {
       for (const log of logs) expect(log, `seed ${seed}`).toEqual(logs[0]);
       stops += stopped.size;
     }
-    expect(stops).toBeGreaterThan(20);
+    expect(stops).toBeGreaterThan(scaled(20));
   });
 });

@@ -6,7 +6,7 @@ import { bytes, Cluster } from './support/cluster.js';
 import { changeFrom } from './support/configuration-text.js';
 import type { Server } from './support/server.js';
 
-const SEEDS = scaled(40);
+const SEEDS = 40;
 const ROUNDS = 400;
 const VOTERS = ['a', 'b', 'c', 'd', 'e'];
 
@@ -132,20 +132,24 @@ class LeaseChaos {
   }
 }
 
-test('no read within a lease misses a committed entry, as long as the clocks agree', () => {
-  let atOnce = 0;
-  let terms = 0;
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const chaos = new LeaseChaos(seed);
-    try {
-      chaos.run();
-    } catch (cause) {
-      throw new Error(`seed ${seed}: ${String(cause)}`, { cause });
+test(
+  'no read within a lease misses a committed entry, as long as the clocks agree',
+  { tags: 'sampled' },
+  () => {
+    let atOnce = 0;
+    let terms = 0;
+    for (let seed = 1; seed <= scaled(SEEDS); seed++) {
+      const chaos = new LeaseChaos(seed);
+      try {
+        chaos.run();
+      } catch (cause) {
+        throw new Error(`seed ${seed}: ${String(cause)}`, { cause });
+      }
+      atOnce += chaos.atOnce;
+      terms += chaos.terms;
     }
-    atOnce += chaos.atOnce;
-    terms += chaos.terms;
-  }
-  // Make sure that the runs did something.
-  expect(atOnce).toBeGreaterThan(20 * SEEDS);
-  expect(terms).toBeGreaterThan(5 * SEEDS);
-});
+    // Make sure that the runs did something.
+    expect(atOnce).toBeGreaterThan(20 * scaled(SEEDS));
+    expect(terms).toBeGreaterThan(5 * scaled(SEEDS));
+  },
+);

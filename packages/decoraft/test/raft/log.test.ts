@@ -116,7 +116,7 @@ describe('a write in flight', () => {
     expect(log.durableIndex).toBe(3);
   });
 
-  test('never acknowledges more than every later state of the disk keeps', () => {
+  test('never acknowledges more than every later state of the disk keeps', { tags: 'slow' }, () => {
     for (let seed = 1; seed <= 300; seed++) checkAgainstDisk(seed);
   });
 

@@ -169,7 +169,7 @@ describe('a connection that violates the protocol is closed with a code and a re
     await isFine();
   });
 
-  test('with random bytes after its hello', async () => {
+  test('with random bytes after its hello', { tags: 'slow' }, async () => {
     const log = vi.fn<Logger['log']>();
     const { server, isFine } = await victim({}, { log });
     await fc.assert(
@@ -311,7 +311,7 @@ describe('a connection that violates the protocol is closed with a code and a re
     await isFine();
   });
 
-  test('without any data after connecting to the port', async () => {
+  test('without any data after connecting to the port', { tags: 'slow' }, async () => {
     const { server, isFine } = await victim({ helloTimeoutMs: 2_000 });
     const [host = '', port] = server.address.split(':');
     const socket = connect({ host, port: Number(port) });

@@ -64,41 +64,45 @@ describe('invalid bytes are rejected with the offset of the error', () => {
     expect(getErrorMessage(result)).toContain(message);
   });
 
-  test('random bytes decode to a value or throw InvalidArgument', () => {
+  test('random bytes decode to a value or throw InvalidArgument', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 600 }), (bytes) => void decodeSafely(bytes)),
       { numRuns: scaled(5000) },
     );
   });
 
-  test('corrupted encodings decode to a value that can be encoded again, or throw InvalidArgument', () => {
-    const change = fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 }), fc.boolean());
-    const value = fc.anything({
-      withBigInt: true,
-      withDate: true,
-      withMap: true,
-      withSet: true,
-      maxDepth: 4,
-    });
-    fc.assert(
-      fc.property(value, fc.array(change, { maxLength: 5 }), (original, changes) => {
-        let bytes: Uint8Array;
-        try {
-          bytes = encodeValue(original);
-        } catch {
-          return;
-        }
-        for (const [at, byte, cut] of changes) {
-          if (cut) bytes = bytes.slice(0, at % (bytes.length + 1));
-          else if (bytes.length > 0) bytes[at % bytes.length] = byte;
-        }
-        const decoded = decodeSafely(bytes);
-        if (!(decoded instanceof DecoraftError))
-          expect(isSameValue(decodeValue(encodeValue(decoded)), decoded)).toBe(true);
-      }),
-      { numRuns: scaled(5000) },
-    );
-  });
+  test(
+    'corrupted encodings decode to a value that can be encoded again, or throw InvalidArgument',
+    { tags: 'sampled' },
+    () => {
+      const change = fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 }), fc.boolean());
+      const value = fc.anything({
+        withBigInt: true,
+        withDate: true,
+        withMap: true,
+        withSet: true,
+        maxDepth: 4,
+      });
+      fc.assert(
+        fc.property(value, fc.array(change, { maxLength: 5 }), (original, changes) => {
+          let bytes: Uint8Array;
+          try {
+            bytes = encodeValue(original);
+          } catch {
+            return;
+          }
+          for (const [at, byte, cut] of changes) {
+            if (cut) bytes = bytes.slice(0, at % (bytes.length + 1));
+            else if (bytes.length > 0) bytes[at % bytes.length] = byte;
+          }
+          const decoded = decodeSafely(bytes);
+          if (!(decoded instanceof DecoraftError))
+            expect(isSameValue(decodeValue(encodeValue(decoded)), decoded)).toBe(true);
+        }),
+        { numRuns: scaled(5000) },
+      );
+    },
+  );
 
   test('decodes a million short non-ASCII strings', () => {
     const bytes = Buffer.alloc(3 + 2 * 1_048_576 * 3, Buffer.from('a2c3a9', 'hex'));
@@ -112,7 +116,7 @@ describe('invalid bytes are rejected with the offset of the error', () => {
 });
 
 describe('isUtf8', () => {
-  test('agrees with a fatal TextDecoder on random bytes', () => {
+  test('agrees with a fatal TextDecoder on random bytes', { tags: 'sampled' }, () => {
     const biased = fc.constantFrom(
       0x20,
       0x7f,

@@ -257,7 +257,7 @@ describe('the interceptors of a service', () => {
 });
 
 describe('names and IDs', () => {
-  test('names with equal hashes are rejected at registration', () => {
+  test('names with equal hashes are rejected at registration', { tags: 'slow' }, () => {
     const names = new Map<number, string>();
     let pair: readonly [string, string] | undefined;
     for (let index = 0; !pair; index++) {

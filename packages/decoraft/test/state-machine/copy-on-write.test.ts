@@ -58,25 +58,29 @@ function split(bytes: Uint8Array, length: number): readonly Uint8Array[] {
   );
 }
 
-it('an encoder writes the old state although preserved objects change between its pieces', () => {
-  fc.assert(
-    fc.property(graph, fc.integer({ min: 1, max: 40 }), fc.nat(), (shape, pieceBytes, seed) => {
-      const state = decodeState(encodeState({ shape }, 'state')) as object;
-      const expected = encodeState(state, 'state');
-      const encoder = new StateEncoder(state, 'state');
-      const pieces: Uint8Array[] = [];
-      for (let piece = encoder.next(pieceBytes); piece; piece = encoder.next(pieceBytes)) {
-        try {
-          changeAtRandom(state, seed + pieces.push(piece), (target) => encoder.preserve(target));
-        } catch (thrown) {
-          if (!(thrown instanceof TypeError)) throw thrown;
+it(
+  'an encoder writes the old state although preserved objects change between its pieces',
+  { tags: 'sampled' },
+  () => {
+    fc.assert(
+      fc.property(graph, fc.integer({ min: 1, max: 40 }), fc.nat(), (shape, pieceBytes, seed) => {
+        const state = decodeState(encodeState({ shape }, 'state')) as object;
+        const expected = encodeState(state, 'state');
+        const encoder = new StateEncoder(state, 'state');
+        const pieces: Uint8Array[] = [];
+        for (let piece = encoder.next(pieceBytes); piece; piece = encoder.next(pieceBytes)) {
+          try {
+            changeAtRandom(state, seed + pieces.push(piece), (target) => encoder.preserve(target));
+          } catch (thrown) {
+            if (!(thrown instanceof TypeError)) throw thrown;
+          }
         }
-      }
-      expect(concatBytes(pieces)).toEqual(expected);
-    }),
-    { numRuns: scaled(500) },
-  );
-});
+        expect(concatBytes(pieces)).toEqual(expected);
+      }),
+      { numRuns: scaled(500) },
+    );
+  },
+);
 
 describe('a view of a machine', () => {
   class Changing extends StateMachine {
@@ -118,19 +122,23 @@ describe('a view of a machine', () => {
     return { replica, change };
   }
 
-  it.each([Changing, Unobserved])('is not changed by any command of $name', (Machine) => {
-    fc.assert(
-      fc.property(graph, fc.array(fc.nat(), { maxLength: 8 }), (shape, seeds) => {
-        const machine = new Machine();
-        const { change, replica } = start(machine);
-        machine.state = decodeState(encodeState({ shape }, 'state')) as object;
-        const [expected, view] = [replica.snapshot(), replica.view()];
-        for (const seed of seeds) change(seed);
-        expect(concatBytes([...view.chunksNow()])).toEqual(expected);
-      }),
-      { numRuns: scaled(200) },
-    );
-  });
+  it.each([Changing, Unobserved])(
+    'is not changed by any command of $name',
+    { tags: 'sampled' },
+    (Machine) => {
+      fc.assert(
+        fc.property(graph, fc.array(fc.nat(), { maxLength: 8 }), (shape, seeds) => {
+          const machine = new Machine();
+          const { change, replica } = start(machine);
+          machine.state = decodeState(encodeState({ shape }, 'state')) as object;
+          const [expected, view] = [replica.snapshot(), replica.view()];
+          for (const seed of seeds) change(seed);
+          expect(concatBytes([...view.chunksNow()])).toEqual(expected);
+        }),
+        { numRuns: scaled(200) },
+      );
+    },
+  );
 
   it.each([
     ['that is transactional do not wait for it', Changing, 0, 0],
@@ -155,7 +163,7 @@ describe('a view of a machine', () => {
 describe('bytes that arrive in pieces of any size', () => {
   const lengths = fc.integer({ min: 1, max: 50 });
 
-  it('decode to the same state', () => {
+  it('decode to the same state', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(graph, lengths, (state, length) => {
         const [decoder, checker] = [new StateDecoder(), new StateDecoder(true)];
@@ -176,7 +184,7 @@ describe('bytes that arrive in pieces of any size', () => {
     expect(() => new StateDecoder(true).end(bytes)).toThrow('reference to a missing object 102');
   });
 
-  it('decode to the same chunks of a stream, unless the last byte is missing', () => {
+  it('decode to the same chunks of a stream, unless the last byte is missing', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(fc.array(graph, { minLength: 1, maxLength: 3 }), lengths, (chunks, length) => {
         const source = new StreamSource(chunks.values(), 'things');

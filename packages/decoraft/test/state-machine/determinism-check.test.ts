@@ -292,7 +292,7 @@ describe('a deterministic command', () => {
     expect(run.found).toEqual([]);
   });
 
-  it('leaves the replica equal to one without this check', () => {
+  it('leaves the replica equal to one without this check', { tags: 'slow' }, () => {
     fc.assert(
       fc.property(history, (proposals) => {
         const found: NondeterministicCommand[] = [];

@@ -10,7 +10,7 @@ const encode = (state: unknown): Uint8Array => encodeState(state, 'things');
 const copy = <State>(state: State): State => decodeState(encode(state)) as State;
 
 describe('a state can be decoded from its bytes', () => {
-  it('for every supported kind, with shared references and cycles', () => {
+  it('for every supported kind, with shared references and cycles', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(graph, (state) => {
         expect(isSameGraph(state, copy(state))).toBe(true);
@@ -19,7 +19,7 @@ describe('a state can be decoded from its bytes', () => {
     );
   });
 
-  it('and encodes to the same bytes again', () => {
+  it('and encodes to the same bytes again', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(graph, (state) => {
         expect(encode(copy(state))).toEqual(encode(state));
@@ -28,7 +28,7 @@ describe('a state can be decoded from its bytes', () => {
     );
   });
 
-  it('with 70,000 keys, in objects, maps and sets', () => {
+  it('with 70,000 keys, in objects, maps and sets', { tags: 'slow' }, () => {
     const keys = Array.from({ length: 70_000 }, (_, at) => `key ${at}`);
     const state = {
       object: Object.fromEntries(keys.map((key, at) => [key, at])),
@@ -86,7 +86,7 @@ describe('a state can be decoded from its bytes', () => {
 });
 
 describe('equal states have equal bytes', () => {
-  it('and equal hashes; different states have different hashes', () => {
+  it('and equal hashes; different states have different hashes', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(graph, graph, (one, other) => {
         const hashes = [one, copy(one), other].map((state) => hash128(encode(state)));
@@ -248,7 +248,7 @@ describe('invalid bytes are rejected or harmless', () => {
     );
   });
 
-  it('flipped bits and random bytes cause no other errors', () => {
+  it('flipped bits and random bytes cause no other errors', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(graph, fc.array(fc.nat(), { minLength: 1, maxLength: 4 }), (state, flips) => {
         const bytes = encode(state).slice();

@@ -13,6 +13,7 @@ import { cmd, defineOperations, qry, StateMachine } from '../../src/state-machin
 import { call, createTable, jsonCodec } from './fixtures.js';
 import { activate, applyAll, createReplica } from './versions/agreeing.js';
 import { FirstLedger, SecondLedger } from './versions/ledgers.js';
+import { scaled } from '../../../../test/support/seeds.js';
 
 const createItem = (count: number) => ({
   count,
@@ -145,6 +146,7 @@ const toText = (outcome: Outcome): string =>
 
 it.each(CLASSES.map((each) => [each.name, each] as const))(
   'random programs of %s: live results equal fresh ones, and the state equals that of a replica without them',
+  { tags: 'sampled' },
   (_name, Machine) => {
     const random = seededRandom(19);
     const pick = (count: number): number => Math.floor(random() * count);
@@ -157,7 +159,7 @@ it.each(CLASSES.map((each) => [each.name, each] as const))(
       expect(queries.map((query) => toText(watch(query)))).toEqual(
         queries.map((query) => toText(watched.query(query))),
       );
-    for (let round = 0; round < 300; round++) {
+    for (let round = 0; round < scaled(300); round++) {
       if (pick(20) === 0) {
         apply({ kind: 'open-session', timeoutMs: 5_000 });
         apply({ kind: 'close-session', session: plain.appliedIndex as SessionId });

@@ -60,25 +60,29 @@ function restored(image: Uint8Array, into = createReplica()): Replica {
 }
 
 describe('a replica restored at any point of any history', () => {
-  it('equals a replica that was never restored: replies, sessions, events, bytes and hashes', () => {
-    fc.assert(
-      fc.property(history, fc.nat(), fc.boolean(), (log, seed, again) => {
-        const naive = createReplica();
-        let twin = createReplica();
-        const places = new Set([seed % log.length, ...(again ? [(seed >> 8) % log.length] : [])]);
-        for (const at of log.keys()) {
-          if (places.has(at)) twin = restored(naive.snapshot());
-          expect(applyTo(twin, log, at)).toEqual(applyTo(naive, log, at));
-          expect(twin.stateHash()).toBe(naive.stateHash());
-        }
-        expect(visible(twin)).toEqual(visible(naive));
-        expect(twin.snapshot()).toEqual(naive.snapshot());
-      }),
-      { numRuns: scaled(100) },
-    );
-  });
+  it(
+    'equals a replica that was never restored: replies, sessions, events, bytes and hashes',
+    { tags: 'sampled' },
+    () => {
+      fc.assert(
+        fc.property(history, fc.nat(), fc.boolean(), (log, seed, again) => {
+          const naive = createReplica();
+          let twin = createReplica();
+          const places = new Set([seed % log.length, ...(again ? [(seed >> 8) % log.length] : [])]);
+          for (const at of log.keys()) {
+            if (places.has(at)) twin = restored(naive.snapshot());
+            expect(applyTo(twin, log, at)).toEqual(applyTo(naive, log, at));
+            expect(twin.stateHash()).toBe(naive.stateHash());
+          }
+          expect(visible(twin)).toEqual(visible(naive));
+          expect(twin.snapshot()).toEqual(naive.snapshot());
+        }),
+        { numRuns: scaled(100) },
+      );
+    },
+  );
 
-  it('replaces whatever it held before, in place', () => {
+  it('replaces whatever it held before, in place', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(history, history, (log, longer) => {
         const naive = buildReplica([...log, ...longer]);
@@ -253,26 +257,32 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
     expect(held.snapshot()).toEqual(before);
   });
 
-  it('flipped bits are rejected or harmless: accepted state can be encoded again and continues', () => {
-    fc.assert(
-      fc.property(fc.array(fc.nat(image.length * 8 - 1), { minLength: 1, maxLength: 3 }), (flips) => {
-        const bytes = image.slice();
-        for (const flip of flips) bytes[flip >> 3] = (bytes[flip >> 3] ?? 0) ^ (1 << (flip & 7));
-        const replica = createReplica();
-        try {
-          replica.restore(bytes);
-        } catch (thrown) {
-          expect(thrown).toBeInstanceOf(DecoraftError);
-          expect((thrown as DecoraftError).code).toMatch(/Corrupted|Internal|SchemaMismatch/);
-          return;
-        }
-        expect(restored(replica.snapshot()).snapshot()).toEqual(replica.snapshot());
-        const data = encodeTimestampedProposal(1, encodeProposal({ kind: 'advance-time' }));
-        expect(replica.apply({ index: replica.appliedIndex + 1, term: 9, data }).outcome.kind).toBe('value');
-      }),
-      { numRuns: scaled(750) },
-    );
-  });
+  it(
+    'flipped bits are rejected or harmless: accepted state can be encoded again and continues',
+    { tags: 'sampled' },
+    () => {
+      fc.assert(
+        fc.property(fc.array(fc.nat(image.length * 8 - 1), { minLength: 1, maxLength: 3 }), (flips) => {
+          const bytes = image.slice();
+          for (const flip of flips) bytes[flip >> 3] = (bytes[flip >> 3] ?? 0) ^ (1 << (flip & 7));
+          const replica = createReplica();
+          try {
+            replica.restore(bytes);
+          } catch (thrown) {
+            expect(thrown).toBeInstanceOf(DecoraftError);
+            expect((thrown as DecoraftError).code).toMatch(/Corrupted|Internal|SchemaMismatch/);
+            return;
+          }
+          expect(restored(replica.snapshot()).snapshot()).toEqual(replica.snapshot());
+          const data = encodeTimestampedProposal(1, encodeProposal({ kind: 'advance-time' }));
+          expect(replica.apply({ index: replica.appliedIndex + 1, term: 9, data }).outcome.kind).toBe(
+            'value',
+          );
+        }),
+        { numRuns: scaled(750) },
+      );
+    },
+  );
 
   it.each([1, 2, 3, 4, 6])('format %i', (format) => {
     expect(() => held.restore(image.with(0, format))).toThrow(`format ${format} is not supported, only 5`);

@@ -111,7 +111,7 @@ async function* split(image: Uint8Array, lengths: readonly number[]): AsyncGener
 }
 
 describe('a view shows the state at its index, whatever is applied while it is read', () => {
-  it('taken at any point of any history, and read at any later point', async () => {
+  it('taken at any point of any history, and read at any later point', { tags: 'sampled' }, async () => {
     await fc.assert(
       fc.asyncProperty(history, fc.nat(), fc.nat(), async (log, from, to) => {
         const replica = createReplica();
@@ -219,7 +219,7 @@ describe('the chunks of a view', () => {
     expect(lengths.length).toBeGreaterThan(4);
   });
 
-  it('can be split differently and restore the same state', async () => {
+  it('can be split differently and restore the same state', { tags: 'sampled' }, async () => {
     await fc.assert(
       fc.asyncProperty(
         history,

@@ -317,7 +317,7 @@ describe('events', () => {
     expect(log.replica.subscriptions.get(id)?.session).toBe(session);
   });
 
-  it('above the limit of a subscription end it, with a reason', () => {
+  it('above the limit of a subscription end it, with a reason', { tags: 'slow' }, () => {
     const id = log.subscribe(session, 1, 'news').index as SubscriptionId;
     const large = 'x'.repeat(17 * 1024 * 1024);
     for (let sequence = 2; sequence < 6; sequence++) log.command(session, sequence, 'add', 'news', large);

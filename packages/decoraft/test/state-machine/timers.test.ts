@@ -217,29 +217,33 @@ class Twin {
   }
 }
 
-it('timers run as in a sorted list on every replica, including one restored on the way', () => {
-  fc.assert(
-    fc.property(fc.array(anyAction, { minLength: 1, maxLength: 40 }), fc.nat(), (actions, seed) => {
-      const log = new AlarmLog(alarmReplica(), alarmReplica());
-      const twin = new Twin();
-      let timeMs = 1_000;
-      for (const [at, one] of actions.entries()) {
-        if (at === seed % actions.length) {
-          const restored = alarmReplica();
-          restored.restore(log.replicas[0].snapshot());
-          log.replicas.push(restored);
+it(
+  'timers run as in a sorted list on every replica, including one restored on the way',
+  { tags: 'sampled' },
+  () => {
+    fc.assert(
+      fc.property(fc.array(anyAction, { minLength: 1, maxLength: 40 }), fc.nat(), (actions, seed) => {
+        const log = new AlarmLog(alarmReplica(), alarmReplica());
+        const twin = new Twin();
+        let timeMs = 1_000;
+        for (const [at, one] of actions.entries()) {
+          if (at === seed % actions.length) {
+            const restored = alarmReplica();
+            restored.restore(log.replicas[0].snapshot());
+            log.replicas.push(restored);
+          }
+          timeMs += one.afterMs;
+          act(log.at(timeMs), one);
+          twin.entry(timeMs, one);
+          expect(log.names()).toEqual(twin.received);
         }
-        timeMs += one.afterMs;
-        act(log.at(timeMs), one);
-        twin.entry(timeMs, one);
-        expect(log.names()).toEqual(twin.received);
-      }
-      const [first, ...others] = log.replicas;
-      for (const other of others) {
-        expect(log.rung(other)).toEqual(log.rung(first));
-        expect(other.stateHash()).toBe(first.stateHash());
-      }
-    }),
-    { numRuns: scaled(50) },
-  );
-});
+        const [first, ...others] = log.replicas;
+        for (const other of others) {
+          expect(log.rung(other)).toEqual(log.rung(first));
+          expect(other.stateHash()).toBe(first.stateHash());
+        }
+      }),
+      { numRuns: scaled(50) },
+    );
+  },
+);

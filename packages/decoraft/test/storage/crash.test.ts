@@ -280,7 +280,8 @@ class Runner {
   }
 }
 
-const RUNS = scaled(50);
+/** On an idle machine, a run takes about 50 ms. */
+const RUNS = 50;
 
 async function runnerOn(disk: SimulatedDisk, sizes: Sizes = {}): Promise<Runner> {
   return new Runner(new LogTwin(disk, await openOn(disk, undefined, sizes), sizes));
@@ -294,6 +295,7 @@ const sizes: fc.Arbitrary<Sizes> = fc.record({
 
 it(
   'after any calls and any crash, the log has a state that it showed, not older than the acknowledged one',
+  { tags: 'sampled', timeout: Math.max(120_000, scaled(RUNS) * 1_000) },
   async () => {
     await fc.assert(
       fc.asyncProperty(
@@ -308,11 +310,9 @@ it(
           for (const action of [...steps, { kind: 'crash' as const }]) await runner.run(action);
         },
       ),
-      { numRuns: RUNS },
+      { numRuns: scaled(RUNS) },
     );
-    // On an idle machine, a run takes about 50 ms.
   },
-  Math.max(120_000, RUNS * 1_000),
 );
 
 const APPEND: Call = { kind: 'append', back: 0, bytes: 900, count: 3, twoTerms: false, vote: true };
@@ -345,7 +345,7 @@ it.each<[string, readonly Call[]]>([
   ['installing a different log', [APPEND, install('another'), APPEND]],
   ['installing a snapshot of the same log', [APPEND, install('this'), APPEND]],
   ['installing two snapshots at once', [install('longer'), install('longer'), SAVE, COMPACT]],
-])('%s survives a crash before any disk operation', async (_, calls) => {
+])('%s survives a crash before any disk operation', { tags: 'slow' }, async (_, calls) => {
   for (let operations = 0, crashed = true; crashed; operations++) {
     for (const seed of seeds(1)) {
       const runner = await runnerOn(new SimulatedDisk(seed));

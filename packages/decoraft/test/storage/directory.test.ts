@@ -23,7 +23,7 @@ afterEach(async () => {
 });
 
 describe('the lock', () => {
-  it('rejects a second process, naming the first, until the first is killed', async () => {
+  it('rejects a second process, naming the first, until the first is killed', { tags: 'slow' }, async () => {
     const writer = new WriterProcess(directory, 1);
     try {
       expect(await writer.line()).toBe('open');

@@ -43,7 +43,7 @@ class Twin {
   }
 }
 
-it('the oldest live segment matches the model', () => {
+it('the oldest live segment matches the model', { tags: 'sampled' }, () => {
   const random = seededRandom(5);
   const upTo = (limit: number): number => Math.floor(random() * (limit + 1));
   for (let run = 0; run < scaled(60); run++) {

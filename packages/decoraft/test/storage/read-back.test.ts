@@ -96,7 +96,7 @@ describe('reading entries back from disk', () => {
     await log.close();
   });
 
-  it('returns the latest version of every entry, wherever it was replaced', async () => {
+  it('returns the latest version of every entry, wherever it was replaced', { tags: 'slow' }, async () => {
     const random = seededRandom(11);
     for (let run = 0; run < 20; run++) {
       const sizes = { cacheBytes: 3_000, segmentBytes: 200_000 };

@@ -184,10 +184,14 @@ describe('damage in the middle', () => {
     },
   );
 
-  it('is distinguished from a torn tail in limited time, even if every four bytes look like a record', () => {
-    const garbage = new Uint8Array(Buffer.alloc(16 << 20, 'DREC'));
-    expect(findRecordHeader(garbage, { sequence: 1, position: 0 }, SALT)).toBeUndefined();
-  });
+  it(
+    'is distinguished from a torn tail in limited time, even if every four bytes look like a record',
+    { tags: 'slow' },
+    () => {
+      const garbage = new Uint8Array(Buffer.alloc(16 << 20, 'DREC'));
+      expect(findRecordHeader(garbage, { sequence: 1, position: 0 }, SALT)).toBeUndefined();
+    },
+  );
 
   it('is rejected if a record is replaced by zeros', async () => {
     const { disk, ends } = await threeRecords();

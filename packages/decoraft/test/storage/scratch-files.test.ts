@@ -10,7 +10,7 @@ function measureBuffers(): number {
   return process.memoryUsage().arrayBuffers;
 }
 
-it('closed tables leave neither files nor memory', async () => {
+it('closed tables leave neither files nor memory', { tags: 'slow' }, async () => {
   const directory = await mkdtemp(join(tmpdir(), 'decoraft-scratch-'));
   onTestFinished(() => rm(directory, { recursive: true }));
   const createTable = (await prepareScratchFiles(directory, noopLogger))!;

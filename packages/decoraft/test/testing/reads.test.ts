@@ -88,17 +88,17 @@ async function run(options: Partial<SimulationOptions>): Promise<ReadonlyMap<str
 }
 
 describe('reads keep the guarantees of their level', () => {
-  it('under all faults', async () => {
+  it('under all faults', { tags: 'sampled' }, async () => {
     const answered = await run({});
     for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(10);
   });
 
-  it('if each client reaches only one node', async () => {
+  it('if each client reaches only one node', { tags: 'sampled' }, async () => {
     const answered = await run({ tiedClients: 3 });
     for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(10);
   });
 
-  it('with leases, if clocks do not drift apart', async () => {
+  it('with leases, if clocks do not drift apart', { tags: 'sampled' }, async () => {
     const answered = await run({
       settings: { leaseReads: true },
       faults: {

@@ -35,7 +35,7 @@ describe('a seed determines the run', () => {
     expect(other.traceHash).not.toBe(first.traceHash);
   });
 
-  it('in another process', async () => {
+  it('in another process', { tags: 'slow' }, async () => {
     const here = await simulate(counterRun({ seed: 8, durationMs: 5_000 }));
     const script = fileURLToPath(new URL('support/trace-hash-process.ts', import.meta.url));
     const there = execFileSync(process.execPath, ['--import', 'tsx', script, '8'], { encoding: 'utf8' });
@@ -44,7 +44,7 @@ describe('a seed determines the run', () => {
 });
 
 describe('a simulated cluster', () => {
-  it('survives all kinds of faults over several seeds, and every kind occurs', async () => {
+  it('survives all kinds of faults over several seeds, and every kind occurs', { tags: 'slow' }, async () => {
     const happened = new Map<string, number>();
     for (let seed = 1; happened.size < FAULT_KINDS.length && seed <= 40; seed++) {
       const { faults } = await simulate(counterRun({ seed, faultEveryMs: 300, thinkMs: 60 }));
@@ -54,7 +54,7 @@ describe('a simulated cluster', () => {
     expect([...happened.keys()].toSorted()).toEqual([...FAULT_KINDS].toSorted());
   });
 
-  it('loses no message without faults', async () => {
+  it('loses no message without faults', { tags: 'slow' }, async () => {
     const report = await simulate(counterRun({ faults: 'none', durationMs: 5_000 }));
     expect(report.operations).toMatchObject({ unknown: 0, failed: 0 });
     expect(report.operations.returned).toBeGreaterThan(100);
@@ -89,14 +89,14 @@ describe('a simulated cluster', () => {
     expect([...receivers].toSorted()).toEqual(['client', 'n']);
   });
 
-  it('can have any number of nodes', async () => {
+  it('can have any number of nodes', { tags: 'slow' }, async () => {
     for (const nodes of [1, 5]) {
       const report = await simulate(counterRun({ nodes, seed: 3, durationMs: 5_000 }));
       expect(report.lives).toBeGreaterThanOrEqual(nodes);
     }
   });
 
-  it('loses, duplicates and reorders only Raft messages in storms', async () => {
+  it('loses, duplicates and reorders only Raft messages in storms', { tags: 'slow' }, async () => {
     const storms = { 'drop-storm': 1, 'duplicate-storm': 1, 'reorder-storm': 1 };
     const others = Object.fromEntries(FAULT_KINDS.map((kind) => [kind, 0]));
     const report = await simulate(counterRun({ seed: 4, faults: { ...others, ...storms } }));
@@ -123,7 +123,7 @@ describe('clients', () => {
     return requested;
   };
 
-  it('that are tied reach one node each; others reach several', async () => {
+  it('that are tied reach one node each; others reach several', { tags: 'slow' }, async () => {
     expect(await findContactedNodes(1)).toEqual(
       new Map([
         ['client-1', new Set(['n1'])],
@@ -138,7 +138,7 @@ describe('clients', () => {
     );
   });
 
-  it('run a last round after all faults are healed, and its errors count', async () => {
+  it('run a last round after all faults are healed, and its errors count', { tags: 'slow' }, async () => {
     const last: string[] = [];
     let rounds = 0;
     await simulate(

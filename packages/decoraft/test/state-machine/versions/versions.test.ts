@@ -429,51 +429,56 @@ describe('invalid version chains are rejected at registration', () => {
   });
 });
 
-it('replicas that run the same versions with different classes are equal at every entry', () => {
-  const step = fc.oneof(
-    fc.record({
-      kind: fc.constant('add' as const),
-      amount: fc.integer({ min: -2, max: 9 }),
-      name: fc.constantFrom('all', 'ann', undefined),
-    }),
-    fc.record({ kind: fc.constant('agree' as const), version: fc.integer({ min: 1, max: 2 }) }),
-    fc.record({ kind: fc.constant('later' as const), delay: fc.integer({ min: 0, max: 40 }) }),
-    fc.record({ kind: fc.constant('image' as const) }),
-    fc.record({ kind: fc.constant('clear' as const) }),
-  );
-  fc.assert(
-    fc.property(fc.array(step, { maxLength: 40 }), fc.boolean(), (steps, isAgreeing) => {
-      let replicas = [createReplica(new SecondLedger()), createReplica(new ThirdLedger())];
-      const both = (proposal: Proposal): void => {
-        const [one, other] = replicas.map((replica) => apply(replica, proposal));
-        expect(one).toEqual(other);
-        expect(replicas[0]?.stateHash()).toBe(replicas[1]?.stateHash());
-      };
-      if (isAgreeing) both(activate(new FirstLedger(), true));
-      both(OPEN);
-      const opened = replicas.at(0)!.appliedIndex as typeof session;
-      let number = 0;
-      for (const one of steps) {
-        number += 1;
-        const origin = { session: opened, sequence: number, acknowledged: number - 1 };
-        const asCommand = (name: string, ...args: unknown[]): Proposal => ({
-          kind: 'command',
-          origin,
-          calls: [call('ledger', name, ...args)],
-        });
-        if (one.kind === 'add')
-          both(asCommand('add', one.amount, ...(one.name === undefined ? [] : [one.name])));
-        if (one.kind === 'later') both(asCommand('later', one.delay));
-        if (one.kind === 'clear') both(asCommand('clear'));
-        if (one.kind === 'agree') both(activate(one.version === 1 ? new FirstLedger() : new SecondLedger()));
-        if (one.kind === 'image') {
-          const images = replicas.map((replica) => replica.snapshot());
-          replicas = [createReplica(new SecondLedger()), createReplica(new ThirdLedger())];
-          replicas.at(0)!.restore(images.at(1)!);
-          replicas.at(1)!.restore(images.at(0)!);
+it(
+  'replicas that run the same versions with different classes are equal at every entry',
+  { tags: 'sampled' },
+  () => {
+    const step = fc.oneof(
+      fc.record({
+        kind: fc.constant('add' as const),
+        amount: fc.integer({ min: -2, max: 9 }),
+        name: fc.constantFrom('all', 'ann', undefined),
+      }),
+      fc.record({ kind: fc.constant('agree' as const), version: fc.integer({ min: 1, max: 2 }) }),
+      fc.record({ kind: fc.constant('later' as const), delay: fc.integer({ min: 0, max: 40 }) }),
+      fc.record({ kind: fc.constant('image' as const) }),
+      fc.record({ kind: fc.constant('clear' as const) }),
+    );
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 40 }), fc.boolean(), (steps, isAgreeing) => {
+        let replicas = [createReplica(new SecondLedger()), createReplica(new ThirdLedger())];
+        const both = (proposal: Proposal): void => {
+          const [one, other] = replicas.map((replica) => apply(replica, proposal));
+          expect(one).toEqual(other);
+          expect(replicas[0]?.stateHash()).toBe(replicas[1]?.stateHash());
+        };
+        if (isAgreeing) both(activate(new FirstLedger(), true));
+        both(OPEN);
+        const opened = replicas.at(0)!.appliedIndex as typeof session;
+        let number = 0;
+        for (const one of steps) {
+          number += 1;
+          const origin = { session: opened, sequence: number, acknowledged: number - 1 };
+          const asCommand = (name: string, ...args: unknown[]): Proposal => ({
+            kind: 'command',
+            origin,
+            calls: [call('ledger', name, ...args)],
+          });
+          if (one.kind === 'add')
+            both(asCommand('add', one.amount, ...(one.name === undefined ? [] : [one.name])));
+          if (one.kind === 'later') both(asCommand('later', one.delay));
+          if (one.kind === 'clear') both(asCommand('clear'));
+          if (one.kind === 'agree')
+            both(activate(one.version === 1 ? new FirstLedger() : new SecondLedger()));
+          if (one.kind === 'image') {
+            const images = replicas.map((replica) => replica.snapshot());
+            replicas = [createReplica(new SecondLedger()), createReplica(new ThirdLedger())];
+            replicas.at(0)!.restore(images.at(1)!);
+            replicas.at(1)!.restore(images.at(0)!);
+          }
         }
-      }
-    }),
-    { numRuns: scaled(37) },
-  );
-});
+      }),
+      { numRuns: scaled(37) },
+    );
+  },
+);
