@@ -19,7 +19,7 @@ import { defineClusterCommand, type Invocation, withCluster } from './cluster-co
 const MAX_CELL_WIDTH = 60;
 const NEXT_STEPS = {
   NotFound: 'Omit the last argument or the action to see the choices.',
-  Unimplemented: 'Upgrade the nodes: they have no dashboards.',
+  Unimplemented: 'Check --group. Only nodes from `startNode` serve dashboards.',
 };
 
 /** A command for the dashboard of a ready-made machine. */

@@ -69,7 +69,7 @@ export interface OperationTable {
    * machine has its own `snapshot()`.
    */
   readonly fields?: readonly string[];
-  /** The types of these fields. Absent in tables that earlier releases have generated or logged. */
+  /** The types of these fields. Absent if `defineOperations` has received none. */
   readonly state?: StateTypes;
 }
 
