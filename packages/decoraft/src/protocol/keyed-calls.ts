@@ -1,7 +1,6 @@
 /**
  * A command with an idempotency key is the argument of another command, `once` of a machine that every group
- * has. So key and command share an entry, and the group agrees on keys like on any new machine: at their
- * first use, and only if all members support them.
+ * has. So key and command share an entry.
  */
 import { DecoraftError, limitNumericKeys } from '../base/index.js';
 import { checkArguments } from './check-arguments.js';

@@ -1,7 +1,6 @@
 /**
  * Named subscriptions are the operations of a machine that every group has. So they need no kinds of entries
- * of their own, and the group agrees on them like on any new machine: at their first use, and only if all
- * members support them. A consumer is an ordinary subscription to the event {@link CONSUME_NAMED}.
+ * of their own. A consumer is an ordinary subscription to the event {@link CONSUME_NAMED}.
  *
  * The operations and the encoding of events are part of the log's format.
  */
