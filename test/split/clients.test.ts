@@ -120,7 +120,7 @@ describe('while a child is down', () => {
     await cluster.during(guest.chat.close());
     const late = await cluster.connectToRooms();
     await cluster.during(late.rooms.get(STAYS).enter());
-    expect(cluster.getReplica('chat').shard.findLink('chat--2')!.outgoing).toHaveLength(8);
+    expect(cluster.getReplica('chat').split.findLink('chat--2')!.outgoing).toHaveLength(8);
 
     await cluster.startAll(down.join(''));
     await cluster.during(late.rooms.get(MOVES).enter());

@@ -96,7 +96,7 @@ export class GroupLog {
 
   /** Does the work of the `Courier` once, for at most `limit` parts. */
   deliver(to: GroupLog, lane: Lane = 'state', limit = Infinity): Receipt {
-    const parts = this.replica.shard.findLink(to.name, lane)!.outgoing.slice(0, limit);
+    const parts = this.replica.split.findLink(to.name, lane)!.outgoing.slice(0, limit);
     const receipt = decodeValue(
       to.append({ kind: 'deliver', group: this.name, lane, parts }).value,
     ) as Receipt;
@@ -105,7 +105,7 @@ export class GroupLog {
   }
 
   finishSplit(child: GroupLog): void {
-    for (let left = 100; child.replica.shard.isImporting; left--) {
+    for (let left = 100; child.replica.split.isImporting; left--) {
       if (left === 0) throw new Error('the split does not finish');
       this.deliver(child);
     }

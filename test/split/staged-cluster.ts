@@ -36,7 +36,7 @@ export class StagedCluster extends SplitCluster {
   }
 
   async continueUntil(stage: Stage): Promise<void> {
-    const getStates = (group: string) => this.replicas(group).map((raft) => raft.replica.shard.state);
+    const getStates = (group: string) => this.replicas(group).map((raft) => raft.replica.split.state);
     if (stage === 'done') {
       this.unblock();
       await this.until(

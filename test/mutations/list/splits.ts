@@ -1,6 +1,6 @@
 import type { Mutation } from '../mutation.js';
 
-const SHARD = 'packages/decoraft/src/state-machine/features/split';
+const SPLIT = 'packages/decoraft/src/state-machine/features/split';
 
 /** Splits of placed groups. They must keep the guarantees of one group: C39 to C41, C50. */
 export const SPLITS: readonly Mutation[] = [
@@ -18,7 +18,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/split/attacks.test.ts',
     point: 'C39',
     theme: 'hand-overs',
-    file: `${SHARD}/shard.ts`,
+    file: `${SPLIT}/split-group.ts`,
     find: '    if (hasSlot(this.state, slot)) return;\n    const child',
     replace: '    if (hasSlot(this.state, slot) || this.state.purge) return;\n    const child',
   },
@@ -26,7 +26,7 @@ export const SPLITS: readonly Mutation[] = [
     name: 'the child serves before the hand-over',
     point: 'C39',
     theme: 'hand-overs',
-    file: `${SHARD}/split.ts`,
+    file: `${SPLIT}/split.ts`,
     find: '{ from: item.from, to: item.to, lastSession: 0 }',
     replace: '{ from: item.from, to: item.to, lastSession: 0, isImporting: false }',
   },
@@ -34,7 +34,7 @@ export const SPLITS: readonly Mutation[] = [
     name: 'a repeated delivery is taken twice',
     point: 'C39',
     theme: 'hand-overs',
-    file: `${SHARD}/exchange.ts`,
+    file: `${SPLIT}/exchange.ts`,
     find: '      if (part.number <= link.received) continue;\n',
     replace: '',
   },
@@ -42,7 +42,7 @@ export const SPLITS: readonly Mutation[] = [
     name: 'a receipt also confirms the parts that were queued later',
     point: 'C39',
     theme: 'hand-overs',
-    file: `${SHARD}/exchange.ts`,
+    file: `${SPLIT}/exchange.ts`,
     find: 'splice(0, count < 0 ? Infinity : count)',
     replace: 'splice(0, count < 0 ? Infinity : count + 1)',
   },
@@ -50,8 +50,8 @@ export const SPLITS: readonly Mutation[] = [
     name: 'pending messages are lost at the hand-over',
     point: 'C39',
     theme: 'hand-overs',
-    file: `${SHARD}/messages.ts`,
-    find: ' this.#shard.send(child.group, this.#toItem(timer, slot));',
+    file: `${SPLIT}/messages.ts`,
+    find: ' this.#split.send(child.group, this.#toItem(timer, slot));',
     replace: ' void child;',
   },
   {
@@ -67,7 +67,7 @@ export const SPLITS: readonly Mutation[] = [
     name: 'the child keeps a log time before that of its parent',
     point: 'C48',
     theme: 'hand-overs',
-    file: `${SHARD}/split.ts`,
+    file: `${SPLIT}/split.ts`,
     find: '      this.#replica.advanceTime(item.timeMs);\n',
     replace: '',
   },
@@ -76,7 +76,7 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/split/attacks.test.ts',
     point: 'C41',
     theme: 'hand-overs',
-    file: `${SHARD}/split.ts`,
+    file: `${SPLIT}/split.ts`,
     find: "{ kind: 'hand-over', timeMs, topics: encodeTopics(topics) }",
     replace: "{ kind: 'hand-over', timeMs, topics: encodeTopics([]) }",
   },
@@ -93,7 +93,7 @@ export const SPLITS: readonly Mutation[] = [
     name: 'live queries miss the hand-over',
     point: 'C41',
     theme: 'hand-overs',
-    file: `${SHARD}/split.ts`,
+    file: `${SPLIT}/split.ts`,
     find: '    live.invalidateAll();\n',
     replace: '',
   },
@@ -101,8 +101,8 @@ export const SPLITS: readonly Mutation[] = [
     name: 'a child drops the events of its own children',
     point: 'C41',
     theme: 'hand-overs',
-    file: `${SHARD}/root.ts`,
-    find: "this.#shard.send(this.#shard.state.parent, item, 'events')",
+    file: `${SPLIT}/root.ts`,
+    find: "this.#split.send(this.#split.state.parent, item, 'events')",
     replace: 'undefined',
   },
   {
@@ -117,7 +117,7 @@ export const SPLITS: readonly Mutation[] = [
     name: 'a snapshot omits the position in the queue from a neighbour',
     point: 'C50',
     theme: 'hand-overs',
-    file: `${SHARD}/split-section.ts`,
+    file: `${SPLIT}/split-section.ts`,
     find: '{ group, lane, received, isOutdated,',
     replace: '{ group, lane, received: 0, isOutdated,',
   },
@@ -145,7 +145,7 @@ export const SPLITS: readonly Mutation[] = [
     title: 'stays alive in a child that the client has never called',
     point: 'C40',
     file: 'packages/decoraft/src/host/duties/session-keeper.ts',
-    find: 'node.replica.shard.isChild ? [] : ',
+    find: 'node.replica.split.isChild ? [] : ',
     replace: '',
   },
 ];

@@ -1,6 +1,6 @@
 import { DecoraftError } from 'decoraft/client';
 import { sleep, systemClock } from 'decoraft/internal/base';
-import { describeShare, listShards, selectGroups } from 'decoraft/internal/placement';
+import { describeShare, listParts, selectGroups } from 'decoraft/internal/placement';
 import { getRootGroup } from 'decoraft/internal/protocol';
 import type { PlacementOverview } from 'decoraft/server';
 import { createInterruptSignal, formatCount } from '../output.js';
@@ -50,7 +50,7 @@ export const splitCommand = defineClusterCommand({
       const done = groups.filter((group) => created.includes(group.name) && group.split?.isDone);
       if (done.length === created.length) {
         const { parent } = done[0]!.split!;
-        const parts = listShards(groups, getRootGroup(parent));
+        const parts = listParts(groups, getRootGroup(parent));
         const lines = parts.map((part) => `${part} holds ${describeShare(groups, part)} of the keys.`);
         return report({ split: parent, created }, lines);
       }

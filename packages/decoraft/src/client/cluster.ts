@@ -55,6 +55,7 @@ import {
   type Subscription,
   type Unsubscribe,
 } from './events/subscription.js';
+import { GroupClient } from './group-client.js';
 import type { LiveQuery } from './reads/live-query.js';
 import {
   type RemoteService,
@@ -64,7 +65,6 @@ import {
   type ServiceName,
   type ServiceTarget,
 } from './service-calls.js';
-import { ShardClient } from './shard-client.js';
 
 /** Events of a connection: `cluster.on('statusChanged', …)`. */
 export interface ClusterEvents {
@@ -158,7 +158,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   /** @internal */
   readonly ports: RetryPorts;
   /** @internal */
-  readonly root: ShardClient;
+  readonly root: GroupClient;
   readonly #closePool: () => void;
   readonly #groups: GroupConnections;
   readonly #nodes: NodeRouter;
@@ -203,7 +203,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     });
     this.#lastSeen = new LastSeenIndex(service, readToken);
     const seen = this.#lastSeen;
-    this.root = new ShardClient({
+    this.root = new GroupClient({
       ...parts,
       nodes: this.#nodes,
       service,

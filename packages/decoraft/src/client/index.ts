@@ -4,7 +4,7 @@
  * The runtime of generated clients. It runs in browsers as well as in Node: nothing here imports a Node
  * built-in.
  *
- * Start with `cluster.ts`, which `connect.ts` creates. It passes each call to a `shard-client.ts`, which
+ * Start with `cluster.ts`, which `connect.ts` creates. It passes each call to a `group-client.ts`, which
  * assembles these folders for one Raft group. A folder imports only those above it in this list:
  *
  * - `connection/`: shared by all calls. `nodes.ts` finds the leader and reconnects, `retry.ts` repeats an

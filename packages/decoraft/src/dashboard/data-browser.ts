@@ -1,7 +1,7 @@
 /** The dashboard of a whole group: its machines, the keys of its entities, and their fields as a tree. */
 import { getSlot, machineId } from '../protocol/index.js';
 import type { Replica, StateInspector } from '../state-machine/index.js';
-import type { ShardState } from '../state-machine/features/split/index.js';
+import type { SplitState } from '../state-machine/features/split/index.js';
 import type { AnyMachine, Dashboard, DashboardPage, DashboardRequest, DashboardRow } from './dashboard.js';
 import { DATA_BROWSER } from './records.js';
 
@@ -16,7 +16,7 @@ const MAX_SAMPLED = 1_000;
 const MAX_SEGMENT_LENGTH = 256;
 
 /** Returns the data browser. A path is a machine, then the key of an entity if it has them, then fields. */
-export function createDataBrowser({ machines, shard }: Replica): Dashboard<AnyMachine> {
+export function createDataBrowser({ machines, split }: Replica): Dashboard<AnyMachine> {
   const readPage = (request: DashboardRequest): Page | undefined => {
     const reader = new ValueReader();
     const [name, ...path] = request.path;
@@ -28,8 +28,8 @@ export function createDataBrowser({ machines, shard }: Replica): Dashboard<AnyMa
     if (inspector?.name !== name) return undefined;
     const key = inspector.entities && path.shift();
     if (inspector.entities && key === undefined)
-      return listEntities(inspector.entities, shard.state, request);
-    const other = key && (shard.isImporting ? shard.state.parent : shard.findNextHop(getSlot(key)));
+      return listEntities(inspector.entities, split.state, request);
+    const other = key && (split.isImporting ? split.state.parent : split.findNextHop(getSlot(key)));
     if (other) return { facts: [{ title: 'Not in this group', value: `Continue in the group ${other}` }] };
     let found: Entry | undefined = [name, inspector.readFields(key)];
     if (found[1] === undefined) return undefined;
@@ -69,7 +69,7 @@ function listMachines(
 
 function listEntities(
   { count, getBytes, listKeys }: NonNullable<StateInspector['entities']>,
-  { children, parent }: ShardState,
+  { children, parent }: SplitState,
   { after = '', limit, path, search }: DashboardRequest,
 ): Page {
   const keys = listKeys(search, after);

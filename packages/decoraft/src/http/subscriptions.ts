@@ -40,7 +40,7 @@ import {
   groupServiceName,
   hasSlot,
   type SessionId,
-  type ShardInfo,
+  type SplitInfo,
   type SubscriptionId,
   writeFreshness,
 } from '../protocol/index.js';
@@ -189,8 +189,8 @@ class EventFollower {
       cluster: 0,
       minIndex: 0,
     });
-    const response = await this.#call(this.#holder, GROUP_METHOD.shard, request.finish());
-    const child = (decodeValue(response) as ShardInfo).children.find((one) => hasSlot(one, getSlot(entity)));
+    const response = await this.#call(this.#holder, GROUP_METHOD.children, request.finish());
+    const child = (decodeValue(response) as SplitInfo).children.find((one) => hasSlot(one, getSlot(entity)));
     if (child) this.#holder = serviceId(groupServiceName(child.group));
     return child !== undefined;
   }

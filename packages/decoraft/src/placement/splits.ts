@@ -3,7 +3,7 @@ import {
   DEFAULT_GROUP,
   getRootGroup,
   isChildGroup,
-  MAX_SHARDS,
+  MAX_SPLIT_PARTS,
   SLOT_COUNT,
   type SlotRange,
 } from '../protocol/index.js';
@@ -38,18 +38,18 @@ export function describeShare(groups: Groups, name: string): string {
 }
 
 /** Returns the names of the groups that hold the entities of a root, the root first. */
-export function listShards(groups: Groups, root: string): readonly string[] {
+export function listParts(groups: Groups, root: string): readonly string[] {
   return [
     root,
     ...groups.map(({ name }) => name).filter((name) => name !== root && getRootGroup(name) === root),
   ];
 }
 
-/** For the name of a root, returns its shard with the most slots. A child stands for itself. */
+/** For the name of a root, returns its part with the most slots. A child stands for itself. */
 export function chooseParent(groups: Groups, name: string): string {
   if (isChildGroup(name)) return name;
-  const countSlots = (shard: string): number => getSlots(groups, shard).to - getSlots(groups, shard).from;
-  return listShards(groups, name).toSorted((left, right) => countSlots(right) - countSlots(left))[0]!;
+  const countSlots = (split: string): number => getSlots(groups, split).to - getSlots(groups, split).from;
+  return listParts(groups, name).toSorted((left, right) => countSlots(right) - countSlots(left))[0]!;
 }
 
 /**
@@ -65,18 +65,19 @@ export function planSplit(
   index: number,
 ): readonly { readonly name: string; readonly split: SplitRecord }[] {
   const root = getRootGroup(parent);
-  const shards = listShards(groups, root);
+  const parts = listParts(groups, root);
   const { from, to } = getSlots(groups, parent);
   const refuse = (problem: string) =>
     new DecoraftError('InvalidArgument', `cannot split ${parent}: ${problem}`);
   const running = groups.find(({ name, split }) => split?.isDone === false && getRootGroup(name) === root);
   if (running) throw refuse(`the split that creates ${running.name} has not finished; see decoraft status`);
-  if (shards.length >= MAX_SHARDS) throw refuse(`${root} has reached the limit of ${MAX_SHARDS} groups`);
+  if (parts.length >= MAX_SPLIT_PARTS)
+    throw refuse(`${root} has reached the limit of ${MAX_SPLIT_PARTS} groups`);
   if (to - from < 2) throw refuse('it holds fewer than two slots; split another group');
   const middle = (from + to) / 2;
   const starts = parent === DEFAULT_GROUP ? [from, middle] : [middle];
-  const getName = (at: number): string => (at < 0 ? parent : `${root}--${shards.length + 1 + at}`);
-  const getIndex = (at: number): number => index + (shards.length + at - shards.indexOf(parent)) * INDEX_JUMP;
+  const getName = (at: number): string => (at < 0 ? parent : `${root}--${parts.length + 1 + at}`);
+  const getIndex = (at: number): number => index + (parts.length + at - parts.indexOf(parent)) * INDEX_JUMP;
   return starts.map((start, at) => ({
     name: getName(at),
     split: { parent: getName(at - 1), from: start, to, index: getIndex(at), isDone: false },

@@ -99,8 +99,8 @@ export const GROUP_METHOD = {
   relayEvents: 'relay-events',
   /** Unary: leader, members and progress of the server. */
   info: 'info',
-  /** Unary: the children of a group, see `ShardInfo`. Takes a {@link Freshness}. */
-  shard: 'shard',
+  /** Unary: the children of a group, see `SplitInfo`. Takes a {@link Freshness}. */
+  children: 'children',
   /** Unary, between the leaders of two groups: a `deliver` proposal. Returns a `Receipt`. */
   deliver: 'deliver',
   /** Unary, to the leader: adds a server. Returns the new members. */

@@ -211,13 +211,13 @@ export {
   isChildGroup,
   type ItemPart,
   type Lane,
-  MAX_SHARDS,
+  MAX_SPLIT_PARTS,
   MAY_HAVE_MOVED,
   readItemParts,
   type Receipt,
-  type ShardInfo,
-  type ShardProposal,
+  type SplitInfo,
+  type SplitProposal,
   SLOT_COUNT,
   type SlotRange,
   writeItemParts,
-} from './shards.js';
+} from './splits.js';

@@ -9,7 +9,7 @@ import {
 } from './group-settings.js';
 import type { MachineId, OperationId, SessionId, SubscriptionId } from './ids.js';
 import { MAX_BATCH_CALLS } from './message-limits.js';
-import { readShardProposal, type ShardProposal, writeShardProposal } from './shards.js';
+import { readSplitProposal, type SplitProposal, writeSplitProposal } from './splits.js';
 
 /**
  * A request that is replicated through the log. Each session numbers its requests by `sequence`, from 1
@@ -30,7 +30,7 @@ export type Proposal =
   | AdvanceTimeProposal
   | UpgradeMachinesProposal
   | HoldUpgradesProposal
-  | ShardProposal;
+  | SplitProposal;
 
 /** The proposals that clients send. Nodes make the others. */
 export type ClientProposal =
@@ -281,7 +281,7 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
     case 'split':
     case 'deliver':
     case 'delivered':
-      return writeShardProposal(writer, proposal).finish();
+      return writeSplitProposal(writer, proposal).finish();
     default:
       return encodeClientProposal(proposal);
   }
@@ -348,7 +348,7 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
     case 'hold-upgrades':
       return { kind, isHeld: reader.u8() === 1 };
     default:
-      return readShardProposal(kind, reader);
+      return readSplitProposal(kind, reader);
   }
 }
 

@@ -5,7 +5,7 @@
 import { DecoraftError } from '../base/index.js';
 import type { PlacementTable } from '../placement/index.js';
 import { getRootGroup } from '../protocol/index.js';
-import type { ShardState } from '../state-machine/features/split/index.js';
+import type { SplitState } from '../state-machine/features/split/index.js';
 
 /** A child in the placement table. */
 export interface ListedChild {
@@ -15,7 +15,7 @@ export interface ListedChild {
 }
 
 /** By the name of each restored group; `undefined` if it is not split. */
-type Shards = ReadonlyMap<string, ShardState | undefined>;
+type SplitStates = ReadonlyMap<string, SplitState | undefined>;
 
 export function listChildren(table: PlacementTable): ReadonlyMap<string, ListedChild> {
   return new Map(
@@ -28,22 +28,22 @@ export function listChildren(table: PlacementTable): ReadonlyMap<string, ListedC
 }
 
 /** @throws DecoraftError `NotFound` unless each key has one owner, and each begun split can finish. */
-export function assertSplitsFit(shards: Shards, listed: ReadonlyMap<string, ListedChild>): void {
-  const problem = findProblem(shards, listed);
+export function assertSplitsFit(splits: SplitStates, listed: ReadonlyMap<string, ListedChild>): void {
+  const problem = findProblem(splits, listed);
   if (problem === undefined) return;
   const message = `the parts of a split group do not fit together: ${problem}; restore all parts from a continuous backup, and choose another moment with --at`;
   throw new DecoraftError('NotFound', message);
 }
 
-function findProblem(shards: Shards, listed: ReadonlyMap<string, ListedChild>): string | undefined {
-  for (const [group, shard] of shards) {
-    if (!shard) continue;
-    const { children, copy, isImporting, parent } = shard;
-    const missing = [...children, ...(copy ? [copy.child] : [])].find((child) => !shards.has(child.group));
+function findProblem(splits: SplitStates, listed: ReadonlyMap<string, ListedChild>): string | undefined {
+  for (const [group, split] of splits) {
+    if (!split) continue;
+    const { children, copy, isImporting, parent } = split;
+    const missing = [...children, ...(copy ? [copy.child] : [])].find((child) => !splits.has(child.group));
     if (missing) return `${group} is restored without its child ${missing.group}`;
     if (parent === '') continue;
-    if (!shards.has(parent)) return `${group} is restored without its parent ${parent}`;
-    const isHandedOver = shards.get(parent)?.children.some((child) => child.group === group) ?? false;
+    if (!splits.has(parent)) return `${group} is restored without its parent ${parent}`;
+    const isHandedOver = splits.get(parent)?.children.some((child) => child.group === group) ?? false;
     if (isHandedOver && isImporting) return `${parent} has handed keys over, but ${group} has not taken them`;
     if (!isHandedOver && !isImporting) return `${group} has taken keys that ${parent} still holds`;
     const entry = listed.get(group);
@@ -51,6 +51,6 @@ function findProblem(shards: Shards, listed: ReadonlyMap<string, ListedChild>): 
     if (entry.isDone && isImporting) return `the placement table in main is ahead of ${group}`;
   }
   // Its founders would take the index in the table, which is below that of the restored parent.
-  const unfounded = [...listed.keys()].find((child) => !shards.has(child) && shards.has(getRootGroup(child)));
+  const unfounded = [...listed.keys()].find((child) => !splits.has(child) && splits.has(getRootGroup(child)));
   return unfounded && `the placement table in main lists ${unfounded}, which is not restored`;
 }

@@ -15,7 +15,7 @@ import { INDEX_JUMP, PLACEMENT_NAME, type PlacementTable } from '../placement/in
 import { DEFAULT_GROUP, getRootGroup, isChildGroup, memberRecord } from '../protocol/index.js';
 import { createConfiguration, nodeId, toIndex, toTerm } from '../raft/index.js';
 import { readSnapshotHead, verifySnapshot } from '../state-machine/index.js';
-import { readShardState, type ShardState } from '../state-machine/features/split/index.js';
+import { readSplitState, type SplitState } from '../state-machine/features/split/index.js';
 import {
   assertDirectoryIsUnused,
   beginWithSnapshot,
@@ -110,7 +110,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     const clusterId = createRestoredClusterId(sourceClusterId, random);
     const groups: RestoredGroup[] = [];
     await makeDirectory(directory, async (temporary) => {
-      const shards = new Map<string, ShardState | undefined>();
+      const splits = new Map<string, SplitState | undefined>();
       let listed: ReadonlyMap<string, ListedChild> = new Map();
       for (const position of positions.toSorted((left, right) => getRank(left) - getRank(right))) {
         const { chain, index: sourceIndex, timeMs } = position;
@@ -120,12 +120,12 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
         const index = Math.max(minIndex, chooseRestoredIndex(sourceIndex, random));
         const own = getGroupDirectory(temporary, chain.group);
         const target = { clusterId, index, directory: own, scratchDirectory: `${temporary}/scratch` };
-        const { children, shard, verifiedIndex } = await restoreGroup(position, target, options);
+        const { children, split, verifiedIndex } = await restoreGroup(position, target, options);
         groups.push({ group: chain.group, sourceIndex, verifiedIndex, timeMs, index });
-        shards.set(chain.group, shard);
+        splits.set(chain.group, split);
         listed = children ?? listed;
       }
-      if (!options.ignoresSplits) assertSplitsFit(shards, listed);
+      if (!options.ignoresSplits) assertSplitsFit(splits, listed);
     });
     return { clusterId, sourceClusterId, groups };
   } catch (thrown) {
@@ -193,7 +193,7 @@ interface State {
 }
 
 interface WrittenGroup extends Pick<RestoredGroup, 'verifiedIndex'> {
-  readonly shard: ShardState | undefined;
+  readonly split: SplitState | undefined;
   /** Set for the group with the placement table. */
   readonly children?: ReadonlyMap<string, ListedChild> | undefined;
 }
@@ -217,7 +217,7 @@ async function restoreGroup(
       yield* (await readNodeSnapshot(snapshot.chunks())).replica;
     }
     await writeGroup(group, { term: snapshot.term, read }, target, options);
-    return { verifiedIndex: index, shard: readShardState(await readSnapshotHead(read())) };
+    return { verifiedIndex: index, split: readSplitState(await readSnapshotHead(read())) };
   }
   const code = findMachines(options, group);
   const replay = await Replay.open({
@@ -234,9 +234,9 @@ async function restoreGroup(
     const read = (): AsyncIterable<Uint8Array> =>
       verifySnapshot(replay.replica.view().chunks(), replay.replica.features.sections);
     await writeGroup(group, { term: replay.term, read }, target, options);
-    const { hasNeighbours, state } = replay.replica.shard;
+    const { hasNeighbours, state } = replay.replica.split;
     const children = hasTable ? listChildren(code.machines[PLACEMENT_NAME] as PlacementTable) : undefined;
-    return { verifiedIndex: replay.equalIndex, shard: hasNeighbours ? state : undefined, children };
+    return { verifiedIndex: replay.equalIndex, split: hasNeighbours ? state : undefined, children };
   } finally {
     await replay.close();
   }

@@ -97,7 +97,7 @@ export class PlacedGroupMonitor {
   /** Whether no group has anything left to send to its neighbours, or to delete after a split. */
   get isDrained(): boolean {
     return this.probes.flat().every(({ raft }) => {
-      const { links, purge } = raft.replica.shard.state;
+      const { links, purge } = raft.replica.split.state;
       return !purge && links.every(({ outgoing }) => outgoing.length === 0);
     });
   }

@@ -17,7 +17,7 @@ import {
   BlockWriter,
   headBytes,
   snapshotEnd,
-  partHead,
+  machineHead,
 } from '../../src/state-machine/replica/snapshot/snapshot-stream.js';
 
 /** A JSON codec for tests without a serialization library; `undefined` is encoded as no bytes. */
@@ -53,15 +53,15 @@ export function call(machine: string, operation: string, ...args: unknown[]) {
 }
 
 export interface Image extends Partial<ReplicaSnapshotHeader> {
-  readonly parts: readonly { readonly machine: MachineId; readonly state: Uint8Array }[];
+  readonly states: readonly { readonly machine: MachineId; readonly state: Uint8Array }[];
 }
 
 /** Encodes a snapshot, including invalid ones that no replica would write. */
-export function encodeImage({ parts, ...head }: Image): Uint8Array {
+export function encodeImage({ states, ...head }: Image): Uint8Array {
   const pieces = [headBytes(encodeHead({ ...EMPTY_HEAD, ...head }))];
-  for (const { machine, state } of parts) {
+  for (const { machine, state } of states) {
     const blocks = new BlockWriter();
-    pieces.push(partHead(machine), ...blocks.add(state), ...blocks.end());
+    pieces.push(machineHead(machine), ...blocks.add(state), ...blocks.end());
   }
   return concatBytes([...pieces, snapshotEnd()]);
 }

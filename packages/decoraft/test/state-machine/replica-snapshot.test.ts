@@ -292,10 +292,10 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
   it('extra, missing and misplaced bytes', () => {
     expect(restoreError(Uint8Array.of(...image, 0))?.message).toContain('1 extra bytes after the end');
     expect(restoreError(image.subarray(0, -3))?.message).toContain('bytes are missing');
-    const parts = [7, 7].map((id) => ({ machine: id as MachineId, state: Uint8Array.of(0) }));
+    const states = [7, 7].map((id) => ({ machine: id as MachineId, state: Uint8Array.of(0) }));
     const empty = { index: 5, time: 1, sessions: [], subscriptions: noSubscriptions };
-    expect(restoreError(encodeImage({ ...empty, parts }))?.message).toContain('machine 7 is out of order');
-    const endless = encodeImage({ ...empty, parts: [] });
+    expect(restoreError(encodeImage({ ...empty, states }))?.message).toContain('machine 7 is out of order');
+    const endless = encodeImage({ ...empty, states: [] });
     expect(restoreError(endless.with(endless.length - 1, 9))?.message).toContain('unexpected byte 9');
   });
 
@@ -307,17 +307,17 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
   });
 
   it('a broken state of a machine, by its name', () => {
-    const parts = [{ machine: machineId('ledger'), state: Uint8Array.of(99) }];
-    const broken = encodeImage({ index: 2, activated: held.machines.activations.all, parts });
+    const states = [{ machine: machineId('ledger'), state: Uint8Array.of(99) }];
+    const broken = encodeImage({ index: 2, activated: held.machines.activations.all, states });
     expect(() => held.restore(broken)).toThrow('the state of machine ledger: unknown value tag 99');
     expect(held.snapshot()).toEqual(before);
   });
 
   it('a state without a version, and a section that no feature owns', () => {
-    const parts = [{ machine: 7 as MachineId, state: Uint8Array.of(0) }];
-    expect(() => held.restore(encodeImage({ index: 2, parts }))).toThrow('no version of machine 7');
+    const states = [{ machine: 7 as MachineId, state: Uint8Array.of(0) }];
+    expect(() => held.restore(encodeImage({ index: 2, states }))).toThrow('no version of machine 7');
     const sections = new Map([['workflows', Uint8Array.of(1)]]);
-    expect(() => held.restore(encodeImage({ index: 2, parts: [], sections }))).toThrow(
+    expect(() => held.restore(encodeImage({ index: 2, states: [], sections }))).toThrow(
       'unknown section "workflows"',
     );
     expect(held.snapshot()).toEqual(before);
@@ -327,7 +327,7 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
     const event = { position: { index: 9, ordinal: 0 }, value: new Uint8Array(0) };
     const one = { id: 1 as SubscriptionId, session, seen: 0 };
     const topic = { key: '1/2/', events: [], subscriptions: [one] };
-    const empty = { index: 5, time: 1, sessions: [], subscriptions: noSubscriptions, parts: [] };
+    const empty = { index: 5, time: 1, sessions: [], subscriptions: noSubscriptions, states: [] };
     const owner = { ...replied(), timeoutMs: 1 };
     const sessions = [owner];
     const topicsError = (...topics: readonly TopicSnapshot[]): string | undefined =>

@@ -25,7 +25,7 @@ import {
   type GroupCallContext,
   type MachineCall,
   routeToLeader,
-  type ShardRouter,
+  type KeyRouter,
 } from '../connection/group-call.js';
 import type { CallOptions } from '../connection/options.js';
 import { isAboveQuota, type RetryAttempt, retryCall } from '../connection/retry.js';
@@ -40,7 +40,7 @@ export interface CommandExecutorOptions extends GroupCallContext {
   readonly sessionTimeoutMs: number;
   readonly onSessionExpired: OnSessionExpired;
   readonly window: InFlightLimits;
-  readonly router: ShardRouter<CommandExecutor>;
+  readonly router: KeyRouter<CommandExecutor>;
   /** For the child of a split group: the executor of the root, whose session it uses. */
   readonly root: CommandExecutor | undefined;
 }

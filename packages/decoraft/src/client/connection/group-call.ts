@@ -65,7 +65,7 @@ export interface GroupCallContext {
 }
 
 /** Finds the counterpart of an executor in another part of a split group. */
-export interface ShardRouter<Part> {
+export interface KeyRouter<Part> {
   /** Returns the one for the group that holds the key of a call, as far as this client is informed. */
   find(call: Pick<MachineCall, 'key'>): Part;
   /**

@@ -1,10 +1,12 @@
 import { DecoraftError } from '../../base/index.js';
-import { decodeToken, encodeToken, MAX_SHARDS, type ReadToken } from '../../protocol/index.js';
+import { decodeToken, encodeToken, MAX_SPLIT_PARTS, type ReadToken } from '../../protocol/index.js';
 
 const TOKEN_SEPARATOR = '-';
 
 function decodeParts(token: string): readonly ReadToken[] {
-  return (typeof token === 'string' ? token.split(TOKEN_SEPARATOR, MAX_SHARDS) : [token]).map(decodeToken);
+  return (typeof token === 'string' ? token.split(TOKEN_SEPARATOR, MAX_SPLIT_PARTS) : [token]).map(
+    decodeToken,
+  );
 }
 
 /** A log index and the cluster that it belongs to. */
@@ -97,7 +99,10 @@ export class LastSeenIndex {
     this.note(this.read(token));
     for (const part of decodeParts(token).slice(1)) {
       // A token may be forged, and must not grow the map without a limit.
-      if (this.#descendants && (this.#descendants.has(part.service) || this.#descendants.size < MAX_SHARDS))
+      if (
+        this.#descendants &&
+        (this.#descendants.has(part.service) || this.#descendants.size < MAX_SPLIT_PARTS)
+      )
         this.ofDescendant(part.service).note(part);
     }
   }

@@ -36,7 +36,7 @@ import {
   type GroupCallContext,
   leaveNode,
   type MachineCall,
-  type ShardRouter,
+  type KeyRouter,
 } from '../connection/group-call.js';
 import type { Route } from '../connection/nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
@@ -196,7 +196,7 @@ export interface EventDispatcherOptions extends GroupCallContext {
   readonly commands: CommandExecutor;
   readonly sessionTimeoutMs: number;
   readonly logger: Logger;
-  readonly router: ShardRouter<EventDispatcher>;
+  readonly router: KeyRouter<EventDispatcher>;
   /** Whether the heartbeats of this group keep the session alive. Otherwise they only acknowledge events. */
   readonly isRoot: boolean;
   /** Resolves when the router has all children that the group had at the call. */

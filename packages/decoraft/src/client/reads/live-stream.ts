@@ -33,7 +33,7 @@ import {
   type GroupCallContext,
   isServiceMissing,
   type MachineCall,
-  type ShardRouter,
+  type KeyRouter,
 } from '../connection/group-call.js';
 import type { Route } from '../connection/nodes.js';
 import type { CallOptions } from '../connection/options.js';
@@ -70,7 +70,7 @@ export type Intercept = (
 /** Runs all live queries of a connection over one stream, and moves them to another node when it ends. */
 export class LiveStream {
   readonly #caller: GroupCallContext;
-  readonly #router: ShardRouter<LiveStream>;
+  readonly #router: KeyRouter<LiveStream>;
   readonly #active = new Map<string, LiveStore>();
   /** The oldest first. */
   readonly #idle = new Map<string, LiveStore>();
@@ -86,7 +86,7 @@ export class LiveStream {
   #failures = 0;
   #wake: (() => void) | undefined;
 
-  constructor(caller: GroupCallContext, router: ShardRouter<LiveStream>) {
+  constructor(caller: GroupCallContext, router: KeyRouter<LiveStream>) {
     this.#caller = caller;
     this.#router = router;
   }

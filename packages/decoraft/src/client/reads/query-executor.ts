@@ -34,7 +34,7 @@ import {
   isServiceMissing,
   leaveNode,
   type MachineCall,
-  type ShardRouter,
+  type KeyRouter,
 } from '../connection/group-call.js';
 import type { Route } from '../connection/nodes.js';
 import { type CallOptions, isSameMetadata } from '../connection/options.js';
@@ -75,11 +75,11 @@ interface QueryBatch {
  */
 export class QueryExecutor {
   readonly #caller: GroupCallContext;
-  readonly #router: ShardRouter<QueryExecutor>;
+  readonly #router: KeyRouter<QueryExecutor>;
   /** The batches of this turn. Only the last one takes more queries. */
   readonly #batches: QueryBatch[] = [];
 
-  constructor(caller: GroupCallContext, router: ShardRouter<QueryExecutor>) {
+  constructor(caller: GroupCallContext, router: KeyRouter<QueryExecutor>) {
     this.#caller = caller;
     this.#router = router;
   }

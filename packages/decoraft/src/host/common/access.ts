@@ -19,7 +19,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   relayKeepAlive: 'authenticated',
   relayEvents: 'authenticated',
   info: 'authenticated',
-  shard: 'authenticated',
+  children: 'authenticated',
   join: ADMIN,
   joinCheck: ADMIN,
   promote: ADMIN,

@@ -61,7 +61,7 @@ export class SessionKeeper implements Duty {
   /** Ends all sessions of a principal. Resolves with their number. */
   async endSessions(principal: string): Promise<number> {
     const node = getLeaderNode(this.#host);
-    if (node.replica.shard.isChild) throw node.replica.shard.createRootError('open or close sessions');
+    if (node.replica.split.isChild) throw node.replica.split.createRootError('open or close sessions');
     await node.reads.linearize();
     const sessions = node.replica.sessions.ofPrincipal(principal).map(({ id }) => id);
     if (sessions.length > 0) await node.proposer.proposeOwn({ kind: 'expire-sessions', sessions });
@@ -77,7 +77,7 @@ export class SessionKeeper implements Duty {
     if (nowMs - this.#checkedMs < SESSION_CHECK_MS) return;
     this.#checkedMs = nowMs;
     // The root decides for all its descendants whether a client is alive.
-    const monitored = node.replica.shard.isChild ? [] : node.replica.sessions.alive();
+    const monitored = node.replica.split.isChild ? [] : node.replica.sessions.alive();
     const sessions = [
       ...this.#monitor.expired(monitored, nowMs, this.#options.isRevoked),
       ...this.#options.quotas.findExcess(node.replica, nowMs),

@@ -173,7 +173,7 @@ export class SessionQuotas {
 }
 
 /** Returns the outcome of a proposal that names an unknown session or subscription. */
-function findNoEffect({ sessions, shard, subscriptions }: Replica, proposal: Proposal): Outcome | undefined {
+function findNoEffect({ sessions, split, subscriptions }: Replica, proposal: Proposal): Outcome | undefined {
   const session = getSession(proposal);
   if (session !== undefined && !sessions.get(session)) {
     const message = `session ${session} has expired; call cluster.renewSession() to open a new one`;
@@ -182,7 +182,7 @@ function findNoEffect({ sessions, shard, subscriptions }: Replica, proposal: Pro
   if (proposal.kind !== 'unsubscribe') return undefined;
   const known = subscriptions.get(proposal.subscription) ?? subscriptions.ended(proposal.subscription);
   if (known?.session === session) return undefined;
-  return shard.children.length > 0 ? MAY_HAVE_MOVED : { kind: 'value', value: NO_BYTES };
+  return split.children.length > 0 ? MAY_HAVE_MOVED : { kind: 'value', value: NO_BYTES };
 }
 
 function countKeptBytes(replica: Replica, sessions: readonly Session[]): number {

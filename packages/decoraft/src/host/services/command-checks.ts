@@ -96,9 +96,9 @@ function checkKind({ proposal: { kind } }: CommandRequest): void {
 }
 
 function checkOwnership({ node, proposal }: CommandRequest): void {
-  const { shard } = node.replica;
-  if (shard.isChild && !('origin' in proposal)) throw shard.createRootError('open or close sessions');
-  shard.assertReady(getSession(proposal));
+  const { split } = node.replica;
+  if (split.isChild && !('origin' in proposal)) throw split.createRootError('open or close sessions');
+  split.assertReady(getSession(proposal));
 }
 
 function checkSession({ context, node, proposal }: CommandRequest): void {

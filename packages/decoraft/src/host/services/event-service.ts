@@ -114,7 +114,7 @@ export class EventService {
   async #checkSession(node: RaftNode, session: SessionId, call: CallContext): Promise<void> {
     if (!node.isLeader) throw createNotLeaderError(node);
     if (!node.replica.sessions.get(session)) await node.reads.linearize('round', call);
-    node.replica.shard.assertReady(session);
+    node.replica.split.assertReady(session);
     assertOwnSession(node.replica, session, call);
     getSession(node, session);
   }

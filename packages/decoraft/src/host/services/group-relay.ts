@@ -48,7 +48,7 @@ export class GroupRelay {
     this.#options = options;
     this.#forwarder = new LeaderForwarder(options.service, options.ports.channels, { [RELAYED]: '1' });
     const { configure, endSessions, events, info, joinCheck, join, keepAlive, live, promote } = GROUP_METHOD;
-    const { propose, query, relayEvents, relayKeepAlive, remove, shard, transfer, watch } = GROUP_METHOD;
+    const { propose, query, relayEvents, relayKeepAlive, remove, children, transfer, watch } = GROUP_METHOD;
     const unary = (name: string, sentAs = name): Method => ({
       kind: 'unary',
       name,
@@ -69,7 +69,7 @@ export class GroupRelay {
       ...[
         relayKeepAlive,
         info,
-        shard,
+        children,
         join,
         joinCheck,
         promote,

@@ -32,7 +32,7 @@ import { decodeText, PeerService } from './peer-service.js';
 import { QueryService, type ReadCounts } from './query-service.js';
 import { RaftMessageService } from './raft-message-service.js';
 import { SessionSequencer } from './session-sequencer.js';
-import { ShardService } from './shard-service.js';
+import { SplitService } from './split-service.js';
 
 export interface GroupServiceOptions {
   readonly host: GroupHost;
@@ -155,7 +155,7 @@ export class GroupService implements Service {
       },
       { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },
       ...live.methods,
-      ...new ShardService(host, this.#queries, admission).methods,
+      ...new SplitService(host, this.#queries, admission).methods,
       ...new PeerService(host).methods,
     ];
   }

@@ -99,8 +99,8 @@ export class PeerService {
     if (proposal.kind !== 'configure' && proposal.kind !== 'hold-upgrades') {
       throw new DecoraftError('InvalidArgument', `expected a configure proposal, got ${proposal.kind}`);
     }
-    const { shard } = node.replica;
-    if (shard.isChild) throw shard.createRootError('have its own limits, or hold upgrades');
+    const { split } = node.replica;
+    if (split.isChild) throw split.createRootError('have its own limits, or hold upgrades');
     await node.proposer.proposeOwn(proposal);
     return NO_BYTES;
   }

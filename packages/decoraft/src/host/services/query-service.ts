@@ -93,7 +93,7 @@ export class QueryService {
   /** Resolves when the node is fresh enough; `undefined` if it already is. */
   waitUntilFresh(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> | undefined {
     assertSameCluster(node, request);
-    node.replica.shard.assertReady();
+    node.replica.split.assertReady();
     switch (request.consistency) {
       case 'local':
         return undefined;

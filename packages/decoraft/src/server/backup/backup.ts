@@ -62,7 +62,7 @@ export class BackupService implements Service {
       while (await this.#isPending(preparing)) yield NO_BYTES;
       const snapshot = await preparing;
       // After the snapshot, because a split may begin in the meantime.
-      if (node.replica.shard.hasNeighbours) {
+      if (node.replica.split.hasNeighbours) {
         const message = `the group ${this.#group.group} is split, so a snapshot of it would be incomplete and could not be restored; use the continuous backup (DECORAFT_BACKUP)`;
         throw new DecoraftError('InvalidArgument', message);
       }

@@ -71,19 +71,19 @@ export class Courier implements Duty {
   /** Starts a split that the table lists, or reports that this group has received its slots. */
   #findStep(node: RaftNode): (() => Promise<unknown>) | undefined {
     const { group } = this.#group;
-    const { machines, shard } = node.replica;
+    const { machines, split } = node.replica;
     const { unfinishedSplits } = this.#view.table;
-    if (shard.isImporting || machines.activations.semanticsVersion === undefined) return undefined;
+    if (split.isImporting || machines.activations.semanticsVersion === undefined) return undefined;
     if (unfinishedSplits.some(({ name }) => name === group))
       return async () => (await this.#view.connectToTable()).finishSplit(group);
-    const child = unfinishedSplits.find(({ split }) => split.parent === group);
-    if (!child || shard.findLink(child.name)) return undefined;
+    const child = unfinishedSplits.find((other) => other.split.parent === group);
+    if (!child || split.findLink(child.name)) return undefined;
     return () => propose(node, { kind: 'split', group: child.name, from: child.split.from });
   }
 
   #deliverAll(): void {
-    const shard = this.#leader?.replica.shard;
-    for (const { group, lane } of shard?.state.links ?? []) {
+    const split = this.#leader?.replica.split;
+    for (const { group, lane } of split?.state.links ?? []) {
       const key = `${group} (${lane})`;
       if (this.#runs.has(key) || !this.#hasWork(group, lane)) continue;
       const run = { problem: undefined };
@@ -94,9 +94,9 @@ export class Courier implements Duty {
 
   /** An empty delivery is work too: some confirmations add parts to an empty queue. */
   #hasWork(group: string, lane: Lane): boolean {
-    const shard = this.#leader?.replica.shard;
-    const { isOutdated = false, outgoing = [] } = shard?.findLink(group, lane) ?? {};
-    return outgoing.length > 0 || isOutdated || shard?.state.copy?.child.group === group;
+    const split = this.#leader?.replica.split;
+    const { isOutdated = false, outgoing = [] } = split?.findLink(group, lane) ?? {};
+    return outgoing.length > 0 || isOutdated || split?.state.copy?.child.group === group;
   }
 
   /** Never rejects. @param onEnded Called in the turn that has found the queue empty. */
@@ -121,7 +121,7 @@ export class Courier implements Duty {
   /** @returns The reason, if there was no progress. */
   async #deliver(group: string, lane: Lane, maxParts: number): Promise<string | undefined> {
     const node = this.#leader!;
-    const { outgoing = [] } = node.replica.shard.findLink(group, lane) ?? {};
+    const { outgoing = [] } = node.replica.split.findLink(group, lane) ?? {};
     let bytes = 0;
     const parts = outgoing.slice(0, maxParts).filter((part) => (bytes += part.bytes.length) <= MAX_BYTES);
     const request = encodeProposal({ kind: 'deliver', group: this.#group.group, lane, parts });
@@ -129,9 +129,9 @@ export class Courier implements Duty {
     const { tables, through, waitsFor } = decodeValue(response) as Receipt;
     if (parts[0] && through < parts[0].number) return `it waits for ${waitsFor}`;
     await propose(node, { kind: 'delivered', group, lane, through, tables });
-    const { copy } = node.replica.shard.state;
+    const { copy } = node.replica.split.state;
     const isCopied = copy?.child.group === group && copy.hasBegun && !copy.cursor;
-    return isCopied && tables !== node.replica.shard.tables
+    return isCopied && tables !== node.replica.split.tables
       ? 'it runs other versions of the entities'
       : undefined;
   }

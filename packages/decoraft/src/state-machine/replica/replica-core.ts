@@ -278,7 +278,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       comparedHead,
       saved,
       externalHashes,
-      parts: viewMachines(this.machines),
+      states: viewMachines(this.machines),
     });
   }
 

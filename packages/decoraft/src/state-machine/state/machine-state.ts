@@ -9,7 +9,7 @@ import { isEvent } from '../api/event.js';
 import type { StateMachine } from '../api/machine.js';
 import { decodeState } from './decoder.js';
 import { encodeState } from './encoder.js';
-import { type DecodedPart, decodePart, PartDecoder } from './part-decoder.js';
+import { type DecodedState, decodeWhole, MachineDecoder } from './machine-decoder.js';
 import { type ChunkIterator, type MachineStateSource, StateSource, StreamSource } from './state-source.js';
 
 /** The `@derived` fields of a machine. */
@@ -134,10 +134,10 @@ export function encodeMachineState(machine: NamedMachine): Uint8Array {
  */
 export function decodeMachineState(
   { name, instance }: NamedMachine,
-  part: PartDecoder | Uint8Array,
-): DecodedPart {
+  stored: MachineDecoder | Uint8Array,
+): DecodedState {
   const owner = `machine ${name}`;
-  const decoded = part instanceof PartDecoder ? part.end(owner) : decodePart(part, owner);
+  const decoded = stored instanceof MachineDecoder ? stored.end(owner) : decodeWhole(stored, owner);
   if (!instance.restore) checkFields(name, instance, decoded);
   return decoded;
 }
@@ -147,10 +147,10 @@ export function decodeMachineState(
  *
  * @throws DecoraftError `Internal`: the machine must not be used any more.
  */
-export function restoreMachineState(machine: NamedMachine, part: DecodedPart): void {
+export function restoreMachineState(machine: NamedMachine, decoded: DecodedState): void {
   const { name, instance, derived, pending } = machine;
   if (instance.restore) {
-    const state = part.kind === 'stream' ? part.chunks : part.state;
+    const state = decoded.kind === 'stream' ? decoded.chunks : decoded.state;
     return assertNotPromise(
       name,
       'restore',
@@ -158,7 +158,7 @@ export function restoreMachineState(machine: NamedMachine, part: DecodedPart): v
     );
   }
   // Validated when it was decoded.
-  if (part.kind === 'state') assignFields(machine, part.state as Readonly<Fields>);
+  if (decoded.kind === 'state') assignFields(machine, decoded.state as Readonly<Fields>);
   pending.reset(instance);
   resetDerived(instance, derived);
 }
@@ -169,8 +169,8 @@ export function restoreMachineState(machine: NamedMachine, part: DecodedPart): v
  * @throws DecoraftError `Internal` if the machine's own code fails.
  */
 export function resetMachineState(machine: NamedMachine, state: Uint8Array): void {
-  const part = decodeMachineState(machine, state);
-  restoreMachineState(machine, part);
+  const decoded = decodeMachineState(machine, state);
+  restoreMachineState(machine, decoded);
   callRestoredHook(machine);
 }
 
@@ -260,11 +260,11 @@ function isInherited(instance: StateMachine, field: string): boolean {
   return field in (Object.getPrototypeOf(instance) as object);
 }
 
-function checkFields(name: string, instance: StateMachine, part: DecodedPart): void {
+function checkFields(name: string, instance: StateMachine, decoded: DecodedState): void {
   const throwUnsupportedField = (what: string): never => {
     throw new DecoraftError('Corrupted', `the state of machine ${name} ${what}`);
   };
-  const state = part.kind === 'state' ? part.state : undefined;
+  const state = decoded.kind === 'state' ? decoded.state : undefined;
   const prototype: unknown = typeof state === 'object' && state !== null && Object.getPrototypeOf(state);
   if (prototype !== Object.prototype)
     throwUnsupportedField(

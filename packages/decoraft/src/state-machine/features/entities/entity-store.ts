@@ -26,7 +26,7 @@ import {
 import type { Steps } from '../../replica/pausable.js';
 import type { Ownership } from '../../replica/seams.js';
 import type { Timer } from '../../replica/timers.js';
-import { PartDecoder } from '../../state/part-decoder.js';
+import { MachineDecoder } from '../../state/machine-decoder.js';
 import { type MachineStateSource, StreamSource } from '../../state/state-source.js';
 import { Entity } from './entity.js';
 import { EntityCache } from './entity-cache.js';
@@ -331,14 +331,14 @@ export class EntityStore {
   }
 
   /** Returns the decoder for the entities of a snapshot. Nothing changes before {@link install}. */
-  createDecoder(): PartDecoder {
+  createDecoder(): MachineDecoder {
     this.#restored?.rows.close();
     const restored = (this.#restored = new RestoredEntities(this.#options.createTable));
-    return new PartDecoder(false, (chunk) => restored.add(chunk));
+    return new MachineDecoder(false, (chunk) => restored.add(chunk));
   }
 
   /** @throws DecoraftError `Corrupted`; `SchemaMismatch` unless this build can wake all decoded entities. */
-  checkRestored(decoder: PartDecoder): void {
+  checkRestored(decoder: MachineDecoder): void {
     const [oldest] = this.#options.machine.versions;
     decoder.end(`machine ${oldest.name}`);
     this.#restored?.assertRunnable(oldest);

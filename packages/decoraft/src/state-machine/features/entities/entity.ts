@@ -135,14 +135,14 @@ export class Entity implements TimerStore {
   }
 
   #restore(machine: MachineVersion, state: Uint8Array): void {
-    const part = decodeMachineState(machine, state);
-    if (part.kind === 'state') {
-      const [stored, initial] = [part.state, machine.instance] as Record<string, unknown>[];
+    const decoded = decodeMachineState(machine, state);
+    if (decoded.kind === 'state') {
+      const [stored, initial] = [decoded.state, machine.instance] as Record<string, unknown>[];
       for (const field of machine.table.fields ?? []) {
         if (!Object.hasOwn(stored!, field) && !this.header.deletedFields.includes(field))
           stored![field] = initial![field];
       }
     }
-    restoreMachineState(machine, part);
+    restoreMachineState(machine, decoded);
   }
 }

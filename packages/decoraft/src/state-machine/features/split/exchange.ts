@@ -5,30 +5,30 @@ import {
   type ItemPart,
   type Receipt,
   SEMANTICS_MACHINE,
-  type ShardProposal,
+  type SplitProposal,
 } from '../../../protocol/index.js';
 import type { Item } from './items.js';
 import { MessageRouter } from './messages.js';
 import { RootState } from './root.js';
-import type { Shard } from './shard.js';
-import type { Link } from './shard-state.js';
 import { Splitter } from './split.js';
+import type { SplitGroup } from './split-group.js';
+import type { Link } from './split-state.js';
 import type { SplittableReplica } from './splittable-replica.js';
 
 /** Applies the entries through which a group exchanges items with its parent and its children. */
-export class ShardExchange {
+export class SplitExchange {
   readonly messages: MessageRouter;
   readonly root: RootState;
   readonly splitter: Splitter;
   readonly #replica: SplittableReplica;
-  readonly #shard: Shard;
+  readonly #split: SplitGroup;
 
-  constructor(replica: SplittableReplica, shard: Shard) {
+  constructor(replica: SplittableReplica, split: SplitGroup) {
     this.#replica = replica;
-    this.#shard = shard;
-    this.messages = new MessageRouter(replica, shard);
-    this.root = new RootState(replica, shard);
-    this.splitter = new Splitter(replica, shard, this.messages, this.root);
+    this.#split = split;
+    this.messages = new MessageRouter(replica, split);
+    this.root = new RootState(replica, split);
+    this.splitter = new Splitter(replica, split, this.messages, this.root);
   }
 
   /** See `Receipt.tables`. */
@@ -41,7 +41,7 @@ export class ShardExchange {
   }
 
   /** @returns The encoded result: a {@link Receipt} for a delivery. */
-  apply(proposal: ShardProposal, timeMs: number): Uint8Array {
+  apply(proposal: SplitProposal, timeMs: number): Uint8Array {
     if (proposal.kind === 'deliver') return this.#replica.codec.encode(this.#receive(proposal, timeMs));
     if (proposal.kind === 'split') this.splitter.start(proposal.group, proposal.from);
     else this.#confirm(proposal, timeMs);
@@ -51,11 +51,11 @@ export class ShardExchange {
   /** Every delivery starts with the first unconfirmed part, so it repeats parts, but never skips one. */
   #receive({ group, lane, parts }: DeliverProposal, timeMs: number): Receipt {
     const { codec } = this.#replica;
-    if (group !== this.#shard.state.parent && !this.#shard.children.some((child) => child.group === group))
+    if (group !== this.#split.state.parent && !this.#split.children.some((child) => child.group === group))
       throw new DecoraftError('InvalidArgument', `${group} is neither the parent nor a child of this group`);
-    const link = this.#shard.getLink(group, lane);
+    const link = this.#split.getLink(group, lane);
     // The earlier messages for the same entities come with the hand-over.
-    let waitsFor = this.#shard.isImporting && lane !== 'state' ? 'the end of its split' : undefined;
+    let waitsFor = this.#split.isImporting && lane !== 'state' ? 'the end of its split' : undefined;
     for (const part of waitsFor === undefined ? parts : []) {
       if (part.number <= link.received) continue;
       const joined = join(link, part);
@@ -65,7 +65,7 @@ export class ShardExchange {
       link.incomplete = part.isLast ? [] : joined;
       link.received = part.number;
     }
-    return { through: link.received, tables: this.#shard.isImporting ? this.tables : '', waitsFor };
+    return { through: link.received, tables: this.#split.isImporting ? this.tables : '', waitsFor };
   }
 
   /** @returns The condition that the item waits for, if it was not taken. */
@@ -88,13 +88,13 @@ export class ShardExchange {
   }
 
   #confirm({ group, lane, tables, through }: DeliveredProposal, timeMs: number): void {
-    const link = this.#shard.findLink(group, lane);
+    const link = this.#split.findLink(group, lane);
     if (!link) return;
     const count = link.outgoing.findIndex(({ number }) => number > through);
     for (const { bytes } of link.outgoing.splice(0, count < 0 ? Infinity : count))
       link.outgoingBytes -= bytes.length;
-    if (link.isOutdated && this.#shard.hasRoom(group, lane)) this.root.update(group);
-    const { copy } = this.#shard.state;
+    if (link.isOutdated && this.#split.hasRoom(group, lane)) this.root.update(group);
+    const { copy } = this.#split.state;
     if (copy?.child.group === group) this.splitter.step(copy, tables === this.tables, timeMs);
   }
 }

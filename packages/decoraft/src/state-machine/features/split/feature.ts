@@ -1,16 +1,16 @@
-import type { MachineId, SessionId, ShardProposal } from '../../../protocol/index.js';
+import type { MachineId, SessionId, SplitProposal } from '../../../protocol/index.js';
 import type { EventSink } from '../../replica/events/event-sink.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { EntryHandlers, Feature, Ownership } from '../../replica/seams.js';
 import type { Session } from '../../replica/sessions.js';
 import type { Timer } from '../../replica/timers.js';
-import { ShardExchange } from './exchange.js';
-import { Shard } from './shard.js';
+import { SplitExchange } from './exchange.js';
+import { SplitGroup } from './split-group.js';
 import { createSplitSection } from './split-section.js';
 import type { SplittableReplica } from './splittable-replica.js';
 
 /** Attaches a split to the seams of a replica. See `split.ts` for the overview. */
-export class Split extends Shard implements Feature, Ownership {
+export class Split extends SplitGroup implements Feature, Ownership {
   readonly entries: EntryHandlers;
   readonly events: EventSink;
   readonly ownership: Ownership = this;
@@ -22,13 +22,13 @@ export class Split extends Shard implements Feature, Ownership {
     },
   );
   readonly #replica: SplittableReplica;
-  readonly #exchange: ShardExchange;
+  readonly #exchange: SplitExchange;
 
   constructor(replica: SplittableReplica) {
     super(replica.codec, replica.limits);
-    const apply = (proposal: ShardProposal): Uint8Array => this.#exchange.apply(proposal, replica.time);
+    const apply = (proposal: SplitProposal): Uint8Array => this.#exchange.apply(proposal, replica.time);
     this.#replica = replica;
-    this.#exchange = new ShardExchange(replica, this);
+    this.#exchange = new SplitExchange(replica, this);
     this.entries = { split: apply, deliver: apply, delivered: apply };
     this.events = this.#exchange.root;
   }

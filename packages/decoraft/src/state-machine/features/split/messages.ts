@@ -1,7 +1,7 @@
 import { type Call, checkArguments, type ChildGroup, getSlot, hasSlot } from '../../../protocol/index.js';
 import type { Timer } from '../../replica/timers.js';
 import type { MessageItem } from './items.js';
-import type { Shard } from './shard.js';
+import type { SplitGroup } from './split-group.js';
 import type { SplittableReplica } from './splittable-replica.js';
 
 /** A group takes no further messages while its timers are this late. */
@@ -13,19 +13,19 @@ const MAX_BACKLOG_MS = 250;
  */
 export class MessageRouter {
   readonly #replica: SplittableReplica;
-  readonly #shard: Shard;
+  readonly #split: SplitGroup;
 
-  constructor(replica: SplittableReplica, shard: Shard) {
+  constructor(replica: SplittableReplica, split: SplitGroup) {
     this.#replica = replica;
-    this.#shard = shard;
+    this.#split = split;
   }
 
   /** Passes a due message on if its receiver is in another group. Returns false if it must run here. */
   forward(timer: Timer): boolean {
-    if (!this.#shard.hasNeighbours) return false;
+    if (!this.#split.hasNeighbours) return false;
     const slot = this.#getSlot(timer);
-    const next = this.#shard.findNextHop(slot);
-    if (next !== undefined) this.#shard.send(next, this.#toItem(timer, slot), 'messages');
+    const next = this.#split.findNextHop(slot);
+    if (next !== undefined) this.#split.send(next, this.#toItem(timer, slot), 'messages');
     return next !== undefined;
   }
 
@@ -38,7 +38,7 @@ export class MessageRouter {
     for (const { machine, waiting } of timers.all()) {
       for (const timer of waiting) {
         const slot = this.#getSlot(timer);
-        if (slot !== null && hasSlot(child, slot)) this.#shard.send(child.group, this.#toItem(timer, slot));
+        if (slot !== null && hasSlot(child, slot)) this.#split.send(child.group, this.#toItem(timer, slot));
         else if (!this.forward(timer)) continue;
         timers.cancel(machine, timer.id);
       }
@@ -49,17 +49,17 @@ export class MessageRouter {
   receive(item: MessageItem, timeMs: number): string | undefined {
     const { machines, timers } = this.#replica;
     const { args, machine, operation, principal, slot, version } = item;
-    const next = this.#shard.findNextHop(slot);
+    const next = this.#split.findNextHop(slot);
     if (next !== undefined) {
-      if (!this.#shard.hasRoom(next, 'messages')) return `room in the queue to ${next}`;
-      this.#shard.send(next, item, 'messages');
+      if (!this.#split.hasRoom(next, 'messages')) return `room in the queue to ${next}`;
+      this.#split.send(next, item, 'messages');
       return undefined;
     }
     // Groups upgrade one by one. Within a version, tables only grow.
     const mayBeOlder = (machines.activations.of(machine)?.activated.version ?? 0) <= version;
-    if (mayBeOlder && !this.#shard.isImporting && this.#check(item) !== args)
+    if (mayBeOlder && !this.#split.isImporting && this.#check(item) !== args)
       return `the sender's build of the machine ${machines.findName(machine) ?? `with ID ${machine}`}`;
-    if (!this.#shard.isImporting && timers.nextDueMs < timeMs - MAX_BACKLOG_MS)
+    if (!this.#split.isImporting && timers.nextDueMs < timeMs - MAX_BACKLOG_MS)
       return 'overdue timers to run';
     const timer = { machine, operation, args: new Uint8Array(args), dueMs: timeMs };
     timers.insert(principal ? { ...timer, principal } : timer);

@@ -13,7 +13,7 @@ import { type ActivatedOperations, toActivatedOperations } from '../../replica/m
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Session } from '../../replica/sessions.js';
 import type { EventItem, RootItem, Settings, SharedSession } from './items.js';
-import type { Shard } from './shard.js';
+import type { SplitGroup } from './split-group.js';
 import type { SplittableReplica } from './splittable-replica.js';
 
 /** Like a named subscription, the queue of events loses them at this multiple of its limits. */
@@ -29,15 +29,15 @@ const toShared = ({ id, principal, timeoutMs }: Session): SharedSession => [id, 
  */
 export class RootState implements EventSink {
   readonly #replica: SplittableReplica;
-  readonly #shard: Shard;
+  readonly #split: SplitGroup;
   /** In a descendant: see {@link Settings.events}. */
   #events: ReadonlyMap<string, boolean> = new Map();
   /** In a descendant: see {@link Settings.singles}. Messages to them are timers until they are forwarded. */
   singles: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
 
-  constructor(replica: SplittableReplica, shard: Shard) {
+  constructor(replica: SplittableReplica, split: SplitGroup) {
     this.#replica = replica;
-    this.#shard = shard;
+    this.#split = split;
   }
 
   get isActive(): boolean {
@@ -47,7 +47,7 @@ export class RootState implements EventSink {
   /** Must be called after the state was restored. */
   restored(): void {
     const settings =
-      this.#shard.isChild && this.#shard.state.settings.length > 0 ? this.#readSettings() : undefined;
+      this.#split.isChild && this.#split.state.settings.length > 0 ? this.#readSettings() : undefined;
     this.#events = new Map(settings?.events);
     this.singles = new Map(settings?.singles.map((one) => [one.machine, toActivatedOperations(one)]));
   }
@@ -55,7 +55,7 @@ export class RootState implements EventSink {
   /** Must be called in the root after its limits, machines or named subscriptions may have changed. */
   announceSettings(): void {
     const { codec, commands, entities, limits, machines, named } = this.#replica;
-    if (!this.#shard.hasNeighbours || this.#shard.isChild) return;
+    if (!this.#split.hasNeighbours || this.#split.isChild) return;
     const { activations } = machines;
     const settings = codec.encode({
       limits: limits.current,
@@ -65,29 +65,29 @@ export class RootState implements EventSink {
         .map(({ machine, name, table, version }) => ({ machine, name, version, table })),
       events: named?.listEvents() ?? [],
     } satisfies Settings);
-    if (!areEqualBytes(settings, this.#shard.state.settings))
+    if (!areEqualBytes(settings, this.#split.state.settings))
       this.#keepSettings({ kind: 'settings', index: commands.index, settings });
   }
 
   sessionOpened(session: Session): void {
-    if (this.#shard.hasNeighbours)
-      this.#shard.sendDown({ kind: 'session-opened', session: toShared(session) });
+    if (this.#split.hasNeighbours)
+      this.#split.sendDown({ kind: 'session-opened', session: toShared(session) });
   }
 
   /** Must be called when the entities of this group have released everything that they held for it. */
   sessionRemoved(id: SessionId): void {
-    if (this.#shard.hasNeighbours) this.#shard.sendDown({ kind: 'session-ended', id });
+    if (this.#split.hasNeighbours) this.#split.sendDown({ kind: 'session-ended', id });
   }
 
   /** Sends all settings and sessions to a child, which then follows their changes. */
   update(child: string): void {
     const { codec, sessions } = this.#replica;
-    const { settings, settingsIndex: index } = this.#shard.state;
-    this.#shard.getLink(child).isOutdated = false;
-    this.#shard.send(child, { kind: 'settings', index, settings });
+    const { settings, settingsIndex: index } = this.#split.state;
+    this.#split.getLink(child).isOutdated = false;
+    this.#split.send(child, { kind: 'settings', index, settings });
     const writer = new ByteWriter().u32(sessions.size);
     for (const session of sessions.all()) writer.bytes(codec.encode(toShared(session)));
-    this.#shard.send(child, { kind: 'sessions', sessions: writer.finish() });
+    this.#split.send(child, { kind: 'sessions', sessions: writer.finish() });
   }
 
   receiveFromParent(item: RootItem): void {
@@ -112,13 +112,13 @@ export class RootState implements EventSink {
   receiveFromChild(item: EventItem): string | undefined {
     const { commands, effects, named } = this.#replica;
     if (item.kind === 'event-lost') {
-      if (this.#shard.isChild) this.#shard.send(this.#shard.state.parent, item);
+      if (this.#split.isChild) this.#split.send(this.#split.state.parent, item);
       else if (named) effects.addNotices(named.lose(item.prefix));
       return undefined;
     }
-    if (this.#shard.isChild) {
-      if (this.#usedFraction >= 1) return `room in the queue of events to ${this.#shard.state.parent}`;
-      this.#shard.send(this.#shard.state.parent, item, 'events');
+    if (this.#split.isChild) {
+      if (this.#usedFraction >= 1) return `room in the queue of events to ${this.#split.state.parent}`;
+      this.#split.send(this.#split.state.parent, item, 'events');
       return undefined;
     }
     const waitsFor = named?.findObstacle(item, item.version);
@@ -135,7 +135,7 @@ export class RootState implements EventSink {
     if (this.#usedFraction < 1) return;
     const prefixes = events?.map(({ key }) => getEventPrefix(key)) ?? [...this.#events.keys()];
     if (!prefixes.some((one) => this.#events.get(one) && parseEventPrefix(one).machine === id)) return;
-    const message = `${name}.${method}: the events for named subscriptions are not taken by the group ${this.#shard.state.parent}; start their consumers, or check that group`;
+    const message = `${name}.${method}: the events for named subscriptions are not taken by the group ${this.#split.state.parent}; start their consumers, or check that group`;
     throw new DecoraftError('Overloaded', message);
   }
 
@@ -146,17 +146,17 @@ export class RootState implements EventSink {
 
   #sendUp({ key, value }: NewEvent, timeMs: number): void {
     const { codec, machines } = this.#replica;
-    const { parent } = this.#shard.state;
+    const { parent } = this.#split.state;
     const prefix = getEventPrefix(key);
     if (!this.takes(prefix)) return;
     if (this.#usedFraction < MAX_USED_FRACTION) {
       const { version } = machines.activations.of(parseEventPrefix(key).machine)!.activated;
-      return this.#shard.send(parent, { kind: 'event', key, value, timeMs, version }, 'events');
+      return this.#split.send(parent, { kind: 'event', key, value, timeMs, version }, 'events');
     }
     // In another lane, because that of the events may be blocked.
-    this.#shard.send(parent, { kind: 'event-lost', prefix });
+    this.#split.send(parent, { kind: 'event-lost', prefix });
     const events = [...this.#events].filter(([other]) => other !== prefix);
-    this.#shard.state.settings = new Uint8Array(codec.encode({ ...this.#readSettings(), events }));
+    this.#split.state.settings = new Uint8Array(codec.encode({ ...this.#readSettings(), events }));
     this.#events = new Map(events);
   }
 
@@ -164,25 +164,25 @@ export class RootState implements EventSink {
   get #usedFraction(): number {
     const { limits } = this.#replica;
     const { outgoing = [], outgoingBytes = 0 } =
-      this.#shard.findLink(this.#shard.state.parent, 'events') ?? {};
+      this.#split.findLink(this.#split.state.parent, 'events') ?? {};
     const { pendingEventBytes, pendingEvents } = limits.current;
     return Math.max(outgoing.length / pendingEvents, outgoingBytes / pendingEventBytes);
   }
 
   #addSession([id, timeoutMs, principal]: SharedSession): void {
     const { sessions } = this.#replica;
-    if (id <= this.#shard.state.lastSession) return;
-    this.#shard.state.lastSession = id;
+    if (id <= this.#split.state.lastSession) return;
+    this.#split.state.lastSession = id;
     this.sessionOpened(sessions.insert(id, timeoutMs, principal ?? undefined));
   }
 
   #keepSettings(item: RootItem & { readonly kind: 'settings' }): void {
     const settings = new Uint8Array(item.settings);
-    Object.assign(this.#shard.state, { settings, settingsIndex: item.index });
-    this.#shard.sendDown({ ...item, settings });
+    Object.assign(this.#split.state, { settings, settingsIndex: item.index });
+    this.#split.sendDown({ ...item, settings });
   }
 
   #readSettings(): Settings {
-    return this.#replica.codec.decode(this.#shard.state.settings) as Settings;
+    return this.#replica.codec.decode(this.#split.state.settings) as Settings;
   }
 }

@@ -17,14 +17,14 @@ import {
 } from '../../replica/snapshot/replica-snapshot.js';
 import type { Section } from '../../replica/snapshot/sections.js';
 import { headBytes, snapshotEnd } from '../../replica/snapshot/snapshot-stream.js';
-import { type Copy, createShardState, type Cursor, type Link, type ShardState } from './shard-state.js';
+import { type Copy, createSplitState, type Cursor, type Link, type SplitState } from './split-state.js';
 
 const NAME = 'split';
 
 /** @param getState Returns `undefined` unless the group is split. */
 export function createSplitSection(
-  getState: () => ShardState | undefined,
-  replace: (state: ShardState) => void,
+  getState: () => SplitState | undefined,
+  replace: (state: SplitState) => void,
 ): Section {
   return {
     name: NAME,
@@ -33,7 +33,7 @@ export function createSplitSection(
       return state && { head: encode(state) };
     },
     decode(data, { index, sessions }) {
-      const state = data ? decode(data.head) : createShardState();
+      const state = data ? decode(data.head) : createSplitState();
       // Only the sessions of a child have the indexes of another log.
       const last = state.parent === '' ? (sessions.at(-1)?.id ?? 0) : 0;
       assertUncorrupted(last <= index, `session ${last} is out of order or above ${index}`);
@@ -44,14 +44,14 @@ export function createSplitSection(
 }
 
 /** Returns `undefined` unless the snapshot is that of a split group. @throws DecoraftError `Corrupted` */
-export function readShardState({ sections }: ReplicaSnapshotHeader): ShardState | undefined {
+export function readSplitState({ sections }: ReplicaSnapshotHeader): SplitState | undefined {
   const head = sections.get(NAME);
   return head && readSection(NAME, () => decode(head));
 }
 
 /** Returns the state with which the child of a split starts: nothing, at a high index. */
 export function createChildSnapshot(parent: string, index: number): Uint8Array {
-  const sections = new Map([[NAME, encode(createShardState(parent))]]);
+  const sections = new Map([[NAME, encode(createSplitState(parent))]]);
   return concatBytes([headBytes(encodeHead({ ...EMPTY_HEAD, index, sections })), snapshotEnd()]);
 }
 
@@ -62,7 +62,7 @@ export function createChildSnapshot(parent: string, index: number): Uint8Array {
  *
  * @param index The index of the restored group.
  */
-function toRestored(state: ShardState, index: number): ShardState {
+function toRestored(state: SplitState, index: number): SplitState {
   const links = state.links.map((link) => ({
     ...link,
     isOutdated: link.lane === 'state' && link.group !== state.parent,
@@ -70,7 +70,7 @@ function toRestored(state: ShardState, index: number): ShardState {
   return { ...state, copy: state.copy && { ...state.copy, hasBegun: false }, lastNumber: index, links };
 }
 
-function encode(state: ShardState): Uint8Array {
+function encode(state: SplitState): Uint8Array {
   const writer = new ByteWriter();
   const { children, copy, links, purge } = state;
   writer.text(state.parent).u8(Number(state.isImporting)).u53(state.from).u53(state.to);
@@ -90,7 +90,7 @@ function encode(state: ShardState): Uint8Array {
 }
 
 /** The result shares no memory with `bytes`. */
-function decode(bytes: Uint8Array): ShardState {
+function decode(bytes: Uint8Array): SplitState {
   const reader = new ByteReader(bytes);
   return {
     parent: reader.text(),
@@ -141,7 +141,7 @@ function readCopy(reader: ByteReader): Copy {
   };
 }
 
-function readPurge(reader: ByteReader): ShardState['purge'] {
+function readPurge(reader: ByteReader): SplitState['purge'] {
   const cursor = readCursor(reader);
   return cursor && { cursor, dueMs: reader.f64() };
 }

@@ -33,8 +33,8 @@ import type { EntityStore } from '../entities/entity-store.js';
 import type { CopyItem } from './items.js';
 import type { MessageRouter } from './messages.js';
 import type { RootState } from './root.js';
-import type { Shard } from './shard.js';
-import type { Copy, Cursor } from './shard-state.js';
+import type { SplitGroup } from './split-group.js';
+import type { Copy, Cursor } from './split-state.js';
 import type { SplittableReplica } from './splittable-replica.js';
 
 /** The keys that one step of a copy or purge visits. */
@@ -52,20 +52,20 @@ const createCursor = (): Cursor => ({ machine: 0 as MachineId, after: '' });
 /** Both sides of a split. */
 export class Splitter {
   readonly #replica: SplittableReplica;
-  readonly #shard: Shard;
+  readonly #split: SplitGroup;
   readonly #messages: MessageRouter;
   readonly #root: RootState;
 
-  constructor(replica: SplittableReplica, shard: Shard, messages: MessageRouter, root: RootState) {
+  constructor(replica: SplittableReplica, split: SplitGroup, messages: MessageRouter, root: RootState) {
     this.#replica = replica;
-    this.#shard = shard;
+    this.#split = split;
     this.#messages = messages;
     this.#root = root;
   }
 
   /** Has no effect if the group already has that child. @throws DecoraftError `InvalidArgument` */
   start(group: string, from: number): void {
-    const { state } = this.#shard;
+    const { state } = this.#split;
     if (state.copy?.child.group === group || state.children.some((child) => child.group === group)) return;
     if (state.isImporting || state.copy || !hasSlot(state, from)) {
       const message = `cannot split at slot ${from}: the group holds ${state.from} to ${state.to}, or is in another split`;
@@ -73,7 +73,7 @@ export class Splitter {
     }
     const child = { group, from, to: state.to };
     state.copy = { child, hasBegun: false, cursor: undefined, changed: new Set(), nextKept: 0 };
-    this.#shard.getLink(group);
+    this.#split.getLink(group);
   }
 
   /**
@@ -85,7 +85,7 @@ export class Splitter {
   step(copy: Copy, mayHandOver: boolean, timeMs: number): void {
     const { keys } = this.#replica;
     if (!copy.hasBegun) return this.#begin(copy);
-    const link = this.#shard.getLink(copy.child.group);
+    const link = this.#split.getLink(copy.child.group);
     // The sessions must arrive before their subscriptions.
     if (link.isOutdated || link.outgoingBytes >= STEP_BYTES || link.outgoing.length >= KEYS_PER_STEP) return;
     this.#sendChanges(copy, CHANGES_PER_STEP, () => link.outgoingBytes < STEP_BYTES);
@@ -98,7 +98,7 @@ export class Splitter {
       return;
     }
     const { isComplete, kept, next } = keys.state.list(copy.nextKept, KEYS_PER_STEP);
-    for (const one of kept) this.#shard.send(copy.child.group, { kind: 'idempotency-key', kept: one });
+    for (const one of kept) this.#split.send(copy.child.group, { kind: 'idempotency-key', kept: one });
     copy.nextKept = next;
     if (isComplete && mayHandOver) this.#handOver(copy, timeMs);
   }
@@ -106,7 +106,7 @@ export class Splitter {
   /** Deletes some entities that a child has received, if that is due. */
   purgeSome(timeMs: number, index: number): void {
     const { effects } = this.#replica;
-    const { state } = this.#shard;
+    const { state } = this.#split;
     if (!state.purge || state.purge.dueMs > timeMs) return;
     const hasMore = this.#visit(state.purge.cursor, (store, key) => {
       store.purge(key);
@@ -122,7 +122,7 @@ export class Splitter {
   /** The child's side. @returns The condition that the item waits for, if it was not taken. */
   receive(item: CopyItem): string | undefined {
     const { keys, machines, sessions, subscriptions, timers } = this.#replica;
-    const { state } = this.#shard;
+    const { state } = this.#split;
     if (!state.isImporting) return 'a group that holds no entities, but this one has finished its split';
     if (item.kind === 'begin') {
       Object.assign(state, { from: item.from, to: item.to, lastSession: 0 });
@@ -152,17 +152,17 @@ export class Splitter {
   #begin(copy: Copy): void {
     const { from, group, to } = copy.child;
     this.#root.announceSettings();
-    Object.assign(this.#shard.getLink(group), { outgoing: [], outgoingBytes: 0 });
+    Object.assign(this.#split.getLink(group), { outgoing: [], outgoingBytes: 0 });
     Object.assign(copy, { hasBegun: true, cursor: createCursor(), nextKept: 0 });
     copy.changed.clear();
-    this.#shard.send(group, { kind: 'begin', from, to });
+    this.#split.send(group, { kind: 'begin', from, to });
     this.#root.update(group);
   }
 
   #handOver(copy: Copy, timeMs: number): void {
     const { effects, live, subscriptions } = this.#replica;
     const { child } = copy;
-    const link = this.#shard.getLink(child.group);
+    const link = this.#split.getLink(child.group);
     // The only part that may throw.
     this.#sendChanges(copy, Infinity, () => link.outgoingBytes < HAND_OVER_BYTES);
     if (copy.changed.size > 0) return;
@@ -171,9 +171,9 @@ export class Splitter {
       if (!this.#replica.entities.stores.has(parseEventPrefix(key).machine)) return false;
       return hasSlot(child, getSlot(parseEventParameters(key)[0] as string));
     });
-    this.#shard.send(child.group, { kind: 'hand-over', timeMs, topics: encodeTopics(topics) });
-    this.#shard.state.children.push(child);
-    Object.assign(this.#shard.state, {
+    this.#split.send(child.group, { kind: 'hand-over', timeMs, topics: encodeTopics(topics) });
+    this.#split.state.children.push(child);
+    Object.assign(this.#split.state, {
       to: child.from,
       copy: undefined,
       purge: { cursor: createCursor(), dueMs: 0 },
@@ -196,7 +196,7 @@ export class Splitter {
 
   #sendEntity({ group }: ChildGroup, store: EntityStore, key: string): void {
     const record = store.readRecord(key) ?? null;
-    this.#shard.send(group, { kind: 'entity', machine: store.machine.id, key, record });
+    this.#split.send(group, { kind: 'entity', machine: store.machine.id, key, record });
   }
 
   /**

@@ -238,7 +238,7 @@ class MachineResults {
       if (usesUndoLog(machine) && !writes.isComplete) this.invalidateAll();
       this.#compareFields(instance);
       this.#invalidateReaders(WHOLE_MACHINE, ALL_KEYS);
-      for (const [target, key] of writes.finish()) this.#invalidateReaders(target, key);
+      for (const [target, written] of writes.finish()) this.#invalidateReaders(target, written);
     }
   }
 

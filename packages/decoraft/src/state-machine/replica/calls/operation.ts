@@ -40,7 +40,7 @@ export interface CommandMethod {
    *
    * @returns The encoded result.
    */
-  run(self: RegisteredMachine, args: Uint8Array): Uint8Array;
+  readonly run: (self: RegisteredMachine, args: Uint8Array) => Uint8Array;
 }
 
 export interface BoundOperationOptions {

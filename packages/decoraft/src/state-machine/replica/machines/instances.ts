@@ -1,9 +1,9 @@
 import type { SessionId } from '../../../protocol/index.js';
-import type { PartDecoder } from '../../state/part-decoder.js';
+import type { MachineDecoder } from '../../state/machine-decoder.js';
 import type { BoundOperation, CommandMethod } from '../calls/operation.js';
 import type { CommandExecution, CommandPosition } from '../calls/running-command.js';
 import type { Steps } from '../pausable.js';
-import type { PartView } from '../snapshot/replica-view.js';
+import type { MachineView } from '../snapshot/replica-view.js';
 import type { ActivatedOperations, RunnableVersion } from './machine-versions.js';
 
 /** Runs a method on its instance, as a transaction. Throws what the method throws. */
@@ -42,16 +42,16 @@ export interface Instances {
   endSession(id: SessionId, limit: number, release: (limit: number, key?: string) => boolean): Steps<boolean>;
 
   /** Returns the current state, for a snapshot. Later commands must not affect it. */
-  openView(): PartView;
+  openView(): MachineView;
   /** Returns the receiver of the state in a snapshot that is being read. */
-  createDecoder(): PartDecoder;
+  createDecoder(): MachineDecoder;
   /**
    * Validates a state for the given class, and returns the function that installs it.
    *
    * @param stored From {@link createDecoder}; `undefined` for the initial state.
    * @throws DecoraftError `Corrupted` or `SchemaMismatch`; nothing has changed then.
    */
-  decode(version: RunnableVersion, table?: ActivatedOperations, stored?: PartDecoder): () => void;
+  decode(version: RunnableVersion, table?: ActivatedOperations, stored?: MachineDecoder): () => void;
   /** Called when the whole replica is restored. */
   restored?(): void;
 

@@ -17,6 +17,7 @@ import {
 import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { encodeState } from '../../state/encoder.js';
+import { decodeWhole } from '../../state/machine-decoder.js';
 import {
   assertNotPromise,
   callRestoredHook,
@@ -24,7 +25,6 @@ import {
   encodeMachineState,
   restoreMachineState,
 } from '../../state/machine-state.js';
-import { decodePart } from '../../state/part-decoder.js';
 import type { MachineTimerScheduler } from '../timer-scheduler.js';
 import {
   type CallTable,
@@ -194,8 +194,8 @@ function migrateTo(before: MachineVersion, after: MachineVersion): void {
 
 function runMigration(before: MachineVersion, after: MachineVersion, bytes: Uint8Array): Uint8Array {
   const where = `${after.name}.migrate()`;
-  const part = decodePart(bytes, `machine ${before.name}`);
-  const state = part.kind === 'stream' ? part.chunks : part.state;
+  const decoded = decodeWhole(bytes, `machine ${before.name}`);
+  const state = decoded.kind === 'stream' ? decoded.chunks : decoded.state;
   let given: unknown;
   try {
     given = forbidContext(where, () => after.instance.migrate?.(before.version, state));
@@ -220,8 +220,8 @@ function withInitialFields(after: MachineVersion, taken: Uint8Array): Uint8Array
 }
 
 function decodeState({ name }: MachineVersion, bytes: Uint8Array): unknown {
-  const part = decodePart(bytes, `machine ${name}`);
-  return part.kind === 'state' ? part.state : undefined;
+  const decoded = decodeWhole(bytes, `machine ${name}`);
+  return decoded.kind === 'state' ? decoded.state : undefined;
 }
 
 /**

@@ -1,6 +1,6 @@
 import { DecoraftError } from '../../../base/index.js';
+import { type DecodedState, MachineDecoder } from '../../state/machine-decoder.js';
 import { callRestoredHook, decodeMachineState, restoreMachineState } from '../../state/machine-state.js';
-import { type DecodedPart, PartDecoder } from '../../state/part-decoder.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
 import type { Instances } from './instances.js';
 import { type ActivatedOperations, getPendingFields, type RunnableVersion } from './machine-versions.js';
@@ -19,13 +19,13 @@ export function createSingleInstance(
       return machine.active.instance.sessionEnded !== undefined && release(limit);
     },
     openView: () => views.open(machine.active),
-    createDecoder: () => new PartDecoder(),
+    createDecoder: () => new MachineDecoder(),
     decode(version, table, stored) {
-      const part = decodeMachineState(version, stored ?? version.initial);
-      if (stored) assertNoFieldsLost(version, table, part);
+      const decoded = decodeMachineState(version, stored ?? version.initial);
+      if (stored) assertNoFieldsLost(version, table, decoded);
       return () => {
         views.settle(version.id);
-        restoreMachineState(version, part);
+        restoreMachineState(version, decoded);
       };
     },
     restored: () => callRestoredHook(machine.active),
@@ -43,9 +43,9 @@ export function createSingleInstance(
 function assertNoFieldsLost(
   runnable: RunnableVersion,
   table: ActivatedOperations | undefined,
-  part: DecodedPart,
+  decoded: DecodedState,
 ): void {
-  const state: unknown = part.kind === 'state' ? part.state : undefined;
+  const state: unknown = decoded.kind === 'state' ? decoded.state : undefined;
   const field = getPendingFields(runnable, table).find((name) =>
     Object.hasOwn(Object(state) as object, name),
   );

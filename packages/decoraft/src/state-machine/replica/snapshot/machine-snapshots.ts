@@ -2,7 +2,7 @@ import { DecoraftError } from '../../../base/index.js';
 import type { MachineDefinition } from '../../../protocol/index.js';
 import type { MachineRegistry } from '../machines/machine-registry.js';
 import { selectRunnableVersion, toActivatedOperations } from '../machines/machine-versions.js';
-import type { PartView } from './replica-view.js';
+import type { MachineView } from './replica-view.js';
 import type { ReplicaSnapshot } from './snapshot-stream.js';
 
 /**
@@ -10,8 +10,8 @@ import type { ReplicaSnapshot } from './snapshot-stream.js';
  *
  * @throws DecoraftError See `openMachineState`.
  */
-export function viewMachines(machines: MachineRegistry): readonly PartView[] {
-  const views: PartView[] = [];
+export function viewMachines(machines: MachineRegistry): readonly MachineView[] {
+  const views: MachineView[] = [];
   try {
     for (const { id } of machines.active()) views.push(machines.getInstances(id).openView());
   } catch (thrown) {
@@ -36,12 +36,12 @@ export interface DecodedMachines {
  */
 export function decodeMachines(
   machines: MachineRegistry,
-  { activated, parts }: ReplicaSnapshot,
+  { activated, states }: ReplicaSnapshot,
 ): DecodedMachines {
   // First, because an unknown version explains other errors.
   const selected = activated.map((definition) => selectVersion(machines, definition));
   const tables = new Map(selected.map(({ table, version }) => [version.id, table]));
-  const stray = parts.find(({ machine }) => !tables.has(machine));
+  const stray = states.find(({ machine }) => !tables.has(machine));
   if (stray)
     throw new DecoraftError(
       'Corrupted',
@@ -53,7 +53,7 @@ export function decodeMachines(
   ];
   const decoded = versions.map((version) => {
     const [instances, table] = [machines.getInstances(version.id), tables.get(version.id)];
-    const stored = parts.find(({ machine }) => machine === version.id)?.decoder;
+    const stored = states.find(({ machine }) => machine === version.id)?.decoder;
     return { version, table, instances, install: instances.decode(version, table, stored) };
   });
   return {

@@ -1,8 +1,8 @@
 import { DecoraftError, getErrorMessageWithoutCode, Hasher128 } from '../../../base/index.js';
 import { type MachineHash, type MachineId, MASTER_MACHINE } from '../../../protocol/index.js';
+import { MachineDecoder } from '../../state/machine-decoder.js';
 import { openMachineState, type YieldToEventLoop } from '../../state/machine-state.js';
 import type { AccessObserver } from '../../state/object-graph.js';
-import { PartDecoder } from '../../state/part-decoder.js';
 import { type MachineStateSource, PIECE_BYTES } from '../../state/state-source.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { decodeSections, type Section, type SectionData } from './sections.js';
@@ -11,14 +11,14 @@ import {
   CHUNK_BYTES,
   FixedSizeChunker,
   headBytes,
-  partHead,
+  machineHead,
   sectionChunk,
   snapshotEnd,
   SnapshotReader,
 } from './snapshot-stream.js';
 
 /** The state of one machine in a view. */
-export interface PartView {
+export interface MachineView {
   readonly machine: MachineId;
   readonly source: MachineStateSource;
   readonly close: () => void;
@@ -33,7 +33,7 @@ export interface ReplicaViewOptions {
   /** The saved states of features by name, for their chunks. */
   readonly saved: ReadonlyMap<string, SectionData>;
   /** Sorted by machine ID. */
-  readonly parts: readonly PartView[];
+  readonly states: readonly MachineView[];
   /** Hashes of replicated state that is held elsewhere. */
   readonly externalHashes: readonly MachineHash[];
 }
@@ -47,7 +47,7 @@ type Step = { readonly kind: 'chunk'; readonly chunk: Uint8Array } | { readonly 
 export class ReplicaView {
   /** The log index of the last entry included. */
   readonly index: number;
-  readonly #parts: readonly PartView[];
+  readonly #states: readonly MachineView[];
   readonly #hashes: MachineHash[];
   readonly #steps: Generator<Step, void>;
   #isComplete = false;
@@ -55,9 +55,9 @@ export class ReplicaView {
   /** Why the view was closed before its end, if that is known. */
   #failure: DecoraftError | undefined;
 
-  constructor({ comparedHead, externalHashes, head, index, parts, saved }: ReplicaViewOptions) {
+  constructor({ comparedHead, externalHashes, head, index, states, saved }: ReplicaViewOptions) {
     this.index = index;
-    this.#parts = parts;
+    this.#states = states;
     this.#hashes = [...externalHashes];
     this.#steps = this.#read(head, comparedHead, saved);
   }
@@ -125,7 +125,7 @@ export class ReplicaView {
     if (this.#isClosed) return;
     [this.#isClosed, this.#failure] = [true, reason];
     this.#steps.return();
-    for (const part of this.#parts) part.close();
+    for (const state of this.#states) state.close();
   }
 
   #getHashes(): readonly MachineHash[] {
@@ -153,9 +153,9 @@ export class ReplicaView {
       }
     }
     let unpausedBytes = 0;
-    for (const { close, machine, source } of this.#parts) {
+    for (const { close, machine, source } of this.#states) {
       const [blocks, hasher] = [new BlockWriter(), new Hasher128()];
-      chunks.add(partHead(machine));
+      chunks.add(machineHead(machine));
       for (let bytes = source.next(); bytes; bytes = source.next()) {
         hasher.update(bytes);
         for (const block of blocks.add(bytes)) chunks.add(block);
@@ -190,14 +190,14 @@ export async function* verifySnapshot(
   sections: readonly Section[],
 ): AsyncGenerator<Uint8Array> {
   try {
-    const reader = new SnapshotReader(() => new PartDecoder(true));
+    const reader = new SnapshotReader(() => new MachineDecoder(true));
     for await (const chunk of chunks) {
       reader.push(chunk);
       yield chunk;
     }
     const snapshot = reader.end();
     decodeSections(sections, snapshot);
-    for (const { decoder, machine } of snapshot.parts) decoder.end(`the machine with ID ${machine}`);
+    for (const { decoder, machine } of snapshot.states) decoder.end(`the machine with ID ${machine}`);
   } catch (cause) {
     if (DecoraftError.from(cause).code !== 'Corrupted') throw cause;
     const message = `discarded a snapshot that would not restore: ${getErrorMessageWithoutCode(cause)}; report this bug`;
@@ -211,7 +211,7 @@ export interface CopyOnWrite extends AccessObserver {
   settle(): void;
 }
 
-interface OpenView extends PartView {
+interface OpenView extends MachineView {
   /** Whether the undo log sees the changes of the machine's commands. */
   readonly isObserved: boolean;
 }
@@ -222,7 +222,7 @@ export class MachineViews {
   readonly #views = new Set<OpenView>();
 
   /** @throws DecoraftError See {@link openMachineState}. */
-  open(machine: RegisteredMachine): PartView {
+  open(machine: RegisteredMachine): MachineView {
     const { hasPrivateFields, instance, isTransactional } = machine;
     const isObserved = isTransactional && !hasPrivateFields;
     const source = openMachineState(

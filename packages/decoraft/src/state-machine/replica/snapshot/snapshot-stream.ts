@@ -6,7 +6,7 @@ import {
   type MachineId,
   MASTER_MACHINE,
 } from '../../../protocol/index.js';
-import { PartDecoder } from '../../state/part-decoder.js';
+import { MachineDecoder } from '../../state/machine-decoder.js';
 import { toEnded } from '../sessions.js';
 import {
   decodeHead,
@@ -25,7 +25,7 @@ import { getSection, type Section } from './sections.js';
  * its ID, and blocks with a length each; an empty block ends it, so its length need not be known in advance.
  */
 const FORMAT = 5;
-const [END, PART, SECTION_CHUNK] = [0, 1, 2];
+const [END, MACHINE, SECTION_CHUNK] = [0, 1, 2];
 
 /** The size of every snapshot chunk except the last. */
 export const CHUNK_BYTES = 256 * 1024;
@@ -41,9 +41,10 @@ export const headBytes = (head: Uint8Array): Uint8Array =>
 export const sectionChunk = (name: string, chunk: Uint8Array): Uint8Array =>
   new ByteWriter(chunk.length + 64).u8(SECTION_CHUNK).bytes(keyToBytes(name)).bytes(chunk).finish();
 
-export const partHead = (machine: MachineId): Uint8Array => new ByteWriter(8).u8(PART).u32(machine).finish();
+export const machineHead = (machine: MachineId): Uint8Array =>
+  new ByteWriter(8).u8(MACHINE).u32(machine).finish();
 
-const partEnd = (): Uint8Array => new ByteWriter(4).u32(0).finish();
+const machineEnd = (): Uint8Array => new ByteWriter(4).u32(0).finish();
 
 export const snapshotEnd = (): Uint8Array => Uint8Array.of(END);
 
@@ -105,26 +106,26 @@ export class BlockWriter {
   *end(): Iterable<Uint8Array> {
     const rest = this.#chunker.rest();
     if (rest) yield asBlock(rest);
-    yield partEnd();
+    yield machineEnd();
   }
 }
 
 const asBlock = (bytes: Uint8Array): Uint8Array => new ByteWriter(bytes.length + 4).bytes(bytes).finish();
 
 /** The state of one machine in a snapshot that was read. */
-export interface MachinePart {
+export interface StoredMachine {
   readonly machine: MachineId;
-  readonly decoder: PartDecoder;
+  readonly decoder: MachineDecoder;
 }
 
 /** The replicated state of a group at one log index. */
 export interface ReplicaSnapshot extends ReplicaSnapshotHeader {
   /** Sorted by machine ID, since nodes may register machines in any order. */
-  readonly parts: readonly MachinePart[];
+  readonly states: readonly StoredMachine[];
 }
 
 /** Returns the decoder for the state of a machine; `undefined` to only check the state. */
-type CreateDecoder = (machine: MachineId) => PartDecoder | undefined;
+type CreateDecoder = (machine: MachineId) => MachineDecoder | undefined;
 
 /** Receives the next of a section's chunks: see `SectionData`. */
 export type OnSectionChunk = (name: string, chunk: Uint8Array) => void;
@@ -195,7 +196,7 @@ export async function readSnapshotHead(chunks: AsyncIterable<Uint8Array>): Promi
   throw corrupted('it ends within its head');
 }
 
-class PartHasher extends PartDecoder {
+class MachineHasher extends MachineDecoder {
   readonly hasher = new Hasher128();
 
   override push(bytes: Uint8Array): void {
@@ -212,14 +213,14 @@ class PartHasher extends PartDecoder {
 export async function hashSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<readonly MachineHash[]> {
   const others = new Hasher128();
   const reader = new SnapshotReader(
-    () => new PartHasher(),
+    () => new MachineHasher(),
     (_name, chunk) => others.update(chunk),
   );
   for await (const chunk of chunks) reader.push(chunk);
-  const { parts, ...head } = reader.end();
+  const { states, ...head } = reader.end();
   return [
     { machine: MASTER_MACHINE, hash: others.update(encodeHead(withoutErrorTexts(head))).digest() },
-    ...parts.map(({ decoder, machine }) => ({ machine, hash: (decoder as PartHasher).hasher.digest() })),
+    ...states.map(({ decoder, machine }) => ({ machine, hash: (decoder as MachineHasher).hasher.digest() })),
   ];
 }
 
@@ -229,7 +230,7 @@ type Parser<Result> = Generator<number, Result, Uint8Array>;
 function* parse(createDecoder: CreateDecoder, onChunk?: OnSectionChunk): Parser<ReplicaSnapshot> {
   checkFormat(yield* byte());
   const head = decodeHead(yield* sized());
-  const parts: MachinePart[] = [];
+  const states: StoredMachine[] = [];
   let tag = yield* byte();
   for (; tag === SECTION_CHUNK; tag = yield* byte()) {
     const [name, chunk] = [bytesToKey(yield* sized()), yield* sized()];
@@ -237,12 +238,12 @@ function* parse(createDecoder: CreateDecoder, onChunk?: OnSectionChunk): Parser<
     onChunk?.(name, chunk);
   }
   for (; tag !== END; tag = yield* byte()) {
-    if (tag !== PART) throw corrupted(`unexpected byte ${tag} before a machine`);
+    if (tag !== MACHINE) throw corrupted(`unexpected byte ${tag} before a machine`);
     const machine = new ByteReader(yield 4).u32() as MachineId;
-    if (machine <= (parts.at(-1)?.machine ?? -1)) throw corrupted(`machine ${machine} is out of order`);
-    parts.push(yield* part(machine, createDecoder(machine)));
+    if (machine <= (states.at(-1)?.machine ?? -1)) throw corrupted(`machine ${machine} is out of order`);
+    states.push(yield* storedMachine(machine, createDecoder(machine)));
   }
-  return { ...head, parts };
+  return { ...head, states };
 }
 
 function* byte(): Parser<number> {
@@ -253,8 +254,8 @@ function* sized(): Parser<Uint8Array> {
   return yield new ByteReader(yield 4).u32();
 }
 
-function* part(machine: MachineId, given: PartDecoder | undefined): Parser<MachinePart> {
-  const decoder = given ?? new PartDecoder(true);
+function* storedMachine(machine: MachineId, given: MachineDecoder | undefined): Parser<StoredMachine> {
+  const decoder = given ?? new MachineDecoder(true);
   for (let block = yield* sized(); block.length > 0; block = yield* sized()) decoder.push(block);
   return { machine, decoder };
 }

@@ -43,7 +43,7 @@ export interface Link {
 }
 
 /** The place of a group in a tree of split groups. Part of the replicated state. */
-export interface ShardState {
+export interface SplitState {
   /** Empty for the root. */
   readonly parent: string;
   /** True in a child until its parent has handed the slots over. */
@@ -66,7 +66,7 @@ export interface ShardState {
 }
 
 /** @param parent By default, the state of a root before its first split. */
-export function createShardState(parent = ''): ShardState {
+export function createSplitState(parent = ''): SplitState {
   const isImporting = parent !== '';
   return {
     parent,

@@ -10,13 +10,13 @@ import {
   hasSlot,
   LIST_KEYS,
   MAX_LISTED_KEYS,
-  type ShardInfo,
+  type SplitInfo,
   writeFreshness,
 } from '../protocol/index.js';
 import { decodeValue, methodId, serviceId } from '../rpc/index.js';
 import { CommandExecutor, type CommandExecutorOptions } from './commands/command-executor.js';
 import { settleWith } from './connection/call-tracker.js';
-import type { MachineCall, ShardRouter } from './connection/group-call.js';
+import type { MachineCall, KeyRouter } from './connection/group-call.js';
 import type { NodeRouter } from './connection/nodes.js';
 import type { CallOptions } from './connection/options.js';
 import { retryCall } from './connection/retry.js';
@@ -24,9 +24,9 @@ import { EventDispatcher } from './events/event-dispatcher.js';
 import { LiveStream } from './reads/live-stream.js';
 import { QueryExecutor } from './reads/query-executor.js';
 
-const SHARD = methodId(GROUP_METHOD.shard);
+const CHILDREN = methodId(GROUP_METHOD.children);
 
-export interface ShardClientOptions extends Omit<CommandExecutorOptions, 'root' | 'router'> {
+export interface GroupClientOptions extends Omit<CommandExecutorOptions, 'root' | 'router'> {
   readonly logger: Logger;
 }
 
@@ -34,20 +34,20 @@ export interface ShardClientOptions extends Omit<CommandExecutorOptions, 'root' 
  * Calls the machines of one Raft group. If the group is split, calls of entities go to the client of the child
  * that holds their key. A client starts at the root, and learns of each child when a reply names it.
  */
-export class ShardClient {
+export class GroupClient {
   readonly nodes: NodeRouter;
   readonly commands: CommandExecutor;
   readonly queries: QueryExecutor;
   readonly live: LiveStream;
   readonly events: EventDispatcher;
-  readonly #options: ShardClientOptions;
+  readonly #options: GroupClientOptions;
   /** From the root down to this client. */
-  readonly #path: readonly ShardClient[];
-  readonly #children: (ChildGroup & { readonly client: ShardClient })[] = [];
+  readonly #path: readonly GroupClient[];
+  readonly #children: (ChildGroup & { readonly client: GroupClient })[] = [];
 
-  constructor(options: ShardClientOptions, ancestors: readonly ShardClient[] = []) {
+  constructor(options: GroupClientOptions, ancestors: readonly GroupClient[] = []) {
     const [root] = ancestors;
-    const createRouter = <Part>(select: (client: ShardClient) => Part): ShardRouter<Part> => ({
+    const createRouter = <Part>(select: (client: GroupClient) => Part): KeyRouter<Part> => ({
       find: (call) => select((root ?? this).find(call)),
       follow: (thrown, call) => this.#follow(thrown, call),
     });
@@ -79,12 +79,12 @@ export class ShardClient {
   }
 
   /** This client and those of all known descendants. */
-  get all(): readonly ShardClient[] {
+  get all(): readonly GroupClient[] {
     return [this, ...this.#children.flatMap(({ client }) => client.all)];
   }
 
   /** Returns the client of the deepest known group that has received the key of a call. */
-  find({ key }: Pick<MachineCall, 'key'>): ShardClient {
+  find({ key }: Pick<MachineCall, 'key'>): GroupClient {
     return key === undefined || this.#children.length === 0 ? this : this.#findSlot(getSlot(key));
   }
 
@@ -109,7 +109,7 @@ export class ShardClient {
     await Promise.all(this.#children.map(({ client }) => client.awaitSettings(options, index)));
   }
 
-  #findSlot(slot: number): ShardClient {
+  #findSlot(slot: number): GroupClient {
     const child = this.#children.find((range) => hasSlot(range, slot));
     return child ? child.client.#findSlot(slot) : this;
   }
@@ -126,7 +126,7 @@ export class ShardClient {
   }
 
   /** Learns of the group's children. */
-  async #describe(needed: Consistency, options: CallOptions): Promise<ShardInfo> {
+  async #describe(needed: Consistency, options: CallOptions): Promise<SplitInfo> {
     const { seen } = this.#options;
     const consistency = options.consistency === 'local' ? 'local' : needed;
     const request = writeFreshness(new ByteWriter(), {
@@ -136,12 +136,12 @@ export class ShardClient {
     });
     const response = await this.queries.callNode(
       undefined,
-      SHARD,
+      CHILDREN,
       'find the parts of the group',
       options,
       request.finish(),
     );
-    const info = decodeValue(response) as ShardInfo;
+    const info = decodeValue(response) as SplitInfo;
     seen.note(info);
     for (const child of info.children) this.#addChild(child);
     return info;
@@ -159,7 +159,7 @@ export class ShardClient {
     if (this.#children.some(({ group }) => group === child.group)) return;
     const service = serviceId(groupServiceName(child.group));
     const seen = this.#path[0]!.#options.seen.ofDescendant(service);
-    const client = new ShardClient({ ...this.#options, nodes: this.nodes.fork(), service, seen }, this.#path);
+    const client = new GroupClient({ ...this.#options, nodes: this.nodes.fork(), service, seen }, this.#path);
     const pending = this.#path.flatMap(({ commands }) => commands.pending);
     client.commands.holdUntil(
       pending.filter(({ call: { key } }) => key !== undefined && hasSlot(child, getSlot(key))),

@@ -3,25 +3,25 @@ import { StateDecoder } from './decoder.js';
 import { TAG } from './format.js';
 
 /** A decoded machine state, not installed yet. */
-export type DecodedPart =
+export type DecodedState =
   | { readonly kind: 'state'; readonly state: unknown }
   | { readonly kind: 'stream'; readonly chunks: readonly unknown[] };
 
 const LENGTH_BYTES = 4;
 
-/** Like {@link PartDecoder}, for a state that is complete. */
-export function decodePart(bytes: Uint8Array, owner: string): DecodedPart {
-  const decoder = new PartDecoder();
+/** Like {@link MachineDecoder}, for a state that is complete. */
+export function decodeWhole(bytes: Uint8Array, owner: string): DecodedState {
+  const decoder = new MachineDecoder();
   decoder.push(bytes);
   return decoder.end(owner);
 }
 
 /** Decodes the state of one machine while its bytes arrive: a single value, or a stream of chunks. */
-export class PartDecoder {
+export class MachineDecoder {
   readonly #isCheckOnly: boolean;
   /** Decodes the value, or the current chunk. */
   #decoder: StateDecoder;
-  #kind: DecodedPart['kind'] | undefined;
+  #kind: DecodedState['kind'] | undefined;
   readonly #chunks: unknown[] = [];
   readonly #onChunk: (chunk: unknown) => void;
   /** The bytes of the next chunk's length that have arrived. */
@@ -60,7 +60,7 @@ export class PartDecoder {
    * @param owner The owner of the state, for the error message.
    * @throws DecoraftError `Corrupted`
    */
-  end(owner: string): DecodedPart {
+  end(owner: string): DecodedState {
     try {
       if (this.#failure) throw this.#failure.cause;
       if (this.#kind !== 'stream') return { kind: 'state', state: this.#decoder.end() };

@@ -1,7 +1,7 @@
 /**
  * A split divides the entities of a group by the hashes of their keys, called slots. The groups form a tree:
  * each child holds slots that its parent has held before. The root keeps the name that users know, the single
- * machines, the named subscriptions, and the life cycle of sessions. `state-machine/shard/` has the algorithm.
+ * machines, the named subscriptions, and the life cycle of sessions. `state-machine/features/split/` has the algorithm.
  */
 import {
   type ByteReader,
@@ -15,7 +15,7 @@ import {
 /** The end of the range that an unsplit group holds. */
 export const SLOT_COUNT = 2 ** 32;
 /** The most groups of one tree, including its root. */
-export const MAX_SHARDS = 64;
+export const MAX_SPLIT_PARTS = 64;
 
 /** The slots from `from` up to, not including, `to`. */
 export interface SlotRange {
@@ -61,8 +61,8 @@ export function findMovedTo(thrown: unknown): ChildGroup | undefined {
 /** The outcome of ending an unknown subscription, in a group with children. It is `true` in MessagePack. */
 export const MAY_HAVE_MOVED = { kind: 'value', value: /* @__PURE__ */ Uint8Array.of(0xc3) } as const;
 
-/** The response to `GROUP_METHOD.shard`. */
-export interface ShardInfo {
+/** The response to `GROUP_METHOD.children`. */
+export interface SplitInfo {
   /** See `BatchResponse.cluster`. */
   readonly cluster: number;
   /** The last entry that the node has applied. */
@@ -90,7 +90,7 @@ export interface ItemPart {
 }
 
 /** Proposed by the leader: starts to copy the entities from the slot `from` on to a new group. */
-interface SplitProposal {
+interface StartSplitProposal {
   readonly kind: 'split';
   readonly group: string;
   readonly from: number;
@@ -121,9 +121,9 @@ export interface DeliveredProposal extends Pick<Receipt, 'tables' | 'through'> {
   readonly lane: Lane;
 }
 
-export type ShardProposal = SplitProposal | DeliverProposal | DeliveredProposal;
+export type SplitProposal = StartSplitProposal | DeliverProposal | DeliveredProposal;
 
-export function writeShardProposal(writer: ByteWriter, proposal: ShardProposal): ByteWriter {
+export function writeSplitProposal(writer: ByteWriter, proposal: SplitProposal): ByteWriter {
   writer.text(proposal.group);
   if (proposal.kind === 'split') return writer.u53(proposal.from);
   writer.u8(LANES.indexOf(proposal.lane));
@@ -132,7 +132,7 @@ export function writeShardProposal(writer: ByteWriter, proposal: ShardProposal):
     : writer.u53(proposal.through).text(proposal.tables);
 }
 
-export function readShardProposal(kind: ShardProposal['kind'], reader: ByteReader): ShardProposal {
+export function readSplitProposal(kind: SplitProposal['kind'], reader: ByteReader): SplitProposal {
   const group = reader.text();
   if (kind === 'split') return { kind, group, from: reader.u53() };
   const code = reader.u8();

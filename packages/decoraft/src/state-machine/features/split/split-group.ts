@@ -15,15 +15,15 @@ import type { ValueCodec } from '../../api/machine.js';
 import type { Ownership } from '../../replica/seams.js';
 import type { AgreedLimits } from '../../replica/sessions.js';
 import type { Item, RootItem } from './items.js';
-import { createShardState, type Link, type ShardState } from './shard-state.js';
+import { createSplitState, type Link, type SplitState } from './split-state.js';
 
 /** With more changed entities, the copy starts again: its child is down. Part of the log's semantics. */
 const MAX_CHANGED = 100_000;
 
 /** Says which keys a group holds, and queues items for its neighbours. See `split.ts` for the overview. */
-export class Shard implements Omit<Ownership, 'findRemote' | 'forward'> {
+export class SplitGroup implements Omit<Ownership, 'findRemote' | 'forward'> {
   /** Only `apply` and a restore may change it. */
-  state: ShardState = createShardState();
+  state: SplitState = createSplitState();
   readonly #codec: ValueCodec;
   readonly #limits: AgreedLimits;
 

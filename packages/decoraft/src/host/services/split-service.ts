@@ -1,16 +1,16 @@
 import { ByteReader, createRefusal, DecoraftError } from '../../base/index.js';
-import { decodeProposal, GROUP_METHOD, readFreshness, type ShardInfo } from '../../protocol/index.js';
+import { decodeProposal, GROUP_METHOD, readFreshness, type SplitInfo } from '../../protocol/index.js';
 import { type CallContext, encodeValue, type Method } from '../../rpc/index.js';
 import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { AdmissionControllers } from './admission-controller.js';
 import type { QueryService } from './query-service.js';
 
 /** Tells clients the children of a split group, and takes the deliveries of its neighbours to the log. */
-export class ShardService {
+export class SplitService {
   readonly methods: readonly Method[] = [
     {
       kind: 'unary',
-      name: GROUP_METHOD.shard,
+      name: GROUP_METHOD.children,
       handle: (payload, call) =>
         this.#reads.run({ call, payload, count: 1 }, () => this.#describe(payload, call)),
     },
@@ -30,9 +30,9 @@ export class ShardService {
     const node = getStartedNode(this.#host);
     await this.#queries.waitUntilFresh(node, { ...readFreshness(new ByteReader(payload)), calls: [] }, call);
     await node.snapshots.whenRestored();
-    const { appliedIndex: index, shard } = node.replica;
-    const { children, settingsIndex } = shard.state;
-    return encodeValue({ cluster: node.cluster, index, children, settingsIndex } satisfies ShardInfo);
+    const { appliedIndex: index, split } = node.replica;
+    const { children, settingsIndex } = split.state;
+    return encodeValue({ cluster: node.cluster, index, children, settingsIndex } satisfies SplitInfo);
   }
 
   async #deliver(payload: Uint8Array): Promise<Uint8Array> {
