@@ -68,6 +68,19 @@ it('delivers the selected events of all entities in order, with their keys and t
   ]);
 });
 
+it('delivers the backlog to a consumer whose session already receives other events', async () => {
+  const { client, cluster, ledger } = await startLedgers();
+  const bookings = subscribeToBookings(client);
+  const texts: string[] = [];
+  await cluster.during(bookings.create());
+  await cluster.during(ledger.onBooked(({ text }) => void texts.push(text)));
+  await cluster.during(ledger.book('tea'));
+  await cluster.until('the stream of the session is open', () => texts.length === 1);
+  void bookings.consume((events) => void texts.push(...events.map(({ value }) => value.text)));
+  await cluster.until('the backlog arrives', () => texts.length === 2);
+  expect(texts).toEqual(['tea', 'tea']);
+});
+
 it('refuses a wrong definition, and names the mistake', async () => {
   const { client, cluster, ledger } = await startLedgers();
   const valid = { name: 'bookings', events: ['onBooked'], whenFull: 'end' } as const;

@@ -554,7 +554,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       const event = this.dispatcher.resolve('sub', proposal);
       const parameters = event.read(proposal.args);
       if (event.instances.keys) this.features.ownership.assertHolds(parameters[0] as string);
-      this.subscriptions.subscribe(id, proposal, parameters);
+      this.effects.addNotices(this.subscriptions.subscribe(id, proposal, parameters));
       return EMPTY_OUTCOME;
     } catch (thrown) {
       return toErrorOutcome(this.codec, thrown);

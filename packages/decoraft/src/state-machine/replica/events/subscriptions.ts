@@ -93,10 +93,11 @@ export class Subscriptions {
     id: SubscriptionId,
     { machine, operation, origin }: SubscribeProposal,
     parameters: readonly unknown[],
-  ): void {
+  ): readonly DeliveryNotice[] {
     const sink = this.#sinks.find(({ topics }) => topics?.machine === machine);
     const key = sink?.topics?.select(parameters).key ?? subscriptionKey(machine, operation, parameters);
-    this.add(id, origin.session, key);
+    // The topic of a sink may have events already.
+    return this.add(id, origin.session, key).pendingCount > 0 ? [{ kind: 'events', key }] : NO_NOTICES;
   }
 
   /** @throws DecoraftError `Overloaded` if the group's limit of subscriptions is reached. */
