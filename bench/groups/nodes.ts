@@ -60,7 +60,7 @@ try {
   await settle(1);
   const before = await memoryBytes();
   const names = Array.from({ length: Number(count) - 1 }, (_, at) => `group-${at + 1}`);
-  for (const name of names) await nodes[0]!.createGroup(name);
+  for (const name of names) await Promise.all(nodes.map((node) => node.createGroup(name)));
   await settle(Number(count));
   const growthBytes = (await memoryBytes()) - before;
   heartbeats = 0;

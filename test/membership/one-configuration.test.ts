@@ -213,7 +213,9 @@ describe('a second node with the id of a running member', () => {
     await start('twin', 'twin', { id: 'c' });
     await cluster.pass(2_000);
     // During an attempt to join, the details only list the nodes.
-    await cluster.until('it names the member', () => getWait('twin').includes('another node with the id c runs at c:1'));
+    await cluster.until('it names the member', () =>
+      getWait('twin').includes('another node with the id c runs at c:1'),
+    );
     expect(getVoters('a')).toBe('a b c');
     await stop('c');
     await cluster.until('it votes', () => getVoters('a') === 'a b c#2');
