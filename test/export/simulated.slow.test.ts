@@ -16,7 +16,7 @@ const subscribe = (client: Cluster) =>
     whenFull: 'refuse',
   });
 
-it.each(seeds(1))(
+it.each(seeds(2))(
   'every event arrives in order while nodes fail and consumers are killed: %i',
   async (seed) => {
     /** Like a table that stores its position in the same transaction. */
@@ -80,7 +80,7 @@ it.each(seeds(1))(
         counts = await Promise.all(KEYS.map((key) => ledgers.get(key).getCount()));
         consumers.get(name)?.kill();
       },
-      durationMs: 8_000,
+      durationMs: 10_000,
       thinkMs: 60,
       settings: { snapshotEntries: 50, snapshotTailEntries: 5, stateCheckEntries: 50 },
     });

@@ -78,7 +78,7 @@ const parseIndexes = (path: string): number[] => /(\d{16})-(\d{16})/.exec(path)!
 
 describe('a restore', () => {
   // `npm run stacks -- restore` runs it with 100.
-  it(`reaches the hash of the live cluster at ${scaled(10)} random indexes`, async () => {
+  it(`reaches the hash of the live cluster at ${scaled(100)} random indexes`, async () => {
     const { states, terms } = recorded;
     const { starts } = await readChain();
     expect(starts.length).toBeGreaterThan(3);
@@ -88,7 +88,7 @@ describe('a restore', () => {
       (index) => index >= starts[0].index && states.get(index)!.timeMs > 0,
     );
     expect(indexes.length).toBeGreaterThan(120);
-    for (let left = Math.min(scaled(10), indexes.length); left > 0; left--) {
+    for (let left = Math.min(scaled(100), indexes.length); left > 0; left--) {
       const [index = 0] = indexes.splice(Math.floor(random() * indexes.length), 1);
       const { directory, main } = await restore({ before: index + 1, skip: ['orders'] });
       async function* readLive(): AsyncGenerator<Uint8Array> {

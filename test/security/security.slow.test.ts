@@ -589,7 +589,7 @@ describe('principals', () => {
       machines: { vault: () => new Vault() },
       principals: [ADA, EVE],
       tiedClients: 1,
-      durationMs: 3_000,
+      durationMs: 5_000,
       thinkMs: 100,
       workload: async ({ client, principal }) => {
         const vault = new VaultClient(client, 'vault');

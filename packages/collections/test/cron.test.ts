@@ -16,8 +16,8 @@ interface Observed {
   history: readonly CronRecord[];
 }
 
-// DECORAFT_TEST_SCALE=50 runs 1,000 schedules.
-it.each(seeds(1))(
+// DECORAFT_TEST_SCALE=25 runs 1,000 schedules.
+it.each(seeds(2))(
   'no due run is lost, and only interrupted ones repeat, while processes die: seed %i',
   { tags: 'slow' },
   async (seed) => {

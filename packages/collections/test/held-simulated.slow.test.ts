@@ -29,7 +29,7 @@ function persistent(workload: Workload): Workload {
 describe('under faults', () => {
   it('an election has one leader per term, and watchers see terms only increase', async () => {
     let count = 0;
-    for (const seed of seeds(1)) {
+    for (const seed of seeds(3)) {
       await simulate({
         ...UNDER_FAULTS,
         seed,
@@ -75,13 +75,13 @@ describe('under faults', () => {
         ],
       });
     }
-    expect(count).toBeGreaterThan(10);
+    expect(count).toBeGreaterThan(50);
   });
 
   it('a semaphore never grants more permits than it has, and gets all of them back', async () => {
     const PERMITS = 3;
     let max = 0;
-    for (const seed of seeds(1)) {
+    for (const seed of seeds(3)) {
       await simulate({
         ...UNDER_FAULTS,
         seed,
@@ -114,7 +114,7 @@ describe('under faults', () => {
   it('a barrier opens for the given number of parties per generation, and lets them leave together', async () => {
     const PARTIES = 3;
     const together = new Map<number, number>();
-    for (const seed of seeds(1)) {
+    for (const seed of seeds(3)) {
       const inside = new Map<number, number>();
       await simulate({
         ...UNDER_FAULTS,
@@ -138,6 +138,6 @@ describe('under faults', () => {
         together.set(seed * 1e6 + generation, count);
       }
     }
-    expect([...together.values()].filter((count) => count === PARTIES).length).toBeGreaterThan(4);
+    expect([...together.values()].filter((count) => count === PARTIES).length).toBeGreaterThan(20);
   });
 });

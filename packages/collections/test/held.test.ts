@@ -124,7 +124,7 @@ it('a semaphore behaves like a plain list of requests', { tags: 'sampled' }, () 
         expect(state).toEqual({ permits, used: used(), waiting: waiting.length });
       });
     }),
-    { numRuns: scaled(50) },
+    { numRuns: scaled(200) },
   );
 });
 

@@ -46,7 +46,7 @@ function nothingWrong(report: (count: number) => void): () => Check {
 
 it('a lock has one holder at a time under faults, and cancelled requests never block it', async () => {
   let count = 0;
-  for (const seed of seeds(1)) {
+  for (const seed of seeds(5)) {
     await simulate({
       seed,
       machines: { locks: () => new Locks(), vault: () => new Vault() },
@@ -66,7 +66,7 @@ it('a lock has one holder at a time under faults, and cancelled requests never b
       settings: { snapshotEntries: 50, snapshotTailEntries: 10 },
     });
   }
-  expect(count).toBeGreaterThan(10);
+  expect(count).toBeGreaterThan(50);
 });
 
 it('a session that ends while holding many locks passes all of them on', async () => {

@@ -221,7 +221,7 @@ it(
           }
         });
       }),
-      { numRuns: scaled(50) },
+      { numRuns: scaled(200) },
     );
   },
 );

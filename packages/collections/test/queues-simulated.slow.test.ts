@@ -78,7 +78,7 @@ function nothingLost(history: readonly Operation[]): number {
 
 it('a queue loses no item and lets none be acknowledged twice, under faults', async () => {
   let count = 0;
-  for (const seed of seeds(1)) {
+  for (const seed of seeds(4)) {
     await simulate({
       seed,
       machines: { queues: () => new Queues() },
@@ -91,7 +91,7 @@ it('a queue loses no item and lets none be acknowledged twice, under faults', as
       settings: { snapshotEntries: 50, snapshotTailEntries: 10 },
     });
   }
-  expect(count).toBeGreaterThan(10);
+  expect(count).toBeGreaterThan(50);
 });
 
 it('consume() handles every item, and retries those whose handler throws', async () => {

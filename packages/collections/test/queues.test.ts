@@ -314,7 +314,7 @@ it(
         expect(receipts).toEqual(receipts.toSorted((left, right) => left - right));
         expect(new Set(receipts).size).toBe(receipts.length);
       }),
-      { numRuns: scaled(75) },
+      { numRuns: scaled(300) },
     );
   },
 );

@@ -25,21 +25,7 @@ let counterTime;
 const directory = mkdtempSync(join(tmpdir(), 'decoraft-restore-'));
 const backup = pathToFileURL(join(directory, 'backup')).href;
 after(() => rmSync(directory, { recursive: true }));
-const run = (args, env) =>
-  promisify(execFile)(process.execPath, args, { cwd: ROOT, env: { ...process.env, ...env } });
-
-void test('100 random indexes each restore to the hash that the live cluster had there', async (context) => {
-  const vitest = [
-    'node_modules/vitest/vitest.mjs',
-    'run',
-    'test/restore/moments',
-    '-t',
-    '100 random indexes',
-  ];
-  const { stdout } = await run(vitest, { DECORAFT_TEST_SCALE: '10', NO_COLOR: '1' });
-  assert.match(stdout, /Tests +1 passed/);
-  context.diagnostic(/^ *Duration.*/m.exec(stdout)[0]);
-});
+const run = (args) => promisify(execFile)(process.execPath, args, { cwd: ROOT });
 
 void test('a history that is four times the heap is replayed, verified and restored', async (context) => {
   const peers = await freePeers(['a']);

@@ -238,7 +238,7 @@ it(
         const pair = new Pair();
         for (const step of steps) pair.take(step);
       }),
-      { numRuns: scaled(37) },
+      { numRuns: scaled(150) },
     );
   },
 );

@@ -105,7 +105,7 @@ describe('a counter', () => {
       changesNothing: ({ kind }, output) => kind === 'get' || output === false,
     });
     let returned = 0;
-    for (const seed of seeds(1)) {
+    for (const seed of seeds(4)) {
       const report = await simulate({
         seed,
         machines: { visits: () => new Counter() },
@@ -130,7 +130,7 @@ describe('a counter', () => {
       });
       returned += report.operations.returned;
     }
-    expect(returned).toBeGreaterThan(50);
+    expect(returned).toBeGreaterThan(300);
   });
 });
 

@@ -272,6 +272,6 @@ it('elections behave like a single list of candidates, and terms only increase',
       const pair = new Pair();
       for (const step of steps) pair.take(step);
     }),
-    { numRuns: scaled(37) },
+    { numRuns: scaled(150) },
   );
 });

@@ -54,7 +54,7 @@ async function useMap({ client, name, random, record, round }: WorkloadContext):
 
 it('a map is linearizable under faults', async () => {
   let returned = 0;
-  for (const seed of seeds(1, 21)) {
+  for (const seed of seeds(3, 21)) {
     const report = await simulate({
       seed,
       machines: { map: () => new ReplicatedMap() },
@@ -66,7 +66,7 @@ it('a map is linearizable under faults', async () => {
     });
     returned += report.operations.returned;
   }
-  expect(returned).toBeGreaterThan(10);
+  expect(returned).toBeGreaterThan(100);
 });
 
 /** Receives all changes while subscribed and checks that versions have no gaps. */
@@ -100,7 +100,7 @@ class Watcher {
 it('a prefix subscription receives every change once and in order, and entries expire in time', async () => {
   let received = 0;
   let compared = 0;
-  for (const seed of seeds(1, 31)) {
+  for (const seed of seeds(4, 31)) {
     const wrong: string[] = [];
     const watchers = new Map<string, Watcher>();
     await simulate({
@@ -144,6 +144,6 @@ it('a prefix subscription receives every change once and in order, and entries e
     expect(wrong).toEqual([]);
     for (const watcher of watchers.values()) received += watcher.received;
   }
-  expect(received).toBeGreaterThan(60);
-  expect(compared).toBeGreaterThan(0);
+  expect(received).toBeGreaterThan(300);
+  expect(compared).toBeGreaterThan(2);
 });

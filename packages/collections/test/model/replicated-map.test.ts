@@ -273,7 +273,7 @@ describe('a replicated map', () => {
           pair.shake();
           pair.assertEqual();
         }),
-        { numRuns: scaled(37) },
+        { numRuns: scaled(150) },
       );
     },
   );

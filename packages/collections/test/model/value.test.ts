@@ -95,7 +95,7 @@ describe('a value', () => {
       isPast: (state, { kind }, output) => kind === 'get' && state.version > (output as State).version,
     });
     let returned = 0;
-    for (const seed of seeds(1, 11)) {
+    for (const seed of seeds(4, 11)) {
       const report = await simulate({
         seed,
         machines: { leader: () => new Value() },
@@ -124,7 +124,7 @@ describe('a value', () => {
       });
       returned += report.operations.returned;
     }
-    expect(returned).toBeGreaterThan(50);
+    expect(returned).toBeGreaterThan(300);
   });
 });
 

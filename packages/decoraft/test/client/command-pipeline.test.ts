@@ -109,7 +109,7 @@ describe('commands in flight together, whatever the network does', () => {
   });
 
   it('all succeed if the network recovers before their deadlines', async () => {
-    for (let seed = 0; seed < 8; seed++) {
+    for (let seed = 0; seed < 20; seed++) {
       prepare(seed);
       group.faultRate = 0.5;
       const ends = names(120).map((name) => issue(name, { timeoutMs: 600_000 }));

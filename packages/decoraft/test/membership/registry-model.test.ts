@@ -216,7 +216,7 @@ it(
         expect(received.toSorted((left, right) => left.version - right.version)).toEqual(changes);
         log.assertReplicasAgree();
       }),
-      { numRuns: scaled(37) },
+      { numRuns: scaled(300) },
     );
   },
 );

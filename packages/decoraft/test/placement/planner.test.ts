@@ -11,7 +11,7 @@ import {
   reassign,
 } from '../../src/placement/index.js';
 
-const RUNS = 40;
+const RUNS = 100;
 
 const createNode = (id: string, more: Partial<PlannedNode> = {}): PlannedNode => ({
   id,

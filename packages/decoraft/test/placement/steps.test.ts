@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { scaled } from '../../../../test/support/seeds.js';
 import { findNextStep, type Step, type StepInput, type StepMember } from '../../src/placement/index.js';
 
-const RUNS = 400;
+const RUNS = 1_000;
 const IDS = 'abcdefg'.split('');
 
 const anyInput: fc.Arbitrary<StepInput> = fc

@@ -171,7 +171,7 @@ describe('for arbitrary nested values', () => {
   it('their canonical bytes are equal exactly when they are', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(anything, anything, (left, right) => same(left, right) === equal(left, right)),
-      { numRuns: scaled(5000) },
+      { numRuns: scaled(20_000) },
     );
   });
 
@@ -189,14 +189,14 @@ describe('for arbitrary nested values', () => {
           same(wrap(left), wrap(right)) === equal(left, right) || left === undefined || right === undefined
         );
       }),
-      { numRuns: scaled(1250) },
+      { numRuns: scaled(5_000) },
     );
   });
 
   it('insertion order does not matter', () => {
     fc.assert(
       fc.property(anything, (value) => same(value, remade(value))),
-      { numRuns: scaled(1250) },
+      { numRuns: scaled(5_000) },
     );
   });
 

@@ -179,7 +179,7 @@ it(
         if (findSchemaDifferences(older, newer).length > 0) return;
         expect(witness(older, newer, seed, 50)).toBeUndefined();
       }),
-      { numRuns: scaled(500) },
+      { numRuns: scaled(2_000) },
     );
   },
 );
@@ -190,7 +190,7 @@ it('if a difference is found, some value of the old schema does not match the ne
       if (findSchemaDifferences(older, newer).length === 0 || hasChoice(newer.schema)) return;
       expect(witness(older, newer, seed, 3_000)).toBeDefined();
     }),
-    { numRuns: scaled(500) },
+    { numRuns: scaled(2_000) },
   );
 });
 
@@ -201,6 +201,6 @@ it('schemas with the same canonical text are compatible', () => {
       expect(findSchemaDifferences(older, newer)).toEqual([]);
       expect(findSchemaDifferences(newer, older)).toEqual([]);
     }),
-    { numRuns: scaled(500) },
+    { numRuns: scaled(2_000) },
   );
 });

@@ -3,7 +3,7 @@ import { scaled } from '../../../../test/support/seeds.js';
 import { Chaos, type Reached } from './support/chaos.js';
 
 const STEPS = 3000;
-const SEEDS = 60;
+const SEEDS = 400;
 /** About ten election timeouts: enough for several split votes in a row. */
 const TICKS_TO_HEAL = 120;
 

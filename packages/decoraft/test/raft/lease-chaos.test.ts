@@ -6,7 +6,7 @@ import { bytes, Cluster } from './support/cluster.js';
 import { changeFrom } from './support/configuration-text.js';
 import type { Server } from './support/server.js';
 
-const SEEDS = 40;
+const SEEDS = 150;
 const ROUNDS = 400;
 const VOTERS = ['a', 'b', 'c', 'd', 'e'];
 

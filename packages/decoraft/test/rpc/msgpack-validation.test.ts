@@ -67,7 +67,7 @@ describe('invalid bytes are rejected with the offset of the error', () => {
   test('random bytes decode to a value or throw InvalidArgument', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 600 }), (bytes) => void decodeSafely(bytes)),
-      { numRuns: scaled(5000) },
+      { numRuns: scaled(20_000) },
     );
   });
 
@@ -99,7 +99,7 @@ describe('invalid bytes are rejected with the offset of the error', () => {
           if (!(decoded instanceof DecoraftError))
             expect(isSameValue(decodeValue(encodeValue(decoded)), decoded)).toBe(true);
         }),
-        { numRuns: scaled(5000) },
+        { numRuns: scaled(20_000) },
       );
     },
   );
@@ -150,7 +150,7 @@ describe('isUtf8', () => {
         }
         expect(isUtf8(bytes, 0, bytes.length)).toBe(valid);
       }),
-      { numRuns: scaled(12500) },
+      { numRuns: scaled(50_000) },
     );
   });
 });

@@ -15,7 +15,7 @@ describe('a state can be decoded from its bytes', () => {
       fc.property(graph, (state) => {
         expect(isSameGraph(state, copy(state))).toBe(true);
       }),
-      { numRuns: scaled(500) },
+      { numRuns: scaled(2_000) },
     );
   });
 
@@ -24,7 +24,7 @@ describe('a state can be decoded from its bytes', () => {
       fc.property(graph, (state) => {
         expect(encode(copy(state))).toEqual(encode(state));
       }),
-      { numRuns: scaled(125) },
+      { numRuns: scaled(500) },
     );
   });
 
@@ -93,7 +93,7 @@ describe('equal states have equal bytes', () => {
         expect(hashes[1]).toBe(hashes[0]);
         expect(hashes[2] === hashes[0]).toBe(isSameGraph(one, other));
       }),
-      { numRuns: scaled(250) },
+      { numRuns: scaled(1_000) },
     );
   });
 
@@ -112,7 +112,7 @@ describe('equal states have equal bytes', () => {
         expect(concatBytes(pieces)).toEqual(encode(state));
         expect(encoder.next(1)).toBeUndefined();
       }),
-      { numRuns: scaled(125) },
+      { numRuns: scaled(500) },
     );
   });
 
@@ -258,12 +258,12 @@ describe('invalid bytes are rejected or harmless', () => {
         }
         decodeOrReject(bytes);
       }),
-      { numRuns: scaled(1250) },
+      { numRuns: scaled(5_000) },
     );
     const tags = fc.array(fc.oneof(fc.nat(15), fc.nat(3), fc.nat(255)), { maxLength: 80 });
     fc.assert(
       fc.property(tags, (bytes) => decodeOrReject(Uint8Array.from(bytes))),
-      { numRuns: scaled(1250) },
+      { numRuns: scaled(5_000) },
     );
   });
 

@@ -77,7 +77,7 @@ describe('a replica restored at any point of any history', () => {
           expect(visible(twin)).toEqual(visible(naive));
           expect(twin.snapshot()).toEqual(naive.snapshot());
         }),
-        { numRuns: scaled(100) },
+        { numRuns: scaled(400) },
       );
     },
   );
@@ -91,7 +91,7 @@ describe('a replica restored at any point of any history', () => {
         expect(visible(used)).toEqual(visible(naive));
         expect(used.snapshot()).toEqual(naive.snapshot());
       }),
-      { numRuns: scaled(50) },
+      { numRuns: scaled(200) },
     );
   });
 });
@@ -279,7 +279,7 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
             'value',
           );
         }),
-        { numRuns: scaled(750) },
+        { numRuns: scaled(3_000) },
       );
     },
   );

@@ -132,7 +132,7 @@ describe('a view shows the state at its index, whatever is applied while it is r
         expect(views[1]?.index).toBe(taken + 1);
         expect(concatBytes([...(views[1]?.chunksNow() ?? [])])).toEqual(expected);
       }),
-      { numRuns: scaled(50) },
+      { numRuns: scaled(200) },
     );
   });
 
@@ -233,7 +233,7 @@ describe('the chunks of a view', () => {
           expect(target.stateHash()).toBe(source.stateHash());
         },
       ),
-      { numRuns: scaled(25) },
+      { numRuns: scaled(100) },
     );
   });
 

@@ -109,7 +109,7 @@ it('timers fire in the order of a sorted list, whatever is added, cancelled, fir
         expect(timers.nextDueMs).toBe(Math.min(...due));
       }
     }),
-    { numRuns: scaled(50) },
+    { numRuns: scaled(200) },
   );
 });
 
@@ -243,7 +243,7 @@ it(
           expect(other.stateHash()).toBe(first.stateHash());
         }
       }),
-      { numRuns: scaled(50) },
+      { numRuns: scaled(200) },
     );
   },
 );

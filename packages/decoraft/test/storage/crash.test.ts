@@ -281,7 +281,7 @@ class Runner {
 }
 
 /** On an idle machine, a run takes about 50 ms. */
-const RUNS = 50;
+const RUNS = 150;
 
 async function runnerOn(disk: SimulatedDisk, sizes: Sizes = {}): Promise<Runner> {
   return new Runner(new LogTwin(disk, await openOn(disk, undefined, sizes), sizes));
@@ -347,7 +347,7 @@ it.each<[string, readonly Call[]]>([
   ['installing two snapshots at once', [install('longer'), install('longer'), SAVE, COMPACT]],
 ])('%s survives a crash before any disk operation', { tags: 'slow' }, async (_, calls) => {
   for (let operations = 0, crashed = true; crashed; operations++) {
-    for (const seed of seeds(1)) {
+    for (const seed of seeds(4)) {
       const runner = await runnerOn(new SimulatedDisk(seed));
       for (const before of [APPEND, APPEND, SAVE]) {
         await runner.run(before);

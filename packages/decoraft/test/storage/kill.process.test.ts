@@ -9,7 +9,7 @@ import { allEntries, hardState, NODE_A } from './support/entries.js';
 import { read, snapshot } from './support/snapshots.js';
 import { WriterProcess } from './support/writer-process.js';
 
-const ROUNDS = scaled(5);
+const ROUNDS = scaled(20);
 const SEED = 7;
 
 it(`a writer killed ${ROUNDS} times loses no acknowledged entry and leaves none that it did not write`, async () => {

@@ -46,7 +46,7 @@ class Twin {
 it('the oldest live segment matches the model', { tags: 'sampled' }, () => {
   const random = seededRandom(5);
   const upTo = (limit: number): number => Math.floor(random() * (limit + 1));
-  for (let run = 0; run < scaled(60); run++) {
+  for (let run = 0; run < scaled(300); run++) {
     const live = new LogIndex();
     const twin = new Twin();
     let sequence = 0;
@@ -70,7 +70,7 @@ it('the oldest live segment matches the model', { tags: 'sampled' }, () => {
 it('an index built from seals equals one built from all records', () => {
   const random = seededRandom(6);
   const upTo = (limit: number): number => Math.floor(random() * (limit + 1));
-  for (let run = 0; run < scaled(40); run++) {
+  for (let run = 0; run < scaled(200); run++) {
     const [live, sealed, twin] = [new LogIndex(), new LogIndex(), new Twin()];
     for (let sequence = 1; sequence <= 6; sequence++) {
       live.begin(sequence);

@@ -39,7 +39,7 @@ function nothingWrong(report: (expired: number) => void): () => Check {
 
 it('leases expire in time and once on every node, under faults and without any request', async () => {
   let expired = 0;
-  for (const seed of seeds(2)) {
+  for (const seed of seeds(6)) {
     await simulate({
       seed,
       machines: { leases: () => new Leases() },
@@ -55,5 +55,5 @@ it('leases expire in time and once on every node, under faults and without any r
       settings: { snapshotEntries: 50, snapshotTailEntries: 10 },
     });
   }
-  expect(expired).toBeGreaterThan(20);
+  expect(expired).toBeGreaterThan(100);
 });

@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest';
-import { seeds } from '../../../../test/support/seeds.js';
+import { scaled, seeds } from '../../../../test/support/seeds.js';
 import { type Clock, DecoraftError } from '../../src/base/index.js';
 import type { Cluster } from '../../src/client/index.js';
 import { Member, type MembershipChange, Observer } from '../../src/membership/index.js';
@@ -160,29 +160,33 @@ function run(seed: number, play: Play, faults?: FaultWeights): ReturnType<typeof
   });
 }
 
-it('members go offline without heartbeats and come back with them, and a leader change takes none offline', async () => {
-  let deaths = 0;
-  let offline = 0;
-  for (const seed of seeds(8)) {
-    const play = new Play();
-    const faults = only('kill', 'power-cut', 'transfer', 'pause', 'clock-jump', 'slow-disk', 'snapshot');
-    const report = await run(seed, play, faults);
-    expect([seed, play.deceived]).toEqual([seed, []]);
-    deaths += (report.faults['kill'] ?? 0) + (report.faults['power-cut'] ?? 0);
-    for (const player of play.players.values()) {
-      expectNoGap(player);
-      const ids = getOffline(player);
-      expect([seed, ids.filter((id) => id !== SILENT)]).toEqual([seed, []]);
-      offline += ids.length;
+it(
+  'members go offline without heartbeats and come back with them, and a leader change takes none offline',
+  { timeout: scaled(600_000) },
+  async () => {
+    let deaths = 0;
+    let offline = 0;
+    for (const seed of seeds(100)) {
+      const play = new Play();
+      const faults = only('kill', 'power-cut', 'transfer', 'pause', 'clock-jump', 'slow-disk', 'snapshot');
+      const report = await run(seed, play, faults);
+      expect([seed, play.deceived]).toEqual([seed, []]);
+      deaths += (report.faults['kill'] ?? 0) + (report.faults['power-cut'] ?? 0);
+      for (const player of play.players.values()) {
+        expectNoGap(player);
+        const ids = getOffline(player);
+        expect([seed, ids.filter((id) => id !== SILENT)]).toEqual([seed, []]);
+        offline += ids.length;
+      }
     }
-  }
-  expect(deaths).toBeGreaterThan(10);
-  expect(offline).toBeGreaterThan(15);
-});
+    expect(deaths).toBeGreaterThan(200);
+    expect(offline).toBeGreaterThan(300);
+  },
+);
 
 it('no member considers itself online while others see it offline, under faults', async () => {
   let offline = 0;
-  for (const seed of seeds(4)) {
+  for (const seed of seeds(15)) {
     const play = new Play();
     await run(seed, play);
     expect([seed, play.deceived]).toEqual([seed, []]);

@@ -26,7 +26,7 @@ it.each([false, true])(
   'a quiescent group loses nothing under faults, read leases: %s',
   async (leaseReads) => {
     let rested = 0;
-    for (const seed of seeds(2)) {
+    for (const seed of seeds(5)) {
       await simulate(
         counterRun({
           seed,
@@ -46,6 +46,6 @@ it.each([false, true])(
         }),
       );
     }
-    expect(rested).toBeGreaterThan(10);
+    expect(rested).toBeGreaterThan(50);
   },
 );

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { seeds } from '../../../../test/support/seeds.js';
+import { scaled, seeds } from '../../../../test/support/seeds.js';
 import type { Consistency } from '../../src/protocol/index.js';
 import {
   type Check,
@@ -72,7 +72,7 @@ function readsKeepTheirWord(answered: Map<string, number>): () => Check {
 
 async function run(options: Partial<SimulationOptions>): Promise<ReadonlyMap<string, number>> {
   const answered = new Map<string, number>();
-  for (const seed of seeds(2)) {
+  for (const seed of seeds(6)) {
     await simulate({
       machines: { counter: () => new Counter() },
       workload: readAtAllLevels(),
@@ -90,12 +90,12 @@ async function run(options: Partial<SimulationOptions>): Promise<ReadonlyMap<str
 describe('reads keep the guarantees of their level', () => {
   it('under all faults', { tags: 'sampled' }, async () => {
     const answered = await run({});
-    for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(10);
+    for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(scaled(50));
   });
 
   it('if each client reaches only one node', { tags: 'sampled' }, async () => {
     const answered = await run({ tiedClients: 3 });
-    for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(10);
+    for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(scaled(50));
   });
 
   it('with leases, if clocks do not drift apart', { tags: 'sampled' }, async () => {
@@ -111,6 +111,6 @@ describe('reads keep the guarantees of their level', () => {
         kill: 4,
       },
     });
-    for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(10);
+    for (const level of [...LEVELS, 'token']) expect(answered.get(level)).toBeGreaterThan(scaled(50));
   });
 });

@@ -74,7 +74,7 @@ const FIRST_LIVES = 4;
 
 it('nodes upgraded one by one under faults keep equal states and lose nothing', async () => {
   const versions = new Set<number | undefined>();
-  for (const seed of seeds(3)) {
+  for (const seed of seeds(8)) {
     let lives = 0;
     const counter = (): StateMachine => (++lives <= FIRST_LIVES ? new OneNumber() : new ManyNumbers());
     const seen = (): Check => ({

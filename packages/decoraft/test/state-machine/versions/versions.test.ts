@@ -478,7 +478,7 @@ it(
           }
         }
       }),
-      { numRuns: scaled(37) },
+      { numRuns: scaled(150) },
     );
   },
 );
