@@ -369,6 +369,8 @@ export class Chaos {
   }
 
   #workOff(server: Server): void {
+    // A suspended server takes no ready, so it would stay busy forever.
+    if (this.#away.has(server.id)) return;
     while (server.isBusy) {
       while (server.raft.hasReady() && server.writing.length <= MAX_WRITES) this.#take(server);
       while (server.writing.length > 0) this.#finishWrite(server);
