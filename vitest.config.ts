@@ -102,6 +102,7 @@ const projects = [
 /** Keeps the order of `projects`: the longest files start first, so that no core is idle at the end. */
 class ProjectSequencer extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
+    // oxlint-disable-next-line unicorn/no-array-sort -- This is not an array.
     const sorted = await super.sort(files);
     return projects.flatMap(({ test }) => sorted.filter((file) => file.project.name === test.name));
   }
