@@ -1,4 +1,5 @@
 import {
+  encodeOperationTable,
   encodeProposal,
   encodeTimestampedProposal,
   machineId,
@@ -7,12 +8,11 @@ import {
   type SessionId,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { type Applied, type Replica, type ReplicaOptions } from 'decoraft/internal/state-machine';
+import { type Applied, getOperations, Replica, type ReplicaOptions } from 'decoraft/internal/state-machine';
 import { cmd, defineOperations, event, StateMachine, sub } from 'decoraft';
 import { deepStrictEqual } from 'node:assert';
 import { types } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { ActiveReplica } from '../support/active-replica.js';
 import { seeds } from '../support/seeds.js';
 import { NEVER, Plain, Reference, STEPS, VARIANTS } from './transactions/machines.js';
 
@@ -216,8 +216,12 @@ function findProxies(machine: StateMachine): readonly unknown[] {
 }
 
 function createReplica(machine: StateMachine, options?: ReplicaOptions): Replica {
-  const replica = new ActiveReplica({ encode: encodeValue, decode: decodeValue }, options);
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue }, options);
   replica.register('machine', machine);
+  // The classes of one log differ in their hooks, and thus in whether their tables list fields.
+  const table = encodeOperationTable(getOperations(machine));
+  const machines = [{ machine: machineId('machine'), name: 'machine', version: 1, table }];
+  replica.upgrades.activate({ kind: 'agree-machines', onlyFirst: false, machines }, 0);
   return replica;
 }
 

@@ -171,24 +171,12 @@ describe('an idempotency key', () => {
     expect((await send('shop/sold')).body).toBe(3);
   });
 
-  it('is not logged before all members are known to support keys', async () => {
-    const { cluster, send, startNode } = await start();
+  it('works at its first use while a member is down and upgrades are held', async () => {
+    const { cluster, send } = await start();
     const sell = () => send('shop/sell', { item: 'tea' }, withKey('k'));
-    await cluster.stopNode('c');
-    expect(await sell()).toMatchObject({
-      status: 503,
-      body: { mayHaveHappened: false, detail: expect.stringContaining('c cannot run it') },
-    });
-    expect((await send('shop/sell', { item: 'tea' })).body).toBe(1);
-    await startNode('c');
     await cluster.during(cluster.node('a').holdUpgrades());
-    expect((await sell()).status).toBe(503);
-    await cluster.during(cluster.node('a').releaseUpgrades());
-    await cluster.pass(2_000);
-    expect(cluster.node('a').versions).not.toHaveProperty(['decoraft.keys']);
-    expect((await sell()).body).toBe(2);
     await cluster.stopNode('c');
-    expect((await sell()).body).toBe(2);
+    expect([(await sell()).body, (await sell()).body]).toEqual([1, 1]);
   });
 });
 

@@ -1,9 +1,10 @@
 import { once } from 'node:events';
-import { DecoraftError } from 'decoraft/internal/base';
+import { createDeferred, DecoraftError } from 'decoraft/internal/base';
 import { encodeProposal, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
 import { methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import type { StateMachine } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
+import { memoryStorage, type Storage } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
   callEcho,
@@ -173,21 +174,22 @@ describe('a joining node', () => {
   it('stays a learner until it has applied what it received', async () => {
     await untilEqual();
     for (const id of IDS) await cluster.during(cluster.node(id).takeSnapshot());
-    let finish: (() => void) | undefined;
-    machines = () => {
-      const { sum } = createMachines([]) as { sum: StateMachine };
-      const restore = async (): Promise<void> => new Promise((resolve) => (finish = resolve));
-      const prototype = Object.create(Object.getPrototypeOf(sum) as object) as object;
-      Object.setPrototypeOf(sum, Object.assign(prototype, { snapshot: () => ({}), restore }));
-      return { sum };
+    const [storage, finished] = [memoryStorage(), createDeferred<void>()];
+    const open: Storage['open'] = async (options) => {
+      const log = await storage.open(options);
+      const read = log.readSnapshot.bind(log);
+      return Object.assign(log, {
+        readSnapshot: () => (log.snapshot() ? finished.promise.then(read) : read()),
+      });
     };
+    cluster.disks.set('d', new Map([['main', { open }]]));
     await cluster.joinNode('d');
     await cluster.pass(ROUND_MS);
     const getRole = (): unknown => cluster.node('a').members.find(({ id }) => id === 'd')?.role;
     expect(getRole()).toBe('learner');
     const changed: string[] = [];
     cluster.node('d').on('versionChanged', ({ machine }) => changed.push(machine));
-    finish?.();
+    finished.resolve();
     await cluster.until('d votes', () => getRole() === 'voter');
     // The agreement arrived in a snapshot.
     expect(changed).toContain('sum');

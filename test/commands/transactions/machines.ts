@@ -149,6 +149,6 @@ class OwnSnapshot extends Plain {
 /** Classes with equal behaviour that are rolled back in different ways. */
 export const VARIANTS = [DerivedOrdinary, DerivedData, DerivedInstance, OwnSnapshot];
 
-export const TABLE = 'machine Plain\nsub onStep(): number\ncmd run(seed: number, failAt: number): string';
+const TABLE = 'machine Plain\nsub onStep(): number\ncmd run(seed: number, failAt: number): string';
 
 for (const type of [Plain, Reference, ...VARIANTS]) defineOperations(type, TABLE);

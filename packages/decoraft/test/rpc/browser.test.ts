@@ -5,13 +5,13 @@ import { methodId, openChannel, serviceId, webSocketDialer } from '../../src/rpc
 import { RpcServer } from '../../src/rpc/server/index.js';
 import { bytes, echoService, rejection } from './support/rig.js';
 
-/** Every file that `index.ts` imports, directly or indirectly, by its path. */
+/** Every file of this layer that `index.ts` imports, directly or indirectly, by its path. */
 function reachable(entry: URL, found = new Map<string, string>()): ReadonlyMap<string, string> {
   if (found.has(entry.pathname)) return found;
   const source = readFileSync(entry, 'utf8');
   found.set(entry.pathname, source);
   for (const [, target = ''] of source.matchAll(/from '(\.[^']*)\.js'/g))
-    reachable(new URL(`${target}.ts`, entry), found);
+    if (!target.includes('/base/')) reachable(new URL(`${target}.ts`, entry), found);
   return found;
 }
 
