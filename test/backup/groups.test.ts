@@ -5,13 +5,13 @@ import { createCode, getJournal, getPurses, query, SECRET, signIn, start } from 
 import { freePeers } from '../support/node-process.js';
 import { Bucket } from './bucket.js';
 
-it('one backup holds several groups, and leaves the location of a continuous backup alone', async () => {
+it('one backup holds all groups, and leaves the location of a continuous backup alone', async () => {
   const [workspace, continuous, to] = [new Workspace(), new Bucket(), new Bucket()];
   const { a = '', b = '' } = await freePeers(['a', 'b']);
   await using node = await start({ dataDir: workspace.path('a'), peers: { a }, backup: { to: continuous } });
   await using cluster = await signIn(node);
   await Promise.all([getJournal(cluster).write('kept'), getPurses(cluster).get('1').add(5)]);
-  const options = { from: [a], secret: SECRET, groups: ['main', 'shop'] };
+  const options = { from: [a], secret: SECRET };
 
   await expect.poll(() => continuous.objects.size).toBeGreaterThan(0);
   await expect(takeBackup({ ...options, to: continuous })).rejects.toThrow('already exists');

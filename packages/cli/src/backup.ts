@@ -46,7 +46,7 @@ export const backupCommand: CliCommand<BackupOptions> = {
       )
       .addOption(createAddressesOption().argParser(checkAddresses))
       .requiredOption('--to <folder>', 'A path or s3://BUCKET/PREFIX that is missing or empty.', parseText)
-      .option('--group <name,…>', 'The groups to back up, such as main,orders. Default: main.', parseList),
+      .option('--group <name,…>', 'The groups to back up, such as main,orders. Default: all.', parseList),
   run: runBackup,
 };
 

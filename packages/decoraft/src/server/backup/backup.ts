@@ -1,13 +1,17 @@
 import type { SnapshotHeader } from '../../archive/index.js';
 import { DecoraftError, NO_BYTES } from '../../base/index.js';
 import { type GroupHost, type GroupMeters, listMembers, type RaftNode } from '../../host/index.js';
-import { getNodeName, type GroupMember } from '../../protocol/index.js';
+import { PLACEMENT_NAME, PlacementTable } from '../../placement/index.js';
+import { getNodeName, type GroupMember, machineId } from '../../protocol/index.js';
 import type { LogStore, StoredSnapshot } from '../../raft/index.js';
 import { encodeValue, type Method, type Service } from '../../rpc/index.js';
 import type { NodeLog } from '../../storage/index.js';
 
 /** Name of the server stream that serves backups. Never rename it. */
 export const BACKUP_METHOD = 'backup';
+
+/** Name of the unary method that lists the groups which a group has placed. Only `main` has any. */
+export const PLACED_GROUPS_METHOD = 'placed-groups';
 
 /** The first item of the stream that is not empty. */
 export interface BackupHeader extends Omit<SnapshotHeader, 'group'> {
@@ -47,16 +51,36 @@ export class BackupService implements Service {
         access: ['admin'],
         handle: (_, { signal }) => this.#stream(signal),
       },
+      {
+        kind: 'unary',
+        name: PLACED_GROUPS_METHOD,
+        access: ['admin'],
+        handle: () => this.#listPlacedGroups(),
+      },
     ];
   }
 
+  #getRunning(): { readonly log: NodeLog; readonly node: RaftNode } {
+    const { log, servingNode: node } = this.#group;
+    if (node && log) return { log, node };
+    throw new DecoraftError(
+      'Unavailable',
+      'cannot take a backup: the node has not started or is out of service',
+    );
+  }
+
+  /** Leaves out groups that are not founded yet: they have no data, and no node could serve them. */
+  async #listPlacedGroups(): Promise<Uint8Array> {
+    const { node } = this.#getRunning();
+    await node.reads.linearize();
+    const table = node.replica.machines.find(machineId(PLACEMENT_NAME))?.active.instance;
+    if (!(table instanceof PlacementTable)) return encodeValue([]);
+    return encodeValue(table.view().groups.flatMap(({ name }) => (table.isFounded(name) ? name : [])));
+  }
+
   async *#stream(signal: AbortSignal): AsyncGenerator<Uint8Array> {
-    const { log, ports, servingNode: node } = this.#group;
-    if (!node || !log)
-      throw new DecoraftError(
-        'Unavailable',
-        'cannot take a backup: the node has not started or is out of service',
-      );
+    const { ports } = this.#group;
+    const { log, node } = this.#getRunning();
     const preparing = takeCurrentSnapshot(node, log, signal);
     try {
       while (await this.#isPending(preparing)) yield NO_BYTES;

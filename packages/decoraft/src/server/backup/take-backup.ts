@@ -19,7 +19,7 @@ import {
   serviceId,
 } from '../../rpc/index.js';
 import type { ObjectStore } from '../../storage/index.js';
-import { BACKUP_METHOD, type BackupHeader } from './backup.js';
+import { BACKUP_METHOD, type BackupHeader, PLACED_GROUPS_METHOD } from './backup.js';
 
 /** A cluster with authentication requires credentials with the role `admin`. */
 export interface TakeBackupOptions extends ClientCredentials {
@@ -27,7 +27,10 @@ export interface TakeBackupOptions extends ClientCredentials {
   readonly from: readonly string[];
   /** A folder that is missing or empty: a path, `file:///DIRECTORY`, `s3://BUCKET/PREFIX`, or a store. */
   readonly to: string | ObjectStore;
-  /** The groups to back up, one after another; `['main']` by default. A new cluster needs `main`. */
+  /**
+   * The groups to back up, one after another. By default, `main` and all groups that the cluster has placed.
+   * A new cluster needs `main`.
+   */
   readonly groups?: readonly string[] | undefined;
   /**
    * Encrypts the backup: at least 32 random characters, without which nothing can be restored. A list
@@ -70,6 +73,17 @@ interface Download extends TakeBackupOptions {
   readonly add: AddSnapshot;
 }
 
+/** One attempt with one node. */
+interface Attempt extends Download {
+  readonly address: string;
+  readonly channel: Awaited<ReturnType<ChannelPool['channel']>>;
+  readonly timeout: InactivityTimeout;
+  /** Also aborts at the timeout. */
+  readonly signal: AbortSignal;
+}
+
+type Request<Result> = (attempt: Attempt) => Promise<Result>;
+
 const CONNECT_TIMEOUT_MS = 5_000;
 /** Time without data after which another node is tried. */
 const ITEM_TIMEOUT_MS = 30_000;
@@ -89,15 +103,11 @@ const BACKOFF = { baseMs: 50, maxMs: 500 } as const;
  *   `DiskFull`, `PermissionDenied`, `DiskFailed`; the signal's reason.
  */
 export async function takeBackup(options: TakeBackupOptions): Promise<readonly BackupDescription[]> {
-  const { from, groups = [DEFAULT_GROUP], key, secret, signal, tls, to, token, transport } = options;
+  const { from, groups, key, secret, signal, tls, to, token, transport } = options;
   if (from.length === 0) throw new DecoraftError('InvalidArgument', 'a backup needs the address of a node');
-  if (groups.length === 0) throw new DecoraftError('InvalidArgument', 'a backup needs at least one group');
+  if (groups?.length === 0) throw new DecoraftError('InvalidArgument', 'a backup needs at least one group');
   if (key?.length === 0) throw new DecoraftError('InvalidArgument', 'key is empty; pass a key, or omit it');
   assertLocation('to', to);
-  // A killed process leaves its objects in a bucket. Without `main`, a restore refuses them.
-  const ordered = [...new Set(groups)].toSorted(
-    (left, right) => Number(left === DEFAULT_GROUP) - Number(right === DEFAULT_GROUP),
-  );
   const channels = new ChannelPool({
     clock: systemClock,
     random: systemRandom,
@@ -110,10 +120,12 @@ export async function takeBackup(options: TakeBackupOptions): Promise<readonly B
   try {
     const descriptions: BackupDescription[] = [];
     await writeNewArchive(to, { key, signal }, async (add) => {
-      for (const group of ordered) {
-        const request = { ...options, group, channels, add };
-        descriptions.push(await retryDuringElection(() => downloadFromAny(request), signal));
-      }
+      const fromAny = <Result>(group: string, request: Request<Result>): Promise<Result> =>
+        retryDuringElection(() => requestFromAny({ ...options, group, channels, add }, request), signal);
+      const all = new Set(groups ?? [DEFAULT_GROUP, ...(await fromAny(DEFAULT_GROUP, listPlacedGroups))]);
+      // Last, because a killed process leaves its objects in a bucket. Without `main`, a restore refuses them.
+      if (all.delete(DEFAULT_GROUP)) all.add(DEFAULT_GROUP);
+      for (const group of all) descriptions.push(await fromAny(group, download));
     });
     return descriptions;
   } catch (thrown) {
@@ -134,11 +146,11 @@ function retryDuringElection<Result>(work: () => Promise<Result>, signal?: Abort
   return retry(work, { clock: systemClock, signal, getDelayMs });
 }
 
-async function downloadFromAny(options: Download): Promise<BackupDescription> {
+async function requestFromAny<Result>(options: Download, request: Request<Result>): Promise<Result> {
   let reason: DecoraftError | undefined;
   for (const address of options.from) {
     try {
-      return await download(address, options);
+      return await requestFrom(address, options, request);
     } catch (thrown) {
       options.signal?.throwIfAborted();
       reason = DecoraftError.from(thrown);
@@ -155,31 +167,45 @@ function mayServeElsewhere({ code }: DecoraftError): boolean {
   return !['InvalidArgument', 'DiskFull', 'DiskFailed', 'PermissionDenied'].includes(code);
 }
 
-async function download(
+async function requestFrom<Result>(
   address: string,
-  { add, channels, group, onProgress, signal }: Download,
-): Promise<BackupDescription> {
+  options: Download,
+  request: Request<Result>,
+): Promise<Result> {
   const timeout = new InactivityTimeout(systemClock);
-  const combined = signal ? AbortSignal.any([signal, timeout.signal]) : timeout.signal;
+  const signal = options.signal ? AbortSignal.any([options.signal, timeout.signal]) : timeout.signal;
   try {
     timeout.expect(CONNECT_TIMEOUT_MS, `cannot connect to ${address}`);
-    const channel = await channels.channel(address, { signal: combined });
-    const items = channel.stream(serviceId(groupServiceName(group)), methodId(BACKUP_METHOD), NO_BYTES, {
-      signal: combined,
-    });
-    const iterator = timeout.watch(items, `${address} stopped sending data`);
-    const first = await iterator.next();
-    if (first.done === true) throw new DecoraftError('Unavailable', `${address} sent no backup`);
-    const header = { ...(decodeValue(first.value) as BackupHeader), group };
-    const { checksum: _, configuration: __, ...description } = header;
-    const onRead = (doneBytes: number): void => onProgress?.({ address, description, doneBytes });
-    await add(header, countBytes(iterator, onRead, signal));
-    return description;
+    const channel = await options.channels.channel(address, { signal });
+    return await request({ ...options, address, channel, signal, timeout });
   } catch (thrown) {
     throw timeout.reason ?? thrown;
   } finally {
     timeout.end();
   }
+}
+
+async function listPlacedGroups({ address, channel, group, signal, timeout }: Attempt): Promise<string[]> {
+  timeout.expect(ITEM_TIMEOUT_MS, `${address} did not list its groups`);
+  const service = serviceId(groupServiceName(group));
+  return decodeValue(
+    await channel.call(service, methodId(PLACED_GROUPS_METHOD), NO_BYTES, { signal }),
+  ) as string[];
+}
+
+async function download(attempt: Attempt): Promise<BackupDescription> {
+  const { add, address, channel, group, onProgress, signal, timeout } = attempt;
+  const items = channel.stream(serviceId(groupServiceName(group)), methodId(BACKUP_METHOD), NO_BYTES, {
+    signal,
+  });
+  const iterator = timeout.watch(items, `${address} stopped sending data`);
+  const first = await iterator.next();
+  if (first.done === true) throw new DecoraftError('Unavailable', `${address} sent no backup`);
+  const header = { ...(decodeValue(first.value) as BackupHeader), group };
+  const { checksum: _, configuration: __, ...description } = header;
+  const onRead = (doneBytes: number): void => onProgress?.({ address, description, doneBytes });
+  await add(header, countBytes(iterator, onRead, signal));
+  return description;
 }
 
 /** Aborts a transfer from a node that sends no data for too long. */
