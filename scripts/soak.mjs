@@ -14,7 +14,7 @@ import { THEMES } from '../test/mutations/world/themes.ts';
 import { createWorld } from '../test/mutations/world/world.ts';
 
 const MINUTE_MS = 60_000;
-/** A run takes about a second; one that exceeds this limit has hung. */
+/** A run takes seconds; one that exceeds this limit has hung. */
 const RUN_TIMEOUT_MS = 5 * MINUTE_MS;
 /** Runs with the option `stress` take longer. */
 const STRESS_EVERY = 5;
