@@ -22,7 +22,6 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'a retry receives the reply to another command',
-    test: 'packages/decoraft/test/state-machine/sessions.test.ts',
     point: 'C39',
     theme: 'everything',
     file: 'packages/decoraft/src/state-machine/replica/sessions.ts',
@@ -50,7 +49,7 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'error replies are not cached for retries',
-    test: 'packages/decoraft/test/state-machine/sessions.test.ts',
+    test: 'packages/decoraft/test/state-machine/replica.test.ts',
     point: 'C39',
     theme: 'retries',
     file: 'packages/decoraft/src/state-machine/replica/sessions.ts',
@@ -59,7 +58,6 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'sessions expire by the wall clock',
-    test: 'test/sessions/session-expiry.test.ts',
     point: 'C40',
     theme: 'snapshots',
     file: 'packages/decoraft/src/host/duties/session-keeper.ts',
@@ -95,7 +93,6 @@ export const CLIENTS: readonly Mutation[] = [
   },
   {
     name: 'all events of a command have the same position',
-    test: 'packages/decoraft/test/state-machine/replica.test.ts',
     point: 'C41',
     theme: 'everything',
     file: 'packages/decoraft/src/state-machine/replica/calls/run-command.ts',

@@ -49,7 +49,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'logs are compared by length only',
-    test: 'packages/decoraft/test/raft/election.test.ts',
+    test: 'packages/decoraft/test/raft/log.test.ts',
     point: 'C3',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/log.ts',
@@ -58,7 +58,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'logs are compared by term only',
-    test: 'packages/decoraft/test/raft/election.test.ts',
+    test: 'packages/decoraft/test/raft/log.test.ts',
     point: 'C3',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/log.ts',
@@ -87,7 +87,7 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a stale leader receives no response',
-    test: 'packages/decoraft/test/raft/election.test.ts',
+    test: 'packages/decoraft/test/raft/interaction.test.ts',
     point: 'C5',
     theme: 'stuck',
     file: 'packages/decoraft/src/raft/terms.ts',
@@ -114,7 +114,6 @@ export const ELECTIONS: readonly Mutation[] = [
   },
   {
     name: 'a vote request is dropped while its connection opens',
-    test: 'packages/decoraft/test/host/peers.test.ts',
     point: 'C10',
     theme: 'maintenance',
     file: 'packages/decoraft/src/host/peers/peers.ts',

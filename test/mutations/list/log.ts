@@ -4,7 +4,7 @@ import type { Mutation } from '../mutation.js';
 export const LOG: readonly Mutation[] = [
   {
     name: 'a leader commits entries of earlier terms by counting replicas',
-    test: 'packages/decoraft/test/raft/replication.test.ts',
+    test: 'packages/decoraft/test/raft/scripts.test.ts',
     point: 'C11',
     theme: 'disks',
     file: 'packages/decoraft/src/raft/replication.ts',
@@ -22,7 +22,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'an append is accepted without checking the previous term',
-    test: 'packages/decoraft/test/raft/replication.test.ts',
+    test: 'packages/decoraft/test/raft/divergence.test.ts',
     point: 'C12',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/follower.ts',
@@ -40,7 +40,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'a follower commits before it has compared logs',
-    test: 'packages/decoraft/test/raft/replication.test.ts',
+    test: 'packages/decoraft/test/raft/scripts.test.ts',
     point: 'C13',
     theme: 'elections',
     file: 'packages/decoraft/src/raft/follower.ts',
@@ -95,7 +95,7 @@ export const LOG: readonly Mutation[] = [
   },
   {
     name: 'a leader counts itself before its own flush',
-    test: 'packages/decoraft/test/raft/replication.test.ts',
+    test: 'packages/decoraft/test/raft/scripts.test.ts',
     point: 'C17',
     theme: 'disks',
     file: 'packages/decoraft/src/raft/replication.ts',

@@ -64,7 +64,6 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'a snapshot has no configuration',
-    test: 'packages/decoraft/test/host/group-state.test.ts',
     point: 'C25',
     theme: 'snapshots',
     file: 'packages/decoraft/src/host/common/group-state.ts',
@@ -82,7 +81,6 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'the configuration is not restored from the snapshot',
-    test: 'packages/decoraft/test/host/group-state.test.ts',
     point: 'C25',
     theme: 'snapshots',
     file: 'packages/decoraft/src/host/common/group-state.ts',
@@ -91,7 +89,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'addresses are left out of the snapshot',
-    test: 'packages/decoraft/test/host/group-state.test.ts',
+    test: 'test/membership/membership.test.ts',
     point: 'C25',
     theme: 'members',
     file: 'packages/decoraft/src/host/common/group-state.ts',
@@ -109,7 +107,7 @@ export const MEMBERSHIP: readonly Mutation[] = [
   },
   {
     name: 'the leader leaves the joint configuration during a transfer',
-    test: 'packages/decoraft/test/raft/membership.test.ts',
+    test: 'packages/decoraft/test/raft/leadership-transfer.test.ts',
     point: 'C23',
     theme: 'maintenance',
     file: 'packages/decoraft/src/raft/configuration.ts',

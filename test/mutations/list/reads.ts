@@ -59,7 +59,7 @@ export const READS: readonly Mutation[] = [
   },
   {
     name: 'followers that are refused by their leader disregard its lease',
-    test: 'packages/decoraft/test/raft/failover.test.ts',
+    test: 'test/links/failover.test.ts',
     point: 'C37',
     theme: 'firewalls',
     file: 'packages/decoraft/src/raft/failover.ts',

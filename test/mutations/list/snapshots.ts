@@ -13,7 +13,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'the index of a snapshot is one too high',
-    test: 'packages/decoraft/test/host/group-state.test.ts',
+    test: 'test/membership/membership.test.ts',
     point: 'C28',
     theme: 'snapshots',
     file: 'packages/decoraft/src/host/common/group-state.ts',
@@ -22,7 +22,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   },
   {
     name: 'a received snapshot is not installed in the machines',
-    test: 'packages/decoraft/test/host/apply-loop.test.ts',
+    test: 'test/membership/membership.test.ts',
     point: 'C30',
     theme: 'snapshots',
     file: 'packages/decoraft/src/host/node/apply-loop.ts',

@@ -6,7 +6,7 @@ const SPLIT = 'packages/decoraft/src/state-machine/features/split';
 export const SPLITS: readonly Mutation[] = [
   {
     name: 'an entity that changes during the copy is not sent again',
-    test: 'test/split/attacks.test.ts',
+    test: 'test/split/split.test.ts',
     point: 'C39',
     theme: 'hand-overs',
     file: 'packages/decoraft/src/state-machine/features/entities/entity-store.ts',
@@ -24,6 +24,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the child serves before the hand-over',
+    test: 'test/split/clients.test.ts',
     point: 'C39',
     theme: 'hand-overs',
     file: `${SPLIT}/split.ts`,
@@ -91,6 +92,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'live queries miss the hand-over',
+    test: 'test/split/split.test.ts',
     point: 'C41',
     theme: 'hand-overs',
     file: `${SPLIT}/split.ts`,
@@ -107,6 +109,7 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the end of a session does not reach the children',
+    test: 'test/split/clients.test.ts',
     point: 'C40',
     theme: 'hand-overs',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',

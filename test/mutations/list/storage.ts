@@ -22,7 +22,7 @@ export const STORAGE: readonly Mutation[] = [
   },
   {
     name: 'a failed flush is retried',
-    test: 'packages/decoraft/test/storage/disk-failure.test.ts',
+    test: 'packages/decoraft/test/storage/disk-faults.test.ts',
     point: 'C43',
     theme: 'disks',
     file: 'packages/decoraft/src/storage/disk.ts',
@@ -33,6 +33,7 @@ export const STORAGE: readonly Mutation[] = [
   {
     name: 'the checksum of a record is not verified',
     test: 'packages/decoraft/test/storage/recovery.test.ts',
+    title: 'a torn tail',
     point: 'C44',
     theme: 'disks',
     file: 'packages/decoraft/src/storage/log/record.ts',
@@ -42,6 +43,7 @@ export const STORAGE: readonly Mutation[] = [
   {
     name: 'corruption in the middle of the log is treated as a torn tail',
     test: 'packages/decoraft/test/storage/recovery.test.ts',
+    title: 'damage in the middle',
     point: 'C44',
     theme: 'disks',
     file: 'packages/decoraft/src/storage/log/recovery.ts',

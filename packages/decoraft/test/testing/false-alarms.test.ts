@@ -96,7 +96,7 @@ async function runScript(nodes: number, run: (script: Script) => Promise<void>):
   try {
     cluster.startAll();
     await pass(2_000);
-    await run({ world, cluster, node: cluster.nodes[0]!, pass });
+    await run({ world, cluster, node: cluster.node('n1')!, pass });
   } finally {
     restoreGlobals();
   }
