@@ -59,7 +59,7 @@ try {
   }
   console.log(`log lines of all nodes: ${cluster.output.split('\n').length}`);
   const [backup] = await takeBackup({ from: addresses, to: join(cluster.directory, 'backup'), secret });
-  console.log(`a verified backup has ${backup!.dataBytes} bytes`);
+  console.log(`a verified backup has ${backup?.dataBytes} bytes`);
 } finally {
   await cluster.close();
 }
