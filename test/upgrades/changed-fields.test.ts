@@ -122,7 +122,7 @@ describe('three nodes', () => {
     expect(await cluster.during(other.show())).toBe(STORED);
   });
 
-  it('open the data of a release without types, record them, and can return to that release', async () => {
+  it('open the data of a build without types, record them, and can return to that build', async () => {
     const visits = new FirstClient(await start(() => new Untyped()), 'visits');
     await cluster.during(visits.add('home'));
     await restart(() => new First());

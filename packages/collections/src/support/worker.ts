@@ -28,8 +28,8 @@ export function checkTimeouts(options: Readonly<Record<string, number | undefine
 /**
  * Settles like `job`, or rejects at the timeout.
  *
- * @param controller Of the job's signal. Aborts at the timeout.
- * @param message Of the error at the timeout.
+ * @param controller Aborts the job's signal at the timeout.
+ * @param message The text of the error at the timeout.
  */
 export async function runJob<Result>(
   job: () => Result | PromiseLike<Result>,

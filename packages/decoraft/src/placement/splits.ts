@@ -48,7 +48,7 @@ export function listParts(groups: Groups, root: string): readonly string[] {
 /** For the name of a root, returns its part with the most slots. A child stands for itself. */
 export function chooseParent(groups: Groups, name: string): string {
   if (isChildGroup(name)) return name;
-  const countSlots = (split: string): number => getSlots(groups, split).to - getSlots(groups, split).from;
+  const countSlots = (part: string): number => getSlots(groups, part).to - getSlots(groups, part).from;
   return listParts(groups, name).toSorted((left, right) => countSlots(right) - countSlots(left))[0]!;
 }
 

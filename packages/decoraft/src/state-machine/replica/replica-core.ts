@@ -228,7 +228,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   /**
    * Returns a view of the whole replicated state (§7), which can be read while further entries are applied:
    * log time, sessions with cached replies, subscriptions with undelivered events, timers and machines.
-   * Everything except the machines is encoded immediately; machines only as far as necessary, see
+   * The head is encoded immediately; machines only as far as necessary, see
    * `StateMachine.snapshot`.
    *
    * A machine without a streaming `snapshot()` is encoded piece by piece while the view is read, and its

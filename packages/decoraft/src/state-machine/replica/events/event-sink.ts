@@ -26,7 +26,7 @@ export interface EventSink {
   assertRoom(machine: RegisteredMachine, method: string, events?: readonly NewEvent[]): void;
   /** Receives every encoded event of a successful command. Must not throw. */
   publish(event: NewEvent, position: EventPosition, timeMs: number): readonly DeliveryNotice[];
-  /** Set if sessions can subscribe to what it has taken. */
+  /** Set if sessions can subscribe to the events that it has taken. */
   readonly topics?: SinkTopics;
 }
 
