@@ -70,7 +70,7 @@ async function runChecks() {
 
 function runTests() {
   const failedBefore = getResults('failed').length;
-  const { error, status } = spawnSync(
+  const { error, status, stderr } = spawnSync(
     process.execPath,
     [
       'node_modules/vitest/vitest.mjs',
@@ -81,11 +81,14 @@ function runTests() {
     {
       cwd: ROOT,
       env: { ...process.env, DECORAFT_TEST_RESULTS: resultsPath },
-      stdio: 'inherit',
+      // Nodes in tests log the faults that the tests inject.
+      stdio: ['ignore', 'inherit', 'pipe'],
+      maxBuffer: Infinity,
       timeout: MAX_TESTS_MS,
       killSignal: 'SIGKILL',
     },
   );
+  if (status !== 0) console.log(String(stderr));
   if (error)
     addResult(`vitest did not finish within ${MAX_TESTS_MS / 60_000} minutes: ${error.message}`, 'failed');
   else if (status !== 0 && getResults('failed').length === failedBefore)
