@@ -144,6 +144,11 @@ describe('several Raft groups on one port', () => {
     }
   });
 
+  it('start although onReplica rejects', async () => {
+    await startAlone({ orders: () => ({ ...orders(), onReplica: () => Promise.reject(new Error('no')) }) });
+    expect(await new CounterClient((await toCluster()).group('orders'), 'stock').add(7)).toBe(7);
+  });
+
   it('pass each replica to onReplica before its first command', async () => {
     const observed: unknown[] = [];
     const onReplica = (raft: RaftService) =>

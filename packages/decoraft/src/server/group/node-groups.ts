@@ -1,4 +1,4 @@
-import { DecoraftError, type Logger, Semaphore, ThrottledLogger } from '../../base/index.js';
+import { DecoraftError, getErrorMessage, type Logger, Semaphore, ThrottledLogger } from '../../base/index.js';
 import type { HostSettings } from '../../host/index.js';
 import { Membership, type RelayHeartbeat } from '../../membership/server/index.js';
 import { DEFAULT_GROUP, type GroupLimits } from '../../protocol/index.js';
@@ -22,9 +22,10 @@ export interface GroupDescription {
   readonly segmentBytes?: number;
   /**
    * Called before each attempt to start a replica on this node, also for the parts of a split. Listen to its
-   * events, or `observe` its machines here. If it throws, the node logs the error and retries.
+   * events, or `observe` its machines here. If it throws, the node logs the error and retries. The start does
+   * not wait for a promise, whose rejection is only logged.
    */
-  readonly onReplica?: (raft: RaftService) => void;
+  readonly onReplica?: (raft: RaftService) => unknown;
   /**
    * Called when the group has stopped on this node because its disk failed or its state differs from the
    * other nodes'. By default, the error is only logged; all other groups continue.
@@ -128,7 +129,9 @@ export class NodeGroups {
     try {
       if (group.onFatal) raft.once('failed', group.onFatal);
       for (const [machine, instance] of Object.entries(group.machines)) raft.register(machine, instance);
-      group.onReplica?.(raft);
+      Promise.resolve(group.onReplica?.(raft)).catch((thrown: unknown) =>
+        logger.log('error', 'onReplica has rejected', { group: name, reason: getErrorMessage(thrown) }),
+      );
       if (group.membership) {
         const options = { clock, random, logger, transport: dialer, relay: placed?.relayHeartbeat };
         this.#memberships.set(name, Membership.attach(server, raft, options));
