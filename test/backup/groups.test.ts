@@ -1,5 +1,5 @@
-import { restoreBackup, takeBackup } from 'decoraft/server';
-import { expect, it } from 'vitest';
+import { type DecoraftNode, restoreBackup, takeBackup } from 'decoraft/server';
+import { describe, expect, it, vi } from 'vitest';
 import { Workspace } from '../../packages/cli/test/command.js';
 import { createCode, getJournal, getPurses, query, SECRET, signIn, start } from '../semantics/recording.js';
 import { freePeers } from '../support/node-process.js';
@@ -24,4 +24,34 @@ it('one backup holds all groups, and leaves the location of a continuous backup 
   await using restored = await start({ id: 'b', dataDir, peers: { b } });
   await using copy = await signIn(restored);
   expect(await query(copy)).toEqual(await query(cluster));
+});
+
+describe('while a backup is taken,', () => {
+  /** Runs `change` when the backup has listed the groups, and stored the first. */
+  async function backUpDuring(change: (node: DecoraftNode) => Promise<unknown>) {
+    const { shop } = createCode().groups;
+    const [groups, peers] = [{ shop, 'late*': shop }, await freePeers(['a'])];
+    await using node = await start({ dataDir: ':memory:', groups, peers });
+    await using cluster = await signIn(node);
+    await getPurses(cluster).get('1').add(5);
+    const to = new Bucket();
+    const put = to.put.bind(to);
+    vi.spyOn(to, 'put').mockImplementationOnce(async (...args) => {
+      await put(...args);
+      await change(node);
+    });
+    return await takeBackup({ from: [node.address], secret: SECRET, to });
+  }
+
+  it('a new group is added to it', { tags: 'slow' }, async () => {
+    const saved = await backUpDuring(async (node) => {
+      await node.createGroup('late');
+      await expect.poll(() => node.groups.get('late')?.isServing).toBe(true);
+    });
+    expect(saved.map(({ group }) => group)).toEqual(['shop', 'main', 'late']);
+  });
+
+  it('a split makes it fail, because it could not be restored', { tags: 'slow' }, async () => {
+    await expect(backUpDuring((node) => node.splitGroup('shop'))).rejects.toThrow('shop--2');
+  });
 });

@@ -69,13 +69,18 @@ export class BackupService implements Service {
     );
   }
 
-  /** Leaves out groups that are not founded yet: they have no data, and no node could serve them. */
+  /**
+   * Leaves out groups that are not founded yet: they have no data, and no node could serve them. But a restore
+   * needs every child of a split.
+   */
   async #listPlacedGroups(): Promise<Uint8Array> {
     const { node } = this.#getRunning();
     await node.reads.linearize();
     const table = node.replica.machines.find(machineId(PLACEMENT_NAME))?.active.instance;
     if (!(table instanceof PlacementTable)) return encodeValue([]);
-    return encodeValue(table.view().groups.flatMap(({ name }) => (table.isFounded(name) ? name : [])));
+    return encodeValue(
+      table.view().groups.flatMap(({ name, split }) => (split || table.isFounded(name) ? name : [])),
+    );
   }
 
   async *#stream(signal: AbortSignal): AsyncGenerator<Uint8Array> {

@@ -97,7 +97,7 @@ const BACKOFF = { baseMs: 50, maxMs: 500 } as const;
  * can serve it, and the cluster keeps running. The backup has the format of a continuous one, with one
  * snapshot per group, and is read back. After a failure, whatever was written is removed.
  *
- * @returns One description per group, with `main` last.
+ * @returns One description per group, in the order of their snapshots.
  * @throws DecoraftError `InvalidArgument` if `to` is not empty, the key is invalid or a group is split,
  *   `Unavailable` with the last reason if no address served a group or the store failed, `Unauthenticated`,
  *   `DiskFull`, `PermissionDenied`, `DiskFailed`; the signal's reason.
@@ -122,10 +122,16 @@ export async function takeBackup(options: TakeBackupOptions): Promise<readonly B
     await writeNewArchive(to, { key, signal }, async (add) => {
       const fromAny = <Result>(group: string, request: Request<Result>): Promise<Result> =>
         retryDuringElection(() => requestFromAny({ ...options, group, channels, add }, request), signal);
-      const all = new Set(groups ?? [DEFAULT_GROUP, ...(await fromAny(DEFAULT_GROUP, listPlacedGroups))]);
+      const listGroups = async () =>
+        groups ?? [DEFAULT_GROUP, ...(await fromAny(DEFAULT_GROUP, listPlacedGroups))];
+      const all = new Set(await listGroups());
       // Last, because a killed process leaves its objects in a bucket. Without `main`, a restore refuses them.
       if (all.delete(DEFAULT_GROUP)) all.add(DEFAULT_GROUP);
-      for (const group of all) descriptions.push(await fromAny(group, download));
+      for (const group of all) {
+        descriptions.push(await fromAny(group, download));
+        // The snapshot of `main` may list groups that were created or split in the meantime.
+        if (group === DEFAULT_GROUP) for (const added of await listGroups()) all.add(added);
+      }
     });
     return descriptions;
   } catch (thrown) {
@@ -159,7 +165,9 @@ async function requestFromAny<Result>(options: Download, request: Request<Result
   }
   if (reason?.code === 'Unauthenticated') throw reason;
   const message = `none of ${options.from.join(', ')} served a backup of group ${options.group}: ${reason?.message ?? 'no reason'}`;
-  throw new DecoraftError('Unavailable', message, { cause: reason });
+  const remedy =
+    options.group === DEFAULT_GROUP ? '' : '; to leave it out, name all other groups with --group';
+  throw new DecoraftError('Unavailable', message + remedy, { cause: reason });
 }
 
 /** Whether another node may succeed. Errors of the destination would repeat with every node. */
