@@ -95,6 +95,8 @@ async function runBackup(
     terminal.printOver?.('');
     for (const line of descriptions.flatMap(describeBackup)) terminal.print(line);
     terminal.print(`The backup was ${to.startsWith('s3://') ? 'uploaded' : 'flushed to disk'} and verified.`);
+    if (group && !group.includes('main'))
+      terminal.print('It lacks the group main, without which a cluster cannot be restored.');
     return EXIT.done;
   } catch (error) {
     terminal.printOver?.('');
