@@ -206,18 +206,21 @@ export class Orders extends StateMachine {
     ]);
   });
 
-  test('for a package with other aliases, types are written inline or imported by path', () => {
-    const tsconfig = JSON.stringify({
-      compilerOptions: {
-        module: 'esnext',
-        moduleResolution: 'bundler',
-        strict: true,
-        paths: { '~/*': ['./*'] },
-      },
-    });
-    const workspace = new Workspace({
-      'api/tsconfig.json': tsconfig,
-      'api/till.machine.ts': `import { cmd, StateMachine } from 'decoraft';
+  test(
+    'for a package with other aliases, types are written inline or imported by path',
+    { tags: 'slow' },
+    () => {
+      const tsconfig = JSON.stringify({
+        compilerOptions: {
+          module: 'esnext',
+          moduleResolution: 'bundler',
+          strict: true,
+          paths: { '~/*': ['./*'] },
+        },
+      });
+      const workspace = new Workspace({
+        'api/tsconfig.json': tsconfig,
+        'api/till.machine.ts': `import { cmd, StateMachine } from 'decoraft';
 import type { Money, Part } from '~/money';
 
 export class Till extends StateMachine {
@@ -226,22 +229,23 @@ export class Till extends StateMachine {
   }
 }
 `,
-      'api/money.ts': `import type { Currency } from '~/currency';
+        'api/money.ts': `import type { Currency } from '~/currency';
 export type Money = { currency: Currency; cents: number };
 export type Part = { parts: Part[] };
 `,
-      'api/currency.ts': "export type Currency = 'EUR' | 'USD';\n",
-      'web/tsconfig.json': tsconfig,
-      'web/money.ts': 'export type Money = string;\nexport type Part = string;\n',
-    });
-    const clientIn = (outDirectory: string): string =>
-      getText(run(workspace, { outDirectory, hasLinks: false }), 'till.client.ts') ?? '';
-    const client = clientIn('web/generated');
-    expect(client).not.toContain('~/');
-    expect(client).toContain("money: { currency: 'EUR' | 'USD'; cents: number }, parts: Part[]");
-    expect(client).toContain("import type { Part } from '../../api/money';");
-    expect(clientIn('api/clients')).toContain("import type { Money, Part } from '~/money';");
-  });
+        'api/currency.ts': "export type Currency = 'EUR' | 'USD';\n",
+        'web/tsconfig.json': tsconfig,
+        'web/money.ts': 'export type Money = string;\nexport type Part = string;\n',
+      });
+      const clientIn = (outDirectory: string): string =>
+        getText(run(workspace, { outDirectory, hasLinks: false }), 'till.client.ts') ?? '';
+      const client = clientIn('web/generated');
+      expect(client).not.toContain('~/');
+      expect(client).toContain("money: { currency: 'EUR' | 'USD'; cents: number }, parts: Part[]");
+      expect(client).toContain("import type { Part } from '../../api/money';");
+      expect(clientIn('api/clients')).toContain("import type { Money, Part } from '~/money';");
+    },
+  );
 
   test('a given tsconfig is used, even if it is not strict', () => {
     const workspace = new Workspace({

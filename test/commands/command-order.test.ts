@@ -28,9 +28,13 @@ async function takeSnapshotUnlessStopped(id: string): Promise<void> {
 }
 
 describe('concurrent commands of one client are applied in the order in which they were issued', () => {
-  it('including the first, which waits for a session and a leader, and in any number', async () => {
-    expect(await cluster.during(Promise.all(issue(5_000)))).toEqual(places(5_000));
-  });
+  it(
+    'including the first, which waits for a session and a leader, and in any number',
+    { tags: 'slow' },
+    async () => {
+      expect(await cluster.during(Promise.all(issue(5_000)))).toEqual(places(5_000));
+    },
+  );
 
   it('while connections break', async () => {
     await cluster.during(counter.add(1));

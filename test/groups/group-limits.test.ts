@@ -114,11 +114,15 @@ describe('a group at its limit', () => {
     expect(await cluster.during(getErrorCode(listener.onChanged(() => undefined)))).toBe('answered');
   });
 
-  it('delays a client with too many commands in flight, and keeps their order', async () => {
-    cluster = await VirtualCluster.start();
-    await configure({ cachedReplies: 10 });
-    const busy = (await counter()).with({ timeoutMs: 60_000 });
-    const answers = await cluster.during(Promise.all(Array.from({ length: 1_000 }, () => busy.add(1))));
-    expect(answers).toEqual(Array.from({ length: 1_000 }, (_, at) => at + 1));
-  });
+  it(
+    'delays a client with too many commands in flight, and keeps their order',
+    { tags: 'slow' },
+    async () => {
+      cluster = await VirtualCluster.start();
+      await configure({ cachedReplies: 10 });
+      const busy = (await counter()).with({ timeoutMs: 60_000 });
+      const answers = await cluster.during(Promise.all(Array.from({ length: 1_000 }, () => busy.add(1))));
+      expect(answers).toEqual(Array.from({ length: 1_000 }, (_, at) => at + 1));
+    },
+  );
 });

@@ -130,32 +130,36 @@ describe('placed groups', () => {
     },
   );
 
-  it('keep a member online through a node that has no replica, receives one, and loses it again', async () => {
-    await createCluster('abcd', { groups: { orders: () => ({ machines: {}, membership: true }) } });
-    const { leader, nodes } = (await settle()).groups[0]!;
-    const spare = [...cluster.nodes.keys()].find((id) => !nodes.includes(id))!;
-    const client = (await connectOnlyTo(spare)).group('orders');
-    const options = { id: 'ada', address: 'ada:1', clock: cluster.clock, timeoutMs: 2_000 };
-    const member = await cluster.during(Member.join(client, options));
-    const observer = await cluster.during(Observer.open(client));
-    const losses: string[] = [];
-    member.on('leaseExpired', () => losses.push('lease'));
-    observer.onAnyMemberOffline(() => losses.push('offline'));
-    await cluster.pass(3_000, 50);
-    const node = cluster.assembled(spare);
-    for (const id of [leader, spare]) {
-      await cluster.during(node.setDraining(id, true));
-      await settle(() => node.groups.has('orders') === (id === leader));
+  it(
+    'keep a member online through a node that has no replica, receives one, and loses it again',
+    { tags: 'slow' },
+    async () => {
+      await createCluster('abcd', { groups: { orders: () => ({ machines: {}, membership: true }) } });
+      const { leader, nodes } = (await settle()).groups[0]!;
+      const spare = [...cluster.nodes.keys()].find((id) => !nodes.includes(id))!;
+      const client = (await connectOnlyTo(spare)).group('orders');
+      const options = { id: 'ada', address: 'ada:1', clock: cluster.clock, timeoutMs: 2_000 };
+      const member = await cluster.during(Member.join(client, options));
+      const observer = await cluster.during(Observer.open(client));
+      const losses: string[] = [];
+      member.on('leaseExpired', () => losses.push('lease'));
+      observer.onAnyMemberOffline(() => losses.push('offline'));
       await cluster.pass(3_000, 50);
-      await cluster.during(node.setDraining(id, false));
-    }
-    expect(losses).toEqual([]);
-    await member.close();
-    await cluster.until('the silent member is offline', () => losses.includes('offline'));
-    await cluster.during(observer.close());
-  });
+      const node = cluster.assembled(spare);
+      for (const id of [leader, spare]) {
+        await cluster.during(node.setDraining(id, true));
+        await settle(() => node.groups.has('orders') === (id === leader));
+        await cluster.pass(3_000, 50);
+        await cluster.during(node.setDraining(id, false));
+      }
+      expect(losses).toEqual([]);
+      await member.close();
+      await cluster.until('the silent member is offline', () => losses.includes('offline'));
+      await cluster.during(observer.close());
+    },
+  );
 
-  it('resume after a restart, and serve while main has no leader', async () => {
+  it('resume after a restart, and serve while main has no leader', { tags: 'slow' }, async () => {
     await createCluster('abcde');
     expect(await cluster.during(cluster.assembled('a').createGroup('tenant-1'))).toBe(true);
     expect(await cluster.during(cluster.assembled('a').createGroup('tenant-1'))).toBe(false);

@@ -45,19 +45,23 @@ async function sentByGroups(settings: Partial<HostSettings>, count: number): Pro
   return network.sent;
 }
 
-describe('the number of messages between two nodes does not depend on the number of idle groups', () => {
-  it.each([1, 2, 50])('with %d groups that share heartbeats', async (count) => {
-    const { messages, quiet } = await sentByGroups({ quiesceIdleGroups: false }, count);
-    expect(quiet).toBe(0);
-    expect(Math.abs(messages - INTERVALS * PER_INTERVAL)).toBeLessThanOrEqual(PER_INTERVAL);
-  });
+describe(
+  'the number of messages between two nodes does not depend on the number of idle groups',
+  { tags: 'slow' },
+  () => {
+    it.each([1, 2, 50])('with %d groups that share heartbeats', async (count) => {
+      const { messages, quiet } = await sentByGroups({ quiesceIdleGroups: false }, count);
+      expect(quiet).toBe(0);
+      expect(Math.abs(messages - INTERVALS * PER_INTERVAL)).toBeLessThanOrEqual(PER_INTERVAL);
+    });
 
-  it.each([1, 2, 50])('with %d quiescent groups', async (count) => {
-    const { messages, quiet } = await sentByGroups(RESTING, count);
-    expect(messages).toBe(quiet);
-    expect(Math.abs(messages - INTERVALS * PER_INTERVAL)).toBeLessThanOrEqual(PER_INTERVAL);
-  });
-});
+    it.each([1, 2, 50])('with %d quiescent groups', async (count) => {
+      const { messages, quiet } = await sentByGroups(RESTING, count);
+      expect(messages).toBe(quiet);
+      expect(Math.abs(messages - INTERVALS * PER_INTERVAL)).toBeLessThanOrEqual(PER_INTERVAL);
+    });
+  },
+);
 
 describe('a quiescent group', () => {
   it('wakes for a command, a query or a transfer, and becomes quiescent again; other groups stay quiescent', async () => {

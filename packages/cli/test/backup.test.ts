@@ -140,7 +140,7 @@ describe('decoraft backup', () => {
     expect(workspace.list()).toEqual(['a', 'b', 'c']);
   });
 
-  test('removes the partial file when interrupted', async () => {
+  test('removes the partial file when interrupted', { tags: 'slow' }, async () => {
     const workspace = new Workspace();
     const { address } = await startFilledNode(workspace);
     const cluster = await connect([address], { connectTimeoutMs: 20_000 });
@@ -184,7 +184,7 @@ describe('decoraft backup', () => {
 });
 
 describe('decoraft restore', () => {
-  test('creates a new cluster with all data, which other nodes can join', async () => {
+  test('creates a new cluster with all data, which other nodes can join', { tags: 'slow' }, async () => {
     const workspace = new Workspace();
     const { address } = await startFilledNode(workspace);
     await workspace.run('backup', '--addresses', address, '--to', 'backup');

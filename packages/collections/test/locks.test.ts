@@ -91,7 +91,7 @@ describe('a lock', () => {
     expect(log.query('holderOf', ['a'])).toBeUndefined();
   });
 
-  it('accepts 10,000 waiting requests, and then 100 of each other session', () => {
+  it('accepts 10,000 waiting requests, and then 100 of each other session', { tags: 'slow' }, () => {
     const ann = arrive();
     for (let requestId = 0; requestId <= 10_000; requestId++) acquire(ann, 'a', requestId);
     expect(() => acquire(ann, 'a', 10_001)).toThrow('10000 requests wait for a already');

@@ -115,7 +115,7 @@ describe('the owners of copies', () => {
   });
 });
 
-describe.each(TENS)('with ten members named by %s', (_, ids) => {
+describe.each(TENS)('with ten members named by %s', { tags: 'slow' }, (_, ids) => {
   const ring = new HashRing(ids);
   const [first = ''] = ids;
 
