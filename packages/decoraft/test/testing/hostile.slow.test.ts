@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { ActiveReplica } from '../../../../test/support/active-replica.js';
 import { scaled, SEED, seeds } from '../../../../test/support/seeds.js';
 import { seededRandom } from '../../src/base/index.js';
 import { MachineClient } from '../../src/client/index.js';
@@ -12,7 +13,7 @@ import {
   type SessionId,
 } from '../../src/protocol/index.js';
 import { decodeValue, encodeValue } from '../../src/rpc/index.js';
-import { Replica } from '../../src/state-machine/index.js';
+import type { Replica } from '../../src/state-machine/index.js';
 import { simulate } from '../../src/testing/index.js';
 import { HOSTILE } from '../../src/testing/hostile/client.js';
 import { HostileMessages } from '../../src/testing/hostile/messages.js';
@@ -47,7 +48,7 @@ it.each(seeds(3))(
 );
 
 function createReplica(): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new ActiveReplica({ encode: encodeValue, decode: decodeValue });
   replica.register(TARGET, new Target());
   return replica;
 }
