@@ -66,9 +66,17 @@ const shared = {
   tags,
   isolate: false,
   setupFiles: ['test/support/setup.ts'],
-  // Simulations and compilers create much short-lived garbage: a larger young generation collects it less
-  // often. Most tests end before inlining has repaid its compilation.
-  execArgv: ['--expose-gc', '--min-semi-space-size=32', '--max-semi-space-size=64', '--no-turbo-inlining'],
+  execArgv: [
+    '--expose-gc',
+    // Simulations and compilers create much short-lived garbage: a larger young generation collects it less
+    // often.
+    '--min-semi-space-size=32',
+    '--max-semi-space-size=64',
+    // The other workers occupy the cores that a parallel collection would use.
+    '--single-threaded-gc',
+    // Most tests end before deep inlining has repaid its compilation.
+    '--max-inlined-bytecode-size-cumulative=100',
+  ],
   // These limits only end tests that hang. A busy computer must not reach them.
   testTimeout: 180_000,
   hookTimeout: 180_000,
