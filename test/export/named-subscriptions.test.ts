@@ -243,13 +243,17 @@ describe('a full subscription', () => {
     expect(texts).toEqual(['1', '2', 'timer', '4']);
   });
 
-  it('counts bytes too, and ends if timers take it to twice its limit', async () => {
+  it('counts bytes too, and lets timers wait in order at twice its limit', async () => {
     const { book, client, cluster, ledger } = await startLedgers({ pendingEventBytes: 1_000 });
     await cluster.during(subscribeToBookings(client).create());
     expect(await book('x'.repeat(600), 'x'.repeat(600), 'small')).toEqual(['ok', 'Overloaded', 'ok']);
     await cluster.during(ledger.bookLater(10, 'x'.repeat(1_500)));
-    await cluster.pass(200);
-    expect(await cluster.during(listNamedSubscriptions(client))).toMatchObject([{ hasOverflowed: true }]);
+    await cluster.during(Promise.all([ledger.bookLater(20, 'first'), ledger.bookLater(300, 'second')]));
+    await cluster.pass(1_000);
+    expect(await cluster.during(ledger.getCount())).toBe(3);
+    const { texts } = consumeBookings(client);
+    await cluster.until('all events have arrived', () => texts.length === 5);
+    expect(texts.slice(3)).toEqual(['first', 'second']);
   });
 
   it('refuses a command that cannot be rolled back before it runs', async () => {

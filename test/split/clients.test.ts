@@ -99,7 +99,7 @@ describe('a client of a split group', () => {
 
 describe('while a child is down', () => {
   it('its parent serves with bounded queues, and the child catches up afterwards', async () => {
-    cluster = await SplitCluster.create('abcdef', { groupLimits: { timers: 8 } });
+    cluster = await SplitCluster.create('abcdef', { groupLimits: { messages: 8 } });
     await splitApart();
     const [{ rooms }, guest] = [await cluster.connectToRooms(), await cluster.connectToRooms()];
     await cluster.during(guest.rooms.get(MOVES).enter());
@@ -111,7 +111,7 @@ describe('while a child is down', () => {
     const tell = (text: string) => cluster.during(rooms.get(STAYS).tell('rooms', MOVES, text));
     for (const text of count(8)) await tell(text);
     await cluster.pass(200);
-    await expect(tell('too many')).rejects.toThrow('8 messages wait for the group chat--2');
+    await expect(tell('too many')).rejects.toThrow('8 messages would wait for the group chat--2');
     for (const _ of count(10)) {
       const visitor = await cluster.connectToRooms();
       await cluster.during(visitor.rooms.get(STAYS).enter());

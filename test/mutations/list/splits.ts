@@ -52,7 +52,7 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C39',
     theme: 'hand-overs',
     file: `${SPLIT}/messages.ts`,
-    find: ' this.#split.send(child.group, this.#toItem(timer, slot));',
+    find: " this.forward(child.group, message, 'state');",
     replace: ' void child;',
   },
   {

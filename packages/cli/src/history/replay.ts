@@ -185,9 +185,9 @@ function toRecord({
 
 /** @param cut Shortens the arguments and the result. */
 function formatCommand(command: ReplayedCommand, cut: (text: string) => string = shorten): string {
-  const { index, name, outcome, principal, readArgs, readResult, session, time } = command;
-  const timer = principal ? `timer of ${principal.id}` : 'timer';
-  const caller = session === undefined ? timer : (principal?.id ?? `session ${session}`);
+  const { cause, index, name, outcome, principal, readArgs, readResult, session, time } = command;
+  const deferred = principal ? `${cause} of ${principal.id}` : cause;
+  const caller = session === undefined ? deferred : (principal?.id ?? `session ${session}`);
   const args = readArgs()?.map(formatInline).join(', ') ?? '<invalid>';
   const result = readResult();
   const end =

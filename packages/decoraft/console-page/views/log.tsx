@@ -4,9 +4,10 @@ import { CallText, Dialog, formatNumber, formatTime, Json, Table } from '../comp
 import type { ViewProps } from '../connection.js';
 import { usePoll } from '../hooks.js';
 
-function describeCaller({ principal, session }: CommandRecord): string {
+function describeCaller({ isMessage, principal, session }: CommandRecord): string {
   if (session) return principal ?? `session ${session}`;
-  return principal ? `timer of ${principal}` : 'timer';
+  const cause = isMessage ? 'message' : 'timer';
+  return principal ? `${cause} of ${principal}` : cause;
 }
 
 /** Returns the time for a command of today, and the date otherwise. */

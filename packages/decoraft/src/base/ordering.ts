@@ -100,6 +100,10 @@ export class WaitQueue<Item> {
     return this.#first?.item;
   }
 
+  get firstEntry(): WaitQueueEntry<Item> | undefined {
+    return this.#first;
+  }
+
   add(item: Item): WaitQueueEntry<Item> {
     const entry: WaitQueueEntry<Item> = { item, isQueued: true, before: this.#last, after: undefined };
     if (this.#last) this.#last.after = entry;

@@ -121,8 +121,9 @@ export class ConsoleService extends RpcService {
     for (const command of history.newestFirst(
       showsHousekeeping ? undefined : createHousekeepingFilter(replica),
     )) {
-      const { args, hasFailed, name, principal = '', result, session } = command;
-      const line = `${principal} ${session ? `session ${session}` : 'timer'} ${name}(${args}) ${result}`;
+      const { args, hasFailed, isMessage, name, principal = '', result, session } = command;
+      const cause = isMessage ? 'message' : 'timer';
+      const line = `${principal} ${session ? `session ${session}` : cause} ${name}(${args}) ${result}`;
       if ((hasFailed || !onlyFailed) && line.toLowerCase().includes(wanted)) found.push(command);
       if (found.length === MAX_ROWS) break;
     }

@@ -70,9 +70,12 @@ export class CommandHistory {
 }
 
 function writeCommand(writer: ByteWriter, call: Call, position: CommandPosition, outcome: Outcome): void {
-  const { index, ordinal, principal, session, term, time } = position;
+  const { cause, index, ordinal, principal, session, term, time } = position;
   writer.f64(index).f64(ordinal).f64(term).f64(time);
-  writer.f64(session ?? 0).text(principal?.id ?? '');
+  writer
+    .f64(session ?? 0)
+    .text(principal?.id ?? '')
+    .u8(Number(cause === 'message'));
   writeValue(writer.u32(call.machine).u32(call.operation), call.args);
   if (outcome.kind === 'value') writeValue(writer.u8(0), outcome.value);
   else writer.u8(1).text(shorten(outcome.message));
@@ -96,6 +99,7 @@ function readCommand(
 ): CommandRecord | undefined {
   const [index, ordinal, term, timeMs] = [reader.f64(), reader.f64(), reader.f64(), reader.f64()];
   const [session, principal] = [reader.f64() || undefined, reader.text() || undefined];
+  const isMessage = reader.u8() === 1;
   const [machine, operation] = [reader.u32() as MachineId, reader.u32() as OperationId];
   const args = readValue(reader);
   const call = { machine, operation, args: args.bytes };
@@ -108,6 +112,7 @@ function readCommand(
     term,
     timeMs,
     session,
+    isMessage,
     principal,
     hasFailed: !value,
     result: value ? describeValues(value.size, () => [decodeValue(value.bytes)]) : reader.text(),

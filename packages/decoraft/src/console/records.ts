@@ -65,8 +65,9 @@ export interface CallRecord {
 export interface CommandRecord extends CallRecord {
   readonly index: number;
   readonly term: number;
-  /** `undefined` for the command of a timer. */
+  /** `undefined` for the command of a timer or message. */
   readonly session: number | undefined;
+  readonly isMessage: boolean;
   readonly hasFailed: boolean;
   /** JSON, or the message of the error. */
   readonly result: string;

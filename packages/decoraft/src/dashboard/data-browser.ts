@@ -1,5 +1,5 @@
 /** The dashboard of a whole group: its machines, the keys of its entities, and their fields as a tree. */
-import { getSlot, machineId } from '../protocol/index.js';
+import { machineId } from '../protocol/index.js';
 import type { Replica, StateInspector } from '../state-machine/index.js';
 import type { SplitState } from '../state-machine/features/split/index.js';
 import type { AnyMachine, Dashboard, DashboardPage, DashboardRequest, DashboardRow } from './dashboard.js';
@@ -29,7 +29,7 @@ export function createDataBrowser({ machines, split }: Replica): Dashboard<AnyMa
     const key = inspector.entities && path.shift();
     if (inspector.entities && key === undefined)
       return listEntities(inspector.entities, split.state, request);
-    const other = key && (split.isImporting ? split.state.parent : split.findNextHop(getSlot(key)));
+    const other = key && (split.isImporting ? split.state.parent : split.findRoute(key));
     if (other) return { facts: [{ title: 'Not in this group', value: `Continue in the group ${other}` }] };
     let found: Entry | undefined = [name, inspector.readFields(key)];
     if (found[1] === undefined) return undefined;

@@ -120,6 +120,10 @@ export const GROUP_METHOD = {
    * bytes.
    */
   endSessions: 'end-sessions',
+  /** Unary, to the leader: takes a `MessageSelection`, and returns a `MessageList`. */
+  listMessages: 'list-messages',
+  /** Unary, to the leader: a `resolve-messages` proposal. Returns its result. */
+  resolveMessages: 'resolve-messages',
   /**
    * Unary, to the leader: the machines that a joining server must be able to run, as an `agree-machines`
    * proposal.

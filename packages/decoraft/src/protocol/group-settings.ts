@@ -141,8 +141,15 @@ export interface GroupLimits {
   readonly pendingEvents: number;
   /** Bytes of these events. */
   readonly pendingEventBytes: number;
-  /** Running timers of all machines together. More are refused with `Overloaded`. */
+  /** Pending timers of all single machines together. A client's command that adds more fails with `Overloaded`. */
   readonly timers: number;
+  /**
+   * Pending messages for this group, and for each neighbour after a split. A client's command that sends more
+   * fails with `Overloaded`.
+   */
+  readonly messages: number;
+  /** Bytes of all these messages, with 512 for each. Dead letters have as much again, and at least the default. */
+  readonly messageBytes: number;
 }
 
 /**
@@ -157,6 +164,8 @@ export const DEFAULT_GROUP_LIMITS: GroupLimits = {
   pendingEvents: 100_000,
   pendingEventBytes: 64 * 1024 * 1024,
   timers: 100_000,
+  messages: 100_000,
+  messageBytes: 64 * 1024 * 1024,
 };
 
 /** One byte in logs and images. Never renumber. */
@@ -168,6 +177,8 @@ const LIMIT_CODE = {
   pendingEvents: 5,
   pendingEventBytes: 6,
   timers: 7,
+  messages: 8,
+  messageBytes: 9,
 } as const satisfies Record<keyof GroupLimits, number>;
 
 const LIMIT_NAMES = Object.keys(LIMIT_CODE) as readonly (keyof GroupLimits)[];

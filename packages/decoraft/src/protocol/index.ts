@@ -221,3 +221,13 @@ export {
   type SlotRange,
   writeItemParts,
 } from './splits.js';
+export {
+  MAX_LISTED_MESSAGES,
+  type MessageError,
+  type MessageList,
+  type MessageRecord,
+  type MessageSelection,
+  readMessageSelection,
+  type ResolveMessagesProposal,
+  writeMessageSelection,
+} from './messages.js';

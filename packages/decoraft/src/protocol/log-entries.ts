@@ -8,6 +8,7 @@ import {
   writeMachineDefinition,
 } from './group-settings.js';
 import type { MachineId, OperationId, SessionId, SubscriptionId } from './ids.js';
+import { readMessageSelection, type ResolveMessagesProposal, writeMessageSelection } from './messages.js';
 import { MAX_BATCH_CALLS } from './message-limits.js';
 import { readSplitProposal, type SplitProposal, writeSplitProposal } from './splits.js';
 
@@ -30,6 +31,7 @@ export type Proposal =
   | AdvanceTimeProposal
   | UpgradeMachinesProposal
   | HoldUpgradesProposal
+  | ResolveMessagesProposal
   | SplitProposal;
 
 /** The proposals that clients send. Nodes make the others. */
@@ -213,6 +215,7 @@ const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
   split: 16,
   deliver: 17,
   delivered: 18,
+  'resolve-messages': 19,
 }) satisfies Record<Proposal['kind'], number>;
 
 const KIND_BY_CODE: ReadonlyMap<number, Proposal['kind']> = /* @__PURE__ */ new Map(
@@ -278,6 +281,11 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
       return writer.finish();
     case 'hold-upgrades':
       return writer.u8(Number(proposal.isHeld)).finish();
+    case 'resolve-messages':
+      return writeMessageSelection(
+        writer.u8(Number(proposal.action === 'retry')),
+        proposal.selection,
+      ).finish();
     case 'split':
     case 'deliver':
     case 'delivered':
@@ -347,6 +355,12 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
       };
     case 'hold-upgrades':
       return { kind, isHeld: reader.u8() === 1 };
+    case 'resolve-messages':
+      return {
+        kind,
+        action: reader.u8() === 1 ? 'retry' : 'discard',
+        selection: readMessageSelection(reader),
+      };
     default:
       return readSplitProposal(kind, reader);
   }

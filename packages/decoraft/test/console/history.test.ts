@@ -4,7 +4,15 @@ import { machineId, operationId, type Outcome } from '../../src/protocol/index.j
 import { encodeValue } from '../../src/rpc/index.js';
 
 const CALL = { machine: machineId('users'), operation: operationId('set'), args: encodeValue([]) };
-const POSITION = { ordinal: 0, term: 1, time: 0, seed: 0, session: undefined, principal: undefined };
+const POSITION = {
+  ordinal: 0,
+  term: 1,
+  time: 0,
+  seed: 0,
+  cause: 'timer' as const,
+  session: undefined,
+  principal: undefined,
+};
 
 function add(history: CommandHistory, index: number, outcome: Outcome): void {
   history.add(undefined, CALL, { ...POSITION, index, ordinals: { next: 0 } }, outcome);

@@ -177,7 +177,7 @@ describe('schedule rejects, and the command fails with it,', () => {
     for (const name of ['a', 'b', 'c']) log.command('setFor', 5, name);
     const { outcome } = log.command('setFor', 5, 'one more');
     expect(getValue(outcome)).toContain('limit of 3 pending timers');
-    expect(outcome.kind === 'error' && jsonCodec.decode(outcome.data)).toMatchObject({ code: 'Overloaded' });
+    expect(outcome).toMatchObject({ code: 'Overloaded' });
     expect(getValue(log.command('unset', 2).outcome)).toBe(true);
     expect(getValue(log.command('setFor', 5, 'd').outcome)).toBe(4);
     log.pass(2_000);
@@ -201,8 +201,9 @@ describe('an error thrown by a timer', () => {
       {
         kind: 'timer-failed',
         index,
-        machine: 'alarm',
-        timer: 1,
+        id: 1,
+        sender: 'alarm',
+        command: 'alarm.setAndFail',
         code: 'CommandRejected',
         message: 'alarm.setAndFail: no luck',
       },

@@ -27,6 +27,8 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   transfer: ADMIN,
   configure: ADMIN,
   endSessions: ADMIN,
+  listMessages: ADMIN,
+  resolveMessages: ADMIN,
   step: 'node',
   identify: 'node',
   stepInParts: 'node',

@@ -63,6 +63,7 @@ export function getDueVersions(
 ): readonly LocalSupportedVersion[] {
   const { machines } = replica;
   const others = [...machines.runnable()].filter((own) => {
+    if (!replica.features.ownership.mayActivate(own.id, own.version)) return false;
     const activated = machines.activations.of(own.id)?.activated;
     if (!activated) return true;
     if (activated.version !== own.version) return own.version > activated.version;

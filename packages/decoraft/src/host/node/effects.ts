@@ -1,13 +1,13 @@
 import { DecoraftError, getErrorMessage, type Logger, ThrottledLogger } from '../../base/index.js';
 import { isSystemMachine, machineId } from '../../protocol/index.js';
 import type {
+  DeliveryFailed,
   DivergenceFound,
   Effect,
   EntityMigrationFailed,
   MachineUpgraded,
   MigrationFailed,
   SessionEndFailed,
-  TimerFailed,
 } from '../../state-machine/index.js';
 import type { NodeView } from '../common/node-view.js';
 import type { DivergenceChecker } from '../snapshots/divergence.js';
@@ -15,7 +15,10 @@ import type { SnapshotScheduler } from '../snapshots/snapshots.js';
 import type { RaftNodeOptions } from './node-options.js';
 
 const FAILURES = {
-  'timer-failed': "a timer's command failed",
+  'message-failed': 'a message failed, and is kept as a dead letter',
+  'timer-failed': "a timer's command failed, and is kept as a dead letter",
+  'message-waits': 'a message waits',
+  'timer-waits': 'a timer waits',
   'session-end-failed': 'a machine failed as a session ended',
   'entity-migration-failed': 'an entity could not be migrated',
 } as const;
@@ -35,7 +38,7 @@ export interface EffectHandlerParts {
 export class EffectHandler {
   readonly #options: RaftNodeOptions;
   readonly #parts: EffectHandlerParts;
-  /** For the failures of timers, which clients can cause. */
+  /** For the failures of timers and messages, which clients can cause. */
   readonly #failureLogger: Logger;
 
   constructor(options: RaftNodeOptions, parts: EffectHandlerParts) {
@@ -49,12 +52,12 @@ export class EffectHandler {
     for (const effect of effects) {
       if (effect.kind === 'state-check-due')
         this.#parts.checker.due(effect, (view) => this.#parts.snapshots.adopt(view));
-      if (
-        effect.kind === 'timer-failed' ||
-        effect.kind === 'session-end-failed' ||
-        effect.kind === 'entity-migration-failed'
-      )
-        this.#logFailure(effect);
+      if ('code' in effect && effect.kind !== 'migration-failed') this.#logFailure(effect);
+      if (effect.kind === 'messages-resolved' && this.#parts.node.isLeader) {
+        const { action, count, selection } = effect;
+        const done = action === 'retry' ? 'retried' : 'discarded';
+        this.#options.ports.logger.log('warn', `an operator has ${done} messages`, { count, ...selection });
+      }
       if (effect.kind === 'machine-agreed' || effect.kind === 'migration-failed')
         this.#reportVersionChange(effect);
       if (effect.kind === 'entities-purged') this.#parts.snapshots.requireCoverage(effect.index);
@@ -75,7 +78,7 @@ export class EffectHandler {
     kind,
     message,
     ...details
-  }: TimerFailed | SessionEndFailed | EntityMigrationFailed): void {
+  }: DeliveryFailed | SessionEndFailed | EntityMigrationFailed): void {
     if (this.#parts.node.isLeader)
       this.#failureLogger.log('warn', `${FAILURES[kind]}: ${code}: ${message}`, details);
   }

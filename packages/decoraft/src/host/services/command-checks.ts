@@ -29,6 +29,7 @@ const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
   'split',
   'deliver',
   'delivered',
+  'resolve-messages',
 ]);
 
 /** A client's proposal, as the leader has received it. */

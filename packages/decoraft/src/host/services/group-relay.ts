@@ -77,6 +77,8 @@ export class GroupRelay {
         transfer,
         configure,
         endSessions,
+        GROUP_METHOD.listMessages,
+        GROUP_METHOD.resolveMessages,
       ].map((name) => unary(name)),
       ...[relayEvents, ...options.streams].map((name) => stream(name)),
     ];

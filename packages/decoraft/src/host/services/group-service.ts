@@ -28,6 +28,7 @@ import { EventService } from './event-service.js';
 import { groupWaits } from './group-waits.js';
 import { LeaderForwarder } from './leader-forwarder.js';
 import { LiveQueryService } from './live-queries.js';
+import { listMessageMethods } from './message-service.js';
 import { decodeText, PeerService } from './peer-service.js';
 import { QueryService, type ReadCounts } from './query-service.js';
 import { RaftMessageService } from './raft-message-service.js';
@@ -156,6 +157,7 @@ export class GroupService implements Service {
       { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },
       ...live.methods,
       ...new SplitService(host, this.#queries, admission).methods,
+      ...listMessageMethods(host),
       ...new PeerService(host).methods,
     ];
   }

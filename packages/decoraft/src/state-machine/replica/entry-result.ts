@@ -3,9 +3,9 @@ import {
   decodeTimestampedProposal,
   type Outcome,
   type Reply,
+  type ResolveMessagesProposal,
   type SessionId,
   type SubscriptionId,
-  type TimerId,
   type TimestampedProposal,
 } from '../../protocol/index.js';
 import type { ValueCodec } from '../api/machine.js';
@@ -38,7 +38,8 @@ export interface Applied extends Reply {
 export type Effect =
   | StateCheckDue
   | DivergenceFound
-  | TimerFailed
+  | DeliveryFailed
+  | MessagesResolved
   | SessionEndFailed
   | MachineUpgraded
   | MigrationFailed
@@ -97,17 +98,23 @@ export interface EntityMigrationFailed {
   readonly message: string;
 }
 
-/** A timer's command, or a message, has failed. No client awaits its result, so the leader logs the error. */
-export interface TimerFailed {
-  readonly kind: 'timer-failed';
-  /** The entry at which it fired. */
+/** A message or timer has become a dead letter, or has begun to wait. The leader logs it. */
+export interface DeliveryFailed {
+  readonly kind: `${'message' | 'timer'}-${'failed' | 'waits'}`;
   readonly index: number;
-  /** The registered name of the machine. */
-  readonly machine: string;
-  readonly timer: TimerId;
+  /** See `MessageRecord`. */
+  readonly id: number;
+  readonly sender: string;
+  readonly command: string;
+  readonly key: string | undefined;
   readonly code: ErrorCode;
-  /** Includes the name of the command. */
   readonly message: string;
+}
+
+/** An operator has retried or discarded messages. */
+interface MessagesResolved extends Omit<ResolveMessagesProposal, 'kind'> {
+  readonly kind: 'messages-resolved';
+  readonly count: number;
 }
 
 /** A machine's `sessionEnded()` has failed. No client awaits its result, so the leader logs the error. */

@@ -92,7 +92,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   // The replicated state.
   readonly limits = new AgreedLimits();
   readonly sessions = new Sessions(this.limits);
-  readonly timers = new Timers(this.limits);
+  readonly timers = new Timers(this.limits, (machine) => this.features.delivery.takesTimers(machine));
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;
   #time = 0;
@@ -190,7 +190,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   /**
    * Applies the next entry: first due timers and ended sessions, as many as one entry handles, then its
-   * proposal.
+   * proposal, then messages.
    *
    * @throws DecoraftError `SchemaMismatch` if this build cannot decode or run the entry. The entry has had no
    *   effect, and the owner must stop the replica. It must also stop after an error of `Feature.assertHealthy`.
@@ -240,7 +240,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    *   machine's `snapshot()` throws. The replica is unchanged and can continue.
    */
   view(): ReplicaView {
-    return this.#createView((head) => head);
+    return this.#createView({ hasTexts: true });
   }
 
   /** Like {@link view}, for the last step of an entry: shows that entry as applied. */
@@ -249,15 +249,15 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     return this.view();
   }
 
-  #createView(convert: (head: ReplicaSnapshotHeader) => ReplicaSnapshotHeader): ReplicaView {
+  #createView({ hasTexts }: { readonly hasTexts: boolean }): ReplicaView {
     // A snapshot covers whole entries.
     if (this.#applied < this.visibleIndex) this.#started?.work.resume(never);
     const saved = new Map<string, SectionData>();
     for (const section of this.features.sections) {
       const data = section.save();
-      if (data) saved.set(section.name, data);
+      if (data) saved.set(section.name, hasTexts ? data : { ...data, texts: [] });
     }
-    const header = convert({
+    const header: ReplicaSnapshotHeader = {
       index: this.#applied,
       time: this.#time,
       sessions: [...this.sessions.all()],
@@ -267,14 +267,14 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       activated: this.machines.activations.all,
       isHeld: this.machines.activations.isHeld,
       sections: new Map(Array.from(saved, ([name, { head }]) => [name, head])),
-    });
+    };
     const head = encodeHead(header);
     const compared = withoutErrorTexts(header);
     const comparedHead = compared === header ? head : encodeHead(compared);
     const externalHashes = this.options.getExternalHashes?.() ?? [];
     return new ReplicaView({
       index: this.#applied,
-      head,
+      head: hasTexts ? head : comparedHead,
       comparedHead,
       saved,
       externalHashes,
@@ -386,7 +386,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    * `ReplicaView.hashes`. Neither includes the texts of errors.
    */
   stateHash(): string {
-    return hash128(concatBytes([...this.#createView(withoutErrorTexts).chunksNow()]));
+    return hash128(concatBytes([...this.#createView({ hasTexts: false }).chunksNow()]));
   }
 
   /** Runs a query on the current state. Never throws: errors are part of the outcome. */
@@ -427,22 +427,27 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   *#run(entry: LogEntry, proposal: Proposal): Steps<Applied> {
     this.effects.reset();
     this.commands.begin(entry, this.#time);
-    yield* this.#runDue(proposal);
+    const { kind } = proposal;
+    const limit = kind === 'advance-time' || kind === 'deliver' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
+    yield* this.#runDue(limit, kind === 'advance-time');
     const applied = yield* proposal.kind === 'command'
       ? this.#runBatch(proposal, entry)
       : this.#applyProposal(proposal, entry);
+    // Nothing may follow `viewAtEndOfEntry`.
+    if (this.#applied < entry.index && !this.features.ownership.isImporting) {
+      for (const feature of this.features.all)
+        if (feature.runLast && feature.nextDueMs! <= this.#time) yield* feature.runLast(limit);
+    }
     this.#applied = entry.index;
     return this.effects.attachTo(applied);
   }
 
   /** Does the work that is due before the entry's proposal. */
-  *#runDue({ kind }: Proposal): Steps {
-    const limit = kind === 'advance-time' || kind === 'deliver' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
+  *#runDue(limit: number, isIdle: boolean): Steps {
     if (!this.features.ownership.isImporting) {
       yield* this.commands.fireTimers(limit);
       for (const feature of this.features.all) {
-        if ((feature.nextDueMs ?? Infinity) <= this.#time)
-          yield* feature.runDue?.(limit, kind === 'advance-time') ?? [];
+        if ((feature.nextDueMs ?? Infinity) <= this.#time) yield* feature.runDue?.(limit, isIdle) ?? [];
       }
     }
     yield* this.#releaseSessions(limit);

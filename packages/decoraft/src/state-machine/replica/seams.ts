@@ -1,10 +1,11 @@
 /**
  * The seams between the core of a replica and its features. A feature imports the core; the core only calls
- * these interfaces, `Instances`, `EventSink` and `Section`. They are internal, not an API for plug-ins.
+ * these interfaces, `Instances`, `Delivery`, `EventSink` and `Section`. They are internal, not an API for plug-ins.
  */
 import type { CheckAccess, Principal } from '../../base/index.js';
 import type { Call, MachineId, Operation, Outcome, Proposal, SessionId } from '../../protocol/index.js';
 import type { CommandExecution, CommandRun } from './calls/running-command.js';
+import type { Backlog, Delivery, Message } from './delivery.js';
 import type { EventSink } from './events/event-sink.js';
 import type { Instances } from './machines/instances.js';
 import type { ActivatedOperations, VersionedMachine } from './machines/machine-versions.js';
@@ -12,7 +13,6 @@ import type { RegisteredMachine } from './machines/registration.js';
 import type { Steps } from './pausable.js';
 import type { Session } from './sessions.js';
 import type { Section } from './snapshot/sections.js';
-import type { Timer } from './timers.js';
 
 /**
  * Behaviour of a replica in addition to sessions, timers, subscriptions and commands. Hooks are synchronous.
@@ -25,9 +25,10 @@ export interface Feature {
   readonly events?: EventSink;
   readonly section?: Section;
   readonly ownership?: Ownership;
+  readonly delivery?: Delivery;
   readonly commandVerifier?: CommandVerifier | undefined;
   readonly queryVerifier?: QueryVerifier | undefined;
-  /** The log time at which {@link runDue} has work. Read for every entry. */
+  /** The log time at which {@link runDue} or {@link runLast} has work. Read for every entry. */
   readonly nextDueMs?: number;
   /**
    * Runs after the due timers of an entry, before its proposal.
@@ -36,6 +37,8 @@ export interface Feature {
    * @param isIdle Whether the entry only advances the time, so that slow steps delay no command.
    */
   runDue?(limit: number, isIdle: boolean): Steps | void;
+  /** Like {@link runDue}, after the proposal. */
+  runLast?(limit: number): Steps;
   /** Called at registration. Returns `undefined` unless the feature holds the state of this machine. */
   host?(machine: VersionedMachine): Instances | undefined;
   sessionOpened?(session: Session): void;
@@ -103,10 +106,13 @@ export interface Ownership {
   noteChange(machine: MachineId, key: string): void;
   /** Returns the operations of a machine that only another group runs. */
   findRemote(machine: MachineId): ActivatedOperations | undefined;
-  /** @throws DecoraftError `Overloaded` if too many messages wait for the group of this receiver. */
-  assertCanSend(key: string | undefined): void;
-  /** Passes a due message on if its receiver is in another group. Returns false if it must run here. */
-  forward(timer: Timer): boolean;
+  /** Returns the neighbour on the path to an instance, or to the single machines; `undefined` if that is here. */
+  findRoute(key: string | undefined): string | undefined;
+  /** Returns the messages that a neighbour has not confirmed; by default, those of all neighbours. */
+  getOutgoing(neighbour?: string): Backlog;
+  forward(neighbour: string, message: Message): void;
+  /** Whether the machines that this version may send messages to are active in the other groups. */
+  mayActivate(machine: MachineId, version: number): boolean;
 }
 
 const OWNS_EVERYTHING: Ownership = {
@@ -119,8 +125,10 @@ const OWNS_EVERYTHING: Ownership = {
   assertReady() {},
   noteChange() {},
   findRemote: () => undefined,
-  assertCanSend() {},
-  forward: () => false,
+  findRoute: () => undefined,
+  getOutgoing: () => ({ count: 0, bytes: 0 }),
+  forward() {},
+  mayActivate: () => true,
 };
 
 /** Looks for mistakes in commands, on this node only. */
@@ -143,17 +151,20 @@ export class Features {
   readonly sinks: EventSink[] = [];
   readonly sections: Section[] = [];
   ownership = OWNS_EVERYTHING;
+  /** Every replica needs a feature that has one. */
+  delivery!: Delivery;
   commandVerifier: CommandVerifier | undefined;
   queryVerifier: QueryVerifier | undefined;
 
   add(feature: Feature): void {
-    const { calls, commandVerifier, entries, events, ownership, queryVerifier, section } = feature;
+    const { calls, commandVerifier, delivery, entries, events, ownership, queryVerifier, section } = feature;
     this.all.push(feature);
     Object.assign(this.entries, entries);
     if (calls) this.calls.set(calls.machine, calls);
     if (events) this.sinks.push(events);
     if (section) this.sections.push(section);
     if (ownership) this.ownership = ownership;
+    if (delivery) this.delivery = delivery;
     this.commandVerifier ??= commandVerifier;
     this.queryVerifier ??= queryVerifier;
   }

@@ -1,13 +1,17 @@
 import { DecoraftError, getErrorMessageWithoutCode, type Principal } from '../../base/index.js';
 import {
+  type Call,
   checkArguments,
   checkEntityKey,
   type MachineId,
+  type Operation,
   type OperationId,
   type TimerId,
 } from '../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.js';
+import type { Address, CommandCause, NewMessage } from './delivery.js';
 import type { CallTable, RegisteredMachine } from './machines/registration.js';
+import type { Features } from './seams.js';
 import type { Timer, Timers, TimerStore } from './timers.js';
 
 /** A machine that receives a message, in this group or in another. */
@@ -23,13 +27,15 @@ export interface SchedulingGroup {
   readonly findActivated: (machine: MachineId) => CallTable | undefined;
   /** @throws DecoraftError `NotFound` unless the group runs a machine of this name. */
   readonly getReceiver: (name: string) => Receiver;
-  /** See `Ownership.assertCanSend`. */
-  readonly assertCanSend: (key: string | undefined) => void;
+  readonly features: Pick<Features, 'delivery'>;
+  readonly getCause: () => CommandCause;
+  /** See `CommandRunner.#demand`. */
+  readonly demand: <Result>(check: () => Result) => Result;
 }
 
 /**
- * Schedules and cancels timers for the commands of one machine or entity, and validates their arguments at
- * run time. A message is a timer of another machine. Requests take effect at {@link commit}.
+ * Collects the timers and messages of one machine or entity, and validates their arguments at run time. Requests
+ * take effect at {@link commit}.
  */
 export class MachineTimerScheduler implements TimerScheduler {
   readonly #machine: RegisteredMachine;
@@ -37,7 +43,8 @@ export class MachineTimerScheduler implements TimerScheduler {
   readonly #own: TimerStore;
   /** The requests of the running command, in order: a timer to add or an ID to cancel. */
   #requests: (Omit<Timer, 'id'> | TimerId)[] = [];
-  #messages: Omit<Timer, 'id'>[] = [];
+  #messages: NewMessage[] = [];
+  #messageBytes = 0;
   #addedCount = 0;
   #cancelled: Set<TimerId> | undefined;
 
@@ -57,24 +64,26 @@ export class MachineTimerScheduler implements TimerScheduler {
         `schedule: delayMs must be a finite number of at least 0, got ${String(delayMs)}`,
       );
     }
-    const { getReceiver, timers } = this.#group;
-    const receiver = to ? getReceiver(to.machine) : this.#machine;
-    const timer = {
-      ...this.#createCall(receiver, (to ?? this.#machine).key, request),
-      dueMs: nowMs + delayMs,
-    };
-    if (to) this.#group.assertCanSend(to.key);
-    const store = to ? timers : this.#own;
-    const ownCount = store === this.#own ? this.#addedCount - (this.#cancelled?.size ?? 0) : 0;
-    store.assertBelowLimit(ownCount + (store === timers ? this.#messages.length : 0), isReserved);
-    (to ? this.#messages : this.#requests).push(timer);
-    return (to ? 0 : this.#own.getNextId(receiver.id) + this.#addedCount++) as TimerId;
+    if (to) {
+      this.#send(to, request);
+      return 0 as TimerId;
+    }
+    const { getCause, demand } = this.#group;
+    const { id, key } = this.#machine;
+    const call = this.#createCall(this.#machine, key, request);
+    const uncommitted = this.#addedCount - (this.#cancelled?.size ?? 0);
+    demand(() => this.#own.assertBelowLimit(uncommitted, getCause(), isReserved ? id : undefined));
+    this.#requests.push({ ...call, dueMs: nowMs + delayMs });
+    return (this.#own.getNextId(id) + this.#addedCount++) as TimerId;
   }
 
   cancel(id: TimerId): boolean {
     const nextId = this.#own.getNextId(this.#machine.id);
-    const isAdded = Number.isInteger(id) && id >= nextId && id < nextId + this.#addedCount;
-    if (this.#cancelled?.has(id) || !(isAdded || this.#own.isPending(this.#machine.id, id))) return false;
+    const isPending =
+      (Number.isInteger(id) && id >= nextId && id < nextId + this.#addedCount) ||
+      this.#own.isPending(this.#machine.id, id) ||
+      this.#group.features.delivery.hasTimer(this.#address, id);
+    if (!isPending || this.#cancelled?.has(id)) return false;
     (this.#cancelled ??= new Set()).add(id);
     this.#requests.push(id);
     return true;
@@ -89,13 +98,12 @@ export class MachineTimerScheduler implements TimerScheduler {
   }
 
   commit(principal: Principal | undefined): void {
+    const { delivery } = this.#group.features;
     for (const request of this.#requests) {
       if (typeof request === 'object') this.#own.add(principal ? { ...request, principal } : request);
-      else this.#own.cancel(this.#machine.id, request);
+      else if (!this.#own.cancel(this.#machine.id, request)) delivery.cancelTimers(this.#address, request);
     }
-    // Last, because a message to the machine itself takes one of its IDs.
-    for (const message of this.#messages)
-      this.#group.timers.add(principal ? { ...message, principal } : message);
+    if (this.#messages.length > 0) delivery.send(this.#messages, this.#address, principal);
     this.discard();
   }
 
@@ -103,29 +111,44 @@ export class MachineTimerScheduler implements TimerScheduler {
     if (this.#requests.length + this.#messages.length === 0) return;
     this.#requests = [];
     this.#messages = [];
+    this.#messageBytes = 0;
     this.#addedCount = 0;
     this.#cancelled = undefined;
   }
 
-  #createCall(
-    receiver: Receiver,
-    key: string | undefined,
-    { args, method, to }: RequestedTimer,
-  ): Omit<Timer, 'dueMs' | 'id'> {
-    const { id: machine, name, operations } = receiver;
+  get #address(): Address {
+    return { machine: this.#machine.id, key: this.#machine.key };
+  }
+
+  #send({ key, machine }: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
+    const { features, getCause, getReceiver, demand } = this.#group;
+    const receiver = demand(() => getReceiver(machine));
+    const message = { ...this.#createCall(receiver, key, request), key };
+    const uncommitted = { count: this.#messages.length + 1, bytes: this.#messageBytes + message.args.length };
+    demand(() => features.delivery.assertRoom(message, uncommitted, getCause()));
+    this.#messages.push(message);
+    this.#messageBytes = uncommitted.bytes;
+  }
+
+  #createCall(receiver: Receiver, key: string | undefined, { args, method, to }: RequestedTimer): Call {
+    const { id: machine, name } = receiver;
     const verb = to ? 'send' : 'schedule';
     const refuse = (problem: string): never => {
       throw new DecoraftError('InvalidArgument', `${verb}: ${problem}`);
     };
     if (receiver.entityOptions) checkEntityKey(name, key);
     else if (key !== undefined) refuse(`${name} is a single machine; omit the key ${key}`);
-    const { id } =
-      [...operations.values()].find((each) => each.kind === 'cmd' && each.name === method) ??
-      refuse(`machine ${name} has no @cmd ${method}`);
+    const refuseForNow = (problem: string): never => this.#group.demand(() => refuse(problem));
     const table = this.#group.findActivated(machine) ?? receiver;
+    // The receiver may get the command with a version that is not active yet.
+    const { id } =
+      findOperation(receiver, 'cmd', method) ??
+      (to && !findOperation(table, 'qry', method) ? refuseForNow : refuse)(
+        `machine ${name} has no @cmd ${method}`,
+      );
     const operation =
       table.operations.get(id) ??
-      refuse(
+      refuseForNow(
         `the group has not agreed on ${name}.${method}; raise the version of ${this.#machine.name}, because an existing command now calls it`,
       );
     const where = `${name}.${operation.name}`;
@@ -138,4 +161,12 @@ export class MachineTimerScheduler implements TimerScheduler {
       throw new DecoraftError('InvalidArgument', message, { cause });
     }
   }
+}
+
+function findOperation(
+  { operations }: CallTable,
+  kind: Operation['kind'],
+  name: string,
+): Operation | undefined {
+  return [...operations.values()].find((each) => each.kind === kind && each.name === name);
 }

@@ -1,5 +1,11 @@
 import { assertInvariant, DecoraftError, Heap, type Principal } from '../../base/index.js';
-import type { MachineId, OperationId, TimerId } from '../../protocol/index.js';
+import {
+  DEFAULT_GROUP_LIMITS,
+  type MachineId,
+  type OperationId,
+  type TimerId,
+} from '../../protocol/index.js';
+import { type CommandCause, getAllowance } from './delivery.js';
 import type { AgreedLimits } from './sessions.js';
 
 /** A queue is rebuilt when more cancelled timers than this, and more than are waiting, are left in it. */
@@ -46,10 +52,13 @@ interface DueTogether {
  */
 export class Timers {
   readonly #limits: AgreedLimits;
+  readonly #mayFire: (machine: MachineId) => boolean;
   readonly #byMachine = new Map<MachineId, Schedule>();
   #count = 0;
 
-  constructor(limits: AgreedLimits) {
+  /** @param mayFire See `Delivery.takesTimers`. */
+  constructor(limits: AgreedLimits, mayFire: (machine: MachineId) => boolean = () => true) {
+    this.#mayFire = mayFire;
     this.#limits = limits;
   }
 
@@ -61,7 +70,8 @@ export class Timers {
   /** The log time at which the next timer fires; Infinity if there is none. */
   get nextDueMs(): number {
     let nextMs = Infinity;
-    for (const { nextDueMs } of this.#byMachine.values()) if (nextDueMs < nextMs) nextMs = nextDueMs;
+    for (const [machine, { nextDueMs }] of this.#byMachine)
+      if (nextDueMs < nextMs && this.#mayFire(machine)) nextMs = nextDueMs;
     return nextMs;
   }
 
@@ -75,26 +85,25 @@ export class Timers {
 
   /**
    * @param uncommitted The timers that the running command has scheduled, less those that it has cancelled.
+   * @param reservedFor The machine, if the timer may use the reserve.
    * @throws DecoraftError `Overloaded` if the group's limit of timers is reached.
    */
-  assertBelowLimit(uncommitted: number, isReserved: boolean): void {
+  assertBelowLimit(uncommitted: number, cause: CommandCause, reservedFor?: MachineId): void {
     const { timers: limit } = this.#limits.current;
-    if (this.#count + uncommitted >= limit + (isReserved ? RESERVED_TIMERS : 0)) {
-      throw new DecoraftError(
-        'Overloaded',
-        `the group has reached its limit of ${limit} pending timers; cancel some, or raise the limit \`timers\``,
-      );
+    const excess = this.#count + uncommitted - getAllowance(cause, limit, DEFAULT_GROUP_LIMITS.timers);
+    if (excess < 0) return;
+    if (reservedFor !== undefined) {
+      // The timers of messages may have used up the reserve.
+      const isOnlyTimer = (this.#byMachine.get(reservedFor)?.waiting.size ?? 0) + uncommitted <= 0;
+      if (isOnlyTimer || excess < RESERVED_TIMERS) return;
     }
+    throw new DecoraftError(
+      'Overloaded',
+      `the group has reached its limit of ${limit} pending timers; cancel some, or raise the limit \`timers\``,
+    );
   }
 
-  /** @throws DecoraftError See {@link assertBelowLimit}. */
   add(timer: Omit<Timer, 'id'>): TimerId {
-    this.assertBelowLimit(0, true);
-    return this.insert(timer);
-  }
-
-  /** Like {@link add}, whatever the limit: for a message that another group has accepted. */
-  insert(timer: Omit<Timer, 'id'>): TimerId {
     const schedule = this.#getSchedule(timer.machine);
     const id = schedule.nextId;
     schedule.nextId = (id + 1) as TimerId;
@@ -118,7 +127,8 @@ export class Timers {
    */
   *takeDue(timeMs: number, limit: number): Generator<Timer, void> {
     const due: Timer[] = [];
-    for (const schedule of this.#byMachine.values()) due.push(...schedule.dequeue(timeMs, limit));
+    for (const [machine, schedule] of this.#byMachine)
+      if (this.#mayFire(machine)) due.push(...schedule.dequeue(timeMs, limit));
     for (const timer of due.toSorted(compareTurns)) if (this.cancel(timer.machine, timer.id)) yield timer;
   }
 

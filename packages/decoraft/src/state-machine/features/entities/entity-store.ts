@@ -103,7 +103,11 @@ export class EntityStore {
 
   /** No timer and no step of a migration is due before this log time. */
   get nextDueMs(): number {
-    return Math.min(this.#rows.nextDueMs, this.#migration?.dueMs ?? Infinity);
+    return Math.min(this.#rows.nextDueMs, this.migrationDueMs);
+  }
+
+  get migrationDueMs(): number {
+    return this.#migration?.dueMs ?? Infinity;
   }
 
   /**

@@ -1,6 +1,7 @@
 import { assertInvariant, DecoraftError } from '../../../base/index.js';
 import type { MachineId, TimerId } from '../../../protocol/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
+import { type CommandCause, getAllowance } from '../../replica/delivery.js';
 import type { MachineVersion, RunnableVersion } from '../../replica/machines/machine-versions.js';
 import type { Timer, TimerStore } from '../../replica/timers.js';
 import {
@@ -104,8 +105,8 @@ export class Entity implements TimerStore {
     return chain;
   }
 
-  assertBelowLimit(uncommitted: number): void {
-    if (this.header.timers.length + uncommitted < MAX_TIMERS) return;
+  assertBelowLimit(uncommitted: number, cause: CommandCause): void {
+    if (this.header.timers.length + uncommitted < getAllowance(cause, MAX_TIMERS)) return;
     const message = `entity ${this.key} has reached its limit of ${MAX_TIMERS} pending timers; keep due times in a field, and one timer for the earliest`;
     throw new DecoraftError('Overloaded', message);
   }

@@ -53,15 +53,19 @@ export class EntityStores implements Feature {
 
   get nextDueMs(): number {
     let dueMs = Infinity;
-    for (const { nextDueMs } of this.stores.values()) dueMs = Math.min(dueMs, nextDueMs);
+    for (const [machine, store] of this.stores) {
+      const takesTimers = this.#core.features.delivery.takesTimers(machine);
+      dueMs = Math.min(dueMs, takesTimers ? store.nextDueMs : store.migrationDueMs);
+    }
     return dueMs;
   }
 
   *runDue(limit: number, isIdle: boolean): Steps {
-    const { commands, time } = this.#core;
-    for (const store of this.stores.values()) {
+    const { features, time } = this.#core;
+    for (const [machine, store] of this.stores) {
+      if (!features.delivery.takesTimers(machine)) continue;
       for (const timer of store.takeDue(time, limit)) {
-        commands.fire(timer, `/${timer.key}`);
+        features.delivery.fire(timer, timer.key);
         yield;
       }
     }

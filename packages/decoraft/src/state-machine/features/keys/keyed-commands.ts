@@ -51,7 +51,7 @@ export class KeyedCommands implements Feature {
   /** Runs a command with an idempotency key, or returns the outcome that its first run had. */
   #runOnce(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
     const { codec, commands, dispatcher } = this.#core;
-    const position = commands.nextPosition(session, principal, undefined);
+    const position = commands.nextPosition(session, principal);
     try {
       dispatcher.resolve('cmd', call);
       const keyed = readKeyedCall(call, codec);
@@ -68,10 +68,7 @@ export class KeyedCommands implements Feature {
   }
 
   /** Runs `change` as a transaction, which open snapshots do not see. */
-  change(
-    change: (keys: IdempotencyKeys) => void,
-    position = this.#core.commands.nextPosition(undefined, undefined, undefined),
-  ): void {
+  change(change: (keys: IdempotencyKeys) => void, position = this.#core.commands.nextPosition()): void {
     const call = { machine: KEYS_MACHINE, operation: ONCE.id as OperationId, args: NO_BYTES };
     const { machine, name } = this.#core.dispatcher.resolve('cmd', call);
     const run = ({ instance }: RegisteredMachine): Uint8Array => {

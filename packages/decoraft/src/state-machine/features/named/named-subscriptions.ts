@@ -23,7 +23,12 @@ import {
 } from '../../../protocol/index.js';
 import type { DeliveryNotice } from '../../replica/entry-result.js';
 import { eventPrefix, getEventPrefix, parseEventPrefix } from '../../replica/events/event-keys.js';
-import type { EventSink, NewEvent, SinkTopics } from '../../replica/events/event-sink.js';
+import {
+  ACCEPTED_FRACTION,
+  type EventSink,
+  type NewEvent,
+  type SinkTopics,
+} from '../../replica/events/event-sink.js';
 import type { PublishedEvent } from '../../replica/events/topic.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
@@ -32,12 +37,6 @@ import type { Feature, SystemCalls } from '../../replica/seams.js';
 import { NamedCalls, SubscriptionsMachine } from './named-calls.js';
 import { createNamedSection } from './named-section.js';
 import { getTopicKey, NamedTopic, type PendingLimits } from './named-topic.js';
-
-/**
- * A subscription that refuses commands ends at this multiple of its limit. Timers and `sessionEnded()` are
- * never refused, because no caller would repeat them, so only they take it that far.
- */
-const MAX_USED_FRACTION = 2;
 
 /** How many subscriptions may each use the limits in full. More share this total equally. */
 const FULL_SHARES = 4;
@@ -138,12 +137,17 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
     throw new DecoraftError('Unavailable', `subscription ${name}: ${machine} was just upgraded; retry`);
   }
 
-  assertRoom(machine: RegisteredMachine, method: string, events?: readonly NewEvent[]): void {
+  assertRoom(
+    machine: RegisteredMachine,
+    method: string,
+    events: readonly NewEvent[] | undefined,
+    isAccepted: boolean,
+  ): void {
     const { share } = this;
     for (const topic of this.all) {
       if (topic.machine !== machine.id || topic.whenFull !== 'refuse' || topic.hasOverflowed) continue;
       const own = events?.filter(({ key }) => this.ofEvent(key).includes(topic));
-      if (own?.length === 0) continue;
+      if (own?.length === 0 || (isAccepted && topic.getUsedFraction(share) < ACCEPTED_FRACTION)) continue;
       const bytes = own?.reduce((sum, { key, value }) => sum + key.length + value.length, 0) ?? 1;
       if (topic.getUsedFraction(share, own?.length ?? 1, bytes) <= 1) continue;
       throw createFullError(topic, 'is full', `${machine.name}.${method}: `);
@@ -187,7 +191,7 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
     const stored = codec.encode([timeMs, version, operation, parameters, value] satisfies StoredEvent);
     return topics.flatMap((topic): readonly DeliveryNotice[] => {
       topic.publish(position, stored);
-      const isFull = topic.getUsedFraction(this.share) > (topic.whenFull === 'end' ? 1 : MAX_USED_FRACTION);
+      const isFull = topic.whenFull === 'end' && topic.getUsedFraction(this.share) > 1;
       return isFull ? this.#overflow(topic) : [{ kind: 'events', key: topic.key }];
     });
   }

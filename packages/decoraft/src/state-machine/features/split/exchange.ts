@@ -42,14 +42,14 @@ export class SplitExchange {
 
   /** @returns The encoded result: a {@link Receipt} for a delivery. */
   apply(proposal: SplitProposal, timeMs: number): Uint8Array {
-    if (proposal.kind === 'deliver') return this.#replica.codec.encode(this.#receive(proposal, timeMs));
+    if (proposal.kind === 'deliver') return this.#replica.codec.encode(this.#receive(proposal));
     if (proposal.kind === 'split') this.splitter.start(proposal.group, proposal.from);
     else this.#confirm(proposal, timeMs);
     return NO_BYTES;
   }
 
   /** Every delivery starts with the first unconfirmed part, so it repeats parts, but never skips one. */
-  #receive({ group, lane, parts }: DeliverProposal, timeMs: number): Receipt {
+  #receive({ group, lane, parts }: DeliverProposal): Receipt {
     const { codec } = this.#replica;
     if (group !== this.#split.state.parent && !this.#split.children.some((child) => child.group === group))
       throw new DecoraftError('InvalidArgument', `${group} is neither the parent nor a child of this group`);
@@ -60,7 +60,7 @@ export class SplitExchange {
       if (part.number <= link.received) continue;
       const joined = join(link, part);
       if (part.isLast && joined.length > 0)
-        waitsFor = this.#take(codec.decode(concatBytes(joined.map(({ bytes }) => bytes))) as Item, timeMs);
+        waitsFor = this.#take(codec.decode(concatBytes(joined.map(({ bytes }) => bytes))) as Item);
       if (waitsFor !== undefined) break;
       link.incomplete = part.isLast ? [] : joined;
       link.received = part.number;
@@ -69,10 +69,10 @@ export class SplitExchange {
   }
 
   /** @returns The condition that the item waits for, if it was not taken. */
-  #take(item: Item, timeMs: number): string | undefined {
+  #take(item: Item): string | undefined {
     switch (item.kind) {
       case 'message':
-        return this.messages.receive(item, timeMs);
+        return this.messages.receive(item);
       case 'settings':
       case 'session-opened':
       case 'session-ended':

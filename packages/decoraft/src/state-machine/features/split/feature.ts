@@ -1,9 +1,9 @@
 import type { MachineId, SessionId, SplitProposal } from '../../../protocol/index.js';
+import type { Message } from '../../replica/delivery.js';
 import type { EventSink } from '../../replica/events/event-sink.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { EntryHandlers, Feature, Ownership } from '../../replica/seams.js';
 import type { Session } from '../../replica/sessions.js';
-import type { Timer } from '../../replica/timers.js';
 import { SplitExchange } from './exchange.js';
 import { SplitGroup } from './split-group.js';
 import { createSplitSection } from './split-section.js';
@@ -50,8 +50,13 @@ export class Split extends SplitGroup implements Feature, Ownership {
     return this.#exchange.root.singles.get(machine);
   }
 
-  forward(timer: Timer): boolean {
-    return this.#exchange.messages.forward(timer);
+  forward(neighbour: string, message: Message): void {
+    this.#exchange.messages.forward(neighbour, message);
+  }
+
+  mayActivate(machine: MachineId, version: number): boolean {
+    const { versions } = this.#exchange.root;
+    return !versions || this.isImporting || version <= (versions.get(machine) ?? 0);
   }
 
   sessionOpened(session: Session): void {

@@ -1,7 +1,6 @@
 /** The items that neighbours exchange. They are encoded as MessagePack, and part of the log's format. */
 import type { Principal } from '../../../base/index.js';
 import type {
-  Call,
   GroupLimits,
   MachineDefinition,
   MachineId,
@@ -43,18 +42,19 @@ export interface Settings {
   readonly areUpgradesHeld: boolean;
   /** The machines that are not entities. They stay in the root, and receive messages there. */
   readonly singles: readonly MachineDefinition[];
+  /** The versions of all machines. No descendant activates a higher one, which may need newer {@link singles}. */
+  readonly versions: readonly (readonly [machine: MachineId, version: number])[];
   /** The prefixes of the events that named subscriptions take, and whether one of them refuses when full. */
   readonly events: readonly (readonly [prefix: string, refuses: boolean])[];
 }
 
 /** See `StateMachine.send`. Passes from neighbour to neighbour until it reaches the group of its receiver. */
-export interface MessageItem extends Call {
+export interface MessageItem {
   readonly kind: 'message';
-  /** `null` for a single machine. */
-  readonly slot: number | null;
+  /** See `writeMessage`. */
+  readonly bytes: Uint8Array;
   /** The version of the machine in which the call is valid; -1 if it is not. */
   readonly version: number;
-  readonly principal: Principal | null;
 }
 
 /** From a descendant to the named subscriptions of the root. */

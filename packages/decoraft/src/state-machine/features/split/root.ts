@@ -8,16 +8,13 @@ import {
 } from '../../../protocol/index.js';
 import type { DeliveryNotice } from '../../replica/entry-result.js';
 import { getEventPrefix, parseEventPrefix } from '../../replica/events/event-keys.js';
-import type { EventSink, NewEvent } from '../../replica/events/event-sink.js';
+import { ACCEPTED_FRACTION, type EventSink, type NewEvent } from '../../replica/events/event-sink.js';
 import { type ActivatedOperations, toActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Session } from '../../replica/sessions.js';
 import type { EventItem, RootItem, Settings, SharedSession } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import type { SplittableReplica } from './splittable-replica.js';
-
-/** Like a named subscription, the queue of events loses them at this multiple of its limits. */
-const MAX_USED_FRACTION = 2;
 
 const toShared = ({ id, principal, timeoutMs }: Session): SharedSession => [id, timeoutMs, principal ?? null];
 
@@ -32,8 +29,10 @@ export class RootState implements EventSink {
   readonly #split: SplitGroup;
   /** In a descendant: see {@link Settings.events}. */
   #events: ReadonlyMap<string, boolean> = new Map();
-  /** In a descendant: see {@link Settings.singles}. Messages to them are timers until they are forwarded. */
+  /** In a descendant: see {@link Settings.singles}. */
   singles: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
+  /** In a descendant: see {@link Settings.versions}. */
+  versions: ReadonlyMap<MachineId, number> | undefined;
 
   constructor(replica: SplittableReplica, split: SplitGroup) {
     this.#replica = replica;
@@ -49,6 +48,7 @@ export class RootState implements EventSink {
     const settings =
       this.#split.isChild && this.#split.state.settings.length > 0 ? this.#readSettings() : undefined;
     this.#events = new Map(settings?.events);
+    this.versions = settings && new Map(settings.versions);
     this.singles = new Map(settings?.singles.map((one) => [one.machine, toActivatedOperations(one)]));
   }
 
@@ -63,6 +63,7 @@ export class RootState implements EventSink {
       singles: activations.all
         .filter(({ machine }) => !entities.stores.has(machine) && !isSystemMachine(machine))
         .map(({ machine, name, table, version }) => ({ machine, name, version, table })),
+      versions: activations.all.map(({ machine, version }) => [machine, version]),
       events: named?.listEvents() ?? [],
     } satisfies Settings);
     if (!areEqualBytes(settings, this.#split.state.settings))
@@ -131,8 +132,13 @@ export class RootState implements EventSink {
     return this.#events.has(prefix);
   }
 
-  assertRoom({ id, name }: RegisteredMachine, method: string, events?: readonly NewEvent[]): void {
-    if (this.#usedFraction < 1) return;
+  assertRoom(
+    { id, name }: RegisteredMachine,
+    method: string,
+    events: readonly NewEvent[] | undefined,
+    isAccepted: boolean,
+  ): void {
+    if (this.#usedFraction < (isAccepted ? ACCEPTED_FRACTION : 1)) return;
     const prefixes = events?.map(({ key }) => getEventPrefix(key)) ?? [...this.#events.keys()];
     if (!prefixes.some((one) => this.#events.get(one) && parseEventPrefix(one).machine === id)) return;
     const message = `${name}.${method}: the events for named subscriptions are not taken by the group ${this.#split.state.parent}; start their consumers, or check that group`;
@@ -149,7 +155,8 @@ export class RootState implements EventSink {
     const { parent } = this.#split.state;
     const prefix = getEventPrefix(key);
     if (!this.takes(prefix)) return;
-    if (this.#usedFraction < MAX_USED_FRACTION) {
+    // Only subscriptions that never refuse a command lose events.
+    if (this.#events.get(prefix) || this.#usedFraction < ACCEPTED_FRACTION) {
       const { version } = machines.activations.of(parseEventPrefix(key).machine)!.activated;
       return this.#split.send(parent, { kind: 'event', key, value, timeMs, version }, 'events');
     }

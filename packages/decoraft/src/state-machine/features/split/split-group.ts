@@ -12,6 +12,7 @@ import {
   type SessionId,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
+import type { Backlog } from '../../replica/delivery.js';
 import type { Ownership } from '../../replica/seams.js';
 import type { AgreedLimits } from '../../replica/sessions.js';
 import type { Item, RootItem } from './items.js';
@@ -21,7 +22,7 @@ import { createSplitState, type Link, type SplitState } from './split-state.js';
 const MAX_CHANGED = 100_000;
 
 /** Says which keys a group holds, and queues items for its neighbours. See `split.ts` for the overview. */
-export class SplitGroup implements Omit<Ownership, 'findRemote' | 'forward'> {
+export class SplitGroup implements Omit<Ownership, 'findRemote' | 'forward' | 'mayActivate'> {
   /** Only `apply` and a restore may change it. */
   state: SplitState = createSplitState();
   readonly #codec: ValueCodec;
@@ -86,26 +87,28 @@ export class SplitGroup implements Omit<Ownership, 'findRemote' | 'forward'> {
     return new DecoraftError('InvalidArgument', message);
   }
 
-  /**
-   * Returns the neighbour on the path to a slot; `undefined` if the slot is here.
-   *
-   * @param slot `null` for the root.
-   */
-  findNextHop(slot: number | null): string | undefined {
-    if (slot !== null && hasSlot(this.state, slot)) return undefined;
-    return (slot !== null && this.#findChild(slot)?.group) || this.state.parent || undefined;
+  findRoute(key: string | undefined): string | undefined {
+    const parent = this.state.parent || undefined;
+    if (key === undefined || !this.hasNeighbours) return parent;
+    const slot = getSlot(key);
+    return hasSlot(this.state, slot) ? undefined : (this.#findChild(slot)?.group ?? parent);
   }
 
   /** Returns whether the queue to a neighbour has room for another item. */
   hasRoom(group: string, lane: Lane): boolean {
-    return (this.findLink(group, lane)?.outgoing.length ?? 0) < this.#limits.current.timers;
+    const { outgoing = [], outgoingBytes = 0 } = this.findLink(group, lane) ?? {};
+    const { messageBytes, messages } = this.#limits.current;
+    return outgoing.length < messages && (lane !== 'messages' || outgoingBytes < messageBytes);
   }
 
-  assertCanSend(key: string | undefined): void {
-    const next = this.hasNeighbours ? this.findNextHop(key === undefined ? null : getSlot(key)) : undefined;
-    if (next === undefined || this.hasRoom(next, 'messages')) return;
-    const message = `send: ${this.#limits.current.timers} messages wait for the group ${next}; check that group, or raise the limit \`timers\``;
-    throw new DecoraftError('Overloaded', message);
+  getOutgoing(neighbour?: string): Backlog {
+    const backlog = { count: 0, bytes: 0 };
+    for (const { group, lane, outgoing, outgoingBytes } of this.state.links) {
+      if (lane !== 'messages' || group !== (neighbour ?? group)) continue;
+      backlog.count += outgoing.length;
+      backlog.bytes += outgoingBytes;
+    }
+    return backlog;
   }
 
   noteChange(machine: MachineId, key: string): void {

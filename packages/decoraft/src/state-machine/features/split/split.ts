@@ -121,7 +121,7 @@ export class Splitter {
 
   /** The child's side. @returns The condition that the item waits for, if it was not taken. */
   receive(item: CopyItem): string | undefined {
-    const { keys, machines, sessions, subscriptions, timers } = this.#replica;
+    const { keys, machines, messages, sessions, subscriptions } = this.#replica;
     const { state } = this.#split;
     if (!state.isImporting) return 'a group that holds no entities, but this one has finished its split';
     if (item.kind === 'begin') {
@@ -129,7 +129,7 @@ export class Splitter {
       for (const store of this.#replica.entities.stores.values())
         if (store.status.count > 0) store.install(false);
       sessions.restore([]);
-      timers.restore([]);
+      messages.reset();
     } else if (item.kind === 'entity') {
       const store = machines.activations.of(item.machine) && this.#replica.entities.stores.get(item.machine);
       if (!store) return `a build with the entities of ID ${item.machine}`;

@@ -172,6 +172,16 @@ export class BoundOperation implements CommandMethod, CallTarget {
     return readCall(this, args, this.#readOptions);
   }
 
+  /** Whether {@link read} succeeds. */
+  accepts(args: Uint8Array): boolean {
+    try {
+      this.read(args);
+      return true;
+    } catch {
+      return false;
+    }
+  }
+
   /** A method may keep or change its arguments, so each run decodes its own. */
   run(self: RegisteredMachine, args: Uint8Array): Uint8Array {
     return this.call(self, this.read(args));

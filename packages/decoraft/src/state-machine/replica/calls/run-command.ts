@@ -4,6 +4,7 @@ import {
   type EventPosition,
   isSystemMachine,
   type MachineId,
+  type MessageError,
   type Operation,
   type OperationId,
   type Outcome,
@@ -12,6 +13,7 @@ import {
 import { bindEvent } from '../../api/event.js';
 import { setRunning, type ValueCodec } from '../../api/machine.js';
 import { ABORTED, type UndoLog } from '../../state/undo-log.js';
+import type { CommandCause, Message } from '../delivery.js';
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from '../entry-result.js';
 import { subscriptionKey } from '../events/event-keys.js';
 import type { NewEvent } from '../events/event-sink.js';
@@ -25,7 +27,7 @@ import type { Features } from '../seams.js';
 import type { Session } from '../sessions.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
 import { MachineTimerScheduler, type SchedulingGroup } from '../timer-scheduler.js';
-import type { Timer, Timers, TimerStore } from '../timers.js';
+import type { Timers, TimerStore } from '../timers.js';
 import type { LiveResults } from './live-queries.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
@@ -37,10 +39,17 @@ import {
 } from './running-command.js';
 import { type ChangeObservers, runTransaction } from './transaction.js';
 
-/** Receives each command of a client or timer after its run. Must not throw or touch the state. */
+/** Receives each command of a client, timer or message after its run. Must not throw or touch the state. */
 export type CommandListener = (call: Call, position: CommandPosition, outcome: Outcome) => void;
 
 type CommandBody = (bound: BoundOperation, args: Uint8Array, position: CommandPosition) => Uint8Array;
+
+/** The error of a message or timer. */
+export interface DeliveryFailure {
+  readonly error: MessageError;
+  /** Whether a passing condition was the cause. The command has had no effect then. */
+  readonly isPassing: boolean;
+}
 
 export interface CommandRunnerOptions {
   readonly codec: ValueCodec;
@@ -63,7 +72,7 @@ export interface CommandListeners {
 
 /**
  * Runs the commands of one entry: those of due timers first, then those in the entry or the `sessionEnded()`
- * methods. Each is a transaction: if it throws, fields, events and timers are as before.
+ * methods, then messages. Each is a transaction: if it throws, fields, events and timers are as before.
  */
 export class CommandRunner {
   readonly #options: CommandRunnerOptions;
@@ -77,6 +86,8 @@ export class CommandRunner {
   /** Number of commands that have run at this entry. */
   #count = 0;
   #running: RunningCommand | undefined;
+  /** The first passing condition that the current command has met: see {@link #demand}. */
+  #obstacle: DecoraftError | undefined;
 
   constructor(options: CommandRunnerOptions) {
     const { codec, features, machines, timers } = options;
@@ -86,7 +97,9 @@ export class CommandRunner {
       timers,
       findActivated: (machine) => machines.findTable(machine),
       getReceiver: (name) => machines.getReceiver(name),
-      assertCanSend: (key) => features.ownership.assertCanSend(key),
+      features,
+      getCause: () => this.#running!.run.position.cause,
+      demand: (check) => this.#demand(check),
     };
   }
 
@@ -129,50 +142,96 @@ export class CommandRunner {
     const { time } = this.#entry;
     if (timers.nextDueMs > time) return;
     for (const timer of timers.takeDue(time, limit)) {
-      if (!features.ownership.forward(timer)) this.fire(timer);
+      features.delivery.fire(timer);
       yield;
     }
   }
 
-  /** Runs the command of a client or timer. Its errors are part of the outcome. */
-  run(call: Call, session: SessionId | undefined, principal: Principal | undefined, seed?: number): Outcome {
+  /** Runs the command of a client. Its errors are part of the outcome. */
+  run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
     const system = this.#options.features.calls.get(call.machine);
-    return system
-      ? system.run(call, session, principal)
-      : this.runWith(this.#call, call, session, principal, seed);
+    return system ? system.run(call, session, principal) : this.runWith(this.#call, call, session, principal);
   }
 
   /** Like {@link run}, with `body` in place of the machine's method. */
-  runWith(body: CommandBody, call: Call, session?: SessionId, principal?: Principal, seed?: number): Outcome {
+  runWith(body: CommandBody, call: Call, session?: SessionId, principal?: Principal): Outcome {
     const { codec, dispatcher, listeners } = this.#options;
-    const position = this.nextPosition(session, principal, seed);
+    const position = this.nextPosition(session, principal);
     let outcome: Outcome;
     try {
       const bound = dispatcher.resolve('cmd', call);
       outcome = { kind: 'value', value: body(bound, call.args, position) };
     } catch (thrown) {
-      outcome = toErrorOutcome(codec, thrown);
+      // The caller must see that it can repeat the command.
+      const isPushedBack =
+        this.#obstacle?.code === 'Overloaded' && (thrown as Error).cause === this.#obstacle;
+      outcome = toErrorOutcome(codec, isPushedBack ? this.#obstacle : thrown);
     }
     listeners.onCommand?.(call, position, outcome);
     return outcome;
   }
 
-  readonly #call: CommandBody = (bound, args, position) => {
+  /**
+   * Runs a message, or the command of a due timer. Returns `undefined` if it has succeeded.
+   *
+   * @param name Unique within the entry; seeds the random numbers.
+   */
+  deliver(message: Message, name: string): DeliveryFailure | undefined {
+    const { codec, dispatcher, listeners } = this.#options;
+    const cause = message.timer === undefined ? 'message' : 'timer';
+    const position = this.nextPosition(undefined, message.principal, cause, this.#createSeed(name));
+    let bound: BoundOperation | undefined;
+    let hasStarted = false;
+    try {
+      bound = dispatcher.resolve('cmd', message);
+      const value = this.#call(bound, message.args, position, (...command) => {
+        hasStarted = true;
+        return this.execute(...command);
+      });
+      listeners.onCommand?.(message, position, { kind: 'value', value });
+      return undefined;
+    } catch (thrown) {
+      const error = toErrorOutcome(codec, this.#obstacle ?? thrown);
+      // A valid call only fails before its start if its instance cannot run yet.
+      const isPassing = hasStarted ? this.#obstacle !== undefined : bound?.accepts(message.args) === true;
+      if (!isPassing) listeners.onCommand?.(message, position, error);
+      return { error, isPassing };
+    }
+  }
+
+  readonly #call = (
+    bound: BoundOperation,
+    args: Uint8Array,
+    position: CommandPosition,
+    execute = this.execute,
+  ): Uint8Array => {
     const { instances, machine, name } = bound;
     if (!machine.isTransactional) this.#assertRoom(position, machine, name);
-    return instances.run(bound, args, position, this.execute).result;
+    return instances.run(bound, args, position, execute).result;
   };
 
-  /** Lets a full sink refuse the command of a client. No caller would repeat any other command. */
+  /**
+   * Runs a check that may pass later, such as that of a limit. Its error makes a message or timer wait, even if
+   * the method catches it. A command that cannot be rolled back cannot run again, so it only receives the error.
+   */
+  #demand<Result>(check: () => Result): Result {
+    try {
+      return check();
+    } catch (thrown) {
+      if (this.#running?.run.machine.isTransactional) this.#obstacle ??= DecoraftError.from(thrown);
+      throw thrown;
+    }
+  }
+
   #assertRoom(
-    { seed }: CommandPosition,
+    { cause }: CommandPosition,
     machine: RegisteredMachine,
     method: string,
     events?: readonly NewEvent[],
   ): void {
-    if (seed !== undefined) return;
+    if (cause === 'session-end') return;
     for (const sink of this.#options.features.sinks)
-      if (sink.isActive) sink.assertRoom(machine, method, events);
+      if (sink.isActive) this.#demand(() => sink.assertRoom(machine, method, events, cause !== 'client'));
   }
 
   /**
@@ -208,7 +267,7 @@ export class CommandRunner {
       run: (self) => codec.encode(callSessionEnded(self, session, limit) ? 'more' : undefined),
     };
     const seed = this.#createSeed(`end/${machine.id}/${session}${key === undefined ? '' : `/${key}`}`);
-    const position = this.nextPosition(session, principal, seed);
+    const position = this.nextPosition(session, principal, 'session-end', seed);
     try {
       const { result } = machines
         .getInstances(machine.id)
@@ -224,42 +283,23 @@ export class CommandRunner {
     }
   }
 
-  /**
-   * Runs the command of a due timer. Its error becomes an effect.
-   *
-   * @param owner Tells the timers of different instances apart, whose IDs may be equal.
-   */
-  fire(timer: Timer, owner = ''): void {
-    const { effects, machines } = this.#options;
-    const outcome = this.run(
-      timer,
-      undefined,
-      timer.principal,
-      this.#createSeed(`${timer.machine}/${timer.id}${owner}`),
-    );
-    if (outcome.kind === 'value') return;
-    const { code, message } = outcome;
-    const machine = (machines.findName(timer.machine) ?? '') + owner;
-    effects.addEffects([
-      { kind: 'timer-failed', index: this.#entry.index, machine, timer: timer.id, code, message },
-    ]);
-  }
-
   /** Takes the position of the next command at this entry. */
   nextPosition(
-    session: SessionId | undefined,
-    principal: Principal | undefined,
-    seed: number | undefined,
+    session?: SessionId,
+    principal?: Principal,
+    cause: CommandCause = 'client',
+    seed?: number,
   ): CommandPosition {
     const { index, ordinals, term, time } = this.#entry;
-    return { index, ordinal: this.#count++, ordinals, term, time, seed, session, principal };
+    this.#obstacle = undefined;
+    return { index, ordinal: this.#count++, ordinals, term, time, cause, seed, session, principal };
   }
 
   /** Returns a position that no command has had, because commands derive new keys from it. */
   peekPosition(session: SessionId, principal: Principal | undefined): CommandPosition {
     const { index, term, time } = this.#entry;
     const next = { index: index + 1, term, time: time + 1, ordinal: 0, ordinals: { next: 0 } };
-    return { ...next, seed: this.#createSeed('trial'), session, principal };
+    return { ...next, cause: 'client', seed: this.#createSeed('trial'), session, principal };
   }
 
   #createSeed(what: string): number {
@@ -276,6 +316,7 @@ export class CommandRunner {
     const execution = watched
       ? watched.runCommand(machine, (writes) => this.#transact(method, args, position, { views, writes }))
       : this.#transact(method, args, position, { views });
+    if (execution.isDestroyed) features.delivery.cancelTimers({ machine: machine.id, key: machine.key });
     for (const event of execution.notifications) {
       const at = { index: position.index, ordinal: event.ordinal };
       effects.addNotices(subscriptions.publish(event.key, at, event.value));
@@ -351,7 +392,9 @@ export class CommandRunner {
     try {
       const result = method.run(run.machine, args);
       const { isDestroyed, notifications } = running;
-      // After the method, which could catch the error.
+      // After the method, which could catch these errors.
+      const { cause } = run.position;
+      if (this.#obstacle && (cause === 'message' || cause === 'timer')) throw this.#obstacle;
       if (notifications.length > 0 && run.machine.isTransactional)
         this.#assertRoom(run.position, run.machine, method.name, notifications);
       return { result, notifications, isDestroyed };

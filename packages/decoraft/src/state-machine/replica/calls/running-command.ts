@@ -2,6 +2,7 @@ import { ANONYMOUS, DecoraftError, type Principal, seededRandom } from '../../..
 import type { SessionId } from '../../../protocol/index.js';
 import type { CommandContext, Running, TimerScheduler } from '../../api/machine.js';
 import type { UndoLog } from '../../state/undo-log.js';
+import type { CommandCause } from '../delivery.js';
 import type { ActivatedVersions } from '../machines/machine-versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 
@@ -12,6 +13,7 @@ export interface CommandPosition {
   readonly ordinal: number;
   readonly term: number;
   readonly time: number;
+  readonly cause: CommandCause;
   readonly session: SessionId | undefined;
   readonly principal: Principal | undefined;
   /** The seed of its random numbers. A client's command has none: its position is the seed. */

@@ -3,6 +3,9 @@ import type { DeliveryNotice } from '../entry-result.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Topic } from './topic.js';
 
+/** Messages and timers wait at this multiple of a sink's limits, so that clients cannot take all room from them. */
+export const ACCEPTED_FRACTION = 2;
+
 /** An event of a command. */
 export interface NewEvent {
   /** See `subscriptionKey`. */
@@ -17,13 +20,19 @@ export interface EventSink {
   /** Whether it takes the events with this `eventPrefix`. Events without any receiver are not encoded. */
   takes(prefix: string): boolean;
   /**
-   * Called before a client's command commits.
+   * Called before a command commits.
    *
    * @param events `undefined` for a command that cannot be rolled back, before it runs: any event of the
    *   machine must fit then.
-   * @throws DecoraftError `Overloaded`, which refuses the command.
+   * @param isAccepted For a message or timer: see {@link ACCEPTED_FRACTION}.
+   * @throws DecoraftError `Overloaded`, which refuses the command, or makes it wait.
    */
-  assertRoom(machine: RegisteredMachine, method: string, events?: readonly NewEvent[]): void;
+  assertRoom(
+    machine: RegisteredMachine,
+    method: string,
+    events: readonly NewEvent[] | undefined,
+    isAccepted: boolean,
+  ): void;
   /** Receives every encoded event of a successful command. Must not throw. */
   publish(event: NewEvent, position: EventPosition, timeMs: number): readonly DeliveryNotice[];
   /** Set if sessions can subscribe to the events that it has taken. */

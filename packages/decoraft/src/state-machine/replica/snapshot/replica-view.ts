@@ -38,6 +38,19 @@ export interface ReplicaViewOptions {
   readonly externalHashes: readonly MachineHash[];
 }
 
+/** Yields all chunks of a section, and adds those that replicas compare to `hasher`. */
+function* writeSectionChunks(
+  name: string,
+  { chunks = [], texts = [] }: SectionData,
+  hasher: Hasher128,
+): Iterable<Uint8Array> {
+  for (const bytes of chunks) {
+    hasher.update(bytes);
+    yield sectionChunk(name, bytes, true);
+  }
+  for (const bytes of texts) yield sectionChunk(name, bytes, false);
+}
+
 type Step = { readonly kind: 'chunk'; readonly chunk: Uint8Array } | { readonly kind: 'pause' };
 
 /**
@@ -145,9 +158,8 @@ export class ReplicaView {
     chunks.add(headBytes(head));
     const others = new Hasher128();
     for (const [name, section] of saved) {
-      for (const bytes of section.chunks ?? []) {
-        others.update(bytes);
-        chunks.add(sectionChunk(name, bytes));
+      for (const bytes of writeSectionChunks(name, section, others)) {
+        chunks.add(bytes);
         for (let chunk = chunks.full(); chunk; chunk = chunks.full()) yield { kind: 'chunk', chunk };
         yield { kind: 'pause' };
       }

@@ -7,6 +7,8 @@ export interface SectionData {
   readonly head: Uint8Array;
   /** The rest, in chunks of about 32 KiB. Later entries are applied while a snapshot reads them. */
   readonly chunks?: Iterable<Uint8Array> | undefined;
+  /** Further chunks, which replicas do not compare: the texts of errors may depend on the platform. */
+  readonly texts?: Iterable<Uint8Array>;
 }
 
 export type ChunksBySection = ReadonlyMap<string, readonly Uint8Array[]>;

@@ -21,11 +21,12 @@ import { getSection, type Section } from './sections.js';
  * The snapshot format, a stream: the format byte, the head with its length, the chunks of sections, and the
  * state of every machine, sorted by ID. The byte 0 ends the stream.
  *
- * A chunk is the byte 2, then the name of its section and its bytes, with a length each. A machine is the byte 1,
- * its ID, and blocks with a length each; an empty block ends it, so its length need not be known in advance.
+ * A chunk is the byte 2, or 3 if replicas do not compare it, then the name of its section and its bytes, with a
+ * length each. A machine is the byte 1, its ID, and blocks with a length each; an empty block ends it, so
+ * its length need not be known in advance.
  */
-const FORMAT = 5;
-const [END, MACHINE, SECTION_CHUNK] = [0, 1, 2];
+const FORMAT = 6;
+const [END, MACHINE, SECTION_CHUNK, SECTION_TEXTS] = [0, 1, 2, 3];
 
 /** The size of every snapshot chunk except the last. */
 export const CHUNK_BYTES = 256 * 1024;
@@ -38,8 +39,12 @@ const BLOCK_BYTES = 128 * 1024;
 export const headBytes = (head: Uint8Array): Uint8Array =>
   new ByteWriter(head.length + 8).u8(FORMAT).bytes(head).finish();
 
-export const sectionChunk = (name: string, chunk: Uint8Array): Uint8Array =>
-  new ByteWriter(chunk.length + 64).u8(SECTION_CHUNK).bytes(keyToBytes(name)).bytes(chunk).finish();
+export const sectionChunk = (name: string, chunk: Uint8Array, isCompared: boolean): Uint8Array =>
+  new ByteWriter(chunk.length + 64)
+    .u8(isCompared ? SECTION_CHUNK : SECTION_TEXTS)
+    .bytes(keyToBytes(name))
+    .bytes(chunk)
+    .finish();
 
 export const machineHead = (machine: MachineId): Uint8Array =>
   new ByteWriter(8).u8(MACHINE).u32(machine).finish();
@@ -128,7 +133,7 @@ export interface ReplicaSnapshot extends ReplicaSnapshotHeader {
 type CreateDecoder = (machine: MachineId) => MachineDecoder | undefined;
 
 /** Receives the next of a section's chunks: see `SectionData`. */
-export type OnSectionChunk = (name: string, chunk: Uint8Array) => void;
+export type OnSectionChunk = (name: string, chunk: Uint8Array, isCompared: boolean) => void;
 
 /** Reads a snapshot from its chunks, however they are split. Decodes states while they arrive. */
 export class SnapshotReader {
@@ -214,7 +219,7 @@ export async function hashSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<r
   const others = new Hasher128();
   const reader = new SnapshotReader(
     () => new MachineHasher(),
-    (_name, chunk) => others.update(chunk),
+    (_name, chunk, isCompared) => isCompared && others.update(chunk),
   );
   for await (const chunk of chunks) reader.push(chunk);
   const { states, ...head } = reader.end();
@@ -232,10 +237,10 @@ function* parse(createDecoder: CreateDecoder, onChunk?: OnSectionChunk): Parser<
   const head = decodeHead(yield* sized());
   const states: StoredMachine[] = [];
   let tag = yield* byte();
-  for (; tag === SECTION_CHUNK; tag = yield* byte()) {
+  for (; tag === SECTION_CHUNK || tag === SECTION_TEXTS; tag = yield* byte()) {
     const [name, chunk] = [bytesToKey(yield* sized()), yield* sized()];
     if (!head.sections.has(name)) throw corrupted('a chunk belongs to no section');
-    onChunk?.(name, chunk);
+    onChunk?.(name, chunk, tag === SECTION_CHUNK);
   }
   for (; tag !== END; tag = yield* byte()) {
     if (tag !== MACHINE) throw corrupted(`unexpected byte ${tag} before a machine`);

@@ -1,0 +1,95 @@
+/** The operator's view of messages and timers that have not run. `state-machine/features/messages/` holds them. */
+import { type ByteReader, type ByteWriter, type ErrorCode, is, parseOptions } from '../base/index.js';
+
+/** The most records of one list. */
+export const MAX_LISTED_MESSAGES = 100;
+
+/** Selects messages and timers in one part of a group. All given conditions apply. */
+export interface MessageSelection {
+  /**
+   * - `failed`: dead letters, whose command has thrown.
+   * - `waiting`: those that a passing condition holds up, and those after them for the same receiver.
+   */
+  readonly state: 'failed' | 'waiting';
+  /** The lowest and the highest {@link MessageRecord.id}. */
+  readonly from?: number | undefined;
+  readonly to?: number | undefined;
+  /** `machine`, or `machine.method`. */
+  readonly command?: string | undefined;
+  /** The key of the receiver. */
+  readonly key?: string | undefined;
+}
+
+/** A message or timer that has failed or waits. */
+export interface MessageRecord {
+  /** Rises within one part of a group. A retried dead letter gets a new one. */
+  readonly id: number;
+  readonly kind: 'message' | 'timer';
+  /** `machine`, or `machine/key`. */
+  readonly sender: string;
+  /** `machine.method` */
+  readonly command: string;
+  /** The key of the receiver, if it is an entity. */
+  readonly key: string | undefined;
+  /** A JSON array, without the key. A list of several records shortens it to 2,048 characters. */
+  readonly args: string;
+  readonly principal: string | undefined;
+  /** The log time at which it was sent or due, in milliseconds since 1970. */
+  readonly timeMs: number;
+  /** Why it has failed or waits. The latter is `undefined` from a restart until the next attempt. */
+  readonly error: MessageError | undefined;
+}
+
+export interface MessageError {
+  readonly code: ErrorCode;
+  /** At most 500 characters. */
+  readonly message: string;
+}
+
+export interface MessageList {
+  /** The number of selected messages. */
+  readonly count: number;
+  /** The highest ID among them; 0 if there is none. */
+  readonly lastId: number;
+  /** The 100 with the lowest IDs. */
+  readonly records: readonly MessageRecord[];
+}
+
+/** Proposed by the leader for an operator. Its result is the number of selected messages. */
+export interface ResolveMessagesProposal {
+  readonly kind: 'resolve-messages';
+  readonly action: 'retry' | 'discard';
+  readonly selection: MessageSelection;
+}
+
+/** @throws DecoraftError `InvalidArgument`: a misspelt condition must not select more. */
+export function writeMessageSelection(writer: ByteWriter, selection: MessageSelection): ByteWriter {
+  const type = is.options<MessageSelection>(
+    {
+      state: is.oneOf('failed', 'waiting'),
+      from: is.integer(0),
+      to: is.integer(0),
+      command: is.text,
+      key: is.text,
+    },
+    ['state'],
+  );
+  parseOptions('selection', type, selection);
+  const { command = '', from = 0, key = '', state, to = Number.MAX_SAFE_INTEGER } = selection;
+  return writer
+    .u8(Number(state === 'failed'))
+    .u53(from)
+    .u53(to)
+    .text(command)
+    .text(key);
+}
+
+export function readMessageSelection(reader: ByteReader): MessageSelection {
+  return {
+    state: reader.u8() === 1 ? 'failed' : 'waiting',
+    from: reader.u53(),
+    to: reader.u53(),
+    command: reader.text() || undefined,
+    key: reader.text() || undefined,
+  };
+}

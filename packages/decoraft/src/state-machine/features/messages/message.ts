@@ -1,0 +1,51 @@
+import type { ByteReader, ByteWriter } from '../../../base/index.js';
+import {
+  type MachineId,
+  type OperationId,
+  readPrincipal,
+  type TimerId,
+  writePrincipal,
+} from '../../../protocol/index.js';
+import type { Backlog, Message } from '../../replica/delivery.js';
+
+/** The heap that a message takes in addition to its arguments. */
+const OVERHEAD_BYTES = 512;
+
+/** A message in this group. Never changes, so a snapshot can read it later. */
+export interface Letter {
+  /** See `MessageRecord.id`. */
+  readonly id: number;
+  readonly message: Message;
+}
+
+/** Returns the size that counts towards the limit `messageBytes`. */
+export const weigh = ({ bytes, count }: Backlog): number => bytes + count * OVERHEAD_BYTES;
+
+/** Adds a message to a backlog, or subtracts it. */
+export function tally(backlog: Backlog, { args, key = '', sender }: Message, change: 1 | -1): void {
+  backlog.count += change;
+  backlog.bytes += change * (args.length + key.length + sender.length);
+}
+
+export function writeMessage(writer: ByteWriter, message: Message): ByteWriter {
+  const { args, chain, hops, key = '', machine, operation, principal, sender, timeMs, timer = 0 } = message;
+  writer.u32(machine).u32(operation).bytes(args).text(key).text(sender);
+  writer.f64(timeMs).u53(timer).u53(chain).u53(hops);
+  return principal ? writePrincipal(writer.u8(1), principal) : writer.u8(0);
+}
+
+/** The result shares no memory with the reader. */
+export function readMessage(reader: ByteReader): Message {
+  return {
+    machine: reader.u32() as MachineId,
+    operation: reader.u32() as OperationId,
+    args: new Uint8Array(reader.bytes()),
+    key: reader.text() || undefined,
+    sender: reader.text(),
+    timeMs: reader.f64(),
+    timer: (reader.u53() as TimerId) || undefined,
+    chain: reader.u53(),
+    hops: reader.u53(),
+    principal: reader.u8() === 1 ? readPrincipal(reader) : undefined,
+  };
+}

@@ -1,0 +1,300 @@
+/**
+ * # Messages
+ *
+ * A message, or a timer that is due, has one of three outcomes:
+ *
+ * 1. It **runs**, once. Messages run at the end of the entry that has sent them, or at the next entries.
+ * 2. It **waits** for a passing condition, with the later ones for its receiver (`mailboxes.ts`), and is tried
+ *    again. `capacity.ts` pushes back on clients long before it makes a message wait.
+ * 3. Its command throws, and it stays as a **dead letter** until an operator retries or discards it
+ *    (`selection.ts`). Without room for another dead letter, it waits.
+ *
+ * The numbers in this folder are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
+ */
+import type { Principal } from '../../../base/index.js';
+import type {
+  MachineId,
+  MessageError,
+  MessageList,
+  MessageSelection,
+  ResolveMessagesProposal,
+  TimerId,
+} from '../../../protocol/index.js';
+import type { DeliveryFailure } from '../../replica/calls/run-command.js';
+import type {
+  Address,
+  Backlog,
+  CommandCause,
+  Delivery,
+  Message,
+  NewMessage,
+} from '../../replica/delivery.js';
+import type { Steps } from '../../replica/pausable.js';
+import type { ReplicaCore } from '../../replica/replica-core.js';
+import type { EntryHandlers, Feature } from '../../replica/seams.js';
+import type { Section } from '../../replica/snapshot/sections.js';
+import type { Timer } from '../../replica/timers.js';
+import { Capacity, MAX_ERROR_LENGTH } from './capacity.js';
+import type { Mailbox } from './mailboxes.js';
+import type { Letter } from './message.js';
+import { MessageState } from './message-state.js';
+import { createFilter, getCommand, getKind, listMessages, shorten } from './selection.js';
+
+/** An entry runs this many further messages for each that it has added, so that clients cannot outrun them. */
+const RUNS_PER_ADDED = 100;
+const MAX_RUNS = 4_000;
+/** A chain continues at the next entry after this many hops, so an endless one delays no client. */
+const HOPS_PER_ENTRY = 16;
+const RETRY_INTERVAL_MS = 250;
+/** A round of retries ends when this many mailboxes still have to wait. */
+const MAX_FUTILE_RETRIES = 100;
+/** With this many waiting timers, the others of that machine stay where they are, which may be on disk. */
+const MAX_WAITING_TIMERS = 50_000;
+
+const NO_ROOM: MessageError = {
+  code: 'Overloaded',
+  message: 'there is no room for more dead letters; retry or discard some, or raise the limit `messageBytes`',
+};
+
+/** Counts of messages and due timers. */
+export interface MessageStatus {
+  /** In mailboxes, including the waiting ones. */
+  readonly pending: number;
+  readonly waiting: number;
+  /** Dead letters. */
+  readonly failed: number;
+}
+
+export class Messages implements Feature, Delivery {
+  readonly delivery: Delivery = this;
+  readonly entries: EntryHandlers = { 'resolve-messages': (proposal) => this.#resolve(proposal) };
+  readonly section: Section = {
+    name: 'messages',
+    save: () => this.state.save(),
+    decode: (data) => {
+      const state = data ? MessageState.decode(data) : new MessageState();
+      return () => this.reset(state);
+    },
+    convertForRestore: (head) => head,
+  };
+  readonly capacity: Capacity;
+  /** Only `apply` and a restore may change it. */
+  state = new MessageState();
+  readonly #core: ReplicaCore;
+  #running: Message | undefined;
+  /** The letters that the entry with this index has added. */
+  #added = { index: 0, count: 0 };
+  /** Whether the last entry has left more than the next hops of chains. Only a hint for the leader. */
+  #isBehind = false;
+
+  constructor(core: ReplicaCore) {
+    this.#core = core;
+    this.capacity = new Capacity(core, this);
+  }
+
+  get status(): MessageStatus {
+    const { failed, mailboxes } = this.state;
+    const waiting = mailboxes.waiting.toArray().reduce((sum, { count }) => sum + count, 0);
+    return { pending: mailboxes.total.count, waiting, failed: failed.count };
+  }
+
+  /** The leader appends an entry at once for a time in the past, and at its next tick for the present. */
+  get nextDueMs(): number {
+    const { mailboxes, retryMs } = this.state;
+    if (mailboxes.ready.size > 0) return this.#isBehind ? 0 : this.#core.time;
+    return mailboxes.waiting.size > 0 ? retryMs : Infinity;
+  }
+
+  list(selection: MessageSelection): MessageList {
+    return listMessages(this.#core, this.state, selection);
+  }
+
+  reset(state = new MessageState()): void {
+    this.state = state;
+    this.#added = { index: 0, count: 0 };
+  }
+
+  assertRoom(receiver: Address, uncommitted: Backlog, cause: CommandCause): void {
+    if (cause === 'client') this.capacity.admitFromClient(receiver, uncommitted);
+    else if (this.#running) this.capacity.admitFromAccepted(this.#running, uncommitted);
+  }
+
+  send(messages: readonly NewMessage[], from: Address, principal: Principal | undefined): void {
+    const [sender, timeMs] = [this.#format(from), this.#core.time];
+    const previous = this.#running?.timer === undefined ? this.#running : undefined;
+    const hops = previous ? previous.hops + 1 : 0;
+    for (const { args, key, machine, operation } of messages) {
+      const chain = previous?.chain ?? ++this.state.lastChain;
+      // A copy, because a view would keep the encoder's whole buffer.
+      const copy = new Uint8Array(args);
+      this.post({
+        machine,
+        operation,
+        args: copy,
+        key,
+        sender,
+        timeMs,
+        timer: undefined,
+        chain,
+        hops,
+        principal,
+      });
+    }
+  }
+
+  /** Adds an accepted message to its mailbox, or passes it on to the group of its receiver. */
+  post(message: Message): void {
+    const { features, visibleIndex: index } = this.#core;
+    const route = features.ownership.findRoute(message.key);
+    if (route !== undefined) return features.ownership.forward(route, message);
+    this.state.mailboxes.add(this.#toLetter(message));
+    if (this.#added.index !== index) this.#added = { index, count: 0 };
+    this.#added.count += 1;
+  }
+
+  /** Removes the pending messages and timers of some instances, and returns them in order. */
+  extract(isSelected: (key: string) => boolean): readonly Message[] {
+    const { mailboxes } = this.state;
+    const all = [...mailboxes.ready.toArray(), ...mailboxes.waiting.toArray()];
+    return mailboxes
+      .extract(all, ({ message: { key } }) => key !== undefined && isSelected(key))
+      .map(({ message }) => message);
+  }
+
+  takesTimers(machine: MachineId): boolean {
+    return this.state.mailboxes.countTimers(machine) < MAX_WAITING_TIMERS;
+  }
+
+  fire({ args, dueMs: timeMs, id: timer, machine, operation, principal }: Timer, key?: string): void {
+    const { mailboxes } = this.state;
+    const sender = this.#format({ machine, key });
+    const message = { machine, operation, args, key, sender, timeMs, timer, chain: 0, hops: 0, principal };
+    const isFirst = !mailboxes.findTimers(message);
+    const failure = isFirst ? this.#attempt(message, `${machine}/${timer}/${key}`) : undefined;
+    if (isFirst && !failure) return;
+    const letter = this.#toLetter({ ...message, args: new Uint8Array(args) });
+    const mailbox = mailboxes.add(letter);
+    if (failure) this.#handleFailure(mailbox, failure);
+  }
+
+  hasTimer(owner: Address, id: TimerId): boolean {
+    const entry = this.state.mailboxes.findTimers(owner)?.timers?.get(id);
+    return entry !== undefined && entry.item.message !== this.#running;
+  }
+
+  cancelTimers(owner: Address, id?: TimerId): void {
+    const { mailboxes } = this.state;
+    const mailbox = mailboxes.findTimers(owner);
+    if (!mailbox) return;
+    if (id === undefined) mailboxes.extract([mailbox], ({ message }) => message !== this.#running);
+    else mailboxes.remove(mailbox, mailbox.timers!.get(id)!);
+  }
+
+  *runLast(limit: number): Steps {
+    const { count, index } = this.#added;
+    const added = index === this.#core.visibleIndex ? count : 0;
+    if (this.state.retryMs <= this.#core.time) yield* this.#retryWaiting(limit);
+    yield* this.#runReady(Math.min(limit + RUNS_PER_ADDED * added, MAX_RUNS));
+  }
+
+  *#runReady(limit: number): Steps {
+    const { lastId, mailboxes } = this.state;
+    let [left, skipped] = [limit, 0];
+    for (; left > 0 && skipped < mailboxes.ready.size; left--) {
+      yield;
+      const mailbox = mailboxes.ready.first!;
+      const { id, message } = mailbox.letters.first!;
+      const isPaused = id > lastId && message.hops % HOPS_PER_ENTRY === 0;
+      skipped = isPaused ? skipped + 1 : 0;
+      if (isPaused) mailboxes.requeue(mailbox, false);
+      else this.#runFirst(mailbox);
+    }
+    this.#isBehind = left === 0;
+  }
+
+  *#retryWaiting(limit: number): Steps {
+    const { waiting } = this.state.mailboxes;
+    let futile = 0;
+    for (let left = limit; futile < Math.min(waiting.size, MAX_FUTILE_RETRIES);) {
+      // The next entry continues the round.
+      if (left === 0) return;
+      yield;
+      if (this.#runFirst(waiting.first!)) left--;
+      else futile++;
+    }
+    this.state.retryMs = this.#core.time + RETRY_INTERVAL_MS;
+  }
+
+  /** Returns false if the letter has to wait. It stays first meanwhile, before any that it sends to itself. */
+  #runFirst(mailbox: Mailbox): boolean {
+    const { id, message } = mailbox.letters.first!;
+    const failure = this.#attempt(message, `message/${id}`);
+    if (failure) this.#handleFailure(mailbox, failure);
+    else this.state.mailboxes.shift(mailbox);
+    return !failure?.isPassing;
+  }
+
+  #attempt(message: Message, name: string): DeliveryFailure | undefined {
+    const { commands, machines } = this.#core;
+    const used = this.capacity.deadLetterFraction;
+    // A command that is not rolled back cannot wait after it has thrown. It has a reserve, and then waits before.
+    const hasReserve = used >= 1 && machines.find(message.machine)?.active.isTransactional === false;
+    if (hasReserve && used >= 2) return { error: NO_ROOM, isPassing: true };
+    this.#running = message;
+    const failure = commands.deliver(message, name);
+    this.#running = undefined;
+    return failure?.isPassing === false && used >= 1 && !hasReserve
+      ? { error: NO_ROOM, isPassing: true }
+      : failure;
+  }
+
+  /** Lets the first letter of a mailbox wait, or keeps it as a dead letter. */
+  #handleFailure(mailbox: Mailbox, failure: DeliveryFailure): void {
+    const { state } = this;
+    const letter = mailbox.letters.first!;
+    const error = { code: failure.error.code, message: shorten(failure.error.message, MAX_ERROR_LENGTH) };
+    if (failure.isPassing) {
+      if (!mailbox.isWaiting) this.#report('waits', letter, error);
+      mailbox.reason = error;
+      state.mailboxes.requeue(mailbox, true);
+    } else {
+      this.#report('failed', letter, error);
+      state.addDeadLetter({ ...letter, error });
+      state.mailboxes.shift(mailbox);
+    }
+  }
+
+  #resolve({ action, selection }: ResolveMessagesProposal): Uint8Array {
+    const { state } = this;
+    const isSelected = createFilter(this.#core, selection);
+    let selected: readonly Letter[] = [];
+    if (selection.state === 'failed') {
+      selected = [...state.deadLetters.values()].filter(isSelected);
+      for (const letter of selected) state.removeDeadLetter(letter);
+      // A timer has fired: its owner can no longer cancel it, and may have reused its ID.
+      if (action === 'retry') for (const { message } of selected) this.post({ ...message, timer: undefined });
+    } else if (action === 'discard') {
+      selected = state.mailboxes.extract(state.mailboxes.waiting.toArray(), isSelected);
+    }
+    this.#core.effects.addEffects([{ kind: 'messages-resolved', action, selection, count: selected.length }]);
+    return this.#core.codec.encode(selected.length);
+  }
+
+  #report(outcome: 'failed' | 'waits', { id, message }: Letter, error: MessageError): void {
+    const { effects, visibleIndex: index } = this.#core;
+    const { key, sender } = message;
+    const command = getCommand(this.#core, message);
+    effects.addEffects([
+      { kind: `${getKind(message)}-${outcome}`, index, id, sender, command, key, ...error },
+    ]);
+  }
+
+  #toLetter(message: Message): Letter {
+    return { id: ++this.state.lastId, message };
+  }
+
+  #format({ key, machine }: Address): string {
+    const name = this.#core.machines.findName(machine)!;
+    return key === undefined ? name : `${name}/${key}`;
+  }
+}
