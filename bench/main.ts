@@ -39,6 +39,7 @@ npx tsx bench/security/main.ts measures the cost of TLS.
 npx tsx bench/hostile/main.ts measures what honest clients lose while one token attacks.
 npx tsx bench/state/snapshots.ts and bench/state/entities.ts measure a million records or entities.
 npx tsx bench/http/main.ts compares commands over HTTP with a bare JSON echo.
+npx tsx bench/messages/main.ts compares a chain of four messages with one command.
 npx tsx bench/live/main.ts measures live queries in a browser.
 npx tsx bench/transactions/main.ts measures the cost of rolling back commands.
 node --expose-gc --import tsx bench/sessions/main.ts measures memory and stalls with 10,000 sessions.`;

@@ -67,7 +67,7 @@ describe('while a machine is not active', () => {
     expect(office.pass(1_000)).toBe(4);
     expect([office.read('b'), office.read('c')]).toEqual([['1'], ['other']]);
     const { records } = office.replica.messages.list({ state: 'waiting' });
-    expect(records).toMatchObject([{ args: '["!2"]', error: { code: 'NotFound' } }, { args: '["3"]' }]);
+    expect(records).toMatchObject([{ args: '"!2"', error: { code: 'NotFound' } }, { args: '"3"' }]);
     activateLate(office);
     expect([office.read('b'), office.read('late'), office.status]).toEqual([['1', '!2', '3'], ['2'], NONE]);
   });
@@ -119,16 +119,16 @@ describe('a message or timer whose command throws', () => {
   it('is kept with its sender, key, arguments and error', () => {
     const error = { code: 'CommandRejected', message: 'boxes.note: closed' };
     const common = { command: 'boxes.note', key: 'b', principal: 'ada', timeMs: 1_000_000, error };
-    expect(failThree().twin!.messages.list({ state: 'failed', from: 2 }).records).toEqual([
-      { id: 2, kind: 'message', sender: 'boxes/a', args: '["2"]', ...common },
-      { id: 3, kind: 'timer', sender: 'boxes/b', args: '["3"]', ...common },
+    expect(failThree().twin!.messages.list({ state: 'failed', from: 4 }).records).toEqual([
+      { id: 4, kind: 'message', sender: 'boxes/a', args: '"2"', ...common },
+      { id: 6, kind: 'timer', sender: 'boxes/b', args: '"3"', ...common },
     ]);
   });
 
   it('runs once after a retry, and never after it was discarded', () => {
     const office = failThree();
     expect(office.resolve('discard', { state: 'failed', key: 'a' })).toBe(0);
-    expect(office.resolve('discard', { state: 'failed', from: 2, to: 2 })).toBe(1);
+    expect(office.resolve('discard', { state: 'failed', from: 4, to: 4 })).toBe(1);
     expect([1, 2].map(() => office.resolve('retry', { state: 'failed', command: 'boxes' }))).toEqual([2, 0]);
     expect([office.read('b'), office.status]).toEqual([['1', '3'], NONE]);
   });
@@ -148,7 +148,7 @@ describe('a message or timer whose command throws', () => {
     office.call('b', 'setClosed', true);
     for (let at = 0; at < 23; at++) office.call('a', 'tell', 'b', LARGE);
     expect(office.status).toEqual({ pending: 1, waiting: 1, failed: 22 });
-    office.resolve('discard', { state: 'failed', to: 5 });
+    office.resolve('discard', { state: 'failed', to: 10 });
     office.pass(500);
     expect(office.status).toEqual({ ...NONE, failed: 18 });
   });

@@ -17,6 +17,8 @@ import { createAuthority } from '../../packages/decoraft/src/rpc/security/certif
 import { deriveKeys } from '../../packages/decoraft/src/rpc/security/keys.js';
 import { Bucket } from '../backup/bucket.js';
 import { failItem, runJob, SCHEDULE } from '../dashboards/support.js';
+import { BoxClient } from '../messages/generated/box.client.js';
+import { Box } from '../messages/generated/operations.js';
 import { PAGES } from '../support/documentation.js';
 import { IDS, type MonitoredCluster, startMonitored } from './monitored-cluster.js';
 import { createDirectory, parseMetrics, runPromtool } from './promtool.js';
@@ -351,6 +353,21 @@ it('a named subscription that fills up fires a warning, then the alert of lost e
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftSubscriptionBehind']);
   await cluster.during(Promise.all([counter.add(1), counter.add(1)]));
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftSubscriptionOverflowed']);
+});
+
+it('a timer that fails and one that waits fire their alerts', async (context) => {
+  const world = await startMonitored({}, { machines: () => ({ desk: new Box() }) });
+  const { cluster } = world;
+  const desk = new BoxClient(await cluster.connect(), 'desk');
+  await cluster.during(Promise.all([desk.setClosed(true), desk.noteLater(0, 'fails')]));
+  await cluster.pass(100);
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftDeadLetters']);
+  await cluster.during(Promise.all([desk.setClosed(false), desk.noteLater(0, '!waits')]));
+  await cluster.pass(100);
+  (await new Recording().scrape(world)).expectAlerts(context, [
+    'DecoraftDeadLetters',
+    'DecoraftMessagesWaiting',
+  ]);
 });
 
 it('a dashboard that throws fires its alert', async (context) => {

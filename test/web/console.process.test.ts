@@ -18,6 +18,8 @@ import { CONSOLE_SERVICE } from '../../packages/decoraft/src/console/records.js'
 import { isLocalRequest } from '../../packages/decoraft/src/rpc/server/http-routes.js';
 import { Ledger as OldLedger } from '../upgrades/rolling-upgrade/v1/generated/operations.js';
 import { Ledger } from '../upgrades/rolling-upgrade/v2/generated/operations.js';
+import { BoxClient } from '../messages/generated/box.client.js';
+import { Box } from '../messages/generated/operations.js';
 import { chromiumFor, Page } from './chromium.js';
 import { closeAll, later } from '../support/later.js';
 
@@ -183,6 +185,25 @@ function operate(page: Page) {
 }
 
 describe('the console in Chromium', () => {
+  it('leads from its first page to dead letters, and retries and discards them', async (context) => {
+    const chromium = chromiumFor(context);
+    const { address } = await start({ machines: { boxes: entities(Box) } });
+    const box = BoxClient.entities(later(await connect([address])), 'boxes', PATIENT).get('ada');
+    await Promise.all([box.setClosed(true), box.tell('ada', 'first', 'second')]);
+    await box.setClosed(false);
+    const { click, follow, see } = operate(later(await Page.open(chromium, `http://${address}/console`)));
+    await see(/Needs attention.*2 dead letters/);
+    await follow('2 dead letters');
+    await see(/boxes\/ada ada boxes.note\("first"\) boxes.note: closed/);
+    await click('tbody button:last-of-type');
+    await click('dialog footer button:last-child');
+    await see(/1 dead letter Sent/i);
+    await click('tbody button');
+    await click('dialog footer button:last-child');
+    await see('There is no dead letter');
+    expect(await box.read()).toEqual(['second']);
+  });
+
   it('shows and changes a cluster through a node that does not lead', async (context) => {
     const chromium = chromiumFor(context);
     // Long timeouts, so that a busy machine cannot cause an election.

@@ -110,6 +110,10 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'List the named subscriptions with their lag, or delete one.',
     load: async () => (await import('./cluster/subscriptions.js')).subscriptionsCommand,
   },
+  messages: {
+    summary: 'List dead letters and waiting messages; retry or discard them.',
+    load: async () => (await import('./cluster/messages.js')).messagesCommand,
+  },
   queues: {
     summary: 'Show queues and their items; retry, remove or pause.',
     load: async () => (await import('./cluster/dashboards.js')).queuesCommand,

@@ -10,6 +10,7 @@ import { Call } from './views/call.js';
 import { Dashboard } from './views/dashboard.js';
 import { Log } from './views/log.js';
 import { Members } from './views/members.js';
+import { Messages } from './views/messages.js';
 import { Methods } from './views/methods.js';
 import { Health, Overview } from './views/overview.js';
 import { Sessions, Timers, Versions } from './views/state.js';
@@ -23,6 +24,7 @@ const VIEWS = [
   ['Timers', Timers, 'Scheduled commands, in the order in which they fire.'],
   ['Versions', Versions, 'A machine switches when all members can run its new version.'],
   ['Members', Members, 'Add and remove nodes, or move the leadership.'],
+  ['Messages', Messages, 'Messages and timers that have failed, or that wait.'],
 ] as const;
 
 const root = document.querySelector('#app')!;

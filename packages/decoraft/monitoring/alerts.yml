@@ -213,6 +213,23 @@ groups:
           summary: 'Subscription {{ $labels.subscription }} has lost events.'
           description: 'Its receiver lacks everything after the position in the console. Delete the subscription, create it again, and copy the current state to the receiver.'
 
+      - alert: DecoraftDeadLetters
+        expr: max without (instance, pod) ((decoraft_dead_letters > 0) and on (job, instance, group) decoraft_is_leader == 1)
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} messages or timers of group {{ $labels.group }} have failed.'
+          description: 'Run `decoraft messages` to see their errors. Remove the cause, then retry or discard them.'
+
+      - alert: DecoraftMessagesWaiting
+        expr: max without (instance, pod) ((decoraft_messages_waiting > 0) and on (job, instance, group) decoraft_is_leader == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} messages or timers of group {{ $labels.group }} wait.'
+          description: 'Run `decoraft messages` to see what they wait for. They run by themselves when the cause is gone.'
+
       - alert: DecoraftDashboardFailing
         expr: max without (instance, pod) ((decoraft_dashboard_up == 0) and on (job, instance, group) decoraft_is_leader == 1)
         for: 10m

@@ -4,6 +4,7 @@ import type { ViewProps } from '../connection.js';
 import { toDashboardLink, toLink } from '../links.js';
 import { Value } from './dashboard-values.js';
 import { findFault, Groups } from './groups.js';
+import { listMessageProblems } from './messages.js';
 import { Placement } from './placement.js';
 
 /** The limit per dashboard, so that one cannot hide the others. */
@@ -11,7 +12,7 @@ const MAX_PROBLEMS = 5;
 
 type Sources = Pick<ViewProps, 'dashboards' | 'node'>;
 
-interface Problem {
+export interface Problem {
   readonly tone: 'bad' | 'warn';
   /** The title of its dashboard. */
   readonly source: string;
@@ -45,9 +46,12 @@ function listAllProblems({ dashboards: { error, value = [] }, node }: Sources): 
   const unchecked: Problem[] = error
     ? [{ tone: 'warn', source: 'Console', subject: '', message: `Not checked: ${error.message}`, link: '#' }]
     : [];
-  return [...faults, ...unchecked, ...value.flatMap((each) => listProblems(each, MAX_PROBLEMS))].toSorted(
-    (left, right) => Number(right.tone === 'bad') - Number(left.tone === 'bad'),
-  );
+  return [
+    ...faults,
+    ...node.groups.flatMap(listMessageProblems),
+    ...unchecked,
+    ...value.flatMap((each) => listProblems(each, MAX_PROBLEMS)),
+  ].toSorted((left, right) => Number(right.tone === 'bad') - Number(left.tone === 'bad'));
 }
 
 /** The state of the whole node: all its groups, and all their dashboards. */
@@ -57,7 +61,9 @@ export function Health(sources: Sources) {
   if (!worst) return dashboards.value ? <Badge tone="good">Healthy</Badge> : <Badge>Checking…</Badge>;
   const count = (dashboards.value ?? []).reduce(
     (sum, { problemCount }) => sum + problemCount,
-    node.groups.filter(findFault).length + Number(Boolean(dashboards.error)),
+    node.groups.filter(findFault).length +
+      node.groups.flatMap(listMessageProblems).length +
+      Number(Boolean(dashboards.error)),
   );
   return (
     <a class={`badge ${worst.tone}`} href="#">

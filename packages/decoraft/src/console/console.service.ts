@@ -1,7 +1,14 @@
 import { compareText, DecoraftError, describeWait, withTimeout } from '../base/index.js';
 import { findDashboard } from '../dashboard/index.js';
 import type { GroupMeters, HostPorts, PendingUpgrade, RaftNode } from '../host/index.js';
-import { type BackupState, type Call, getNodeName, type GroupMember } from '../protocol/index.js';
+import {
+  type BackupState,
+  type Call,
+  getNodeName,
+  type GroupMember,
+  type MessageList,
+  type MessageSelection,
+} from '../protocol/index.js';
 import type { RpcServer } from '../rpc/server/index.js';
 import { rpc, RpcService } from '../service/index.js';
 import type { Replica } from '../state-machine/index.js';
@@ -45,6 +52,7 @@ export interface GroupAdmin {
   transferLeadership(to: string): Promise<void>;
   setUpgradesHeld(isHeld: boolean): Promise<void>;
   endSessions(principal: string): Promise<number>;
+  resolveMessages(action: 'retry' | 'discard', selection: MessageSelection): Promise<number>;
   close(): void;
 }
 
@@ -140,6 +148,20 @@ export class ConsoleService extends RpcService {
       timeMs: timer.dueMs,
     }));
     return { count: replica.timers.count, nowMs: node?.logClock.now() ?? replica.time, next };
+  }
+
+  /** Lists the messages and timers that have failed or wait. */
+  @rpc messages(group: string, selection: MessageSelection): MessageList {
+    return this.#getGroup(group).replica.messages.list(selection);
+  }
+
+  /** Retries or discards messages. */
+  @rpc resolveMessages(
+    group: string,
+    action: 'retry' | 'discard',
+    selection: MessageSelection,
+  ): Promise<void> {
+    return this.#change(group, (admin) => admin.resolveMessages(action, selection));
   }
 
   /** Compares the versions that the group runs with those of this node's build. */
@@ -244,6 +266,7 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
     backupAgeMs: backup?.ageMs,
     backupUrl: group.backup?.url,
     problems,
+    messages: group.replica.messages.status,
   };
 }
 

@@ -25,6 +25,8 @@ export interface GroupRecord {
   readonly backupUrl: string | undefined;
   /** The reason why the node has stopped, or its long waits. */
   readonly problems: readonly string[];
+  /** The numbers of dead letters, and of messages and timers that wait. */
+  readonly messages: { readonly failed: number; readonly waiting: number };
 }
 
 export interface MemberProgress extends GroupMember {

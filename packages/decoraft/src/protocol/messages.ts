@@ -22,7 +22,7 @@ export interface MessageSelection {
 
 /** A message or timer that has failed or waits. */
 export interface MessageRecord {
-  /** Rises within one part of a group. A retried dead letter gets a new one. */
+  /** Rises within one part of a group. A message gets a new one whenever it fails. */
   readonly id: number;
   readonly kind: 'message' | 'timer';
   /** `machine`, or `machine/key`. */
@@ -31,7 +31,7 @@ export interface MessageRecord {
   readonly command: string;
   /** The key of the receiver, if it is an entity. */
   readonly key: string | undefined;
-  /** A JSON array, without the key. A list of several records shortens it to 2,048 characters. */
+  /** JSON values without the key, separated by commas. At most 2,048 characters, or a million in a list of one. */
   readonly args: string;
   readonly principal: string | undefined;
   /** The log time at which it was sent or due, in milliseconds since 1970. */

@@ -143,3 +143,4 @@ export { RaftService } from './group/raft-service.js';
 export { startNode } from './node/start-node.js';
 export { stderrLogger } from './group/stderr-logger.js';
 export type { HttpHandlers } from '../http/index.js';
+export type { MessageError, MessageList, MessageRecord, MessageSelection } from '../protocol/index.js';

@@ -201,7 +201,7 @@ describe('an error thrown by a timer', () => {
       {
         kind: 'timer-failed',
         index,
-        id: 1,
+        id: 2,
         sender: 'alarm',
         command: 'alarm.setAndFail',
         code: 'CommandRejected',

@@ -8,6 +8,8 @@ rpc overview(): NodeRecord
 rpc sample(group: string): MethodSample
 rpc commands(group: string, text: string, onlyFailed: boolean, showsHousekeeping?: boolean): CommandRecord[]
 rpc timers(group: string): TimerList
+rpc messages(group: string, selection: MessageSelection): MessageList
+rpc resolveMessages(group: string, action: "retry" | "discard", selection: MessageSelection): void
 rpc versions(group: string): VersionList
 rpc promote(group: string, id: string): void
 rpc remove(group: string, id: string): void
@@ -15,13 +17,25 @@ rpc transfer(group: string, id: string): void
 rpc holdUpgrades(group: string, isHeld: boolean): void
 rpc endSessions(group: string, principal: string): void
 type CallRecord = { key: string; name: string; args: string; principal: string | undefined; timeMs: number }
-type CommandRecord = { index: number; term: number; session: number | undefined; hasFailed: boolean;
-  result: string; key: string; name: string; args: string; principal: string | undefined; timeMs: number }
+type CommandRecord = { index: number; term: number; session: number | undefined; isMessage: boolean;
+  hasFailed: boolean; result: string; key: string; name: string; args: string; principal: string | undefined;
+  timeMs: number }
+type ErrorCode = "Behind" | "Cancelled" | "ClusterMismatch" | "CommandRejected" | "Corrupted" |
+  "DeadlineExceeded" | "DiskFailed" | "DiskFull" | "Indeterminate" | "Internal" | "InvalidArgument" |
+  "Moved" | "NoLeader" | "NoSpace" | "NotFound" | "NotLeader" | "NotMember" | "Overloaded" |
+  "PermissionDenied" | "ResultTooLarge" | "SchemaMismatch" | "SessionExpired" | "SubscriptionOverflow" |
+  "Unauthenticated" | "Unavailable" | "Unimplemented"
 type GroupRecord = { name: string; leader: string | undefined; term: number; commitIndex: number;
   members: MemberProgress[]; backupAgeMs: number | undefined; backupUrl: string | undefined;
-  problems: string[] }
+  problems: string[]; messages: { failed: number; waiting: number } }
 type MemberProgress = { appliedIndex: number | undefined; id: string; address: string; role: MemberRole }
 type MemberRole = "voter" | "learner" | "joining" | "leaving"
+type MessageError = { code: ErrorCode; message: string }
+type MessageList = { count: number; lastId: number; records: MessageRecord[] }
+type MessageRecord = { id: number; kind: "message" | "timer"; sender: string; command: string; key: string |
+  undefined; args: string; principal: string | undefined; timeMs: number; error: MessageError | undefined }
+type MessageSelection = { state: "failed" | "waiting"; from?: number | undefined; to?: number | undefined;
+  command?: string | undefined; key?: string | undefined }
 type MethodRecord = { name: string; kind: "cmd" | "qry" | "rpc"; count: number; failures: number | undefined;
   buckets: { boundMs: number; count: number }[] }
 type MethodSample = { atMs: number; methods: MethodRecord[] }

@@ -16,6 +16,9 @@ import {
   GROUP_METHOD,
   type GroupInfo,
   groupServiceName,
+  type MessageList,
+  type MessageSelection,
+  writeMessageSelection,
 } from '../../protocol/index.js';
 import { type ChannelOptions, ChannelPool, decodeValue, serviceId } from '../../rpc/index.js';
 import { LeaderClient } from '../group/leader-client.js';
@@ -137,6 +140,32 @@ export class ClusterAdmin {
   async endSessions(principal: string): Promise<number> {
     const payload = new ByteWriter().text(principal).finish();
     return new ByteReader(await this.#callLeader(GROUP_METHOD.endSessions, payload)).u32();
+  }
+
+  /**
+   * Lists the messages and timers that have failed or wait. Each part of a split group has its own: pass its
+   * name as the option `group`.
+   *
+   * @throws DecoraftError `InvalidArgument` for an invalid selection.
+   */
+  async listMessages(selection: MessageSelection): Promise<MessageList> {
+    const payload = writeMessageSelection(new ByteWriter(), selection).finish();
+    return decodeValue(await this.#callLeader(GROUP_METHOD.listMessages, payload)) as MessageList;
+  }
+
+  /**
+   * Sends dead letters again, after the messages that their receivers already have, or deletes messages for
+   * good. Messages that wait need no retry. Selects like {@link listMessages}.
+   *
+   * @returns The number of selected messages.
+   */
+  async resolveMessages(action: 'retry' | 'discard', selection: MessageSelection): Promise<number> {
+    // With this bound, a repeated request selects no newer message.
+    const { count, lastId: to } = await this.listMessages(selection);
+    if (count === 0) return 0;
+    const proposal = encodeProposal({ kind: 'resolve-messages', action, selection: { ...selection, to } });
+    await this.#change(GROUP_METHOD.resolveMessages, proposal);
+    return count;
   }
 
   /** See `DecoraftNode.createGroup`. */

@@ -43,7 +43,7 @@ export interface CommandContext {
   readonly version: number;
   /**
    * The session of the client that sent the command; in `sessionEnded()`, the session that has ended.
-   * `undefined` when a timer runs the command.
+   * `undefined` when a timer or message runs the command.
    */
   readonly session: SessionId | undefined;
   /**
@@ -329,8 +329,8 @@ export abstract class StateMachine {
    * Log time advances with the leader's monotonic clock, so a wall clock that jumps fires no timer. Only the
    * downtime of a whole group is measured with wall clocks: those of a majority.
    *
-   * The command's result is discarded. If it throws, the leader logs a warning; like any command, it then
-   * changes nothing. The timer does not fire again.
+   * The command's result is discarded. Like a message, it runs once, waits, or is kept as a dead letter: see
+   * {@link send}. The later timers of this machine or entity wait with it.
    *
    * If the method no longer exists or takes other arguments when the timer fires, the timer fails as if the
    * command had thrown.
@@ -340,8 +340,8 @@ export abstract class StateMachine {
    * @param args Its arguments, copied immediately.
    * @returns The timer's ID: store it in a field to {@link cancel} the timer.
    * @throws DecoraftError `InvalidArgument` outside of a command and for an invalid delay, name or argument;
-   *   `Overloaded` if the group's limit of pending timers is reached, 100,000 by default. Uncaught, these
-   *   errors become the command's error.
+   *   `Overloaded` in a client's command at the limit of pending timers: by default 100,000 for the group, or
+   *   1,000 for an entity. Uncaught, these errors become the command's error.
    *
    * @example
    * ```ts
@@ -370,7 +370,8 @@ export abstract class StateMachine {
    * use a reserve of 1,000 timers above the limit. For a machine that stores its due times in its state, and
    * keeps a single timer for the earliest one, as the collections do.
    *
-   * @throws DecoraftError Like {@link schedule}; `Overloaded` only if the reserve is used up too.
+   * @throws DecoraftError Like {@link schedule}; `Overloaded` only if the reserve is used up too, and the
+   *   machine has another timer.
    */
   protected scheduleReserved<Method extends string, const Args extends readonly unknown[]>(
     this: { readonly [Name in Method]: (...args: NoInfer<DeepMutable<Args>>) => unknown },
@@ -383,7 +384,7 @@ export abstract class StateMachine {
   }
 
   /**
-   * Cancels a timer unless it has fired. A timer that is due at this entry but has not run yet can still be
+   * Cancels a timer unless it has fired. A timer that is due but has not run yet can still be
    * cancelled.
    *
    * @param timer A timer of this machine: IDs are only unique within one machine.
@@ -396,21 +397,21 @@ export abstract class StateMachine {
 
   /**
    * Sends a message to a machine or entity of this group: `this.send(Account, 'accounts',
-   * to).deposit(amount)`. The message exists only if the running command succeeds. It runs at a later entry
-   * as a command of its own: exactly once, in the order in which the messages to that machine were sent, with
-   * the principal of this command and without a session. Roles are not checked. Its result is discarded. If
-   * it throws, the leader logs a warning, and it does not run again.
+   * to).deposit(amount)`. The message exists only if the running command succeeds. It runs as a command of its
+   * own, usually at the end of the same entry, with the principal of this command and without a session. Roles
+   * are not checked. Its result is discarded. Messages from one sender to one receiver keep their order, also
+   * between the parts of a split.
    *
-   * A message is a timer without a delay, and counts towards the group's limit of timers until it has run.
-   * After a split, it reaches all parts of the group, and keeps its order only among the messages from one
-   * sender to one receiver.
+   * A message runs exactly once. While a limit, a machine that is not active yet or a failed migration
+   * prevents that, it waits with the later messages for its receiver. If its command throws, it is kept as a
+   * dead letter, which `decoraft messages` retries or discards.
    *
    * @param _type The class of the receiver. Only gives the types.
    * @param machine The name under which the receiver is registered.
    * @param key The key of the receiver, if it is an entity.
    * @returns The commands of the receiver. They copy their arguments immediately, and throw `NotFound` for an
-   *   unknown machine, `InvalidArgument` for an invalid key, method or argument, and `Overloaded` like
-   *   {@link schedule}.
+   *   unknown machine, `InvalidArgument` for an invalid key, method or argument, and `Overloaded` at the
+   *   group's limits `messages` and `messageBytes`.
    * @throws DecoraftError `InvalidArgument` outside of a command.
    */
   protected send<Machine extends StateMachine>(

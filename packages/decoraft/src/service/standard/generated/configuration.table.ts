@@ -11,7 +11,7 @@ qry namedSubscriptions(): NamedSubscriptionRecord[]
 qry limits(): GroupLimits
 type EventSubscriptions = { machine: string; event: string; count: number }
 type GroupLimits = { sessions: number; cachedReplies: number; cachedReplyBytes: number; subscriptions: number;
-  pendingEvents: number; pendingEventBytes: number; timers: number }
+  pendingEvents: number; pendingEventBytes: number; timers: number; messages: number; messageBytes: number }
 type GroupMember = { id: string; address: string; role: MemberRole }
 type MemberRole = "voter" | "learner" | "joining" | "leaving"
 type NamedSubscriptionRecord = { name: string; machine: string; events: { id: number; name: string }[];

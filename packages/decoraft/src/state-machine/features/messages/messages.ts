@@ -258,8 +258,10 @@ export class Messages implements Feature, Delivery {
       mailbox.reason = error;
       state.mailboxes.requeue(mailbox, true);
     } else {
-      this.#report('failed', letter, error);
-      state.addDeadLetter({ ...letter, error });
+      // A new ID, so that a range of IDs never gains a letter that the operator has not seen.
+      const dead = { id: ++state.lastId, message: letter.message, error };
+      this.#report('failed', dead, error);
+      state.addDeadLetter(dead);
       state.mailboxes.shift(mailbox);
     }
   }

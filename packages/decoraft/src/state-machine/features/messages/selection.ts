@@ -45,7 +45,11 @@ export function listMessages(
   const records = selected.slice(0, MAX_LISTED_MESSAGES).map(({ error, id, message }) => {
     const { args, key, principal, sender, timeMs } = message;
     const values = (core.codec.decode(args) as unknown[]).slice(key === undefined ? 0 : 1);
-    const call = { command: getCommand(core, message), key, args: shorten(toJson(values), maxLength) };
+    const call = {
+      command: getCommand(core, message),
+      key,
+      args: shorten(toJson(values).slice(1, -1), maxLength),
+    };
     return { id, kind: getKind(message), sender, ...call, principal: principal?.id, timeMs, error };
   });
   return { count: selected.length, lastId: selected.at(-1)?.id ?? 0, records };

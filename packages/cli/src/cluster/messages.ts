@@ -1,0 +1,126 @@
+import { getErrorMessage, hasCode } from 'decoraft/internal/base';
+import { DEFAULT_GROUP, getRootGroup } from 'decoraft/internal/protocol';
+import { PLACEMENT_NAME } from 'decoraft/internal/placement';
+import { ClusterAdmin, type MessageList, type MessageRecord, type MessageSelection } from 'decoraft/server';
+import { EXIT, type ExitCode, UsageError } from '../command.js';
+import { readCredentials } from '../credentials.js';
+import { escapeControls, formatNumber } from '../output.js';
+import { defineClusterCommand, type Invocation } from './cluster-command.js';
+
+type Filter = Omit<MessageSelection, 'state'>;
+type State = MessageSelection['state'];
+
+export const messagesCommand = defineClusterCommand({
+  description:
+    'Lists the messages and timers that have failed or wait, in all groups and their parts. With an ID ' +
+    'such as main/12, shows one in full. Exits with 1 if a group does not respond.',
+  define: (command) =>
+    command
+      .argument('[id]')
+      .option('--command <name>', 'Only those for this machine, or machine.method.')
+      .option('--key <key>', 'Only those for this entity.')
+      .option('--waiting', 'Only those that wait. Without it, a change only affects dead letters.')
+      .option('--retry', 'Send the selected dead letters again.')
+      .option('--discard', 'Delete the selected messages for good.')
+      .option('--all', 'Confirms a change without an ID, a command or a key.'),
+  async run(invocation) {
+    const { options, positionals } = invocation;
+    const { group, ...range } = parseId(positionals[0]);
+    const filter = { ...range, command: options['command'], key: options['key'] } as Filter;
+    const action = parseAction(options, filter);
+    const groups = group === undefined ? await listGroups(invocation) : [group];
+    if (!action) return show(invocation, groups, filter);
+    const state = options['waiting'] ? 'waiting' : 'failed';
+    let count = 0;
+    const exitCode = await visit(invocation, groups, async (admin) => {
+      count += await admin.resolveMessages(action, { ...filter, state });
+    });
+    const done = action === 'retry' ? 'Retried' : 'Discarded';
+    invocation.report({ action, count }, [`${done} ${describeCount(state, count)}.`]);
+    return exitCode;
+  },
+});
+
+function parseId(id: string | undefined): { group?: string; from?: number; to?: number } {
+  if (id === undefined) return {};
+  const [, group, number] = /^(.+)\/(\d{1,15})$/.exec(id) ?? [];
+  if (group) return { group, from: Number(number), to: Number(number) };
+  throw new UsageError(`${id} is not the ID of a message; copy one from the list, such as main/12`);
+}
+
+function parseAction(options: Invocation['options'], filter: Filter): 'retry' | 'discard' | undefined {
+  const [action, other] = (['retry', 'discard'] as const).filter((name) => options[name]);
+  if (other) throw new UsageError('pass either --retry or --discard');
+  if (action === 'retry' && options['waiting'])
+    throw new UsageError('messages that wait are retried by themselves; omit --waiting');
+  if (action && !options['all'] && Object.values(filter).every((value) => value === undefined))
+    throw new UsageError(`--${action} needs an ID, --command, --key or --all`);
+  return action;
+}
+
+async function show(invocation: Invocation, groups: readonly string[], filter: Filter): Promise<ExitCode> {
+  const states: readonly State[] = invocation.options['waiting'] ? ['waiting'] : ['failed', 'waiting'];
+  const lists: (MessageList & { group: string; state: State })[] = [];
+  const exitCode = await visit(invocation, groups, async (admin, group) => {
+    for (const state of states) {
+      const list = await admin.listMessages({ ...filter, state });
+      if (list.count > 0) lists.push({ group, state, ...list });
+    }
+  });
+  const lines = lists.flatMap(({ count, group, records, state }) => [
+    `${group}: ${describeCount(state, count)}${count > records.length ? `; the first ${records.length}` : ''}`,
+    ...records.flatMap((record) => describeRecord(group, record)),
+  ]);
+  invocation.report(lists, lines.length > 0 ? lines : ['Found no message that has failed or waits.']);
+  return exitCode;
+}
+
+function describeCount(state: State, count: number): string {
+  return `${formatNumber(count)} ${state === 'failed' ? 'dead letter' : 'waiting message'}${count === 1 ? '' : 's'}`;
+}
+
+function describeRecord(group: string, record: MessageRecord): readonly string[] {
+  const { args, command, error, id, key, kind, sender, timeMs } = record;
+  return [
+    `  ${group}/${id}  ${new Date(timeMs).toISOString()}  ${kind} from ${sender}`,
+    `    ${command}(${args})${key === undefined ? '' : ` for the key ${key}`}`,
+    `    ${error ? `${error.code}: ${error.message}` : 'not tried since the restart'}`,
+  ].map(escapeControls);
+}
+
+/** Returns all groups, or the one of `--group` with its parts. */
+async function listGroups(invocation: Invocation): Promise<readonly string[]> {
+  const placed = await useAdmin(invocation, DEFAULT_GROUP, async (admin) => {
+    const isPlacing = (await admin.survey()).view.machines.some(({ name }) => name === PLACEMENT_NAME);
+    return isPlacing ? (await admin.getPlacement()).groups.map(({ name }) => name) : [];
+  });
+  const { group } = invocation;
+  const others = placed.filter((name) => group === undefined || getRootGroup(name) === group);
+  return [...new Set([group ?? DEFAULT_GROUP, ...others])];
+}
+
+/** Continues after a group that is down: its neighbours are the likeliest to have messages. */
+async function visit(
+  invocation: Invocation,
+  groups: readonly string[],
+  work: (admin: ClusterAdmin, group: string) => Promise<void>,
+): Promise<ExitCode> {
+  let exitCode: ExitCode = EXIT.done;
+  for (const group of groups) {
+    await useAdmin(invocation, group, (admin) => work(admin, group)).catch((thrown: unknown) => {
+      if (!hasCode(thrown, 'Unavailable')) throw thrown;
+      invocation.terminal.printError(`${group} was left out: ${getErrorMessage(thrown)}`);
+      exitCode = EXIT.failed;
+    });
+  }
+  return exitCode;
+}
+
+function useAdmin<Result>(
+  { addresses, terminal, timeoutMs }: Invocation,
+  group: string,
+  work: (admin: ClusterAdmin) => Promise<Result>,
+): Promise<Result> {
+  const admin = new ClusterAdmin({ ...readCredentials(terminal), addresses, group, timeoutMs });
+  return work(admin).finally(() => admin.close());
+}

@@ -1,0 +1,103 @@
+import { useState } from 'preact/hooks';
+import type { GroupRecord } from '../../src/console/records.js';
+import type { MessageRecord, MessageSelection } from '../../src/protocol/index.js';
+import { CallText, Dialog, formatNumber, formatTime, Table } from '../components.js';
+import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
+import { usePoll } from '../hooks.js';
+import { toLink } from '../links.js';
+import type { Problem } from './overview.js';
+
+type State = MessageSelection['state'];
+
+const STATES = {
+  failed: { noun: 'dead letter', tone: 'bad', actions: ['retry', 'discard'] },
+  waiting: { noun: 'waiting message', tone: 'warn', actions: ['discard'] },
+} as const;
+const ALL_STATES = Object.keys(STATES) as State[];
+
+const ACTIONS = {
+  retry: { verb: 'Retry', effect: 'Each runs once more. One that fails again returns to this list.' },
+  discard: { verb: 'Discard', effect: 'They never run. The changes of their senders stay.' },
+} as const;
+
+/** An action on a range of IDs, until it is confirmed. */
+interface Change {
+  readonly action: keyof typeof ACTIONS;
+  readonly from: number;
+  readonly to: number;
+  readonly count: number;
+}
+
+const describeCount = (state: State, count: number): string =>
+  `${formatNumber(count)} ${STATES[state].noun}${count === 1 ? '' : 's'}`;
+
+export function listMessageProblems({ messages, name }: GroupRecord): readonly Problem[] {
+  return ALL_STATES.filter((state) => messages[state] > 0).map((state) => ({
+    tone: STATES[state].tone,
+    source: 'Messages',
+    subject: name,
+    message: describeCount(state, messages[state]),
+    link: toLink('messages', name),
+  }));
+}
+
+export const Messages = (props: ViewProps) => (
+  <>
+    {ALL_STATES.map((state) => (
+      <MessageTable {...props} state={state} />
+    ))}
+  </>
+);
+
+const renderCall = ({ args, command, error }: MessageRecord) => (
+  <>
+    <CallText name={command} args={args} />
+    <div class="bad">{error?.message}</div>
+  </>
+);
+
+function MessageTable({ group, service, state }: ViewProps & { readonly state: State }) {
+  const [change, setChange] = useState<Change>();
+  const source = usePoll(() => service.messages(group.name, { state }), [change]);
+  const { count = 0, lastId = 0, records } = source.value ?? {};
+  const renderButtons = (range: Omit<Change, 'action'>, suffix = '') =>
+    STATES[state].actions.map((action) => (
+      <>
+        <button
+          onClick={() => setChange({ ...range, action })}
+        >{`${ACTIONS[action].verb}${suffix}…`}</button>{' '}
+      </>
+    ));
+  const resolve = ({ action, from, to }: Change) =>
+    service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).resolveMessages(group.name, action, { state, from, to });
+  return (
+    <section>
+      <h2>{describeCount(state, count)}</h2>
+      <Table
+        source={source}
+        rows={records}
+        getKey={({ id }) => String(id)}
+        columns={[
+          ['Sent', 'date bare muted', ({ timeMs }) => formatTime(timeMs)],
+          ['From', 'medium', ({ kind, sender }) => (kind === 'timer' ? 'its timer' : sender)],
+          ['Key', 'narrow', ({ key = '–' }) => key],
+          ['Command', 'full', renderCall],
+          ['Action', 'medium bare', ({ id }) => renderButtons({ from: id, to: id, count: 1 })],
+        ]}
+      >
+        There is no {STATES[state].noun}.
+      </Table>
+      {count > 1 && <p>{renderButtons({ from: 0, to: lastId, count }, ' all')}</p>}
+      {change && (
+        <Dialog
+          title={`${ACTIONS[change.action].verb} ${describeCount(state, change.count)}?`}
+          isFinal={change.action === 'discard'}
+          onClose={() => setChange(undefined)}
+          action={[ACTIONS[change.action].verb, () => resolve(change)]}
+        >
+          <p>{ACTIONS[change.action].effect}</p>
+        </Dialog>
+      )}
+    </section>
+  );
+}
