@@ -197,7 +197,7 @@ describe('the console in Chromium', () => {
     await see(/boxes\/ada ada boxes.note\("first"\) boxes.note: closed/);
     await click('tbody button:last-of-type');
     await click('dialog footer button:last-child');
-    await see(/1 dead letter Sent/i);
+    await see(/^(?!.*(first|Discard 1)).*1 dead letter/);
     await click('tbody button');
     await click('dialog footer button:last-child');
     await see('There is no dead letter');

@@ -52,7 +52,7 @@ export const Messages = (props: ViewProps) => (
 const renderCall = ({ args, command, error }: MessageRecord) => (
   <>
     <CallText name={command} args={args} />
-    <div class="bad">{error?.message}</div>
+    <div class="bad message">{error?.message}</div>
   </>
 );
 
@@ -82,7 +82,7 @@ function MessageTable({ group, service, state }: ViewProps & { readonly state: S
           ['From', 'medium', ({ kind, sender }) => (kind === 'timer' ? 'its timer' : sender)],
           ['Key', 'narrow', ({ key = '–' }) => key],
           ['Command', 'full', renderCall],
-          ['Action', 'medium bare', ({ id }) => renderButtons({ from: id, to: id, count: 1 })],
+          ['Actions', 'actions bare', ({ id }) => renderButtons({ from: id, to: id, count: 1 })],
         ]}
       >
         There is no {STATES[state].noun}.
