@@ -94,6 +94,7 @@ export { type ClockRelation, type EncodedClock, type VectorClock, vectorClock } 
 export * from './errors.js';
 export { getHttpStatus } from './http-status.js';
 export * from './events.js';
+export * from './data.js';
 export * from './values.js';
 export * as is from './option-types.js';
 export {

@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, DecoraftError } from '../base/index.js';
+import { ByteReader, ByteWriter, DecoraftError, getBytes, MAX_VALUE_DEPTH } from '../base/index.js';
 import { readMany } from './log-entries.js';
 
 /** One byte before every value. Stored on disk, so never renumber. */
@@ -19,8 +19,6 @@ const TAG = {
   typedArray: 13,
 } as const;
 
-const DEPTH_LIMIT = 64;
-
 /** Bytes converted to text at once. Each byte becomes an argument, and engines limit their number. */
 const CHUNK_BYTES = 4_096;
 
@@ -31,7 +29,7 @@ const CHUNK_BYTES = 4_096;
  * arrays only equal those of the same type. Strings are compared by UTF-16 code units, without normalization;
  * lone surrogates are preserved.
  *
- * @throws DecoraftError `InvalidArgument` for functions, symbols and DataViews, and for more than 64 levels
+ * @throws DecoraftError `InvalidArgument` for functions, symbols and DataViews, and for more than 256 levels
  *   of nesting.
  */
 export function canonicalEncode(value: unknown): Uint8Array {
@@ -108,8 +106,11 @@ function readString(reader: ByteReader): string {
 }
 
 function write(writer: ByteWriter, value: unknown, depth: number): void {
-  if (depth > DEPTH_LIMIT) {
-    throw new DecoraftError('InvalidArgument', `a value must have at most ${DEPTH_LIMIT} levels of nesting`);
+  if (depth > MAX_VALUE_DEPTH) {
+    throw new DecoraftError(
+      'InvalidArgument',
+      `a value must have at most ${MAX_VALUE_DEPTH} levels of nesting`,
+    );
   }
   switch (typeof value) {
     case 'undefined':
@@ -152,7 +153,8 @@ function writeString(writer: ByteWriter, value: string): void {
 function writeObject(writer: ByteWriter, value: object | null, depth: number): void {
   if (value === null) return void writer.u8(TAG.null);
   if (value instanceof Date) return writeNumber(writer.u8(TAG.date), value.getTime());
-  if (value instanceof Uint8Array) return void writer.u8(TAG.bytes).bytes(value);
+  if (value instanceof Uint8Array || value instanceof ArrayBuffer)
+    return void writer.u8(TAG.bytes).bytes(getBytes(value));
   if (ArrayBuffer.isView(value)) return writeTypedArray(writer, value);
   if (Array.isArray(value)) {
     writer.u8(TAG.array).u32(value.length);

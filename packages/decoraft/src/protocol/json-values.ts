@@ -1,5 +1,5 @@
 /** Values as JSON and as plain text: over HTTP, on the command line and in the console. */
-import { countKey, DecoraftError } from '../base/index.js';
+import { countKey, DecoraftError, getBytes, isDeeperThan, MAX_ARGUMENT_DEPTH } from '../base/index.js';
 import { bytesToKey, keyToBytes } from './canonical-encoding.js';
 import { SchemaMatcher } from './match-schema.js';
 import {
@@ -18,14 +18,14 @@ export function toJson(value: unknown, indent?: number): string {
 function replace(this: Record<string, unknown>, key: string, value: unknown): unknown {
   // `value` is already the result of a Buffer's own `toJSON`.
   const original = this[key];
-  if (original instanceof Uint8Array) return btoa(bytesToKey(original));
-  if (value instanceof Map || value instanceof Set) return [...value];
+  if (original instanceof Uint8Array || original instanceof ArrayBuffer)
+    return btoa(bytesToKey(getBytes(original)));
+  if (value instanceof Map || value instanceof Set || ArrayBuffer.isView(value))
+    return Array.from(value as Iterable<unknown>);
   const isBeyondJson = typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value));
   return isBeyondJson ? String(value) : value;
 }
 
-/** Deeper values cannot be encoded. */
-const MAX_DEPTH = 64;
 /** Longer numbers cannot be encoded, and take quadratic time to read. */
 export const BIGINT_TEXT = /^-?[0-9]{1,2400}$/;
 
@@ -56,15 +56,12 @@ function tryParseJson(text: string): readonly unknown[] {
  */
 export function fromJson(json: unknown, schema: Schema, types: NamedTypes): unknown {
   if (typeof json === schema.kind && typeof json !== 'object') return json;
-  checkDepth(json, 0);
+  if (isDeeperThan(MAX_ARGUMENT_DEPTH, json))
+    throw new DecoraftError(
+      'InvalidArgument',
+      `a value is more than ${MAX_ARGUMENT_DEPTH} levels deep; flatten it`,
+    );
   return new JsonReader(types).read(json, schema);
-}
-
-function checkDepth(json: unknown, depth: number): void {
-  if (typeof json !== 'object' || json === null) return;
-  if (depth === MAX_DEPTH)
-    throw new DecoraftError('InvalidArgument', `a value is more than ${MAX_DEPTH} levels deep; flatten it`);
-  for (const part of Object.values(json)) checkDepth(part, depth + 1);
 }
 
 const FROM_ARRAY: ReadonlySet<Schema['kind']> = /* @__PURE__ */ new Set(['array', 'set', 'tuple', 'map']);

@@ -167,15 +167,3 @@ export function resolveLimits(given: Partial<RpcLimits> = {}): RpcLimits {
     maxServerBufferedBytes: given.maxServerBufferedBytes ?? fit(maxServerBufferedBytes, 4),
   };
 }
-
-/** Nesting depth of arrays, objects, maps and sets. */
-export const MAX_VALUE_DEPTH = 64;
-
-/** Values in one message, including nested ones and the keys of objects. */
-export const MAX_VALUE_ITEMS = 1_000_000;
-
-/**
- * Size of a bigint in two's complement, about 2,460 decimal digits. Larger ones cost more to read than to
- * send.
- */
-export const MAX_BIGINT_BYTES = 1_024;

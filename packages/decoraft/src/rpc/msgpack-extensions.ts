@@ -1,4 +1,4 @@
-import { countKey } from '../base/index.js';
+import { countKey, createMemory, MEMORY_CLASSES } from '../base/index.js';
 
 /** Extension types of msgpackr. */
 export const UNDEFINED_EXTENSION = 0x00;
@@ -19,11 +19,21 @@ export class TaggedValue {
   }
 }
 
-/**
- * Map: keys and values in turn. Set: its items. Object with a key `__proto__`: keys and values in turn. Also
- * the number -0, which msgpackr would write as 0.
- */
-export const VALUE_TAGS = { map: 'm', set: 's', object: 'o', negativeZero: '0' } as const;
+export const VALUE_TAGS = {
+  /** Keys and values in turn. */
+  map: 'm',
+  set: 's',
+  /** Like a Map, for an object with a key that msgpackr would change: `__proto__`, or a lone surrogate. */
+  object: 'o',
+  /** msgpackr would write 0. */
+  negativeZero: '0',
+  /** msgpackr would write its bits, which differ between platforms and after a snapshot. */
+  notANumber: 'n',
+  /** A string with a lone surrogate, which UTF-8 cannot represent, escaped as in JSON. */
+  text: 't',
+  /** Binary data other than a Uint8Array: the code of its class, and its bytes. */
+  memory: 'b',
+} as const;
 
 type ValueTag = (typeof VALUE_TAGS)[keyof typeof VALUE_TAGS];
 
@@ -46,6 +56,12 @@ export function fromTaggedValue(items: readonly unknown[]): unknown {
     case VALUE_TAGS.object:
       // fromEntries defines properties instead of assigning them, so `__proto__` becomes an ordinary key.
       return Object.fromEntries(pairs(items).map(([key, item]) => [String(key), item]));
+    case VALUE_TAGS.text:
+      return JSON.parse(`"${items[1] as string}"`);
+    case VALUE_TAGS.memory:
+      return createMemory(MEMORY_CLASSES[items[1] as number]!, items[2] as Uint8Array);
+    case VALUE_TAGS.notANumber:
+      return Number.NaN;
     default:
       return -0;
   }

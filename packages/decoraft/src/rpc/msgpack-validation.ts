@@ -1,5 +1,10 @@
-import { DecoraftError } from '../base/index.js';
-import { MAX_BIGINT_BYTES, MAX_VALUE_DEPTH, MAX_VALUE_ITEMS } from './limits.js';
+import {
+  DecoraftError,
+  MAX_BIGINT_BYTES,
+  MAX_VALUE_DEPTH,
+  MAX_VALUE_ITEMS,
+  MEMORY_CLASSES,
+} from '../base/index.js';
 import {
   BIGINT_EXTENSION,
   DATE_EXTENSION,
@@ -55,6 +60,7 @@ function isValidSecondByte(second: number, first: number): boolean {
 }
 
 const PROTO_BYTES = new TextEncoder().encode('__proto__');
+const TAGGED_TEXT_BYTES = [0xd4, TAGGED_VALUE_EXTENSION, 0, 0x92, 0xa1, VALUE_TAGS.text.charCodeAt(0)];
 
 /**
  * Validates untrusted MessagePack without decoding it. Rejects everything that msgpackr must not process: too
@@ -86,8 +92,12 @@ class ValueScanner {
     return this.#markedTexts;
   }
 
-  #value(depth: number): void {
+  #count(): void {
     if (++this.#items > MAX_VALUE_ITEMS) this.#reject(`more than ${MAX_VALUE_ITEMS} items`);
+  }
+
+  #value(depth: number): void {
+    this.#count();
     const token = this.#byte();
     if (token < 0x80 || token >= 0xe0) return;
     if (token < 0x90) return this.#map(token & 0x0f, depth);
@@ -214,19 +224,31 @@ class ValueScanner {
 
   /** Validates the array of a `TaggedValue`. */
   #tagged(depth: number): void {
-    this.#items += 1;
+    this.#count();
     const count = this.#arrayCount();
-    this.#enter(count, depth);
     if (count === 0 || this.#byte() !== 0xa1) this.#reject('a tagged value without a tag');
     const tag = String.fromCharCode(this.#byte());
+    if ((tag === VALUE_TAGS.negativeZero || tag === VALUE_TAGS.notANumber) && count === 1) return;
+    if (tag === VALUE_TAGS.text && count === 2) return void this.#key();
+    if (tag === VALUE_TAGS.memory && count === 3) return this.#memory();
     const isPaired = tag === VALUE_TAGS.map || tag === VALUE_TAGS.object;
-    const isKnown = isPaired || tag === VALUE_TAGS.set || (tag === VALUE_TAGS.negativeZero && count === 1);
-    if (!isKnown || (isPaired && count % 2 === 0))
+    if (isPaired ? count % 2 === 0 : tag !== VALUE_TAGS.set)
       this.#reject(`a tagged value '${tag}' of ${count - 1} items`);
+    this.#enter(count - 1, depth);
     for (let index = 1; index < count; index++) {
-      if (tag === VALUE_TAGS.object && index % 2 === 1) this.#key();
+      if (tag === VALUE_TAGS.object && index % 2 === 1 && !this.#isAtTaggedText()) this.#key();
       else this.#value(depth + 1);
     }
+  }
+
+  #isAtTaggedText(): boolean {
+    return TAGGED_TEXT_BYTES.every((byte, index) => byte === this.#bytes[this.#at + index]);
+  }
+
+  #memory(): void {
+    const [code, token] = [this.#byte(), this.#byte()];
+    if (code >= MEMORY_CLASSES.length || token < 0xc4 || token > 0xc6) this.#reject('invalid binary data');
+    this.#longForm(token, 0);
   }
 
   #arrayCount(): number {

@@ -1,21 +1,25 @@
 import {
   DecoraftError,
+  describeNonData,
+  getBytes,
+  getDataKind,
   getErrorMessage,
   getErrorMessageWithoutCode,
+  getMemoryClass,
   IDENTIFIER,
   isWellFormed,
+  MAX_VALUE_DEPTH,
+  MAX_VALUE_ITEMS,
+  MEMORY_CLASSES,
 } from '../base/index.js';
-import { MAX_BIGINT_BYTES, MAX_VALUE_DEPTH, MAX_VALUE_ITEMS } from './limits.js';
 import { pack, unpack } from './msgpack.js';
 import { TaggedValue, VALUE_TAGS } from './msgpack-extensions.js';
 
 /**
- * Encodes plain data: undefined, null, booleans, numbers, bigints of up to 1,024 bytes, well-formed strings,
- * Date, Uint8Array, arrays (holes become undefined), Map, Set, and plain objects with any string keys. At
- * most 64 levels deep and 1,000,000 items in total.
+ * Encodes data, as `base/data.ts` defines it. {@link decodeValue} accepts every result. Holes of arrays become
+ * `undefined`, and objects keep only their own enumerable properties.
  *
- * @throws DecoraftError `InvalidArgument` with the path of an unsupported value: a function, symbol or class
- *   instance, a lone surrogate, or anything above these limits.
+ * @throws DecoraftError `InvalidArgument` with the path of a part that is not data, or is above the limits.
  */
 export function encodeValue(value: unknown): Uint8Array {
   const prepared = toWireValue(value);
@@ -54,12 +58,8 @@ const traversal = {
   path: Array.from<string | number>({ length: MAX_VALUE_DEPTH }),
 };
 
-const BIGINT_END = 1n << BigInt(MAX_BIGINT_BYTES * 8 - 1);
-const NEGATIVE_ZERO = new TaggedValue(VALUE_TAGS.negativeZero, []);
-
 /**
- * Replaces maps, sets, -0 and objects with a key `__proto__` by their tagged form. Returns the same object if
- * it contains none of them.
+ * Replaces the parts that MessagePack lacks by their tagged form. Returns the same object if it has none.
  *
  * @throws DecoraftError `InvalidArgument` with the path of an unsupported value.
  */
@@ -68,96 +68,96 @@ function toWireValue(value: unknown): unknown {
   return prepare(value, 0);
 }
 
-function prepare(value: unknown, depth: number): unknown {
+function count(depth: number): void {
   if (++traversal.items > MAX_VALUE_ITEMS) throwUnsupportedValue(`more than ${MAX_VALUE_ITEMS} items`, depth);
+}
+
+function tag(name: keyof typeof VALUE_TAGS, items: readonly unknown[], depth: number): TaggedValue {
+  count(depth);
+  return new TaggedValue(VALUE_TAGS[name], items);
+}
+
+function prepare(value: unknown, depth: number): unknown {
+  count(depth);
   switch (typeof value) {
     case 'string':
-      if (!isWellFormed(value)) throwUnsupportedValue('a string with a lone surrogate', depth);
-      return value;
+      return prepareText(value, depth);
     case 'number':
-      if (value !== 0 || !Object.is(value, -0)) return value;
-      traversal.items += 1;
-      return NEGATIVE_ZERO;
-    case 'bigint':
-      if (value < BIGINT_END && value >= -BIGINT_END) return value;
-      return throwUnsupportedValue(`a bigint of more than ${MAX_BIGINT_BYTES} bytes`, depth);
-    case 'boolean':
-    case 'undefined':
-      return value;
+      if (Number.isNaN(value)) return tag('notANumber', [], depth);
+      return Object.is(value, -0) ? tag('negativeZero', [], depth) : value;
     case 'object':
       return value === null ? null : prepareObject(value, depth);
-    case 'function':
-    case 'symbol':
-      break;
+    default: {
+      const fault = describeNonData(value);
+      return fault === undefined ? value : throwUnsupportedValue(fault, depth);
+    }
   }
-  return throwUnsupportedValue(`a ${typeof value}`, depth);
+}
+
+function prepareText(text: string, depth: number): unknown {
+  return isWellFormed(text) ? text : tag('text', [prepare(JSON.stringify(text).slice(1, -1), depth)], depth);
 }
 
 function prepareObject(value: object, depth: number): unknown {
-  if (value instanceof Uint8Array) return value;
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype === Date.prototype) return value;
+  if (value instanceof Uint8Array && ArrayBuffer.isView(value)) return value;
+  const kind = getDataKind(value) ?? throwUnsupportedValue(describeNonData(value)!, depth);
+  if (kind === 'date') return value;
+  if (kind === 'binary')
+    return tag('memory', [MEMORY_CLASSES.indexOf(getMemoryClass(value)!), getBytes(value)], depth);
   if (depth === MAX_VALUE_DEPTH) throwUnsupportedValue(`more than ${MAX_VALUE_DEPTH} levels deep`, depth);
-  if (Array.isArray(value)) return prepareArray(value, depth);
-  if (isPlain(value, prototype)) return prepareRecord(value, depth);
-  if (value instanceof Map && prototype === Map.prototype) return prepareMap(value, depth);
-  if (value instanceof Set && prototype === Set.prototype) return prepareSet(value, depth);
-  return throwUnsupportedValue(`an instance of ${value.constructor.name}`, depth);
+  if (kind === 'array') return prepareArray(value as unknown[], depth);
+  if (kind === 'object') return prepareRecord(value as Record<string, unknown>, depth);
+  return value instanceof Map ? prepareMap(value, depth) : prepareSet(value as Set<unknown>, depth);
 }
 
 function prepareArray(array: readonly unknown[], depth: number): unknown {
+  // Before the copy: an array with holes can have any length.
+  if (array.length > MAX_VALUE_ITEMS) throwUnsupportedValue(`more than ${MAX_VALUE_ITEMS} items`, depth);
   let copy: unknown[] | undefined;
   for (let index = 0; index < array.length; index++) {
     const item = array[index];
     traversal.path[depth] = index;
     const prepared = prepare(item, depth + 1);
-    if (!Object.is(prepared, item)) (copy ??= [...array])[index] = prepared;
+    if (!Object.is(prepared, item)) (copy ??= Array.from(array))[index] = prepared;
   }
   return copy ?? array;
 }
 
 function prepareRecord(record: Readonly<Record<string, unknown>>, depth: number): unknown {
-  let copy: Record<string, unknown> | undefined;
-  let hasProto = false;
+  // msgpackr would follow another prototype.
+  let copy = Object.getPrototypeOf(record) === Object.prototype ? undefined : { ...record };
+  let hasOddKey = false;
   if (Object.getOwnPropertySymbols(record).length > 0) throwUnsupportedValue('a symbol as a key', depth);
   for (const key of Object.keys(record)) {
     const item = record[key];
     traversal.items += 1;
     traversal.path[depth] = key;
-    if (!isWellFormed(key)) throwUnsupportedValue('a key with a lone surrogate', depth + 1);
-    if (key === '__proto__') hasProto = true;
+    hasOddKey ||= key === '__proto__' || !isWellFormed(key);
     const prepared = prepare(item, depth + 1);
     if (Object.is(prepared, item)) continue;
     Object.defineProperty((copy ??= { ...record }), key, { value: prepared });
   }
-  if (!hasProto) return copy ?? record;
-  traversal.items += 1;
-  return new TaggedValue(VALUE_TAGS.object, Object.entries(copy ?? record).flat(1));
+  if (!hasOddKey) return copy ?? record;
+  const items = Object.entries(copy ?? record).flatMap(([key, item]) => [prepareText(key, depth), item]);
+  return tag('object', items, depth);
 }
 
 function prepareMap(map: ReadonlyMap<unknown, unknown>, depth: number): TaggedValue {
   const items: unknown[] = [];
-  traversal.items += 1;
   for (const [key, item] of map) {
     traversal.path[depth] = items.length / 2;
     items.push(prepare(key, depth + 1), prepare(item, depth + 1));
   }
-  return new TaggedValue(VALUE_TAGS.map, items);
+  return tag('map', items, depth);
 }
 
 function prepareSet(set: ReadonlySet<unknown>, depth: number): TaggedValue {
   const items: unknown[] = [];
-  traversal.items += 1;
   for (const item of set) {
     traversal.path[depth] = items.length;
     items.push(prepare(item, depth + 1));
   }
-  return new TaggedValue(VALUE_TAGS.set, items);
-}
-
-/** Also true for plain objects of another realm and for objects without a prototype. */
-function isPlain(_value: object, prototype: unknown): _value is Record<string, unknown> {
-  return prototype === Object.prototype || prototype === null || Object.getPrototypeOf(prototype) === null;
+  return tag('set', items, depth);
 }
 
 function throwUnsupportedValue(what: string, depth: number): never {

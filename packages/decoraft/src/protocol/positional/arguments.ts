@@ -22,7 +22,7 @@
  * | an optional argument or element | 0: `undefined`, or 1 and the value |
  *
  * Every value has exactly one encoding, except that the elements of a Set or Map keep the caller's order.
- * Depth, items and lengths have the same limits as in MessagePack, and are checked before memory is
+ * Depth, items and lengths have the limits of `base/data.ts`, and are checked before memory is
  * allocated.
  *
  * `compose.ts` builds an encoder or decoder from the types in a generated table when an operation is first
@@ -99,7 +99,7 @@ function createArgumentsDecoder({ parameters, rest }: Parameters, types: NamedTy
   return (from) => {
     from.count(reads.length);
     const args = reads.map((read) => readValue(from, read));
-    if (readOther) args.push(...readRest(from, readOther));
+    if (readOther) for (const value of readRest(from, readOther)) args.push(value);
     from.finish();
     return args;
   };

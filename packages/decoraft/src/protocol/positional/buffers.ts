@@ -1,25 +1,10 @@
-import { DecoraftError } from '../../base/index.js';
+import { DecoraftError, MAX_ARGUMENT_DEPTH, MAX_VALUE_ITEMS } from '../../base/index.js';
 
 /** The first byte of positional arguments. No MessagePack value starts with it. */
 export const POSITIONAL_MARK = 0xc1;
 
 /** The mark, and the hash of the arguments' types. */
 export const HEADER_BYTES = 5;
-
-/**
- * Levels of nested arrays, objects, maps and sets, including the list of arguments. The same limit as in
- * MessagePack.
- */
-export const MAX_POSITIONAL_DEPTH = 64;
-
-/**
- * Values in one list of arguments, including nested ones and the keys of objects. The same limit as in
- * MessagePack.
- */
-export const MAX_POSITIONAL_ITEMS = 1_000_000;
-
-/** Bytes of one bigint in two's complement. The same limit as in MessagePack. */
-export const MAX_POSITIONAL_BIGINT_BYTES = 1_024;
 
 /** First bytes of numbers that take more than one byte. Anything below is the number itself. */
 export const FORM = { twoBytes: 0xf8, fourBytes: 0xf9, sixBytes: 0xfa, float: 0xfb } as const;
@@ -115,8 +100,8 @@ export class PositionalReader {
   }
 
   enter(): void {
-    if (this.#depth === MAX_POSITIONAL_DEPTH)
-      this.throwMalformed(`more than ${MAX_POSITIONAL_DEPTH} levels deep`);
+    if (this.#depth === MAX_ARGUMENT_DEPTH)
+      this.throwMalformed(`more than ${MAX_ARGUMENT_DEPTH} levels deep`);
     this.#depth++;
   }
 
@@ -126,7 +111,7 @@ export class PositionalReader {
 
   count(items: number): void {
     this.#items += items;
-    if (this.#items > MAX_POSITIONAL_ITEMS) this.throwMalformed(`more than ${MAX_POSITIONAL_ITEMS} items`);
+    if (this.#items > MAX_VALUE_ITEMS) this.throwMalformed(`more than ${MAX_VALUE_ITEMS} items`);
   }
 
   /** Checks that no bytes are left. */

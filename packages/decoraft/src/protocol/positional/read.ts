@@ -1,14 +1,8 @@
 /**
  * Decoders of values. They return values of the declared type, or throw `InvalidArgument` with the offset.
  */
-import { countKey } from '../../base/index.js';
-import {
-  FORM,
-  MAX_DATE_MS,
-  MAX_POSITIONAL_BIGINT_BYTES,
-  type PositionalReader,
-  PRESENCE,
-} from './buffers.js';
+import { countKey, MAX_BIGINT_BYTES } from '../../base/index.js';
+import { FORM, MAX_DATE_MS, type PositionalReader, PRESENCE } from './buffers.js';
 import type { CodecFactory, PropertyCodec } from './compose.js';
 
 export type Read = (from: PositionalReader) => unknown;
@@ -71,7 +65,7 @@ function date(from: PositionalReader): Date {
 
 function bigint(from: PositionalReader): bigint {
   const start = from.at;
-  const length = from.number(MAX_POSITIONAL_BIGINT_BYTES + 1, 'length of a bigint');
+  const length = from.number(MAX_BIGINT_BYTES + 1, 'length of a bigint');
   const at = from.take(length);
   let digits = '0x';
   for (let index = at; index < at + length; index++) {

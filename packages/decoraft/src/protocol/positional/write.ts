@@ -2,17 +2,9 @@
  * Encoders of values. They return `false` if a value does not fit its type; the caller must then discard the
  * bytes written.
  */
-import { isWellFormed } from '../../base/index.js';
+import { describeNonData, isWellFormed, MAX_ARGUMENT_DEPTH, MAX_VALUE_ITEMS } from '../../base/index.js';
 import { isPlainObject } from '../schema.js';
-import {
-  FORM,
-  lengthOfNumber,
-  MAX_POSITIONAL_BIGINT_BYTES,
-  MAX_POSITIONAL_DEPTH,
-  MAX_POSITIONAL_ITEMS,
-  type PositionalWriter,
-  PRESENCE,
-} from './buffers.js';
+import { FORM, lengthOfNumber, type PositionalWriter, PRESENCE } from './buffers.js';
 import type { CodecFactory, PropertyCodec } from './compose.js';
 
 /** Writes a value; returns `false` if it does not fit. */
@@ -23,7 +15,6 @@ const SHORT_TEXT = 48;
 /** Limit the bytes that are written for options of unions which then do not fit. */
 const MAX_DISCARDED_PER_BYTE = 32;
 const MAX_DISCARDED_BYTES = 65_536;
-const BIGINT_END = 1n << BigInt(MAX_POSITIONAL_BIGINT_BYTES * 8 - 1);
 const encoder = new TextEncoder();
 
 function boolean(to: PositionalWriter, value: unknown): boolean {
@@ -58,7 +49,7 @@ function numeric(to: PositionalWriter, value: number): boolean {
 }
 
 function bigint(to: PositionalWriter, value: unknown): boolean {
-  if (typeof value !== 'bigint' || value >= BIGINT_END || value < -BIGINT_END) return false;
+  if (typeof value !== 'bigint' || describeNonData(value) !== undefined) return false;
   const length = lengthOfBigint(value);
   to.number(length);
   to.ensureRoom(length);
@@ -265,7 +256,7 @@ function writeElement(to: PositionalWriter, value: unknown, write: Write): boole
 }
 
 function enter(to: PositionalWriter, items: number): boolean {
-  return ++to.depth <= MAX_POSITIONAL_DEPTH && count(to, items);
+  return ++to.depth <= MAX_ARGUMENT_DEPTH && count(to, items);
 }
 
 function leave(to: PositionalWriter): boolean {
@@ -273,10 +264,10 @@ function leave(to: PositionalWriter): boolean {
   return true;
 }
 
-/** Counts values against {@link MAX_POSITIONAL_ITEMS}. */
+/** Counts values against {@link MAX_VALUE_ITEMS}. */
 export function count(to: PositionalWriter, items: number): boolean {
   to.items += items;
-  return to.items <= MAX_POSITIONAL_ITEMS;
+  return to.items <= MAX_VALUE_ITEMS;
 }
 
 /** Whether a value is a plain object without symbols as keys. */

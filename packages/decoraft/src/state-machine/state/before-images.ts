@@ -1,4 +1,5 @@
-import { type Collection, getBytes, getKind } from './object-graph.js';
+import { getBytes } from '../../base/index.js';
+import { type Collection, getKind } from './object-graph.js';
 
 /** The contents of a Map or Set, in order. Two arrays are ten times as fast to fill as a Map. */
 export interface CollectionImage {

@@ -1,5 +1,5 @@
-import { ByteReader, concatBytes, DecoraftError, NO_BYTES } from '../../base/index.js';
-import { INTEGRITY, IS_ARRAY, MEMORY_CLASSES, NO_PROTOTYPE, readText, TAG } from './format.js';
+import { ByteReader, concatBytes, DecoraftError, MEMORY_CLASSES, NO_BYTES } from '../../base/index.js';
+import { INTEGRITY, IS_ARRAY, NO_PROTOTYPE, readText, TAG } from './format.js';
 
 const HEXADECIMAL = /^-?[0-9a-f]+$/;
 /** Stands for every object that is only checked. */

@@ -1,17 +1,24 @@
-import { ByteWriter, DecoraftError, NO_BYTES, unreachable } from '../../base/index.js';
+import {
+  ByteWriter,
+  DecoraftError,
+  getMemoryClass,
+  hasDataPrototype,
+  MEMORY_CLASSES,
+  NO_BYTES,
+  unreachable,
+} from '../../base/index.js';
 import { BeforeImages, type CollectionImage, isDense, type MemoryImage } from './before-images.js';
 import {
   type Container,
   INTEGRITY,
   IS_ARRAY,
-  MEMORY_CLASSES,
   NO_PROTOTYPE,
   pathTo,
   type Step,
   TAG,
   writeText,
 } from './format.js';
-import { type Collection, hasDataPrototype } from './object-graph.js';
+import type { Collection } from './object-graph.js';
 
 /** The place of a typed array or buffer in a state. */
 interface BufferPlace {
@@ -381,8 +388,7 @@ export class StateEncoder {
   }
 
   #memory(value: object, owner: Container | undefined, step: Step): void {
-    const prototype: unknown = Object.getPrototypeOf(value);
-    const code = MEMORY_CLASSES.findIndex((memory) => memory.prototype === prototype);
+    const code = MEMORY_CLASSES.indexOf(getMemoryClass(value)!);
     if (code === -1) {
       this.#reject(
         owner,

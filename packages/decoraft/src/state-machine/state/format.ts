@@ -58,36 +58,6 @@ export const NO_PROTOTYPE = 4;
 /** Added to the integrity of an irregular array. */
 export const IS_ARRAY = 4;
 
-export type MemoryClass =
-  | ArrayBufferConstructor
-  | Int8ArrayConstructor
-  | Uint8ArrayConstructor
-  | Uint8ClampedArrayConstructor
-  | Int16ArrayConstructor
-  | Uint16ArrayConstructor
-  | Int32ArrayConstructor
-  | Uint32ArrayConstructor
-  | Float32ArrayConstructor
-  | Float64ArrayConstructor
-  | BigInt64ArrayConstructor
-  | BigUint64ArrayConstructor;
-
-/** Indexed by their codes. Only append new ones. */
-export const MEMORY_CLASSES: readonly MemoryClass[] = [
-  ArrayBuffer,
-  Int8Array,
-  Uint8Array,
-  Uint8ClampedArray,
-  Int16Array,
-  Uint16Array,
-  Int32Array,
-  Uint32Array,
-  Float32Array,
-  Float64Array,
-  BigInt64Array,
-  BigUint64Array,
-];
-
 /** Writes a string with its tag. Every string is restored exactly, even invalid Unicode. */
 export function writeText(writer: ByteWriter, text: string): void {
   if (isWellFormed(text)) return void writer.u8(TAG.text).text(text);

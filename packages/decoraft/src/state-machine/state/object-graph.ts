@@ -1,4 +1,5 @@
 /** Classifies, copies and restores the objects that the fields of a machine hold. */
+import { getBytes, hasDataPrototype } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import { isOrdinaryClass } from './private-fields.js';
 
@@ -22,15 +23,6 @@ export function getKind(value: object): Kind {
   return isOrdinaryClass(prototype) ? 'instance' : 'opaque';
 }
 
-/**
- * Whether the prototype of an object is data, as after `object['__proto__'] = data`, and not that of a class.
- */
-export function hasDataPrototype(value: object): boolean {
-  const prototype = Reflect.getPrototypeOf(value);
-  if (prototype === null || Object.hasOwn(prototype, Symbol.toStringTag)) return false;
-  return typeof Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value !== 'function';
-}
-
 export function insert(collection: Collection, key: unknown, value: unknown): void {
   if (collection instanceof Map) collection.set(key, value);
   else collection.add(key);
@@ -39,13 +31,6 @@ export function insert(collection: Collection, key: unknown, value: unknown): vo
 /** Returns an empty object or array with the prototype of `value`. */
 export function createEmpty(value: object): object {
   return Array.isArray(value) ? [] : (Object.create(Reflect.getPrototypeOf(value)) as object);
-}
-
-/** Returns a view of binary data. */
-export function getBytes(value: object): Uint8Array {
-  return ArrayBuffer.isView(value)
-    ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength)
-    : new Uint8Array(value as ArrayBuffer);
 }
 
 /** Returns a function that restores the current content of a date or of binary data. */

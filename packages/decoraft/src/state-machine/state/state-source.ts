@@ -1,7 +1,7 @@
-import { ByteWriter, DecoraftError, getErrorMessageWithoutCode } from '../../base/index.js';
+import { ByteWriter, DecoraftError, getErrorMessageWithoutCode, hasDataPrototype } from '../../base/index.js';
 import { encodeState, StateEncoder } from './encoder.js';
 import { TAG } from './format.js';
-import { type Collection, getKind, hasDataPrototype, isReference } from './object-graph.js';
+import { type Collection, getKind, isReference } from './object-graph.js';
 
 /** How much of a state is encoded or decoded at once: a few milliseconds of work. */
 export const PIECE_BYTES = 32 * 1024;

@@ -7,9 +7,9 @@
  * query counts as reading the whole machine, and a command as writing all of it, unless they name
  * their keys.
  */
-import { areEqualBytes } from '../../../base/index.js';
+import { areEqualBytes, getBytes } from '../../../base/index.js';
 import type { Call, MachineId, Outcome } from '../../../protocol/index.js';
-import { type AccessObserver, ALL_KEYS, getBytes, type Properties } from '../../state/object-graph.js';
+import { type AccessObserver, ALL_KEYS, type Properties } from '../../state/object-graph.js';
 import { hasPrivateState } from '../../state/private-fields.js';
 import { UndoLog } from '../../state/undo-log.js';
 import type { RegisteredMachine } from '../machines/registration.js';

@@ -3,7 +3,9 @@ import {
   forbidContext,
   getErrorMessage,
   getErrorMessageWithoutCode,
+  isDeeperThan,
   isThenable,
+  MAX_ARGUMENT_DEPTH,
 } from '../../../base/index.js';
 import {
   type ArgumentsEncoder,
@@ -22,6 +24,9 @@ import { ABORTED } from '../../state/undo-log.js';
 import type { Instances } from '../machines/instances.js';
 import type { RunnableVersion } from '../machines/machine-versions.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
+
+/** Arguments take space on the stack, whose free size differs between replicas. */
+const MAX_ARGUMENTS = 10_000;
 
 /** Measures the runs of a command or query method. Must not throw or touch the state. */
 export interface CommandObserver {
@@ -161,6 +166,10 @@ export class BoundOperation implements CommandMethod, CallTarget {
     let decoded: unknown;
     const decode = (bytes: Uint8Array): unknown => (decoded = this.#codec.decode(bytes));
     const declared = readCall(this, args, { decode, isCheckOnly: true });
+    if (isDeeperThan(MAX_ARGUMENT_DEPTH, decoded)) {
+      const message = `${this.where}: the arguments are more than ${MAX_ARGUMENT_DEPTH} levels deep; flatten them`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
     if (decoded === undefined || decoded === declared) return args;
     const hash = readContractHash(args);
     const encoded = this.#codec.encode(declared);
@@ -189,6 +198,10 @@ export class BoundOperation implements CommandMethod, CallTarget {
 
   /** Like {@link run}, with decoded arguments. Throws like {@link callMethod}. */
   call(self: RegisteredMachine, args: readonly unknown[]): Uint8Array {
+    if (args.length > MAX_ARGUMENTS) {
+      const message = `${this.where} got ${args.length} arguments, but a call allows ${MAX_ARGUMENTS}; pass an array`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
     const result = callMethod(self, this.own.name, this.instances.keys ? args.slice(1) : args, this.where);
     if (isThenable(result)) throw createPromiseError(this.where, `a @${this.operation.kind}`);
     return this.#codec.encode(result);
