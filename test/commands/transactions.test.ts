@@ -58,7 +58,7 @@ describe('a command that throws changes nothing', () => {
       }
 
       override restore(): void {
-        this.total = -1;
+        if (broken !== '') this.total = -1;
         if (broken === 'restore') throw new Error('broken');
       }
 

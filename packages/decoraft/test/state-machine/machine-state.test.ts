@@ -232,7 +232,7 @@ describe("a machine's own snapshot and restore", () => {
 
   it('replace the fields, whatever these hold', () => {
     const { instance, replica } = transfer(Own, Own, (source) => (source as Own).put('a', { b: [1n] }));
-    expect((instance as Own).calls).toEqual(['restore 1', 'restored']);
+    expect((instance as Own).calls).toEqual(['restore 0', 'restored', 'restore 1', 'restored']);
     const other = register(Own);
     (other.instance as Own).put('a', { b: [1n] });
     expect(other.replica.stateHash()).toBe(replica.stateHash());

@@ -96,7 +96,7 @@ it('reports mistakes of the test and of the machine', () => {
   expect(() => testMachine(new Visits(), { timeMs: 0 })).toThrow('got 0');
   visits.ring('a', 0);
   expect(() => visits.$advance(1)).toThrow('a delay above 0');
-  expect(() => visits.ring('function', 1)).toThrow('Visits.onRung was notified');
+  expect(() => visits.ring('function', 1)).toThrow('cannot be encoded: a function');
 });
 
 it('throws for a command that is not deterministic, every time', () => {

@@ -9,7 +9,9 @@ import { isEvent } from '../api/event.js';
 import type { StateMachine } from '../api/machine.js';
 import { decodeState } from './decoder.js';
 import { encodeState } from './encoder.js';
+import { copyState, Intake, outsideOfState } from './intake.js';
 import { type DecodedState, decodeWhole, MachineDecoder } from './machine-decoder.js';
+import { findReachable } from './object-graph.js';
 import { type ChunkIterator, type MachineStateSource, StateSource, StreamSource } from './state-source.js';
 
 /** The `@derived` fields of a machine. */
@@ -175,6 +177,43 @@ export function resetMachineState(machine: NamedMachine, state: Uint8Array): voi
 }
 
 /**
+ * Checks and copies the whole state, after code whose writes were invisible: a constructor, or a command
+ * without an undo log. Fields that are not data may refer to the state, so the hooks rebuild them.
+ *
+ * @param where That code, for the error.
+ * @throws DecoraftError `InvalidArgument` if the state is not data; `Internal` if a hook throws.
+ */
+export function adoptState(
+  machine: NamedMachine & { readonly hasPrivateFields: boolean },
+  where: string,
+): void {
+  const { instance, name } = machine;
+  // Checks the names of the fields.
+  const fields = instance.snapshot ? undefined : getFields(machine);
+  if (!machine.hasPrivateFields && tryCopyFields(instance)) return;
+  const given = fields ?? runHook(name, 'snapshot', () => instance.snapshot?.());
+  const state = isChunkIterator(given)
+    ? Array.from(given as Generator, (chunk) => copyState(chunk, where))
+    : copyState(given, where);
+  restoreMachineState(machine, { kind: 'state', state });
+  callRestoredHook(machine);
+  if (!fields) return;
+  const inside = findReachable(getFields(machine));
+  for (const object of findReachable(instance)) if (!inside.has(object)) outsideOfState.add(object);
+}
+
+/** Returns false, and changes nothing, unless all fields hold data. */
+function tryCopyFields(instance: StateMachine): boolean {
+  const intake = new Intake();
+  const copies: Fields = {};
+  for (const [field, value] of Object.entries(instance))
+    if (!isEvent(value)) copies[field] = intake.take(value);
+  intake.finish();
+  if (intake.fault === undefined) Object.assign(instance, copies);
+  return intake.fault === undefined;
+}
+
+/**
  * Calls a machine's `restored()`.
  *
  * @throws DecoraftError `Internal` if it throws or returns a promise.
@@ -256,7 +295,7 @@ function getFields(machine: NamedMachine): Readonly<Fields> {
 /**
  * Whether the class has a member of this name. A state must not contain it: the field would replace a method.
  */
-function isInherited(instance: StateMachine, field: string): boolean {
+export function isInherited(instance: StateMachine, field: string): boolean {
   return field in (Object.getPrototypeOf(instance) as object);
 }
 

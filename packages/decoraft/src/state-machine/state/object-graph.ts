@@ -28,14 +28,43 @@ export function insert(collection: Collection, key: unknown, value: unknown): vo
   else collection.add(key);
 }
 
+export function* getParts(object: object): Iterable<unknown> {
+  const kind = getKind(object);
+  if (kind === 'collection') {
+    yield* (object as Collection).keys();
+    if (object instanceof Map) yield* object.values();
+  } else if (kind !== 'binary' && kind !== 'date') {
+    yield* Object.values(object);
+    if (hasDataPrototype(object)) yield Object.getPrototypeOf(object);
+  }
+}
+
+/** Returns the objects that `root` reaches, including itself. */
+export function findReachable(root: object): ReadonlySet<object> {
+  const objects = new Set([root]);
+  for (const object of objects) for (const part of getParts(object)) if (isReference(part)) objects.add(part);
+  return objects;
+}
+
 /** Returns an empty object or array with the prototype of `value`. */
 export function createEmpty(value: object): object {
   return Array.isArray(value) ? [] : (Object.create(Reflect.getPrototypeOf(value)) as object);
 }
 
+/** Snapshots keep only the time of a date. */
+export function removeProperties(date: object): void {
+  for (const key of Object.keys(date)) Reflect.deleteProperty(date, key);
+}
+
 /** Returns a function that restores the current content of a date or of binary data. */
 export function saveContent(value: object): () => void {
-  if (value instanceof Date) return value.setTime.bind(value, value.getTime());
+  if (value instanceof Date) {
+    const timeMs = value.getTime();
+    return () => {
+      removeProperties(value);
+      value.setTime(timeMs);
+    };
+  }
   const bytes = getBytes(value);
   const copy = bytes.slice();
   return () => {
@@ -154,9 +183,8 @@ function isLocked(object: object): boolean {
   );
 }
 
-/** Large frozen objects without mutable parts, so that not every command searches them. */
-const immutables = new WeakSet<object>();
-const MIN_CACHED_PARTS = 16;
+/** The frozen objects without mutable parts that commands have found in their machines. They need no proxy. */
+export const immutables = new WeakSet<object>();
 /** Deeper objects count as mutable, so that the search cannot overflow the stack. */
 const MAX_IMMUTABLE_DEPTH = 16;
 
@@ -171,7 +199,7 @@ export function isImmutable(value: object, parents: readonly object[] = []): boo
     return false;
   const parts = Object.values(value);
   if (!parts.every((part) => !isReference(part) || isImmutable(part, [...parents, value]))) return false;
-  if (parts.length >= MIN_CACHED_PARTS) immutables.add(value);
+  immutables.add(value);
   return true;
 }
 

@@ -1,7 +1,7 @@
-import { ByteWriter, DecoraftError, getErrorMessageWithoutCode, hasDataPrototype } from '../../base/index.js';
+import { ByteWriter, DecoraftError, getErrorMessageWithoutCode } from '../../base/index.js';
 import { encodeState, StateEncoder } from './encoder.js';
 import { TAG } from './format.js';
-import { type Collection, getKind, isReference } from './object-graph.js';
+import { getParts, isReference } from './object-graph.js';
 
 /** How much of a state is encoded or decoded at once: a few milliseconds of work. */
 export const PIECE_BYTES = 32 * 1024;
@@ -106,17 +106,6 @@ export class StateSource implements MachineStateSource {
         throw DecoraftError.from(thrown);
       });
     }
-  }
-}
-
-function* getParts(object: object): Iterable<unknown> {
-  const kind = getKind(object);
-  if (kind === 'collection') {
-    yield* (object as Collection).keys();
-    if (object instanceof Map) yield* object.values();
-  } else if (kind !== 'binary' && kind !== 'date') {
-    yield* Object.values(object);
-    if (hasDataPrototype(object)) yield Object.getPrototypeOf(object);
   }
 }
 

@@ -4,23 +4,29 @@
  * methods work.
  *
  * - The command sees each existing object through one proxy, and each new object as it is, so `===` works.
- * - Existing objects never contain proxies. New objects may, until the commit replaces them.
+ * - Existing objects hold copies of the new ones, which the commit fills: see `intake.ts`. Neither contain
+ *   proxies.
  * - Deletions wait for the commit, because a key cannot be inserted at its old position.
  * - Dates and binary data have no proxies, which native functions would reject. They are copied when first
  *   read.
  * - Anything else aborts the run, see {@link UndoLog.abort}.
  */
+import { MAX_VALUE_ITEMS } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
+import { Intake, outsideOfState, type Owner, SPARSE_ARRAY } from './intake.js';
+import { isInherited, type NamedMachine } from './machine-state.js';
 import {
   type AccessObserver,
   ALL_KEYS,
   type Collection,
   createEmpty,
   getKind,
+  immutables,
   insert,
   isImmutable,
   isReference,
   type Properties,
+  removeProperties,
   replaceTail,
   saveContent,
   ShallowCopy,
@@ -34,38 +40,45 @@ export const ABORTED = new Error('the undo log cannot record this command, which
 /** The errors of native functions that received a proxy. */
 const PROXY_REJECTED = /on proxy:|incompatible receiver|could not be cloned|private (?:member|field)/;
 
-export class UndoLog {
+export class UndoLog implements Owner {
   /** Whether something could not be recorded. Then the command must run again. */
   isAborted = false;
-  /** Whether the command returned. The commit may still abort, if a new object cannot give up its proxies. */
-  hasSucceeded = false;
   readonly observer: AccessObserver | undefined;
   readonly #fields: Properties;
   readonly #names: readonly string[];
   readonly #values: readonly unknown[];
-  /** For each object that the command has read or stored: its proxy, or the object itself. */
+  /** For each object that the command has read or stored: its proxy, its original, or the object itself. */
   readonly #visible = new Map<object, object>();
-  /** New objects that the command has stored. */
-  readonly #created: object[] = [];
+  readonly #machine: NamedMachine;
+  readonly #intake = new Intake(this);
   readonly #undo: (() => void)[] = [];
   readonly #deferred: (() => void)[] = [];
 
-  constructor(machine: object, observer?: AccessObserver) {
+  constructor(machine: NamedMachine, observer?: AccessObserver) {
     this.observer = observer;
-    this.#fields = machine as Properties;
-    this.#names = Object.keys(machine);
-    this.#values = Object.values(machine);
+    this.#machine = machine;
+    this.#fields = machine.instance as unknown as Properties;
+    this.#names = Object.keys(this.#fields);
+    this.#values = Object.values(this.#fields);
+  }
+
+  /**
+   * Describes the value that has aborted the run, if the state was to hold it. If some fields are not state,
+   * only a search of the whole state shows that.
+   */
+  get fault(): string | undefined {
+    const { derived, instance } = this.#machine;
+    return instance.snapshot || derived.names.size > 0 ? undefined : this.#intake.fault;
   }
 
   /** Runs a command, once. If this throws, the machine is unchanged; check {@link isAborted} then. */
   run<Result>(command: () => Result): Result {
     interceptClones(this);
     try {
-      this.#replaceFields(this.#names, (value) => this.wrap(value));
+      this.#wrapFields();
       const result = command();
       // The command may have caught the error.
       if (this.isAborted) throw ABORTED;
-      this.hasSucceeded = true;
       this.#commit();
       return result;
     } catch (thrown) {
@@ -83,18 +96,10 @@ export class UndoLog {
     throw ABORTED;
   }
 
-  /** Aborts the run if reading any part of `value` would. */
-  assertReadable(value: unknown): void {
-    if (!isReference(value)) return;
-    // The set grows during the traversal. Recursion could overflow the stack.
-    const objects = new Set<object>().add(value);
-    for (const object of objects) {
-      if (findHandler(object) instanceof OpaqueHandler) this.abort();
-      const kind = getKind(object);
-      if (kind !== 'plain' && kind !== 'collection') continue;
-      const parts: Iterable<unknown> = kind === 'plain' ? Object.values(object) : (object as Collection);
-      for (const part of parts) if (isReference(part)) objects.add(part);
-    }
+  /** Aborts the run because of a value that cannot be stored. */
+  refuse(what: string, key?: unknown): never {
+    this.#intake.refuse(what, key);
+    return this.abort();
   }
 
   onRollback(undo: () => void): void {
@@ -113,16 +118,31 @@ export class UndoLog {
     return visible;
   }
 
-  /** Converts a value of the command to the value that the state holds. */
-  store(value: unknown): unknown {
-    if (!isReference(value)) return value;
+  /** Converts a value of the command to the value that `holder` keeps. */
+  store(value: unknown, holder: object, key?: unknown): unknown {
+    if (!isReference(value)) return this.#intake.take(value, key);
+    const stored = this.#intake.take(value, key, this.#mayBeState(holder, key));
+    this.#visible.set(stored as object, value);
+    return stored;
+  }
+
+  /** Like {@link store}, for a value that the command only searches. */
+  find(value: unknown): unknown {
+    return isReference(value) ? (this.#intake.findCopy(value) ?? unwrap(value)) : value;
+  }
+
+  findOwned(value: object): object | undefined {
     const handler = findHandler(value);
     if (handler) return handler.target;
-    if (!this.#visible.has(value)) {
-      this.#visible.set(value, value);
-      this.#created.push(value);
-    }
-    return value;
+    const isOwned = this.#visible.has(value) || value === this.#fields || immutables.has(value);
+    return isOwned ? value : undefined;
+  }
+
+  #mayBeState(holder: object, key: unknown): boolean {
+    const { derived, instance } = this.#machine;
+    if (instance.snapshot) return false;
+    if (derived.names.size === 0) return true;
+    return holder === instance ? !derived.names.has(key as string) : !outsideOfState.has(holder);
   }
 
   #track(value: object): object {
@@ -135,6 +155,7 @@ export class UndoLog {
     if (kind === 'date' || kind === 'binary') {
       this.observer?.expose(value);
       this.onRollback(saveContent(value));
+      if (kind === 'date') this.onCommit(() => removeProperties(value));
     } else if (value === this.#fields) this.observer?.read(value, ALL_KEYS);
     else if (!isImmutable(value) && !isEvent(value)) {
       const isFrozen = kind !== 'opaque' && Object.isFrozen(value);
@@ -144,53 +165,37 @@ export class UndoLog {
     return value;
   }
 
-  #replaceFields(names: readonly string[], convert: (value: unknown) => unknown): void {
-    const fields = this.#fields;
-    for (const name of names) {
-      const value = fields[name];
-      if (isReference(value) && !isEvent(value)) this.#replace(fields, name, value, convert(value));
+  #wrapFields(): void {
+    for (const name of this.#names) {
+      const value = this.#fields[name];
+      if (isReference(value) && !isEvent(value)) this.#setField(name, this.wrap(value));
     }
   }
 
-  #replace(owner: object, key: PropertyKey, value: unknown, replacement: unknown): void {
-    if (Object.is(value, replacement)) return;
+  #setField(name: string, value: unknown): void {
     try {
-      (owner as Properties)[key] = replacement;
+      this.#fields[name] = value;
     } catch {
       this.abort();
     }
   }
 
   #commit(): void {
-    this.#replaceFields(Object.keys(this.#fields), (value) => this.store(value));
-    // The array grows during the traversal.
-    for (const created of this.#created) this.#removeProxies(created);
-    for (const change of this.#deferred) change();
-  }
-
-  #removeProxies(created: object): void {
-    const kind = getKind(created);
-    if (
-      kind === 'opaque' ||
-      (kind === 'instance' && Reflect.ownKeys(created).length > Object.keys(created).length)
-    )
-      this.abort();
-    if (kind === 'plain' || kind === 'instance') {
-      // Also for arrays: after `list[at] = …`, one element can have a length of billions.
-      for (const key of Object.keys(created)) {
-        const value = (created as Properties)[key];
-        this.#replace(created, key, value, this.store(value));
-      }
-    } else if (kind === 'collection') {
-      const collection = created as Collection;
-      const entries = [...collection.entries()];
-      const stored = entries.map(([key, value]) => [this.store(key), this.store(value)] as const);
-      // A constant may be part of the state already, and a snapshot may be iterating over it.
-      if (stored.every((entry, at) => entry.every((part, side) => Object.is(part, entries[at]![side]))))
-        return;
-      collection.clear();
-      for (const [key, value] of stored) insert(collection, key, value);
+    const fields = this.#fields;
+    const names = Object.keys(fields);
+    for (let at = 0; at < names.length; at++) {
+      const name = names[at]!;
+      const [value, before] = [fields[name], this.#values[at]];
+      const isKnown = name === this.#names[at];
+      if (isKnown && value === before) continue;
+      if (!isKnown && isInherited(this.#machine.instance, name))
+        this.#intake.refuse('a field that hides a method', name);
+      if (isKnown && unwrap(value) === before) this.#setField(name, before);
+      else if (!isEvent(value)) this.#setField(name, this.store(value, fields, name));
     }
+    this.#intake.finish();
+    if (this.#intake.fault !== undefined) this.abort();
+    for (const change of this.#deferred) change();
   }
 
   #rollBack(): void {
@@ -304,7 +309,10 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
     this.log.observer?.read(target, key);
     if (this.#deleted?.has(key)) return (Object.getPrototypeOf(target) as Properties | null)?.[key];
     const value = (target as Properties)[key];
-    return isReference(value) && Object.hasOwn(target, key) ? this.log.wrap(value) : value;
+    if (!isReference(value)) return value;
+    if (Object.hasOwn(target, key)) return this.log.wrap(value);
+    // The command would go on to change an object of the program.
+    return key === '__proto__' ? this.log.refuse('a prototype', key) : value;
   }
 
   has(target: Target, key: string | symbol): boolean {
@@ -327,10 +335,15 @@ class ObjectHandler<Target extends object> extends Handler<Target> {
   }
 
   override set(target: Target, key: string | symbol, value: unknown, receiver: unknown): boolean {
-    if (key === '__proto__' || receiver !== this.proxy) return this.setPrototypeOf();
+    if (receiver !== this.proxy) return this.log.abort();
+    if (typeof key === 'symbol') this.log.refuse('a symbol as a key');
+    if (key === '__proto__' && Reflect.getPrototypeOf(target))
+      return isReference(value) && !Object.hasOwn(target, key)
+        ? this.log.refuse('a prototype', key)
+        : this.log.abort();
     if (this.#deleted?.has(key)) this.#deleteEarly();
     this.save(key);
-    (target as Properties)[key] = this.log.store(value);
+    (target as Properties)[key] = this.log.store(value, target, key);
     return true;
   }
 
@@ -396,7 +409,8 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
     const tail = target.slice(start);
     // An invalid length throws and changes nothing.
     if (Number.isInteger(start) && start >= 0) this.log.onRollback(() => replaceTail(target, start, tail));
-    return super.set(target, key, value, receiver);
+    super.set(target, key, value, receiver);
+    return target.length < MAX_VALUE_ITEMS || target.length <= start + 1 || this.log.refuse(SPARSE_ARRAY);
   }
 
   override deleteProperty(target: unknown[], key: string | symbol): boolean {
@@ -408,7 +422,7 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
     const { log, target } = this;
     log.observer?.write(target, ALL_KEYS);
     const from = start < 0 ? Math.max(0, target.length + start) : Math.min(start, target.length);
-    const removed = target.splice(from, count, ...items.map((item) => log.store(item)));
+    const removed = target.splice(from, count, ...items.map((item) => log.store(item, target)));
     log.onRollback(() => replaceTail(target, from, removed.concat(target.slice(from + items.length))));
     return removed.map((item) => log.wrap(item));
   }
@@ -438,7 +452,7 @@ const ARRAY_METHODS = replaceMethods<ArrayHandler>(Array.prototype, {
     log.observer?.write(target, ALL_KEYS);
     const { length } = target;
     log.onRollback(() => (target.length = length));
-    for (const item of items) target.push(log.store(item));
+    for (const item of items) target.push(log.store(item, target));
     return target.length;
   },
   shift: (self) => self.splice(0, 1, [])[0],
@@ -452,8 +466,8 @@ const ARRAY_METHODS = replaceMethods<ArrayHandler>(Array.prototype, {
       args.length === 1 ? Infinity : (args[1] as number),
       args.slice(2),
     ),
-  includes: ({ target }, item, from) => target.includes(unwrap(item), from as number),
-  indexOf: ({ target }, item, from) => target.indexOf(unwrap(item), from as number),
+  includes: ({ log, target }, item, from) => target.includes(log.find(item), from as number),
+  indexOf: ({ log, target }, item, from) => target.indexOf(log.find(item), from as number),
 });
 
 /** Shows a Map or Set as the keys of the target that are not deleted, followed by the added keys. */
@@ -566,8 +580,8 @@ class CollectionHandler extends Handler<Collection> {
 }
 
 const SHARED_METHODS: Record<string, Method<CollectionHandler>> = {
-  has: (self, key) => self.contains(unwrap(key)),
-  delete: (self, key) => self.remove(unwrap(key)),
+  has: (self, key) => self.contains(self.log.find(key)),
+  delete: (self, key) => self.remove(self.log.find(key)),
   clear: (self) => self.clear(),
   keys: (self) => self.iterate((key) => self.log.wrap(key)),
   values: (self) => self.iterate((_key, value) => self.log.wrap(value)),
@@ -581,11 +595,12 @@ const SHARED_METHODS: Record<string, Method<CollectionHandler>> = {
 const COLLECTION_METHODS = new Map([
   ...replaceMethods<CollectionHandler>(Map.prototype, {
     ...SHARED_METHODS,
-    get: (self, key) => self.read(unwrap(key)),
-    set: (self, key, value) => self.write(self.log.store(key), self.log.store(value)),
+    get: (self, key) => self.read(self.log.find(key)),
+    set: (self, key, value) =>
+      self.write(self.log.store(key, self.target), self.log.store(value, self.target, key)),
   }),
   ...replaceMethods<CollectionHandler>(Set.prototype, {
     ...SHARED_METHODS,
-    add: (self, key) => self.write(self.log.store(key), undefined),
+    add: (self, key) => self.write(self.log.store(key, self.target), undefined),
   }),
 ]);

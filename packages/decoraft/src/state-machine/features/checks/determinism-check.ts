@@ -19,7 +19,7 @@ import { memoizeOutcome } from '../../replica/calls/transaction.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { CommandVerifier } from '../../replica/seams.js';
 import { describeStep, type Step } from '../../state/format.js';
-import { isState, openMachineState, resetMachineState } from '../../state/machine-state.js';
+import { adoptState, isState, openMachineState, resetMachineState } from '../../state/machine-state.js';
 import { getClassSources, hasPrivateState } from '../../state/private-fields.js';
 
 /** A request of a command to its timers, as data. */
@@ -399,11 +399,12 @@ export class DoubleExecutionVerifier implements CommandVerifier {
         what: 'rollback',
         ...difference,
       });
-    } else if (second) {
+    } else if (second && !first.isRefused) {
       const replay = timers.replay();
       const secondRun = withClockOffset(() =>
         this.#observe({ machine: second, timers: replay, position: { ...position, ordinals } }, perform),
       );
+      if (machine.isTransactional) memoizeOutcome(() => adoptState(second, command));
       const differed =
         createDifference('result', findFirstDifference(first.reply, secondRun.reply)) ??
         createDifference('events', findFirstDifference(first.notified, secondRun.notified)) ??
@@ -435,7 +436,10 @@ export class DoubleExecutionVerifier implements CommandVerifier {
       hasThrown = false;
       return execution;
     });
-    return { outcome, hasThrown, notified, reply: this.#getReply(outcome) };
+    const reply = this.#getReply(outcome);
+    // Only a transaction checks what a command stores. The method's own errors have another code.
+    const isRefused = hasThrown && Object(reply).threw === 'InvalidArgument';
+    return { outcome, hasThrown, isRefused, notified, reply };
   }
 
   /** Returns the result or error as the caller would receive it. */

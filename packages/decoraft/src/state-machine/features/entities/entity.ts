@@ -5,6 +5,7 @@ import { type CommandCause, getAllowance } from '../../replica/delivery.js';
 import type { MachineVersion, RunnableVersion } from '../../replica/machines/machine-versions.js';
 import type { Timer, TimerStore } from '../../replica/timers.js';
 import {
+  adoptState,
   callRestoredHook,
   decodeMachineState,
   encodeMachineState,
@@ -99,6 +100,7 @@ export class Entity implements TimerStore {
         });
       if (at > first) instance = instance.previous!();
     }
+    for (const version of chain) adoptState(version, version.name);
     if (state) this.#restore(chain[0]!, state);
     // Also for a new entity, which must not differ from one that has slept.
     callRestoredHook(chain[0]!);

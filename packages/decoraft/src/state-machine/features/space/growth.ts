@@ -65,11 +65,8 @@ export class GrowthObserver implements AccessObserver {
       }
     }
     for (const [after, before] of this.#arrays) {
-      const replaced = getChangedPart(before, after);
-      // An array holds no proxies, so only this comparison shows which elements have merely moved.
-      const moved = new Set(replaced);
-      removed.push(replaced);
-      added.push(getChangedPart(after, before).map((value) => (moved.has(value) ? log.wrap(value) : value)));
+      removed.push(getChangedPart(before, after));
+      added.push(getChangedPart(after, before).map((value) => log.wrap(value)));
     }
     // The work is in proportion to what the command has created, however much it has kept or removed.
     const seen = new Set<unknown>();

@@ -54,14 +54,13 @@ function tryOut(
     machine = instances.read(key);
     const views = core.views.prepareChange(machine.id);
     const growth = new GrowthObserver(machine.instance);
-    const trial = (log = new UndoLog(machine.instance, views ? combineObservers(growth, views) : growth));
+    const trial = (log = new UndoLog(machine, views ? combineObservers(growth, views) : growth));
     trial.run(() => {
-      const { isDestroyed } = core.commands.attempt(
-        bound,
-        args,
-        { machine, timers: machine.timers, position },
-        trial,
-      );
+      const { isDestroyed } = core.commands.attempt(bound, args, {
+        machine,
+        timers: machine.timers,
+        position,
+      });
       addsData = !isDestroyed && (isNew || growth.hasGrown(trial, machine.timers.requestedArguments));
       throw TRIAL_ENDED;
     });

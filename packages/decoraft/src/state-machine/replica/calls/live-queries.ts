@@ -96,7 +96,7 @@ export class ReadSet implements AccessObserver {
         if (this.keys.size === 0) this.read(WHOLE_MACHINE, ALL_KEYS);
       }
     }
-    const log = (this.#log = new UndoLog(machine.instance, this));
+    const log = (this.#log = new UndoLog(machine, this));
     try {
       return log.run(() => query(this.#observeFields(machine, log)));
     } catch (thrown) {

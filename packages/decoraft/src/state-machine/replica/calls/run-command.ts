@@ -12,7 +12,7 @@ import {
 } from '../../../protocol/index.js';
 import { bindEvent } from '../../api/event.js';
 import { setRunning, type ValueCodec } from '../../api/machine.js';
-import { ABORTED, type UndoLog } from '../../state/undo-log.js';
+import { ABORTED } from '../../state/undo-log.js';
 import type { CommandCause, Message } from '../delivery.js';
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from '../entry-result.js';
 import { subscriptionKey } from '../events/event-keys.js';
@@ -372,22 +372,22 @@ export class CommandRunner {
     if (isCopy || !machine.isTransactional) return this.attempt(method, args, run);
     const { ordinals } = run.position;
     const firstOrdinal = ordinals.next;
-    const attempt = (log?: UndoLog): CommandExecution => {
+    const attempt = (): CommandExecution => {
       machine.timers.discard();
       ordinals.next = firstOrdinal;
       run.onRestarted?.();
       try {
-        return this.attempt(method, args, run, log);
+        return this.attempt(method, args, run);
       } catch (thrown) {
         throw thrown === ABORTED ? thrown : detachError(this.#options.codec, thrown);
       }
     };
-    return runTransaction(machine, attempt, observers);
+    return runTransaction(machine, method.name, attempt, observers);
   }
 
   /** Calls the method with its context. Neither rolls back nor publishes. */
-  attempt(method: CommandMethod, args: Uint8Array, run: CommandRun, log?: UndoLog): CommandExecution {
-    const running = new RunningCommand(run, this.#options.machines.activations, log);
+  attempt(method: CommandMethod, args: Uint8Array, run: CommandRun): CommandExecution {
+    const running = new RunningCommand(run, this.#options.machines.activations);
     setRunning(run.machine.instance, (this.#running = running));
     try {
       const result = method.run(run.machine, args);
@@ -412,10 +412,10 @@ export class CommandRunner {
           `${machine.name}.${name}: notify() was called outside of a command`,
         );
       }
-      const { log, notifications, run } = this.#running;
-      // Reading the event may abort the run. That must not depend on the listeners and checks of this node.
-      for (const parameter of parameters) log?.assertReadable(parameter);
-      log?.assertReadable(value);
+      const { notifications, run } = this.#running;
+      // Whether the command fails or runs again must not depend on who listens.
+      const encoded = machine.isTransactional ? codec.encode(value) : undefined;
+      if (encoded && parameters.length > 0) codec.encode(parameters);
       // Replicas without this event do not count it, so no replica may until the group has activated it.
       // Until then it has no subscribers, but may have local observers.
       const isCounted = machines.activations.of(machine.id)?.operations.has(id) !== false;
@@ -428,7 +428,7 @@ export class CommandRunner {
           id as OperationId,
           machine.key === undefined ? parameters : [machine.key, ...parameters],
         );
-        return { key, ordinal, value: codec.encode(value) };
+        return { key, ordinal, value: encoded ?? codec.encode(value) };
       });
       if (notification) notifications.push(notification);
     });

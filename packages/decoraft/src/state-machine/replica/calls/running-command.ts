@@ -1,7 +1,6 @@
 import { ANONYMOUS, DecoraftError, type Principal, seededRandom } from '../../../base/index.js';
 import type { SessionId } from '../../../protocol/index.js';
 import type { CommandContext, Running, TimerScheduler } from '../../api/machine.js';
-import type { UndoLog } from '../../state/undo-log.js';
 import type { CommandCause } from '../delivery.js';
 import type { ActivatedVersions } from '../machines/machine-versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
@@ -54,15 +53,13 @@ const SEED_STRIDE = 0x9e3779b9;
 /** One attempt to run a command, as its machine sees it. */
 export class RunningCommand implements Running {
   readonly run: CommandRun;
-  readonly log: UndoLog | undefined;
   readonly notifications: Notification[] = [];
   isDestroyed = false;
   readonly #activations: ActivatedVersions;
   #context: CommandContext | undefined;
 
-  constructor(run: CommandRun, activations: ActivatedVersions, log: UndoLog | undefined) {
+  constructor(run: CommandRun, activations: ActivatedVersions) {
     this.run = run;
-    this.log = log;
     this.#activations = activations;
   }
 

@@ -2,10 +2,12 @@
  * Restores the fields of a machine after a command has thrown: with the undo log, or else with a checkpoint
  * from just before that command.
  *
- * Replicas may choose differently, because derived fields differ and snapshots do not keep objects frozen. So
- * both methods give the same state, and neither adds an error of its own to the outcome.
+ * Replicas may choose differently, because derived fields differ. So both methods give the same state, and
+ * in a machine with such fields, only the checkpoint refuses values.
  */
+import { createRefusal } from '../../state/intake.js';
 import {
+  adoptState,
   callRestoredHook,
   encodeMachineState,
   resetDerived,
@@ -26,36 +28,36 @@ export interface ChangeObservers {
 }
 
 /**
- * Runs a command. If it throws, so does this function, and the fields are as before.
+ * Runs a command. If it throws or stores a value that is not data, this throws, and the fields are as before.
  *
+ * @param method The name of the command.
  * @param attempt Runs the command, and discards the events and timers of an earlier attempt.
  */
 export function runTransaction<Result>(
   machine: RegisteredMachine,
-  attempt: (log?: UndoLog) => Result,
+  method: string,
+  attempt: () => Result,
   { views, writes }: ChangeObservers = {},
 ): Result {
   if (!machine.hasPrivateFields) {
-    const log = new UndoLog(
-      machine.instance,
-      writes && views ? combineObservers(writes, views) : (writes ?? views),
-    );
+    const log = new UndoLog(machine, writes && views ? combineObservers(writes, views) : (writes ?? views));
     try {
-      return log.run(() => attempt(log));
+      return log.run(attempt);
     } catch (thrown) {
       if (!log.isAborted) throw thrown;
+      if (log.fault !== undefined) throw createRefusal(`${machine.name}.${method}`, log.fault);
     } finally {
-      if (writes) writes.isComplete = !log.isAborted;
+      if (writes) writes.isComplete = !log.isAborted || log.fault !== undefined;
     }
     views?.settle();
-    // Commands are deterministic, so this one will succeed again.
-    if (log.hasSucceeded) return attempt();
   }
   const checkpoint = new Checkpoint(machine.instance);
   const restoreHidden =
     machine.hasPrivateFields || checkpoint.hasOpaqueObjects ? saveHiddenState(machine) : undefined;
   try {
-    return attempt();
+    const result = attempt();
+    adoptState(machine, `${machine.name}.${method}`);
+    return result;
   } catch (thrown) {
     checkpoint.restore();
     try {

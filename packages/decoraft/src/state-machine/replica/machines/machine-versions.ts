@@ -17,6 +17,7 @@ import {
 import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { encodeState } from '../../state/encoder.js';
+import { copyState } from '../../state/intake.js';
 import { decodeWhole } from '../../state/machine-decoder.js';
 import {
   assertNotPromise,
@@ -204,7 +205,7 @@ function runMigration(before: MachineVersion, after: MachineVersion, bytes: Uint
     throw new DecoraftError('Internal', message, { cause });
   }
   assertNotPromise(after.name, 'migrate', given);
-  return encodeState(given, where);
+  return encodeState(copyState(given, where), where);
 }
 
 /**

@@ -20,6 +20,7 @@ import { type EntityOptions, getEntityOptions } from '../../api/entities.js';
 import { isEvent } from '../../api/event.js';
 import type { StateMachine } from '../../api/machine.js';
 import {
+  adoptState,
   type DerivedFields,
   encodeMachineState,
   getStateFields,
@@ -157,10 +158,14 @@ export function validateMachine(
   const derived = names.length === 0 ? NO_DERIVED_FIELDS : readDerived(instance, names);
   const named = { name, instance, derived, pending: new PendingFields() };
   const initial = encodeMachineState(named);
+  // One entity must not be able to store a value that stops the snapshots of all.
   const isTransactional =
+    entityOptions !== undefined ||
     Object.getOwnPropertyDescriptor(instance.constructor, 'transactional')?.value !== false;
   const hasPrivateFields = getPrivateFields(instance).length > 0;
   if (entityOptions) checkEntityClass(instance);
+  else if (!isReservedMachine(machineId(name)))
+    adoptState({ ...named, hasPrivateFields }, `new ${className}()`);
   const stale = table.state && findStaleField(table.state, instance);
   if (stale !== undefined) {
     const message = `does not have its generated type ${table.state?.fields[stale]}; run \`decoraft generate\``;

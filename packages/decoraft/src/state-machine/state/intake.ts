@@ -1,0 +1,164 @@
+/**
+ * The only way into the fields of a machine: values are checked, and objects are copied. A new object cannot be
+ * told from a constant of the program, which other machines, entities and nodes of the process would share.
+ */
+import {
+  createMemory,
+  DecoraftError,
+  describeNonData,
+  getBytes,
+  getDataKind,
+  getMemoryClass,
+  hasDataPrototype,
+  MAX_VALUE_ITEMS,
+} from '../../base/index.js';
+import { isDense } from './before-images.js';
+import { createEmpty, getKind, isReference, type Properties } from './object-graph.js';
+
+/** No result could hold such an array, which one assignment creates. */
+export const SPARSE_ARRAY = `an array with holes and a length of ${MAX_VALUE_ITEMS} or more`;
+
+/** Known objects of derived fields that are not state, and may therefore hold instances of classes. */
+export const outsideOfState = new WeakSet<object>();
+
+/** The objects that a machine has already. */
+export interface Owner {
+  /** Returns the object of the machine that `value` is or stands for. */
+  findOwned(value: object): object | undefined;
+}
+
+/** Copies the values of one change together, so that they keep their shared references and cycles. */
+export class Intake {
+  /** Describes a value that cannot be stored. Then the copies must be discarded. */
+  fault: string | undefined;
+  readonly #owner: Owner | undefined;
+  #copies: Map<object, object> | undefined;
+  /** The originals that the state reaches. */
+  readonly #state: object[] = [];
+  /** The other originals. */
+  #outside: Set<object> | undefined;
+
+  constructor(owner?: Owner) {
+    this.#owner = owner;
+  }
+
+  /**
+   * Returns the value to store. The copy of an object only gets its contents at {@link finish}.
+   *
+   * @param key The name of its place, for the error.
+   */
+  take(value: unknown, key?: unknown, isState = true): unknown {
+    if (!isReference(value)) return this.#check(value, key);
+    const owned = this.#owner?.findOwned(value);
+    if (owned) {
+      if (isState && outsideOfState.has(owned)) this.refuse('an object of a derived field', key);
+      return isState ? this.#check(owned, key) : owned;
+    }
+    if (isState || !isCopyableInstance(value)) this.#check(value, key);
+    let copy = this.findCopy(value);
+    if (isState && (!copy || this.#outside?.delete(value))) this.#state.push(value);
+    else if (!copy) (this.#outside ??= new Set()).add(value);
+    if (!copy) (this.#copies ??= new Map()).set(value, (copy = createCopy(value)));
+    return copy;
+  }
+
+  findCopy(original: unknown): object | undefined {
+    return this.#copies?.get(original as object);
+  }
+
+  /** Keeps the same fault in any order, because builds may declare their fields in different orders. */
+  refuse(what: string, key?: unknown): void {
+    const fault = typeof key === 'string' ? `${what} under ${JSON.stringify(key.slice(0, 60))}` : what;
+    if (this.fault === undefined || fault < this.fault) this.fault = fault;
+  }
+
+  /** Fills all copies. Both lists grow during the traversal: recursion could overflow the stack. */
+  finish(): void {
+    for (const original of this.#state) this.#fill(original, true);
+    for (const original of this.#outside ?? []) outsideOfState.add(this.#fill(original, false));
+  }
+
+  #check(value: unknown, key: unknown): unknown {
+    const fault = describeNonData(value);
+    if (fault !== undefined) this.refuse(fault, key);
+    return value;
+  }
+
+  #fill(original: object, isState: boolean): object {
+    const copy = this.findCopy(original)!;
+    const kind = getDataKind(original);
+    if (kind === 'map') {
+      for (const [key, value] of original as Map<unknown, unknown>)
+        (copy as Map<unknown, unknown>).set(
+          this.take(key, undefined, isState),
+          this.take(value, key, isState),
+        );
+    } else if (kind === 'set') {
+      for (const value of original as Set<unknown>)
+        (copy as Set<unknown>).add(this.take(value, undefined, isState));
+    } else if (kind === 'date') (copy as Date).setTime((original as Date).getTime());
+    else if (kind === 'binary') getBytes(copy).set(getBytes(original));
+    else if (kind || (!isState && isCopyableInstance(original)))
+      this.#fillProperties(original as Properties, copy as Properties, isState);
+    return copy;
+  }
+
+  #fillProperties(original: Properties, copy: Properties, isState: boolean): void {
+    const prototype: unknown = Object.getPrototypeOf(original);
+    if (prototype !== Object.prototype && prototype !== Array.prototype && hasDataPrototype(original))
+      this.refuse('a prototype', '__proto__');
+    if (Object.getOwnPropertySymbols(original).length > 0) this.refuse('a symbol as a key');
+    if (Array.isArray(original) && isDense(original)) {
+      for (let at = 0; at < original.length; at++) copy[at] = this.take(original[at], at, isState);
+    } else {
+      if (Array.isArray(original) && (copy['length'] = original.length) >= MAX_VALUE_ITEMS)
+        this.refuse(SPARSE_ARRAY);
+      for (const key of Object.keys(original)) {
+        const value = this.take(original[key], key, isState);
+        if (key !== '__proto__') copy[key] = value;
+        else
+          Object.defineProperty(copy, key, { value, writable: true, enumerable: true, configurable: true });
+      }
+    }
+    if (Object.isExtensible(original)) return;
+    if (Object.isFrozen(original)) Object.freeze(copy);
+    else if (Object.isSealed(original)) Object.seal(copy);
+    else Object.preventExtensions(copy);
+  }
+}
+
+function isCopyableInstance(value: object): boolean {
+  return getKind(value) === 'instance' && Reflect.ownKeys(value).length === Object.keys(value).length;
+}
+
+function createCopy(original: object): object {
+  switch (getDataKind(original)) {
+    case 'object':
+      return Object.getPrototypeOf(original) === null ? createEmpty(original) : {};
+    case 'map':
+      return new Map();
+    case 'set':
+      return new Set();
+    case 'date':
+      return new Date(0);
+    case 'binary':
+      return createMemory(getMemoryClass(original)!, getBytes(original));
+    default:
+      return createEmpty(original);
+  }
+}
+
+/** @param where The code that has produced the value. */
+export function createRefusal(where: string, fault: string): DecoraftError {
+  const remedy = 'store only data, and use a Map for keys that come from callers';
+  return new DecoraftError('InvalidArgument', `${where} cannot store ${fault}; ${remedy}`);
+}
+
+/** Returns a copy of a whole state. @throws DecoraftError `InvalidArgument` if it is not data. */
+export function copyState(state: unknown, where: string): unknown {
+  const intake = new Intake();
+  const copy = intake.take(state);
+  intake.finish();
+  if (intake.fault !== undefined) throw createRefusal(where, intake.fault);
+  return copy;
+}
