@@ -240,7 +240,7 @@ describe('values that are not data are rejected', () => {
   it('a cycle, by its depth', () => {
     const cycle: unknown[] = [];
     cycle.push(cycle);
-    expect(() => canonicalEncode(cycle)).toThrow('must have at most 64 levels');
+    expect(() => canonicalEncode(cycle)).toThrow('must have at most 256 levels');
   });
 });
 

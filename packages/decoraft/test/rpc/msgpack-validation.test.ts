@@ -25,8 +25,8 @@ describe('invalid bytes are rejected with the offset of the error', () => {
     ['nothing', hex(''), 'byte 0: 1 bytes declared, 0 left'],
     ['a second value', hex('01 02'), '1 bytes too many'],
     ['an unassigned type', hex('c1'), 'unknown type 0xc1'],
-    ['10,000 nested arrays', repeated('91', 10_000), 'more than 64 levels deep'],
-    ['100,000 nested maps', repeated('81a161', 100_000), 'more than 64 levels deep'],
+    ['10,000 nested arrays', repeated('91', 10_000), 'more than 256 levels deep'],
+    ['100,000 nested maps', repeated('81a161', 100_000), 'more than 256 levels deep'],
     ['an array of four billion', hex('dd ff ff ff ff'), '4294967295 items declared'],
     ['20 nested arrays of 16 million', repeated('dd01000000', 20), '16777216 items declared'],
     ['a map of four billion', hex('df ff ff ff ff'), 'items declared'],
@@ -56,7 +56,9 @@ describe('invalid bytes are rejected with the offset of the error', () => {
     ['a map with half an entry', hex('d4 44 00 92 a1 6d 01'), "a tagged value 'm' of 1 items"],
     ['a tagged object with a number as key', hex('d4 44 00 93 a1 6f 01 01'), 'a key must be a string'],
     ['a negative zero with content', hex('d4 44 00 92 a1 30 01'), "a tagged value '0' of 1 items"],
-    ['10,000 nested sets', repeated('d4440092a173', 10_000), 'more than 64 levels deep'],
+    ['texts inside of texts', repeated('d4440092a174', 10_000), 'must be a string'],
+    ['a length in place of binary data', hex('d4 44 00 93 a1 62 01 ce 7f ff ff ff'), 'invalid binary data'],
+    ['10,000 nested sets', repeated('d4440092a173', 10_000), 'more than 256 levels deep'],
     ['two million nils', hex(`dd 00 1e 84 80 ${'c0'.repeat(2_000_000)}`), 'more than 1000000 items'],
   ])('%s', (_, bytes, message) => {
     const result = decodeSafely(bytes);

@@ -135,19 +135,17 @@ describe('unsupported values are rejected with their path', () => {
       'value["my account"] cannot be encoded: an instance of Account',
     ],
     ['an error', new Error('x'), 'value cannot be encoded: an instance of Error'],
-    ['another typed array', [new Float32Array(2)], 'value[0] cannot be encoded: an instance of Float32Array'],
+    ['a DataView', [new DataView(new ArrayBuffer(2))], 'value[0] cannot be encoded: an instance of DataView'],
     ['a promise', [Promise.resolve()], 'value[0] cannot be encoded: an instance of Promise'],
     ['a subclass of Map', new (class Own extends Map {})(), 'an instance of Own'],
     ['a function in a map', new Map([['a', () => 1]]), 'value[0] cannot be encoded: a function'],
     ['a symbol as a key', { a: { [Symbol('s')]: 1 } }, 'value.a cannot be encoded: a symbol as a key'],
-    ['a lone surrogate', { a: 'x\ud800' }, 'value.a cannot be encoded: a string with a lone surrogate'],
-    ['a lone surrogate in a key', { '\udc00': 1 }, 'a key with a lone surrogate'],
     [
       'a bigint beyond its limit',
       [2n ** 8191n],
       'value[0] cannot be encoded: a bigint of more than 1024 bytes',
     ],
-    ['a cycle', cyclic, 'more than 64 levels deep'],
+    ['a cycle', cyclic, 'more than 256 levels deep'],
     ['a million items and one', Array.from({ length: 1_000_000 }), 'more than 1000000 items'],
   ])('%s', (_, value, message) => {
     const attempt = () => encodeValue(value);
@@ -156,10 +154,10 @@ describe('unsupported values are rejected with their path', () => {
     expect(roundTrip('and the next one is fine')).toBe('and the next one is fine');
   });
 
-  test('64 levels are supported, 65 are not', () => {
+  test('256 levels are supported, 257 are not', () => {
     const nested = (depth: number): unknown => (depth === 0 ? [] : [nested(depth - 1)]);
-    expect(roundTrip(nested(63))).toEqual(nested(63));
-    expect(() => encodeValue(nested(64))).toThrow('more than 64 levels deep');
+    expect(roundTrip(nested(255))).toEqual(nested(255));
+    expect(() => encodeValue(nested(256))).toThrow('more than 256 levels deep');
   });
 
   test('999,999 items in one array are supported', () => {

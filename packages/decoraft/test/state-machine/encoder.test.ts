@@ -185,7 +185,6 @@ describe('a value that is not data is rejected with its path', () => {
     ['a weak map', { cache: new WeakMap() }, 'things.cache holds an instance of WeakMap'],
     ['a promise', { later: Promise.resolve() }, 'things.later holds an instance of Promise'],
     ['an error', { last: new Error('x') }, 'things.last holds an instance of Error'],
-    ['a Buffer', { data: Buffer.from('x') }, 'things.data holds an instance of Buffer'],
     ['a subclass of Map', new (class Index extends Map {})(), 'things holds an instance of Index'],
     [
       'a map with properties',

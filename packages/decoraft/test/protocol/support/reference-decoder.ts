@@ -1,13 +1,11 @@
-import { DecoraftError, unreachable } from '../../../src/base/index.js';
 import {
-  FORM,
-  HEADER_BYTES,
-  MAX_DATE_MS,
-  MAX_POSITIONAL_BIGINT_BYTES,
-  MAX_POSITIONAL_DEPTH,
-  MAX_POSITIONAL_ITEMS,
-  PRESENCE,
-} from '../../../src/protocol/positional/buffers.js';
+  DecoraftError,
+  MAX_ARGUMENT_DEPTH,
+  MAX_BIGINT_BYTES,
+  MAX_VALUE_ITEMS,
+  unreachable,
+} from '../../../src/base/index.js';
+import { FORM, HEADER_BYTES, MAX_DATE_MS, PRESENCE } from '../../../src/protocol/positional/buffers.js';
 import {
   getNamedType,
   type NamedTypes,
@@ -104,7 +102,7 @@ class ReferenceReader {
   }
 
   #container(schema: Container): unknown {
-    if (this.#depth === MAX_POSITIONAL_DEPTH) this.#refuse(`more than ${MAX_POSITIONAL_DEPTH} levels deep`);
+    if (this.#depth === MAX_ARGUMENT_DEPTH) this.#refuse(`more than ${MAX_ARGUMENT_DEPTH} levels deep`);
     this.#depth++;
     const value = this.#content(schema);
     this.#depth--;
@@ -250,7 +248,7 @@ class ReferenceReader {
 
   #bigint(): bigint {
     const start = this.#at;
-    const length = this.#number(MAX_POSITIONAL_BIGINT_BYTES + 1, 'length of a bigint');
+    const length = this.#number(MAX_BIGINT_BYTES + 1, 'length of a bigint');
     const bytes = this.#take(length);
     let value = 0n;
     for (const byte of bytes) value = value * 256n + BigInt(byte);
@@ -306,7 +304,7 @@ class ReferenceReader {
 
   #count(items: number): void {
     this.#items += items;
-    if (this.#items > MAX_POSITIONAL_ITEMS) this.#refuse(`more than ${MAX_POSITIONAL_ITEMS} items`);
+    if (this.#items > MAX_VALUE_ITEMS) this.#refuse(`more than ${MAX_VALUE_ITEMS} items`);
   }
 
   #refuse(what: string, at = this.#at): never {

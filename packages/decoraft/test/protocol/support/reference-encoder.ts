@@ -1,14 +1,13 @@
-import { compareText, isWellFormed, unreachable } from '../../../src/base/index.js';
-import { usesPositionalEncoding } from '../../../src/protocol/positional/arguments.js';
 import {
-  FORM,
-  HEADER_BYTES,
-  MAX_POSITIONAL_BIGINT_BYTES,
-  MAX_POSITIONAL_DEPTH,
-  MAX_POSITIONAL_ITEMS,
-  POSITIONAL_MARK,
-  PRESENCE,
-} from '../../../src/protocol/positional/buffers.js';
+  compareText,
+  isWellFormed,
+  MAX_ARGUMENT_DEPTH,
+  MAX_BIGINT_BYTES,
+  MAX_VALUE_ITEMS,
+  unreachable,
+} from '../../../src/base/index.js';
+import { usesPositionalEncoding } from '../../../src/protocol/positional/arguments.js';
+import { FORM, HEADER_BYTES, POSITIONAL_MARK, PRESENCE } from '../../../src/protocol/positional/buffers.js';
 import {
   type ConcreteSchema,
   getNamedType,
@@ -144,7 +143,7 @@ class ReferenceWriter {
   }
 
   #container(schema: Container, value: unknown): void {
-    this.#fit(this.#depth < MAX_POSITIONAL_DEPTH);
+    this.#fit(this.#depth < MAX_ARGUMENT_DEPTH);
     this.#depth++;
     switch (schema.kind) {
       case 'array':
@@ -297,7 +296,7 @@ class ReferenceWriter {
     let length = 1;
     while (BigInt.asIntN(length * 8, value) !== value) {
       length++;
-      this.#fit(length <= MAX_POSITIONAL_BIGINT_BYTES);
+      this.#fit(length <= MAX_BIGINT_BYTES);
     }
     this.#number(length);
     for (let at = length - 1; at >= 0; at--) this.#byte(Number((value >> BigInt(at * 8)) & 0xffn));
@@ -319,7 +318,7 @@ class ReferenceWriter {
 
   #count(items: number): void {
     this.#items += items;
-    this.#fit(this.#items <= MAX_POSITIONAL_ITEMS);
+    this.#fit(this.#items <= MAX_VALUE_ITEMS);
   }
 
   #fit(condition: boolean): void {
