@@ -1,4 +1,4 @@
-import { stableHash } from 'decoraft/internal/base';
+import { stableHash, isDeeperThan, MAX_ARGUMENT_DEPTH } from 'decoraft/internal/base';
 import {
   contractHash,
   createArgumentsEncoder,
@@ -117,8 +117,8 @@ describe('methods receive the same arguments, and callers the same errors, with 
     ['properties that no type names', [{ id: 1, extra: 2 }], 'fits'],
     ['an instance of a class', [new Data()], 'does not fit'],
     ['an instance in a property', [{ id: 1, at: new (class extends Date {})() }], 'does not fit'],
-    ['half a pair of surrogates', [{ id: 1, name: '\ud800' }], 'does not fit'],
-    ['half a pair in a key', [{ id: 1, counts: { '\udc00': 1 } }], 'does not fit'],
+    ['half a pair of surrogates', [{ id: 1, name: '\ud800' }], 'fits'],
+    ['half a pair in a key', [{ id: 1, counts: { '\udc00': 1 } }], 'fits'],
     ['a symbol as a key', [{ id: 1, [Symbol('s')]: 1 }], 'does not fit'],
     ['a bigint that is too large', [{ id: 1, large: 2n ** 8191n }], 'does not fit'],
     ['a number that is a string', [{ id: '1' }], 'does not fit'],
@@ -201,7 +201,8 @@ describe('positional encoding has the same limits as MessagePack', () => {
     for (const size of [max, max + 1]) {
       const args = [make(size)];
       const isPositional = createArgumentsEncoder(taking(schema), {})?.(args) !== undefined;
-      expect([size, isPositional, canBeValue(args)]).toEqual([size, size === max, size === max]);
+      const isAccepted = canBeValue(args) && !isDeeperThan(MAX_ARGUMENT_DEPTH, args);
+      expect([size, isPositional, isAccepted]).toEqual([size, size === max, size === max]);
     }
   });
 });

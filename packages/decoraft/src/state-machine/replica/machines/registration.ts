@@ -447,13 +447,13 @@ function mistake(className: string, member: string, message: string): DecoraftEr
  * @throws DecoraftError `InvalidArgument`
  */
 export function validateBuiltInMachine(name: string, instance: StateMachine): RegisteredMachine {
-  const machine = validateMachine(name, instance);
-  if (!isReservedMachine(machine.id)) {
+  if (!isReservedMachine(machineId(name))) {
     throw new DecoraftError(
       'InvalidArgument',
       `the ID of machine ${name} is not reserved for built-in machines`,
     );
   }
+  const machine = validateMachine(name, instance);
   const other = [...machine.operations.values()].find(({ kind }) => kind !== 'qry');
   if (!other) return machine;
   throw new DecoraftError(
