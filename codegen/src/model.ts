@@ -275,6 +275,7 @@ export type ImpurityKind =
   | 'float'
   | 'locale'
   | 'proxy'
+  | 'shared'
   | 'code';
 
 export interface ImpurityModel extends ReachedModel {

@@ -58,6 +58,7 @@ export const PROBLEM_CODES = [
   'impure-locale',
   'impure-code',
   'impure-proxy',
+  'impure-shared',
   'allow-without-reason',
   'allow-unused',
   'schedule-delay',

@@ -130,6 +130,12 @@ const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
     describe: 'sees the proxies that stand for the state during a command',
     remedy: forAllRoles('Use `instanceof Map` or `instanceof Set`, and build texts from the values.'),
   },
+  shared: {
+    describe: 'changes, keeps or compares an object that all machines of the process share',
+    remedy: forAllRoles(
+      'Copy it deeply, with `structuredClone(…)`. Compare IDs instead of objects, and look up keys in a Map.',
+    ),
+  },
   code: {
     describe: 'depends on the JavaScript engine or the build, or cannot be analysed',
     remedy: forAllRoles('Use only the state and the arguments, in code that is not created at run time.'),

@@ -11,9 +11,10 @@ import { type ClassChain, getMemberName, type PublicMember } from '../class-chai
 import { type LocateNode, locateNodeFrom } from '../positions.js';
 import { GlobalPaths } from './impure-apis.js';
 import { MutationFinder, Variables } from './mutations.js';
+import { SharingSearch } from './shared-constants.js';
 import { Summarizer, type Summary } from './summarizer.js';
 import { DeclaredNames, findFieldUses, References, Symbols } from './symbols.js';
-import { getPropertyName, hasOwnThis, isMemberOf, isType } from './syntax.js';
+import { getEnclosingCode, getPropertyName, hasOwnThis, isMemberOf, isType } from './syntax.js';
 import {
   CallGraphTraversal,
   type Classes,
@@ -87,11 +88,37 @@ export class PurityReader {
     const entries = [...getEntries(machine, publicMembers)];
     const traversal = new CallGraphTraversal(machine, options);
     traversal.traverse(entries);
+    const shared = this.#findSharedConstants(traversal, getUncheckedCode(declaration, entries));
     return {
-      impurities: traversal.found.map((found) => this.#createImpurity(found)),
+      impurities: [...traversal.found, ...shared].map((found) => this.#createImpurity(found)),
       effects: this.#readEffects(machine, entries, publicMembers, options),
       allowances: readAllowances(declaration.compilerNode, traversal.visitedCode, this.#locate),
     };
+  }
+
+  #findSharedConstants(
+    { found, visitedCode }: CallGraphTraversal,
+    unchecked: ReadonlySet<ts.Node>,
+  ): readonly Found[] {
+    const uses = visitedCode.flatMap((visited) =>
+      this.#summarizer.summarize(visited.code).references.map(({ kind, node }) => ({ kind, node, visited })),
+    );
+    const calls = uses.map(({ node }) => node.parent).filter(ts.isCallExpression);
+    const options = {
+      symbols: this.#symbols,
+      references: this.#references,
+      changes: this.#changes,
+      calls,
+      unchecked,
+    };
+    // The initial value of one constant may use another, which the uses of the first one cover.
+    return uses
+      .filter(({ kind, node }) => kind === 'variable' && getEnclosingCode(node) !== undefined)
+      .filter(
+        ({ node }) =>
+          !found.some(({ impurity }) => impurity.node === node) && new SharingSearch(node, options).isShared,
+      )
+      .map(({ node, visited }) => ({ visited, impurity: { kind: 'shared', node } }));
   }
 
   /** Traverses again from queries only: commands may do what queries may not. */
@@ -170,6 +197,15 @@ function* getEntries(machine: Classes, publicMembers: readonly PublicMember[]): 
   for (const name of HOOKS) {
     for (const code of getHooks(machine, name)) yield createEntry({ role: 'hook', name }, code);
   }
+}
+
+/** Returns the commands and hooks that write to the fields outside of a transaction. */
+function getUncheckedCode(machine: ClassDeclaration, entries: readonly Entry[]): ReadonlySet<ts.Node> {
+  const isDirect = /= false\b/.test(machine.getStaticProperty('transactional')?.getText() ?? '');
+  const unchecked = entries.filter(({ model: { name, role } }) =>
+    role === 'command' || name === 'sessionEnded' ? isDirect : role === 'hook' && name.startsWith('restore'),
+  );
+  return new Set(unchecked.map(({ code }) => code));
 }
 
 function getNames(decorator: DecoratorName, publicMembers: readonly PublicMember[]): ReadonlySet<string> {

@@ -99,6 +99,23 @@ export function getEnclosingCode(node: ts.Node): ts.Node | undefined {
   return undefined;
 }
 
+/** Whether `later` can run after `earlier`, in one call of the function that contains both. */
+export function canRunAfter(earlier: ts.Node, later: ts.Node): boolean {
+  const contains = ({ end, pos }: ts.Node): boolean => pos <= later.pos && later.end <= end;
+  const leaves = (node: ts.Node): boolean => ts.isReturnStatement(node) || ts.isThrowStatement(node);
+  let [inner, hasLeft] = [earlier, false];
+  for (; inner.parent && !contains(inner.parent); inner = inner.parent) {
+    const { parent } = inner;
+    if (ts.isFunctionLike(parent)) hasLeft = false;
+    else hasLeft ||= leaves(parent) || (ts.isBlock(parent) && parent.statements.some(leaves));
+  }
+  if (hasLeft || !inner.parent) return !hasLeft;
+  if (ts.findAncestor(inner.parent, (outer) => ts.isIterationStatement(outer, false))) return true;
+  return (
+    later.pos >= earlier.end && !(ts.isIfStatement(inner.parent) && inner.parent.thenStatement === inner)
+  );
+}
+
 export function isMemberOf(parent: ts.Node, node: ts.Node): parent is Member {
   return (
     (ts.isPropertyAccessExpression(parent) || ts.isElementAccessExpression(parent)) &&

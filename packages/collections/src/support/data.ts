@@ -59,7 +59,7 @@ export class UnrecoverableError extends Error {
   override name = 'UnrecoverableError';
 }
 
-/** Shortens the reason of a failure, and replaces unpaired surrogates, which cannot be encoded. */
+/** Shortens the reason of a failure, and replaces unpaired surrogates, which the cut may leave. */
 export function truncateReason(reason: string): string {
   return reason.slice(0, 1_000).replaceAll(/\p{Surrogate}/gu, '\uFFFD');
 }

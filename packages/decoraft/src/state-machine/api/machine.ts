@@ -117,7 +117,7 @@ export let setRunning: (machine: StateMachine, running: Running | undefined) => 
  * Snapshots contain all own enumerable fields except events and `@derived` fields. They can hold any data:
  * primitives, plain objects, arrays, Map, Set, Date, bigint, ArrayBuffer and typed arrays, including shared
  * references and cycles. Other values (functions, class instances, promises) are rejected by the generator
- * and again at registration. So are fields whose names start with `#`, which snapshots cannot read: use
+ * and by the command that stores them. So are fields whose names start with `#`, which snapshots cannot read: use
  * `private` instead, or write your own {@link snapshot}.
  */
 export abstract class StateMachine {
@@ -149,6 +149,8 @@ export abstract class StateMachine {
    * before its first change, as the built-in collections do. Commands then run without any cost for the
    * rollback; fields and timers that were changed before an error stay changed on every replica, and events
    * are dropped.
+   *
+   * Stored values are then neither checked nor copied. Entities ignore the setting.
    *
    * Not inherited by subclasses. The value is part of the behaviour of commands: to change it for a deployed
    * machine, raise {@link version} and keep the old class in {@link previous}.
@@ -246,8 +248,9 @@ export abstract class StateMachine {
   restore?(state: unknown): void;
 
   /**
-   * Called after the whole group was restored from a snapshot, with or without {@link restore}, and to roll
-   * back hidden state, such as `#` fields, after a command has thrown. Recompute `@derived` fields here. Must
+   * Called after the whole group was restored from a snapshot, with or without {@link restore}, and to
+   * rebuild fields that are not data: after the constructor, and after a command that needed a checkpoint.
+   * Recompute `@derived` fields here. Must
    * be synchronous and must not notify events. Other fields are state: do not change them, unless replicas
    * that were not restored hold the same values. Fields added to the class after the snapshot was taken are
    * missing here.

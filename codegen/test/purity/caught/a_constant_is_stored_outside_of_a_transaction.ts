@@ -1,0 +1,38 @@
+// expect: impure-shared at line 15
+// expect: impure-shared at line 23
+// expect: impure-shared at line 28
+// expect: impure-shared at line 36
+import { cmd, StateMachine } from 'decoraft';
+
+const DEFAULTS = { title: 'New', members: [] as string[] };
+const TITLES: Record<string, string> = { en: 'New' };
+
+export class Shared2 extends StateMachine {
+  static override readonly transactional = false;
+  private team = { ...DEFAULTS };
+  private teams = new Map<string, typeof DEFAULTS>();
+
+  private first = { ...DEFAULTS };
+
+  constructor() {
+    super();
+    this.first.members.push('owner');
+  }
+
+  @cmd create(key: string): void {
+    this.teams.set(key, { ...DEFAULTS });
+    this.teams.set(key, { ...DEFAULTS, members: [...DEFAULTS.members] });
+  }
+
+  @cmd translate(language: string): void {
+    this.team.title = TITLES[language] ?? DEFAULTS.title;
+  }
+
+  override snapshot(): unknown {
+    return this.team;
+  }
+
+  override restore(team: Partial<typeof DEFAULTS>): void {
+    this.team = { ...DEFAULTS, ...team };
+  }
+}
