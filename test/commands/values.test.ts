@@ -264,6 +264,18 @@ describe.each([
   });
 });
 
+it('a deep frozen list has the same identities, whatever was read before', () => {
+  const run = createReplicas(Box, false);
+  const chain = (length: number): readonly unknown[] =>
+    Object.freeze(length === 0 ? [] : [chain(length - 1)]);
+  run(({ map }) => void map.set('list', chain(20)).set('tail', (map.get('list') as unknown[])[0]));
+  const compare: Script = ({ map }) => {
+    const tail = map.get('tail') as unknown[];
+    return tail.flat(20).length === 0 && (map.get('list') as unknown[])[0] === tail;
+  };
+  expect([run(compare), run(compare)]).toEqual([true, true]);
+});
+
 it('a key from a caller cannot lead a command to Object.prototype', () => {
   const pollute: Script = ({ record }) => Object.assign(Reflect.get(record, '__proto__')!, { polluted: 1 });
   expect(() => createReplicas(Box, true)(pollute)).toThrow('cannot store a prototype');

@@ -183,23 +183,22 @@ function isLocked(object: object): boolean {
   );
 }
 
-/** The frozen objects without mutable parts that commands have found in their machines. They need no proxy. */
-export const immutables = new WeakSet<object>();
+/** The frozen objects without mutable parts that commands have found in their machines, with their depths. */
+export const immutables = new WeakMap<object, number>();
 /** Deeper objects count as mutable, so that the search cannot overflow the stack. */
 const MAX_IMMUTABLE_DEPTH = 16;
 
-export function isImmutable(value: object, parents: readonly object[] = []): boolean {
-  if (immutables.has(value)) return true;
-  if (
-    parents.length > MAX_IMMUTABLE_DEPTH ||
-    parents.includes(value) ||
-    getKind(value) !== 'plain' ||
-    !Object.isFrozen(value)
-  )
-    return false;
-  const parts = Object.values(value);
-  if (!parts.every((part) => !isReference(part) || isImmutable(part, [...parents, value]))) return false;
-  immutables.add(value);
+/** Whether an object needs no proxy. Does not depend on earlier calls, which differ between replicas. */
+export function isImmutable(value: object, maxDepth = MAX_IMMUTABLE_DEPTH): boolean {
+  const known = immutables.get(value);
+  if (known !== undefined) return known <= maxDepth;
+  if (maxDepth === 0 || getKind(value) !== 'plain' || !Object.isFrozen(value)) return false;
+  let depth = 1;
+  for (const part of Object.values(value).filter(isReference)) {
+    if (!isImmutable(part, maxDepth - 1)) return false;
+    depth = Math.max(depth, immutables.get(part)! + 1);
+  }
+  immutables.set(value, depth);
   return true;
 }
 
