@@ -153,13 +153,16 @@ export class MachineTimerScheduler implements TimerScheduler {
       );
     const where = `${name}.${operation.name}`;
     const all = key === undefined ? args : [key, ...args];
-    checkArguments(operation, table.types, all, where);
+    let encoded: Uint8Array;
     try {
-      return { machine, operation: id as OperationId, args: this.#group.codec.encode(all) };
+      encoded = this.#group.codec.encode(all);
     } catch (cause) {
       const message = `${verb} ${where}: the arguments cannot be encoded: ${getErrorMessageWithoutCode(cause)}`;
       throw new DecoraftError('InvalidArgument', message, { cause });
     }
+    // Second, because only the codec limits the work for cycles and shared objects.
+    checkArguments(operation, table.types, all, where);
+    return { machine, operation: id as OperationId, args: encoded };
   }
 }
 
