@@ -271,10 +271,11 @@ function getKey({ name }: ts.ObjectLiteralElementLike): string | undefined {
   return name && 'text' in name ? name.text : undefined;
 }
 
+const isState = (other: ts.Node): boolean => other.getText().startsWith('this.');
+
 /** Whether the identity of a value is compared with a part of the state. */
 function isCompared(node: ts.Node): boolean {
   const { parent } = node;
-  const isState = (other: ts.Node): boolean => other.getText().startsWith('this.');
   if (isState(node)) return false;
   if (ts.isBinaryExpression(parent))
     return /^[=!]==?$/.test(parent.operatorToken.getText()) && [parent.left, parent.right].some(isState);

@@ -99,10 +99,11 @@ export function getEnclosingCode(node: ts.Node): ts.Node | undefined {
   return undefined;
 }
 
+const leaves = (node: ts.Node): boolean => ts.isReturnStatement(node) || ts.isThrowStatement(node);
+
 /** Whether `later` can run after `earlier`, in one call of the function that contains both. */
 export function canRunAfter(earlier: ts.Node, later: ts.Node): boolean {
   const contains = ({ end, pos }: ts.Node): boolean => pos <= later.pos && later.end <= end;
-  const leaves = (node: ts.Node): boolean => ts.isReturnStatement(node) || ts.isThrowStatement(node);
   let [inner, hasLeft] = [earlier, false];
   for (; inner.parent && !contains(inner.parent); inner = inner.parent) {
     const { parent } = inner;

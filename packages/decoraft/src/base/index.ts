@@ -9,6 +9,7 @@
  * - `events.ts`, `async-queue.ts`: listeners, abort signals, and the buffer of a `for await` loop.
  * - `parse-options.ts`, `option-types.ts`: checks options, with valibot.
  * - `values.ts`: constants and predicates that every layer needs.
+ * - `data.ts`: the values that machines take, store and return, and their limits.
  * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap, queue and text order.
  * - `context.ts`: values that follow the flow of control, such as the metadata of the current call.
  * - `fair-limiter.ts`: shares limited memory among clients. `pending-waits.ts`: lists and logs long waits.

@@ -393,8 +393,8 @@ class InstanceHandler extends ObjectHandler<object> {
   }
 
   override set(target: object, key: string | symbol, value: unknown, receiver: unknown): boolean {
-    const isInherited = key in target && !Object.hasOwn(target, key);
-    return isInherited ? Reflect.set(target, key, value, receiver) : super.set(target, key, value, receiver);
+    const isOfClass = key in target && !Object.hasOwn(target, key);
+    return isOfClass ? Reflect.set(target, key, value, receiver) : super.set(target, key, value, receiver);
   }
 }
 
