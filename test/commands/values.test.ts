@@ -70,6 +70,7 @@ class Indexed extends Box {
   @derived cells: Cell[] = [];
 
   override restored(): void {
+    if (this.value === 'no restore') throw new Error('unexpected restore');
     this.cells = this.team.members.map((member) => new Cell(member));
   }
 }
@@ -290,7 +291,9 @@ it('a derived field holds instances that refer to the state, without a second ru
     return [team.members.push(member), cells.push(new Cell(member))];
   };
   for (let at = 0; at < 5; at++) run(add);
-  expect(runs).toBe(6);
+  expect(runs).toBe(5);
+  // Another replica may need no checkpoint, so no hook may decide the outcome.
+  run((self) => [Object.seal(self.record), (self.value = 'no restore')]);
   expect(
     run((self) => (self as Indexed).cells.every(({ content }, at) => content === self.team.members[at])),
   ).toBe(true);

@@ -176,21 +176,23 @@ export function resetMachineState(machine: NamedMachine, state: Uint8Array): voi
   callRestoredHook(machine);
 }
 
+interface AdoptingMachine extends NamedMachine {
+  readonly hasPrivateFields: boolean;
+  readonly isTransactional: boolean;
+}
+
 /**
  * Checks and copies the whole state, after code whose writes were invisible: a constructor, or a command
- * without an undo log. Fields that are not data may refer to the state, so the hooks rebuild them.
+ * without an undo log. Fields that cannot be copied may refer to the state, so the hooks rebuild them.
  *
  * @param where That code, for the error.
  * @throws DecoraftError `InvalidArgument` if the state is not data; `Internal` if a hook throws.
  */
-export function adoptState(
-  machine: NamedMachine & { readonly hasPrivateFields: boolean },
-  where: string,
-): void {
+export function adoptState(machine: AdoptingMachine, where: string): void {
   const { instance, name } = machine;
   // Checks the names of the fields.
   const fields = instance.snapshot ? undefined : getFields(machine);
-  if (!machine.hasPrivateFields && tryCopyFields(instance)) return;
+  if (!machine.hasPrivateFields && tryCopyFields(machine)) return;
   const given = fields ?? runHook(name, 'snapshot', () => instance.snapshot?.());
   const state = isChunkIterator(given)
     ? Array.from(given as Generator, (chunk) => copyState(chunk, where))
@@ -202,12 +204,13 @@ export function adoptState(
   for (const object of findReachable(instance)) if (!inside.has(object)) outsideOfState.add(object);
 }
 
-/** Returns false, and changes nothing, unless all fields hold data. */
-function tryCopyFields(instance: StateMachine): boolean {
+/** Copies all fields as the undo log would, or returns false and changes nothing. */
+function tryCopyFields({ derived, instance, isTransactional }: AdoptingMachine): boolean {
   const intake = new Intake();
   const copies: Fields = {};
   for (const [field, value] of Object.entries(instance))
-    if (!isEvent(value)) copies[field] = intake.take(value);
+    if (!isEvent(value))
+      copies[field] = intake.take(value, field, !(isTransactional && derived.names.has(field)));
   intake.finish();
   if (intake.fault === undefined) Object.assign(instance, copies);
   return intake.fault === undefined;

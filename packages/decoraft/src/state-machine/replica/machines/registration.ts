@@ -165,7 +165,7 @@ export function validateMachine(
   const hasPrivateFields = getPrivateFields(instance).length > 0;
   if (entityOptions) checkEntityClass(instance);
   else if (!isReservedMachine(machineId(name)))
-    adoptState({ ...named, hasPrivateFields }, `new ${className}()`);
+    adoptState({ ...named, hasPrivateFields, isTransactional }, `new ${className}()`);
   const stale = table.state && findStaleField(table.state, instance);
   if (stale !== undefined) {
     const message = `does not have its generated type ${table.state?.fields[stale]}; run \`decoraft generate\``;
