@@ -1,6 +1,6 @@
 /**
- * The only way into the fields of a machine: values are checked, and objects are copied. A new object cannot be
- * told from a constant of the program, which other machines, entities and nodes of the process would share.
+ * The only way into the fields of a machine: values are checked, and objects are copied. A new object looks
+ * like a constant of the program, which other machines, entities and nodes of the process would share.
  */
 import {
   createMemory,
