@@ -9,9 +9,8 @@ import {
   type TimerId,
 } from '../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.js';
-import type { Address, CommandCause, NewMessage } from './delivery.js';
+import type { Address, CommandCause, Delivery, NewMessage } from './delivery.js';
 import type { CallTable, RegisteredMachine } from './machines/registration.js';
-import type { Features } from './seams.js';
 import type { Timer, Timers, TimerStore } from './timers.js';
 
 /** A machine that receives a message, in this group or in another. */
@@ -27,7 +26,7 @@ export interface SchedulingGroup {
   readonly findActivated: (machine: MachineId) => CallTable | undefined;
   /** @throws DecoraftError `NotFound` unless the group runs a machine of this name. */
   readonly getReceiver: (name: string) => Receiver;
-  readonly features: Pick<Features, 'delivery'>;
+  readonly features: { readonly delivery: Delivery };
   readonly getCause: () => CommandCause;
   /** See `CommandRunner.#demand`. */
   readonly demand: <Result>(check: () => Result) => Result;
