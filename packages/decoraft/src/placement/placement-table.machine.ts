@@ -23,6 +23,8 @@ export interface Founding {
 /** Lists the nodes of each placed group. Lives in the group `main`, so every node has a copy. */
 export class PlacementTable extends StateMachine {
   static override readonly roles = ['admin'];
+  /** The others split, move and drain, which a full node needs most. */
+  static override readonly commandsThatAddData = ['create'];
 
   /** By the hash that identifies a group in messages. */
   private readonly groups = new Map<number, GroupPlacement>();
