@@ -121,17 +121,13 @@ it('a damaged sleeping entity stops the node, and is not the result of a command
   expect(await restarted.list()).toEqual(['the text of damaged', 'again']);
 });
 
-it('a hook that throws while an entity wakes fails a query, and stops the node for a command', async () => {
+it('a command fails if its entity could not wake afterwards, and the node continues', async () => {
   const onFatal = vi.fn();
   const { rooms } = await start({ onFatal });
-  for (const key of ['ill', 'b', 'c']) await rooms.get(key).post('poison');
-  await expect(rooms.get('ill').list()).rejects.toThrow('poisoned');
+  await expect(rooms.get('ill').post('poison')).rejects.toThrow('poisoned');
+  for (const key of ['ill', 'b', 'c', 'ill']) await rooms.get(key).post('fine');
+  expect(await rooms.get('ill').list()).toEqual(['fine', 'fine']);
   expect(onFatal).not.toHaveBeenCalled();
-  rooms
-    .get('ill')
-    .post('again')
-    .catch(() => undefined);
-  await expect.poll(() => String(onFatal.mock.calls)).toMatch(/cannot wake the entity "ill": .*poisoned/);
 });
 
 it('the client of a single machine cannot pass its first argument as a key', async () => {

@@ -4,7 +4,7 @@ import type {
   DeliveryFailed,
   DivergenceFound,
   Effect,
-  EntityMigrationFailed,
+  EntityFailed,
   MachineUpgraded,
   MigrationFailed,
   SessionEndFailed,
@@ -20,7 +20,7 @@ const FAILURES = {
   'message-waits': 'a message waits',
   'timer-waits': 'a timer waits',
   'session-end-failed': 'a machine failed as a session ended',
-  'entity-migration-failed': 'an entity could not be migrated',
+  'entity-failed': 'an entity could not be woken or migrated',
 } as const;
 
 export interface EffectHandlerParts {
@@ -78,7 +78,7 @@ export class EffectHandler {
     kind,
     message,
     ...details
-  }: DeliveryFailed | SessionEndFailed | EntityMigrationFailed): void {
+  }: DeliveryFailed | SessionEndFailed | EntityFailed): void {
     if (this.#parts.node.isLeader)
       this.#failureLogger.log('warn', `${FAILURES[kind]}: ${code}: ${message}`, details);
   }

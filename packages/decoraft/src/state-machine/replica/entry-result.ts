@@ -43,7 +43,7 @@ export type Effect =
   | SessionEndFailed
   | MachineUpgraded
   | MigrationFailed
-  | EntityMigrationFailed
+  | EntityFailed
   | EntitiesPurged;
 
 /** The group has deleted the last entity that a split has moved, so its snapshot is far too large. */
@@ -88,9 +88,9 @@ export interface StateCheckDue {
   readonly nodes: readonly string[];
 }
 
-/** An entity stays at its old version. Its calls fail until a build can migrate it. */
-export interface EntityMigrationFailed {
-  readonly kind: 'entity-migration-failed';
+/** An entity cannot wake or migrate. It keeps its record, and its calls fail until the next version. */
+export interface EntityFailed {
+  readonly kind: 'entity-failed';
   readonly index: number;
   readonly machine: string;
   readonly key: string;

@@ -1,5 +1,4 @@
 import type { MachineId } from '../../../protocol/index.js';
-import type { CommandExecution } from '../../replica/calls/running-command.js';
 import type { Instances } from '../../replica/machines/instances.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { EntityStore } from './entity-store.js';
@@ -31,15 +30,11 @@ export function createEntityInstances(
       const entity = store.load(key);
       const machine = store.wake(entity);
       store.prepareChange(entity);
-      let execution: CommandExecution | undefined;
-      try {
-        return (execution = execute({ machine, name, observer, run }, args, position));
-      } finally {
-        const session = machine.instance.sessionEnded && position.session;
-        const isDestroyed = execution?.isDestroyed ?? false;
-        if (execution ?? !machine.isTransactional)
-          store.commit(entity, { session, addedBytes: args.length, isDestroyed });
-      }
+      const verify = entity.hasHooks ? () => store.verify(entity) : undefined;
+      const execution = execute({ machine, name, observer, run, verify }, args, position);
+      const session = machine.instance.sessionEnded && position.session;
+      store.commit(entity, { session, addedBytes: args.length, isDestroyed: execution.isDestroyed });
+      return execution;
     },
     *endSession(id, limit, release) {
       const keys = store.listOfSession(id, limit);

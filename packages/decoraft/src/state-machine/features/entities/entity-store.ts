@@ -8,6 +8,10 @@
  * - `entity.ts`, `entity-cache.ts`: recently used entities, whose rows are written when they leave the cache.
  * - `entity-snapshot.ts`: snapshots copy the rows, and encode only changed entities.
  *
+ * Replicas sleep and wake an entity at different times, so neither may fail on its own. A command fails if the
+ * hooks of its class refuse the fields that it leaves. Other code may still refuse a record, after a switch that
+ * has put all entities to sleep. The record then marks the entity as failed, until the next version.
+ *
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
 import {
@@ -17,11 +21,10 @@ import {
   NO_BYTES,
 } from '../../../base/index.js';
 import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
-import {
-  type MachineVersion,
-  migrateState,
-  type RunnableVersion,
-  type VersionedMachine,
+import type {
+  MachineVersion,
+  RunnableVersion,
+  VersionedMachine,
 } from '../../replica/machines/machine-versions.js';
 import type { Steps } from '../../replica/pausable.js';
 import type { Ownership } from '../../replica/seams.js';
@@ -39,6 +42,7 @@ const LARGE_BYTES = 1_000_000;
 /** Commands wait for at most one step of a migration. A change needs a new `SEMANTICS_VERSION`. */
 const MIGRATED_PER_STEP = 100;
 const MIGRATION_INTERVAL_MS = 20;
+const MAX_FAILURE_LENGTH = 500;
 
 /** An entity whose size deserves a warning. */
 export interface LargeEntity {
@@ -52,8 +56,8 @@ export interface EntityStoreOptions {
   readonly ownership: Ownership;
   readonly cacheBytes: number;
   readonly createTable: CreateScratchTable;
-  /** Must stop the node after the current entry. */
-  readonly onFatal: (failure: DecoraftError) => void;
+  /** Called once per version for an entity that cannot wake. */
+  readonly onFailed: (key: string, error: DecoraftError) => void;
   /** Returns the version that the group has activated. */
   readonly getVersion: () => number;
   /** Connects the events and timers of a new instance. */
@@ -132,28 +136,47 @@ export class EntityStore {
   /**
    * Returns the entity as a machine that can run a command. Migrates its fields if necessary.
    *
-   * @throws DecoraftError If `migrate` throws, which happens on every replica. Also if the hooks of an
-   *   existing entity throw, which stops the node: where the entity has stayed awake, the command succeeds.
+   * @throws DecoraftError `Internal` if its code throws, which marks an existing entity as failed.
    */
   wake(entity: Entity): RunnableVersion {
-    if (entity.machine) return entity.machine;
-    let chain: readonly MachineVersion[];
     try {
-      chain = entity.instantiate(this.#options.machine.versions, this.machine);
-    } catch (cause) {
-      const message = `cannot wake the entity ${JSON.stringify(entity.key)}: ${getErrorMessageWithoutCode(cause)}; make the hook accept this state, then restart the node`;
-      if (entity.exists) this.#options.onFatal(new DecoraftError('Internal', message, { cause }));
-      throw cause;
+      return this.wakeLocally(entity);
+    } catch (thrown) {
+      if (entity.exists && !this.hasFailed(entity)) {
+        this.prepareChange(entity);
+        entity.header.failedVersion = this.#options.getVersion();
+        this.#markChanged(entity);
+        this.#options.onFailed(entity.key, thrown as DecoraftError);
+      }
+      throw thrown;
     }
-    return this.#connect(entity, chain);
   }
 
   /** Like {@link wake}, for work outside of the log, whose failure only affects its caller. */
   wakeLocally(entity: Entity): RunnableVersion {
-    return (
-      entity.machine ??
-      this.#connect(entity, entity.instantiate(this.#options.machine.versions, this.machine))
-    );
+    if (!entity.machine && entity.failure === undefined) this.#instantiate(entity);
+    if (entity.machine && !this.hasFailed(entity)) return entity.machine;
+    const { failure = 'an earlier build has failed to', key } = entity;
+    const message = `cannot wake the entity ${JSON.stringify(key)}: ${failure}; deploy a new version of ${this.machine.name} that accepts its state`;
+    throw new DecoraftError('Internal', message);
+  }
+
+  hasFailed({ header: { failedVersion } }: Entity): boolean {
+    return failedVersion !== 0 && failedVersion === this.#options.getVersion();
+  }
+
+  /** Returns the first keys of the entities that the active version cannot wake. */
+  listFailed(limit: number): readonly string[] {
+    const { getVersion, ownership } = this.#options;
+    return this.#rows.listFailed(getVersion(), limit).filter((key) => ownership.holds(key));
+  }
+
+  /** Must precede the {@link commit} of an entity with hooks. @throws Like {@link Entity.rehearseSleep}. */
+  verify(entity: Entity): void {
+    const { deletedFields, state } = entity.rehearseSleep(this.#options.machine.versions, this.machine);
+    // A copy, because a view would keep the encoder's whole buffer.
+    entity.state = new Uint8Array(state);
+    entity.header.deletedFields = deletedFields;
   }
 
   /** Must be called before an entity or its header may change. */
@@ -172,7 +195,8 @@ export class EntityStore {
       this.#count((header.version = version), 1);
     }
     if (!entity.exists) this.#create(entity);
-    entity.state = undefined;
+    if (!entity.hasHooks) entity.state = undefined;
+    header.failedVersion = 0;
     if (session !== undefined && !header.sessions.includes(session))
       header.sessions = [...header.sessions, session];
     this.#cache.resize(entity, entity.bytes + addedBytes);
@@ -204,7 +228,7 @@ export class EntityStore {
     return this.#rows.listKeys(after, limit);
   }
 
-  /** Returns `undefined` if the entity does not exist. @throws DecoraftError See {@link Entity.encode}. */
+  /** Returns `undefined` if the entity does not exist. */
   readRecord(key: string): Uint8Array | undefined {
     const entity = this.#cache.get(key);
     return (entity && this.#save(entity)) ?? this.#rows.get(key);
@@ -279,8 +303,6 @@ export class EntityStore {
   /**
    * Must be called before the group activates other fields or another version: a record must not depend on
    * when it is encoded.
-   *
-   * @throws DecoraftError See {@link Entity.encode}.
    */
   sleepAll(): void {
     for (const entity of this.#cache.values()) this.#save(entity);
@@ -302,12 +324,12 @@ export class EntityStore {
     if (this.status.count > 0) this.#migration = { after: '', dueMs: 0 };
   }
 
-  /** Does the next step of a migration, if it is due. An entity whose migration throws stays as it is. */
-  *migrateSome(timeMs: number, onFailed: (key: string, thrown: unknown) => void): Steps {
+  /** Does the next step of a migration, if it is due. An entity whose migration throws keeps its fields. */
+  *migrateSome(timeMs: number): Steps {
     if (!this.#migration || this.#migration.dueMs > timeMs) return;
     const keys = this.#rows.listKeys(this.#migration.after, MIGRATED_PER_STEP);
     for (const key of keys) {
-      if (!this.discardIfMoved(key)) this.#migrate(this.load(key), onFailed);
+      if (!this.discardIfMoved(key)) this.#migrate(this.load(key));
       yield;
     }
     const hasMore = keys.length === MIGRATED_PER_STEP;
@@ -368,19 +390,27 @@ export class EntityStore {
     this.#cache = new EntityCache(this.#options.cacheBytes);
   }
 
-  #connect(entity: Entity, chain: readonly MachineVersion[]): RunnableVersion {
-    migrateState(chain);
-    return (entity.machine = this.#options.connect(chain.at(-1)!, entity));
+  #instantiate(entity: Entity): void {
+    const { connect, getVersion, machine } = this.#options;
+    try {
+      entity.machine = connect(entity.instantiate(machine.versions, machine.active), entity);
+      const isMigrated = entity.exists && entity.header.version !== getVersion();
+      if (isMigrated && entity.hasHooks) entity.rehearseSleep(machine.versions, machine.active);
+    } catch (thrown) {
+      entity.failure = getErrorMessageWithoutCode(thrown).slice(0, MAX_FAILURE_LENGTH);
+    }
   }
 
-  #migrate(entity: Entity, onFailed: (key: string, thrown: unknown) => void): void {
+  #migrate(entity: Entity): void {
     if (entity.header.version === this.#options.getVersion()) return;
     try {
       this.wake(entity);
-    } catch (thrown) {
-      return onFailed(entity.key, thrown);
+      this.prepareChange(entity);
+      if (entity.hasHooks) this.verify(entity);
+    } catch {
+      // `wake` has reported it.
+      return;
     }
-    this.prepareChange(entity);
     this.commit(entity, { session: undefined, addedBytes: 0, isDestroyed: false });
   }
 
@@ -415,9 +445,8 @@ export class EntityStore {
   #markChanged(entity: Entity): void {
     const { header, indexed, key } = entity;
     entity.isChanged = true;
-    if (indexed.timers === header.timers && indexed.sessions === header.sessions) return;
     this.#rows.updateIndexes(key, indexed, header);
-    entity.indexed = { sessions: header.sessions, timers: header.timers };
+    entity.indexed = { ...header };
   }
 
   /** Writes the row of a changed entity, and returns its record. */
@@ -434,7 +463,7 @@ export class EntityStore {
     return record;
   }
 
-  /** An entity that cannot be encoded stays awake. The next snapshot reports it. */
+  /** An entity stays awake if its table has failed, which `ScratchGuard` reports. */
   #trySave(entity: Entity): boolean {
     try {
       this.#save(entity);

@@ -2,7 +2,11 @@ import { assertInvariant, DecoraftError } from '../../../base/index.js';
 import type { MachineId, TimerId } from '../../../protocol/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
 import { type CommandCause, getAllowance } from '../../replica/delivery.js';
-import type { MachineVersion, RunnableVersion } from '../../replica/machines/machine-versions.js';
+import {
+  type MachineVersion,
+  migrateState,
+  type RunnableVersion,
+} from '../../replica/machines/machine-versions.js';
 import type { Timer, TimerStore } from '../../replica/timers.js';
 import {
   adoptState,
@@ -18,17 +22,24 @@ import { type Indexed, NOT_INDEXED } from './rows.js';
 /** Each sleep encodes all of them. */
 const MAX_TIMERS = 1_000;
 
+/** The fields of an entity as its record contains them. */
+interface StoredFields extends Pick<EntityHeader, 'deletedFields' | 'version'> {
+  readonly state: Uint8Array;
+}
+
 /** One entity in the heap: its record, and its instance once a call has needed it. */
 export class Entity implements TimerStore {
   readonly key: string;
   readonly header: EntityHeader;
-  /** The encoded fields, at `header.version`; `undefined` after a command. */
+  /** The encoded fields, at `header.version`; `undefined` after a command, unless it {@link hasHooks}. */
   state: Uint8Array | undefined;
   /**
    * An instance of the active class. May be migrated while {@link state} is not: a query must not change the
    * record.
    */
   machine: RunnableVersion | undefined;
+  /** The reason why this process could not wake it. Texts of errors are not replicated. */
+  failure: string | undefined;
   /** False until the first successful command. */
   exists: boolean;
   /** Whether the record differs from the stored one. */
@@ -48,43 +59,78 @@ export class Entity implements TimerStore {
       timers: NOT_INDEXED.timers,
       sessions: NOT_INDEXED.sessions,
       version: 0,
+      failedVersion: 0,
       nextTimer: 1 as TimerId,
       deletedFields: [],
     };
     this.state = stored?.state;
     this.exists = stored !== undefined;
     this.bytes = record?.length ?? 0;
-    this.indexed = { sessions: this.header.sessions, timers: this.header.timers };
+    this.indexed = { ...this.header };
   }
 
-  /** @throws DecoraftError `InvalidArgument` if a field holds a value that is not data. */
+  /** Whether code of its class runs when this awake entity sleeps or wakes, and could refuse its fields. */
+  get hasHooks(): boolean {
+    const { instance } = this.machine!;
+    return instance.restored !== undefined || instance.snapshot !== undefined;
+  }
+
+  /** Runs no code of the class. */
   encode(): Uint8Array {
-    const { header, key, machine, state } = this;
+    const { header, machine, state } = this;
     if (state) return encodeRecord({ header, state });
     assertInvariant(machine !== undefined, 'an entity without its encoded state must be awake');
-    const { derived, instance, name, pending, table } = machine;
-    const fields = encodeMachineState({
-      derived,
-      instance,
-      pending,
-      name: `${name}['${key}']`,
-    });
-    header.deletedFields = (table.fields ?? []).filter(
-      (field) => !Object.hasOwn(instance, field) && !pending.names.has(field),
-    );
-    return encodeRecord({ header, state: fields });
+    const fields = this.#encodeFields(machine);
+    header.deletedFields = fields.deletedFields;
+    return encodeRecord({ header, state: fields.state });
   }
 
   /**
-   * Creates an instance of each class from that of the record to `active`. The first has the record's fields.
+   * Returns a new instance of `active` with the fields of the record, migrated if necessary.
    *
    * @param versions All classes of the machine, the oldest first.
-   * @throws DecoraftError `Internal` if `restore` or `restored` throws.
+   * @throws What a constructor or hook throws.
    */
-  instantiate(versions: readonly MachineVersion[], active: MachineVersion): readonly MachineVersion[] {
-    const { header, key, state } = this;
+  instantiate(versions: readonly MachineVersion[], active: MachineVersion): MachineVersion {
+    const { header, state } = this;
+    const chain = this.#createChain(versions, active, state && { ...header, state });
+    migrateState(chain);
+    return chain.at(-1)!;
+  }
+
+  /**
+   * Encodes the fields of the awake entity, and wakes a copy from them.
+   *
+   * @throws What a hook throws. The entity is then asleep, with its earlier fields.
+   */
+  rehearseSleep(versions: readonly MachineVersion[], active: MachineVersion): StoredFields {
+    try {
+      const fields = this.#encodeFields(this.machine!);
+      this.#createChain(versions, active, fields);
+      return fields;
+    } catch (thrown) {
+      this.machine = undefined;
+      throw thrown;
+    }
+  }
+
+  #encodeFields({ derived, instance, name, pending, table, version }: MachineVersion): StoredFields {
+    const state = encodeMachineState({ derived, instance, pending, name: `${name}['${this.key}']` });
+    const deletedFields = (table.fields ?? []).filter(
+      (field) => !Object.hasOwn(instance, field) && !pending.names.has(field),
+    );
+    return { state, deletedFields, version };
+  }
+
+  /** Creates an instance of each class from that of the fields to `active`. The first has the fields. */
+  #createChain(
+    versions: readonly MachineVersion[],
+    active: MachineVersion,
+    fields: StoredFields | undefined,
+  ): readonly MachineVersion[] {
+    const { key } = this;
     const last = versions.indexOf(active);
-    const first = state ? versions.findIndex(({ version }) => version >= header.version) : last;
+    const first = fields ? versions.findIndex(({ version }) => version >= fields.version) : last;
     const chain: MachineVersion[] = [];
     const Newest = versions.at(-1)!.instance.constructor as new () => StateMachine;
     let instance = new Newest();
@@ -101,7 +147,7 @@ export class Entity implements TimerStore {
       if (at > first) instance = instance.previous!();
     }
     for (const version of chain) adoptState(version, version.name);
-    if (state) this.#restore(chain[0]!, state);
+    if (fields) this.#restore(chain[0]!, fields);
     // Also for a new entity, which must not differ from one that has slept.
     callRestoredHook(chain[0]!);
     return chain;
@@ -137,12 +183,12 @@ export class Entity implements TimerStore {
     return this.header.timers.length < timers.length;
   }
 
-  #restore(machine: MachineVersion, state: Uint8Array): void {
+  #restore(machine: MachineVersion, { deletedFields, state }: StoredFields): void {
     const decoded = decodeMachineState(machine, state);
     if (decoded.kind === 'state') {
       const [stored, initial] = [decoded.state, machine.instance] as Record<string, unknown>[];
       for (const field of machine.table.fields ?? []) {
-        if (!Object.hasOwn(stored!, field) && !this.header.deletedFields.includes(field))
+        if (!Object.hasOwn(stored!, field) && !deletedFields.includes(field))
           stored![field] = initial![field];
       }
     }

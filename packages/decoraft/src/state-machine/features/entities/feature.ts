@@ -1,6 +1,5 @@
-import { createMemoryTable, type CreateScratchTable } from '../../../base/index.js';
+import { createMemoryTable, type CreateScratchTable, type DecoraftError } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
-import { toErrorOutcome } from '../../replica/entry-result.js';
 import type { Instances } from '../../replica/machines/instances.js';
 import type { VersionedMachine } from '../../replica/machines/machine-versions.js';
 import type { Steps } from '../../replica/pausable.js';
@@ -40,7 +39,7 @@ export class EntityStores implements Feature {
       machine,
       ownership: features.ownership,
       createTable: this.#scratch.createTable,
-      onFatal: this.#scratch.fail,
+      onFailed: (key, error) => this.#reportFailure(machine.active.name, key, error),
       getVersion: () => machines.activations.of(machine.id)?.activated.version ?? machine.active.version,
       connect: (runnable, entity) => commands.connect(runnable, entity),
       onLarge: options.onLargeEntity,
@@ -69,8 +68,7 @@ export class EntityStores implements Feature {
         yield;
       }
     }
-    for (const store of isIdle ? this.stores.values() : [])
-      yield* store.migrateSome(time, (key, thrown) => this.#reportMigration(store, key, thrown));
+    for (const store of isIdle ? this.stores.values() : []) yield* store.migrateSome(time);
   }
 
   assertHealthy(): void {
@@ -83,9 +81,8 @@ export class EntityStores implements Feature {
     for (const store of this.stores.values()) store.close();
   }
 
-  #reportMigration({ machine: { name } }: EntityStore, key: string, thrown: unknown): void {
-    const { codec, effects, visibleIndex: index } = this.#core;
-    const { code, message } = toErrorOutcome(codec, thrown);
-    effects.addEffects([{ kind: 'entity-migration-failed', index, machine: name, key, code, message }]);
+  #reportFailure(machine: string, key: string, { code, message }: DecoraftError): void {
+    const { effects, visibleIndex: index } = this.#core;
+    effects.addEffects([{ kind: 'entity-failed', index, machine, key, code, message }]);
   }
 }

@@ -20,6 +20,8 @@ export interface EntityTimer {
 export interface EntityHeader {
   /** The version of the machine that wrote the fields. */
   version: number;
+  /** The version that could not wake or migrate the entity; 0 if none. Only a later one tries again. */
+  failedVersion: number;
   nextTimer: TimerId;
   /** In order of their IDs. */
   timers: readonly EntityTimer[];
@@ -36,11 +38,11 @@ export interface EntityRecord {
   readonly state: Uint8Array;
 }
 
-const FORMAT = 1;
+const FORMAT = 2;
 
 export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
-  const { deletedFields, nextTimer, sessions, timers, version } = header;
-  const writer = new ByteWriter(state.length + 32).u8(FORMAT).u32(version).u53(nextTimer);
+  const { deletedFields, failedVersion, nextTimer, sessions, timers, version } = header;
+  const writer = new ByteWriter(state.length + 40).u8(FORMAT).u32(version).u32(failedVersion).u53(nextTimer);
   writer.u32(timers.length);
   for (const { args, dueMs, id, operation, principal } of timers) {
     writer
@@ -70,6 +72,7 @@ export function decodeRecord(bytes: Uint8Array): EntityRecord {
   };
   const header = {
     version: reader.u32(),
+    failedVersion: reader.u32(),
     nextTimer: reader.u53() as TimerId,
     timers: readList(() => readTimer(reader)),
     sessions: readList(() => reader.u53() as SessionId),

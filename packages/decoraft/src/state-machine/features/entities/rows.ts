@@ -9,17 +9,17 @@ import { compareKeys, type SessionId } from '../../../protocol/index.js';
 import { type EntityHeader, getNextDueMs } from './record.js';
 
 /** The first byte of each row's key. The key of the entity comes last. */
-const [RECORD, DUE_TIME, SESSION] = [1, 2, 3];
+const [RECORD, DUE_TIME, SESSION, FAILED] = [1, 2, 3, 4];
 const RECORDS = Uint8Array.of(RECORD);
 const NUMBERED_PREFIX_BYTES = 9;
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** The parts of a header that have an index. */
-export type Indexed = Pick<EntityHeader, 'sessions' | 'timers'>;
-export const NOT_INDEXED: Indexed = { sessions: [], timers: [] };
+export type Indexed = Pick<EntityHeader, 'failedVersion' | 'sessions' | 'timers'>;
+export const NOT_INDEXED: Indexed = { failedVersion: 0, sessions: [], timers: [] };
 
-/** The records of entities and their indexes by due time and by session, all outside of the heap. */
+/** The records of entities and their indexes by due time, session and failure, all outside of the heap. */
 export class EntityRows {
   readonly #create: CreateScratchTable;
   #table: ScratchTable | undefined;
@@ -66,6 +66,11 @@ export class EntityRows {
     return this.#list(prefix, prefix, limit).map(readKey);
   }
 
+  listFailed(version: number, limit: number): readonly string[] {
+    const prefix = toPrefix(FAILED, version);
+    return this.#list(prefix, prefix, limit).map(readKey);
+  }
+
   updateIndexes(key: string, before: Indexed, after: Indexed): void {
     if (before.timers !== after.timers) {
       const [fromMs, toMs] = [getNextDueMs(before), getNextDueMs(after)];
@@ -73,6 +78,8 @@ export class EntityRows {
       this.nextDueMs = Math.min(this.nextDueMs, toMs);
     }
     if (before.sessions !== after.sessions) this.#move(SESSION, key, before.sessions, after.sessions);
+    if (before.failedVersion !== after.failedVersion)
+      this.#move(FAILED, key, [before.failedVersion].filter(Boolean), [after.failedVersion].filter(Boolean));
   }
 
   /** Writes to a new table from now on, because the file of a table never shrinks. Changes no row. */

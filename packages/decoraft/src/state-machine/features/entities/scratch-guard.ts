@@ -1,7 +1,7 @@
 import { type CreateScratchTable, DecoraftError, type ScratchTable } from '../../../base/index.js';
 
 /**
- * Remembers the first failure to store or wake an entity. The failure is local to this node, so it must stop
+ * Remembers the first failure of a table. The failure is local to this node, so it must stop
  * the node, even if a command's outcome has swallowed the error.
  */
 export class ScratchGuard {
@@ -23,9 +23,6 @@ export class ScratchGuard {
       close: () => table.close(),
     };
   };
-
-  /** Records a failure that other replicas may not have. */
-  readonly fail = (failure: DecoraftError): void => void (this.#failure ??= failure);
 
   /** @throws DecoraftError The first failure. */
   assertHealthy(): void {

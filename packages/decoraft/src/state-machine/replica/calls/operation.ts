@@ -46,6 +46,8 @@ export interface CommandMethod {
    * @returns The encoded result.
    */
   readonly run: (self: RegisteredMachine, args: Uint8Array) => Uint8Array;
+  /** Checks the fields that the method has left. To fail the command, it restores them and throws. */
+  readonly verify?: (() => void) | undefined;
 }
 
 export interface BoundOperationOptions {

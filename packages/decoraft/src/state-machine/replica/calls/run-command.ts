@@ -346,6 +346,7 @@ export class CommandRunner {
         commandVerifier && !isSystemMachine(machine.id)
           ? commandVerifier.run(name, run, (each) => this.#protectFields(method, args, each, observers))
           : this.#protectFields(method, args, run, observers);
+      if (!execution.isDestroyed) method.verify?.();
       observer?.ended(false);
       return execution;
     } catch (thrown) {
