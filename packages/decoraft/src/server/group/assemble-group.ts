@@ -41,7 +41,7 @@ import {
 import { nodeId } from '../../raft/index.js';
 import { decodeValue, encodeValue, type Method, serviceId } from '../../rpc/index.js';
 import { Configuration, Master } from '../../service/standard/index.js';
-import { type NondeterministicCommand, Replica } from '../../state-machine/index.js';
+import { EntityMemory, type NondeterministicCommand, Replica } from '../../state-machine/index.js';
 import { BackupService } from '../backup/backup.js';
 import { GroupBackup } from '../backup/continuous-backup.js';
 import { GroupLifecycle, type LifecycleSteps } from './group-lifecycle.js';
@@ -54,6 +54,10 @@ import { stderrLogger } from './stderr-logger.js';
 
 const LARGE_ENTITY =
   'an entity is larger than 1 MB, so waking it delays other commands; divide its data among several keys';
+
+/** A quarter of the default quota, because sizes are estimates. */
+const ENTITY_HEAP_FRACTION = 1 / 8;
+const entityMemoryByServer = new WeakMap<object, EntityMemory>();
 
 interface GroupOptions extends RaftServiceOptions {
   readonly group: string;
@@ -176,13 +180,21 @@ function createPorts(options: GroupOptions, service: number): HostPorts & { chan
   };
 }
 
-function createState({ events }: GroupOptions, { logger }: HostPorts, meters: GroupMeters): LocalState {
+function createState(
+  { events, server }: GroupOptions,
+  { heap, logger }: HostPorts,
+  meters: GroupMeters,
+): LocalState {
   const history = new CommandHistory();
+  const entityMemory =
+    entityMemoryByServer.get(server) ?? new EntityMemory(ENTITY_HEAP_FRACTION * heap.limitBytes);
+  entityMemoryByServer.set(server, entityMemory);
   const replica: Replica = new Replica(
     { encode: encodeValue, decode: decodeValue },
     {
       getExternalHashes: () => state.group.getExternalHashes(),
       createScratchTable: () => (state.createScratchTable ?? createMemoryTable)(),
+      entityMemory,
       onLargeEntity: (entity) => logger.log('warn', LARGE_ENTITY, { ...entity }),
       onCommand: (call, position, outcome) =>
         history.add(replica.machines.activations.of(call.machine), call, position, outcome),

@@ -4,8 +4,8 @@ import type { StateMachine } from './machine.js';
 /** Options of {@link entities}. They may differ between nodes. */
 export interface EntityOptions {
   /**
-   * The size of the entities that stay awake, in bytes: their encoded state, plus 1 kB each. They take two to
-   * five times as much heap. 32 MiB by default; with 0, only the latest one stays awake.
+   * The estimated memory of the entities that stay awake in one group, in bytes. 32 MiB by default; with 0, only
+   * the latest one stays awake. All classes and groups of a node together keep at most an eighth of its heap.
    */
   readonly cacheBytes?: number;
 }

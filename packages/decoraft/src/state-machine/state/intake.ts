@@ -13,6 +13,7 @@ import {
   MAX_VALUE_ITEMS,
 } from '../../base/index.js';
 import { isDense } from './before-images.js';
+import { getShallowBytes } from './memory.js';
 import { createEmpty, getKind, isReference, type Properties } from './object-graph.js';
 
 /** No result could hold such an array, which one assignment creates. */
@@ -31,6 +32,8 @@ export interface Owner {
 export class Intake {
   /** Describes a value that cannot be stored. Then the copies must be discarded. */
   fault: string | undefined;
+  /** The estimated memory of the new values. */
+  bytes = 0;
   readonly #owner: Owner | undefined;
   #copies: Map<object, object> | undefined;
   /** The originals that the state reaches. */
@@ -48,6 +51,7 @@ export class Intake {
    * @param key The name of its place, for the error.
    */
   take(value: unknown, key?: unknown, isState = true): unknown {
+    this.bytes += getShallowBytes(key) + (isReference(value) ? 0 : getShallowBytes(value));
     if (!isReference(value)) return this.#check(value, key);
     const owned = this.#owner?.findOwned(value);
     if (owned) {
@@ -87,6 +91,7 @@ export class Intake {
   #fill(original: object, isState: boolean): object {
     const copy = this.findCopy(original)!;
     const kind = getDataKind(original);
+    this.bytes += getShallowBytes(original);
     if (kind === 'map') {
       for (const [key, value] of original as Map<unknown, unknown>)
         (copy as Map<unknown, unknown>).set(

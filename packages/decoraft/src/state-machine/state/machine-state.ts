@@ -89,6 +89,8 @@ export interface NamedMachine {
   readonly instance: StateMachine;
   readonly derived: DerivedFields;
   readonly pending: PendingFields;
+  /** Receives the most that a command may have added to the memory of the fields; Infinity if unknown. */
+  readonly onGrowth?: (bytes: number) => void;
 }
 
 /**

@@ -196,6 +196,7 @@ export class UndoLog implements Owner {
     this.#intake.finish();
     if (this.#intake.fault !== undefined) this.abort();
     for (const change of this.#deferred) change();
+    this.#machine.onGrowth?.(this.#intake.bytes);
   }
 
   #rollBack(): void {

@@ -1,20 +1,41 @@
 import type { Entity } from './entity.js';
 
-/** The heap of an empty entity: its instance, events and bookkeeping. */
-const OVERHEAD_BYTES = 1_024;
+/** A limit for the caches of all machines and groups of a node together. */
+export class EntityMemory {
+  readonly caches = new Set<EntityCache>();
+  bytes = 0;
+  readonly #maxBytes: number;
+
+  constructor(maxBytes = Infinity) {
+    this.#maxBytes = maxBytes;
+  }
+
+  /** Evicts from the largest caches until all fit. */
+  trim(spared: Entity | undefined): void {
+    while (this.bytes > this.#maxBytes) {
+      const largest = [...this.caches].reduce((one, other) => (other.bytes > one.bytes ? other : one));
+      if (!largest.evictOne(spared)) return;
+    }
+  }
+}
 
 /**
  * The entities in the heap. Selects those to evict with the clock algorithm, which costs a hit only a flag.
  */
 export class EntityCache {
+  bytes = 0;
   readonly #maxBytes: number;
+  readonly #memory: EntityMemory;
+  readonly #trySave: (entity: Entity) => boolean;
   readonly #entities = new Map<string, Entity>();
   /** Continues through later changes. A new iterator would have to skip all deleted entries again. */
   #hand = this.#entities.values();
-  #bytes = 0;
 
-  constructor(maxBytes: number) {
+  /** @param trySave Called before an eviction. Returns false if the entity must stay. */
+  constructor(maxBytes: number, memory: EntityMemory, trySave: (entity: Entity) => boolean) {
     this.#maxBytes = maxBytes;
+    this.#memory = memory;
+    this.#trySave = trySave;
   }
 
   get size(): number {
@@ -31,7 +52,8 @@ export class EntityCache {
 
   add(entity: Entity): void {
     this.#entities.set(entity.key, entity);
-    this.#bytes += entity.bytes + OVERHEAD_BYTES;
+    this.#memory.caches.add(this);
+    this.recount(entity);
   }
 
   delete(entity: Entity): void {
@@ -40,29 +62,44 @@ export class EntityCache {
     this.#advance();
   }
 
-  resize(entity: Entity, bytes: number): void {
-    this.#bytes += bytes - entity.bytes;
-    entity.bytes = bytes;
+  clear(): void {
+    for (const entity of this.values()) this.delete(entity);
   }
 
-  /**
-   * Evicts entities until the others fit.
-   *
-   * @param trySave Returns false if the entity must stay.
-   */
-  evict(trySave: (entity: Entity) => boolean): void {
-    // Each entity may be spared once because it was used.
-    for (let left = 2 * this.size; left > 0 && this.#bytes > this.#maxBytes; left--) {
-      const entity = this.#advance();
-      if (!entity) return;
-      if (entity.isUsed) entity.isUsed = false;
-      else if (trySave(entity)) this.#remove(entity);
-      else return;
+  /** Must be called after an entity in the cache may have grown. */
+  recount(entity: Entity): void {
+    this.#count(entity, entity.footprint.estimate(entity));
+  }
+
+  /** Evicts entities until the others fit. */
+  trim(spared: Entity | undefined): void {
+    while (this.bytes > this.#maxBytes) if (!this.evictOne(spared)) break;
+    this.#memory.trim(spared);
+  }
+
+  /** Returns false if no entity can leave. */
+  evictOne(spared: Entity | undefined): boolean {
+    // Each entity may be skipped once because it was used.
+    for (let left = 2 * this.size; left > 0; left--) {
+      const entity = this.#advance()!;
+      if (entity === spared) continue;
+      if (!entity.isUsed) return this.#trySave(entity) && this.#remove(entity);
+      entity.isUsed = false;
     }
+    return false;
   }
 
-  #remove(entity: Entity): void {
-    if (this.#entities.delete(entity.key)) this.#bytes -= entity.bytes + OVERHEAD_BYTES;
+  #remove(entity: Entity): boolean {
+    const wasCached = this.#entities.delete(entity.key);
+    this.#count(entity, 0);
+    if (this.size === 0) this.#memory.caches.delete(this);
+    return wasCached;
+  }
+
+  #count(entity: Entity, bytes: number): void {
+    this.bytes += bytes - entity.bytes;
+    this.#memory.bytes += bytes - entity.bytes;
+    entity.bytes = bytes;
   }
 
   #advance(): Entity | undefined {

@@ -17,7 +17,7 @@ export function createEntityInstances(
       listKeys: (prefix, after) => store.listKeys(prefix, after),
       getBytes: (key) => store.getBytes(key),
     },
-    read: (key) => store.wakeLocally(store.load(key)),
+    read: (key) => store.read(key),
     run(bound, args, position, execute) {
       // Read for the key, and used by the first attempt. Each attempt needs its own copy.
       const unused = [bound.read(args)];
@@ -33,7 +33,7 @@ export function createEntityInstances(
       const verify = entity.hasHooks ? () => store.verify(entity) : undefined;
       const execution = execute({ machine, name, observer, run, verify }, args, position);
       const session = machine.instance.sessionEnded && position.session;
-      store.commit(entity, { session, addedBytes: args.length, isDestroyed: execution.isDestroyed });
+      store.commit(entity, { session, argumentBytes: args.length, isDestroyed: execution.isDestroyed });
       return execution;
     },
     *endSession(id, limit, release) {

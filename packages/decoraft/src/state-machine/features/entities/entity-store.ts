@@ -6,6 +6,7 @@
  *
  * - `rows.ts`: all records and their indexes, in a scratch table that every restore rebuilds.
  * - `entity.ts`, `entity-cache.ts`: recently used entities, whose rows are written when they leave the cache.
+ * - `footprint.ts`: the memory of one entity in the cache.
  * - `entity-snapshot.ts`: snapshots copy the rows, and encode only changed entities.
  *
  * Replicas sleep and wake an entity at different times, so neither may fail on its own. A command fails if the
@@ -32,7 +33,7 @@ import type { Timer } from '../../replica/timers.js';
 import { MachineDecoder } from '../../state/machine-decoder.js';
 import { type MachineStateSource, StreamSource } from '../../state/state-source.js';
 import { Entity } from './entity.js';
-import { EntityCache } from './entity-cache.js';
+import { EntityCache, type EntityMemory } from './entity-cache.js';
 import { EntityView, type Migration, RestoredEntities } from './entity-snapshot.js';
 import { decodeRecord } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
@@ -55,6 +56,7 @@ export interface EntityStoreOptions {
   readonly machine: VersionedMachine;
   readonly ownership: Ownership;
   readonly cacheBytes: number;
+  readonly memory: EntityMemory;
   readonly createTable: CreateScratchTable;
   /** Called once per version for an entity that cannot wake. */
   readonly onFailed: (key: string, error: DecoraftError) => void;
@@ -70,8 +72,7 @@ export interface EntityStoreOptions {
 export interface EntityChange {
   /** The caller, if its end must call `sessionEnded()`. */
   readonly session: SessionId | undefined;
-  /** An estimate of how much the entity has grown. */
-  readonly addedBytes: number;
+  readonly argumentBytes: number;
   readonly isDestroyed: boolean;
 }
 
@@ -79,7 +80,9 @@ export interface EntityChange {
 export class EntityStore {
   readonly #options: EntityStoreOptions;
   #rows: EntityRows;
-  #cache: EntityCache;
+  readonly #cache: EntityCache;
+  /** The key of the last query, if that may have filled derived fields. */
+  #queried: string | undefined;
   /** The number of entities by the version of their records. */
   #counts = new Map<number, number>();
   #migration: Migration | undefined;
@@ -91,7 +94,7 @@ export class EntityStore {
   constructor(options: EntityStoreOptions) {
     this.#options = options;
     this.#rows = new EntityRows(options.createTable);
-    this.#cache = new EntityCache(options.cacheBytes);
+    this.#cache = new EntityCache(options.cacheBytes, options.memory, (entity) => this.#trySave(entity));
   }
 
   get machine(): RunnableVersion {
@@ -115,19 +118,20 @@ export class EntityStore {
   }
 
   /**
-   * Returns an entity, which need not exist. Valid until the next call: it may then leave the cache.
+   * Returns an entity, which need not exist. It may leave the cache at the next call, also of another store.
    *
    * @throws DecoraftError `InvalidArgument` for an invalid key; like `Ownership.assertHolds`.
    */
   load(key: unknown): Entity {
     if (typeof key === 'string') this.#options.ownership.assertHolds(key);
     const cached = this.#cache.get(key as string);
+    this.#countQuery();
+    this.#cache.trim(cached);
     if (cached) {
       cached.isUsed = true;
       return cached;
     }
     checkEntityKey(this.machine.name, key);
-    this.#cache.evict((entity) => this.#trySave(entity));
     const entity = new Entity(key, this.#rows.get(key));
     if (entity.exists) this.#cache.add(entity);
     return entity;
@@ -140,7 +144,7 @@ export class EntityStore {
    */
   wake(entity: Entity): RunnableVersion {
     try {
-      return this.wakeLocally(entity);
+      return this.#wakeLocally(entity);
     } catch (thrown) {
       if (entity.exists && !this.hasFailed(entity)) {
         this.prepareChange(entity);
@@ -153,7 +157,13 @@ export class EntityStore {
   }
 
   /** Like {@link wake}, for work outside of the log, whose failure only affects its caller. */
-  wakeLocally(entity: Entity): RunnableVersion {
+  read(key: unknown): RunnableVersion {
+    const machine = this.#wakeLocally(this.load(key));
+    if (machine.derived.names.size > 0) this.#queried = machine.key;
+    return machine;
+  }
+
+  #wakeLocally(entity: Entity): RunnableVersion {
     if (!entity.machine && entity.failure === undefined) this.#instantiate(entity);
     if (entity.machine && !this.hasFailed(entity)) return entity.machine;
     const { failure = 'an earlier build has failed to', key } = entity;
@@ -186,7 +196,7 @@ export class EntityStore {
   }
 
   /** Makes the fields that a command has left part of the record. */
-  commit(entity: Entity, { addedBytes, isDestroyed, session }: EntityChange): void {
+  commit(entity: Entity, { argumentBytes, isDestroyed, session }: EntityChange): void {
     if (isDestroyed) return this.#destroy(entity);
     const { header } = entity;
     const version = this.#options.getVersion();
@@ -199,13 +209,14 @@ export class EntityStore {
     header.failedVersion = 0;
     if (session !== undefined && !header.sessions.includes(session))
       header.sessions = [...header.sessions, session];
-    this.#cache.resize(entity, entity.bytes + addedBytes);
+    entity.footprint.addArguments(argumentBytes);
+    this.#cache.recount(entity);
     this.#markChanged(entity);
   }
 
-  /** Returns the size of a record; an estimate if the entity has changed since it was encoded. */
+  /** Returns the size of a record. */
   getBytes(key: string): number {
-    return this.#cache.get(key)?.bytes ?? this.#rows.get(key)?.length ?? 0;
+    return this.readRecord(key)?.length ?? 0;
   }
 
   /** See `LIST_KEYS`. */
@@ -306,7 +317,7 @@ export class EntityStore {
    */
   sleepAll(): void {
     for (const entity of this.#cache.values()) this.#save(entity);
-    this.#cache = new EntityCache(this.#options.cacheBytes);
+    this.#cache.clear();
   }
 
   /** Does the work of {@link sleepAll} in advance, in steps. Returns false after a pause. */
@@ -387,7 +398,7 @@ export class EntityStore {
     this.#rows.close();
     this.#restored?.rows.close();
     this.#restored = undefined;
-    this.#cache = new EntityCache(this.#options.cacheBytes);
+    this.#cache.clear();
   }
 
   #instantiate(entity: Entity): void {
@@ -399,6 +410,16 @@ export class EntityStore {
     } catch (thrown) {
       entity.failure = getErrorMessageWithoutCode(thrown).slice(0, MAX_FAILURE_LENGTH);
     }
+    entity.footprint.grow(Infinity);
+    if (entity.exists) this.#cache.recount(entity);
+  }
+
+  #countQuery(): void {
+    const entity = this.#queried === undefined ? undefined : this.#cache.get(this.#queried);
+    this.#queried = undefined;
+    if (!entity) return;
+    entity.footprint.addQuery();
+    this.#cache.recount(entity);
   }
 
   #migrate(entity: Entity): void {
@@ -411,7 +432,7 @@ export class EntityStore {
       // `wake` has reported it.
       return;
     }
-    this.commit(entity, { session: undefined, addedBytes: 0, isDestroyed: false });
+    this.commit(entity, { session: undefined, argumentBytes: 0, isDestroyed: false });
   }
 
   #create(entity: Entity): void {
@@ -455,7 +476,6 @@ export class EntityStore {
     const record = entity.encode();
     this.#rows.set(entity.key, record);
     entity.isChanged = false;
-    this.#cache.resize(entity, record.length);
     if (record.length > this.#largeBytes) {
       this.#largeBytes = 2 * record.length;
       this.#options.onLarge?.({ machine: this.machine.name, key: entity.key, bytes: record.length });

@@ -16,6 +16,7 @@ import {
   PendingFields,
   restoreMachineState,
 } from '../../state/machine-state.js';
+import { Footprint, TIMER_BYTES } from './footprint.js';
 import { decodeRecord, encodeRecord, type EntityHeader } from './record.js';
 import { type Indexed, NOT_INDEXED } from './rows.js';
 
@@ -46,14 +47,16 @@ export class Entity implements TimerStore {
   isChanged = false;
   /** Whether it was called since the cache last looked at it. */
   isUsed = true;
-  /** The estimated size of the record. */
-  bytes: number;
+  readonly footprint = new Footprint();
+  /** The memory that the cache has counted for it. */
+  bytes = 0;
   /** The header as the indexes show it. */
   indexed: Indexed;
 
   /** @param record `undefined` for an entity that does not exist. */
   constructor(key: string, record: Uint8Array | undefined) {
-    const stored = record && decodeRecord(record);
+    // A copy, because a view would keep a larger buffer.
+    const stored = record && decodeRecord(new Uint8Array(record));
     this.key = key;
     this.header = stored?.header ?? {
       timers: NOT_INDEXED.timers,
@@ -65,7 +68,6 @@ export class Entity implements TimerStore {
     };
     this.state = stored?.state;
     this.exists = stored !== undefined;
-    this.bytes = record?.length ?? 0;
     this.indexed = { ...this.header };
   }
 
@@ -142,6 +144,7 @@ export class Entity implements TimerStore {
           ...versions[at]!,
           instance,
           key,
+          onGrowth: this.footprint.grow,
           ...(at < last && { pending: new PendingFields() }),
         });
       if (at > first) instance = instance.previous!();
@@ -172,8 +175,9 @@ export class Entity implements TimerStore {
     const id = header.nextTimer++ as TimerId;
     header.timers = [
       ...header.timers,
-      { id, dueMs, operation, args: args.slice(), ...(principal && { principal }) },
+      { id, dueMs, operation, args: new Uint8Array(args), ...(principal && { principal }) },
     ];
+    this.footprint.grow(TIMER_BYTES + args.length);
     return id;
   }
 

@@ -5,6 +5,7 @@ import type { VersionedMachine } from '../../replica/machines/machine-versions.j
 import type { Steps } from '../../replica/pausable.js';
 import type { CoreOptions, ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature } from '../../replica/seams.js';
+import { EntityMemory } from './entity-cache.js';
 import { createEntityInstances } from './entity-instances.js';
 import { EntityStore, type LargeEntity } from './entity-store.js';
 import { ScratchGuard } from './scratch-guard.js';
@@ -12,6 +13,8 @@ import { ScratchGuard } from './scratch-guard.js';
 export interface EntityStoresOptions {
   /** Creates the tables in which entities sleep; in memory by default. */
   readonly createScratchTable?: CreateScratchTable;
+  /** Shared with the other groups of the node. */
+  readonly entityMemory?: EntityMemory;
   /** Receives entities of more than 1 MB when they are encoded. Must not throw. */
   readonly onLargeEntity?: (entity: LargeEntity) => void;
 }
@@ -37,6 +40,7 @@ export class EntityStores implements Feature {
     const store = new EntityStore({
       ...entityOptions,
       machine,
+      memory: options.entityMemory ?? new EntityMemory(),
       ownership: features.ownership,
       createTable: this.#scratch.createTable,
       onFailed: (key, error) => this.#reportFailure(machine.active.name, key, error),

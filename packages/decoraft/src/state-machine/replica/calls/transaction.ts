@@ -51,6 +51,7 @@ export function runTransaction<Result>(
     }
     views?.settle();
   }
+  machine.onGrowth?.(Infinity);
   const checkpoint = new Checkpoint(machine.instance);
   const restoreHidden =
     machine.hasPrivateFields || checkpoint.hasOpaqueObjects ? saveHiddenState(machine) : undefined;

@@ -27,6 +27,7 @@ import {
   NO_DERIVED_FIELDS,
   PendingFields,
   readDerived,
+  type NamedMachine,
 } from '../../state/machine-state.js';
 import { getPrivateFields } from '../../state/private-fields.js';
 
@@ -105,7 +106,7 @@ function isVersion(value: unknown): value is number {
 }
 
 /** A validated machine, with everything needed to call it. */
-export interface RegisteredMachine {
+export interface RegisteredMachine extends Pick<NamedMachine, 'onGrowth'> {
   readonly id: MachineId;
   readonly name: string;
   readonly instance: StateMachine;

@@ -1,0 +1,49 @@
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import { measureBytes } from '../../state/memory.js';
+import type { EntityHeader } from './record.js';
+
+/** The heap of an empty entity: its instance, events and bookkeeping. */
+const OVERHEAD_BYTES = 1_024;
+export const TIMER_BYTES = 256;
+/** `#` fields are invisible, so they count with a multiple of their encoding. */
+const HIDDEN_FACTOR = 5;
+
+interface Measured {
+  readonly header: EntityHeader;
+  readonly machine: RegisteredMachine | undefined;
+  readonly state: Uint8Array | undefined;
+}
+
+/**
+ * The memory of one entity: its last measurement, plus all that was stored since. It is measured again when it
+ * may have doubled, so a command costs in proportion to what it stores.
+ */
+export class Footprint {
+  #measuredBytes = 0;
+  #addedBytes = Infinity;
+  /** No measurement shows that a part of a string keeps the whole argument. Only sleep frees those. */
+  #argumentBytes = 0;
+  #queries = 0;
+
+  readonly grow = (bytes: number): void => void (this.#addedBytes += bytes);
+
+  addArguments(bytes: number): void {
+    this.#argumentBytes += bytes;
+  }
+
+  /** A query may fill derived fields unobserved. Measures after queries 1, 2, 4 and so on, then every 64th. */
+  addQuery(): void {
+    const count = ++this.#queries;
+    if ((count & (count - 1)) === 0 || count % 64 === 0) this.grow(Infinity);
+  }
+
+  estimate({ header, machine, state }: Measured): number {
+    if (this.#addedBytes > this.#measuredBytes) {
+      this.#addedBytes = 0;
+      this.#measuredBytes = OVERHEAD_BYTES + (machine ? measureBytes(machine.instance) : 0);
+      for (const { args } of header.timers) this.#measuredBytes += TIMER_BYTES + args.length;
+    }
+    const stateBytes = (state?.buffer.byteLength ?? 0) * (machine?.hasPrivateFields ? HIDDEN_FACTOR : 1);
+    return this.#measuredBytes + this.#addedBytes + this.#argumentBytes + stateBytes;
+  }
+}

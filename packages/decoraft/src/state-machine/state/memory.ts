@@ -1,0 +1,39 @@
+/** Estimates the memory that values keep, inside and outside of the heap. */
+import { getKind, isReference } from './object-graph.js';
+
+const SLOT_BYTES = 16;
+const OBJECT_BYTES = 48;
+const NATIVE_BYTES = 192;
+
+/** Returns the size of a value without its parts. A view keeps its whole buffer. */
+export function getShallowBytes(value: unknown): number {
+  if (typeof value === 'string') return SLOT_BYTES + value.length;
+  if (typeof value === 'bigint') return SLOT_BYTES + (value.toString(16).length >> 1);
+  if (!isReference(value)) return SLOT_BYTES;
+  if (ArrayBuffer.isView(value)) return NATIVE_BYTES + value.buffer.byteLength;
+  if (value instanceof ArrayBuffer) return NATIVE_BYTES + value.byteLength;
+  if (Array.isArray(value)) return OBJECT_BYTES + 8 * value.length;
+  return getKind(value) === 'plain' ? OBJECT_BYTES : NATIVE_BYTES;
+}
+
+/** Returns the size of everything that the properties of an object reach. Calls no getter. */
+export function measureBytes(root: object): number {
+  const objects = new Set([root]);
+  let bytes = 0;
+  const add = (value: unknown): void => {
+    if (typeof value === 'object' && value !== null) objects.add(value);
+    else bytes += getShallowBytes(value);
+  };
+  for (const object of objects) {
+    bytes += getShallowBytes(object);
+    if (object instanceof Map) for (const key of object.keys()) add(key);
+    if (object instanceof Map || object instanceof Set || Array.isArray(object)) object.forEach(add);
+    else if (!ArrayBuffer.isView(object)) {
+      for (const key of Object.keys(object)) {
+        bytes += key.length;
+        add(Object.getOwnPropertyDescriptor(object, key)!.value);
+      }
+    }
+  }
+  return bytes;
+}
