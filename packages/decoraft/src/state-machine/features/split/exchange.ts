@@ -90,6 +90,7 @@ export class SplitExchange {
   #confirm({ group, lane, tables, through }: DeliveredProposal, timeMs: number): void {
     const link = this.#split.findLink(group, lane);
     if (!link) return;
+    link.confirmed = Math.max(link.confirmed, through);
     const count = link.outgoing.findIndex(({ number }) => number > through);
     for (const { bytes } of link.outgoing.splice(0, count < 0 ? Infinity : count))
       link.outgoingBytes -= bytes.length;

@@ -134,6 +134,7 @@ export class SplitGroup implements Omit<Ownership, 'findRemote' | 'forward' | 'm
       lane,
       outgoing: [],
       outgoingBytes: 0,
+      confirmed: 0,
       isOutdated: false,
       received: 0,
       incomplete: [],

@@ -39,7 +39,7 @@ export function createSplitSection(
       assertUncorrupted(last <= index, `session ${last} is out of order or above ${index}`);
       return () => replace(state);
     },
-    convertForRestore: (head, index) => encode(toRestored(decode(head), index)),
+    convertForRestore: (head) => encode(toRestored(decode(head))),
   };
 }
 
@@ -56,18 +56,15 @@ export function createChildSnapshot(parent: string, index: number): Uint8Array {
 }
 
 /**
- * Prepares the state for a group that is restored from a backup, whose neighbours may be slightly older or
- * newer. A copy starts again, children receive the settings again, and new parts get higher numbers than any
- * that a neighbour can have received.
- *
- * @param index The index of the restored group.
+ * Prepares the state for a group that is restored from a backup. A copy starts again, and children receive the
+ * settings and sessions again. The numbers continue: `replay/cut.ts` chooses states in which they fit.
  */
-function toRestored(state: SplitState, index: number): SplitState {
+function toRestored(state: SplitState): SplitState {
   const links = state.links.map((link) => ({
     ...link,
     isOutdated: link.lane === 'state' && link.group !== state.parent,
   }));
-  return { ...state, copy: state.copy && { ...state.copy, hasBegun: false }, lastNumber: index, links };
+  return { ...state, copy: state.copy && { ...state.copy, hasBegun: false }, links };
 }
 
 function encode(state: SplitState): Uint8Array {
@@ -82,8 +79,8 @@ function encode(state: SplitState): Uint8Array {
   writeCursor(writer, purge?.cursor);
   if (purge) writer.f64(purge.dueMs);
   writer.u32(links.length);
-  for (const { group, incomplete, isOutdated, lane, outgoing, received } of links) {
-    writer.text(group).text(lane).u53(received).u8(Number(isOutdated));
+  for (const { confirmed, group, incomplete, isOutdated, lane, outgoing, received } of links) {
+    writer.text(group).text(lane).u53(received).u53(confirmed).u8(Number(isOutdated));
     writeItemParts(writeItemParts(writer, outgoing), incomplete);
   }
   return writer.finish();
@@ -148,8 +145,8 @@ function readPurge(reader: ByteReader): SplitState['purge'] {
 
 function readLink(reader: ByteReader): Link {
   const [group, lane, received] = [reader.text(), reader.text() as Lane, reader.u53()];
-  const isOutdated = reader.u8() === 1;
+  const [confirmed, isOutdated] = [reader.u53(), reader.u8() === 1];
   const [outgoing, incomplete] = [readItemParts(reader), readItemParts(reader)];
   const outgoingBytes = outgoing.reduce((sum, { bytes }) => sum + bytes.length, 0);
-  return { group, lane, received, isOutdated, outgoing, outgoingBytes, incomplete };
+  return { group, lane, received, confirmed, isOutdated, outgoing, outgoingBytes, incomplete };
 }

@@ -34,6 +34,8 @@ export interface Link {
   /** The parts that the neighbour has not confirmed. */
   outgoing: ItemPart[];
   outgoingBytes: number;
+  /** The number of the last part that the neighbour has confirmed. A restore compares it with `received`. */
+  confirmed: number;
   /** Whether a child has missed a change of sessions or settings. It receives them all when there is room. */
   isOutdated: boolean;
   /** The number of the last part from the neighbour. */
