@@ -124,7 +124,7 @@ describe('a restore', () => {
     const { directory, groups, main } = await restore({ before: 100, address: peers['r']! });
     expect(groups.map(({ group }) => group)).toEqual(['main', 'orders']);
     expect(main.index).toBeGreaterThan(1e12);
-    const next = await restore({ group: 'orders', before: groups[1]!.sourceIndex + 2, skip: ['main'] });
+    const next = await restore({ group: 'orders', before: groups[1]!.sourceIndex + 2 });
     expect([groups[1]!.timeMs, main.timeMs, next.groups[0]!.timeMs]).toSatisfy(
       ([earlier, own, later]: number[]) => earlier! <= own! && own! <= later!,
     );

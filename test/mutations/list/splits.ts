@@ -121,8 +121,8 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C50',
     theme: 'hand-overs',
     file: `${SPLIT}/split-section.ts`,
-    find: '{ group, lane, received, isOutdated,',
-    replace: '{ group, lane, received: 0, isOutdated,',
+    find: '{ group, lane, received, confirmed, isOutdated,',
+    replace: '{ group, lane, received: 0, confirmed, isOutdated,',
   },
   {
     name: 'a new command overtakes one that is moving to the child',

@@ -55,7 +55,7 @@ export const backupsCommand = defineHistoryCommand<BackupsFlags>({
       check(() => assertSnapshots({ ...found, histories: [] }, []));
       for (const history of found.histories) {
         check(() => assertComplete(history));
-        ranges.push(...history.chains.map((chain) => ({ history, chain, groups: source.groups })));
+        ranges.push(...history.chains.map((chain) => ({ history, chain })));
       }
     }
     if (ranges.length === 0)
@@ -86,8 +86,6 @@ export const backupsCommand = defineHistoryCommand<BackupsFlags>({
 interface Range {
   readonly history: History;
   readonly chain: Chain;
-  /** All groups of the source. */
-  readonly groups: readonly string[];
 }
 
 function toRecord({ chain: { end, group, starts }, history }: Range) {
@@ -140,7 +138,7 @@ async function verifyChecksums(
 /** Returns the number of comparisons with the cluster's hashes. */
 async function verify(invocation: Invocation<BackupsFlags>, program: Program, range: Range): Promise<number> {
   const { createTemporaryDirectory, from, showProgress, signal } = invocation;
-  const { chain, groups, history } = range;
+  const { chain, history } = range;
   const { end, group } = chain;
   const { comparisons, hashes } = await withReplay(
     invocation,
@@ -155,9 +153,15 @@ async function verify(invocation: Invocation<BackupsFlags>, program: Program, ra
   if (end.timeMs === 0) return comparisons;
   const parent = await createTemporaryDirectory();
   const directory = `${parent}/node`;
-  const selection = { from, group, cluster: [history.id], before: end.index + 1, skip: groups };
+  const selection = { from, group, cluster: [history.id], before: end.index + 1 };
   const node = { directory, id: 'verify', address: '127.0.0.1:1' };
-  await program.restore({ ...selection, ...node, ignoresSplits: true, signal, onProgress: showProgress });
+  await program.restore({
+    ...selection,
+    ...node,
+    ignoresOtherGroups: true,
+    signal,
+    onProgress: showProgress,
+  });
   const { position } = await select(await openSource(directory), { group });
   const different = await withReplay(invocation, program, { chain: position.chain }, async (replay) => {
     await replay.startAt(findStart(position.chain, position.index));

@@ -23,8 +23,9 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
     'join it with empty directories. The old cluster is not affected and can keep running: members of ' +
     'different clusters ignore each other.\n\n' +
     'The entries after the nearest snapshot run through your classes, which must still serve the versions of ' +
-    'that time. A `decoraft backup` of the main group alone needs no classes. Other groups than that of ' +
-    'the entry are restored to just before its time.\n\n' +
+    'that time. A `decoraft backup` of a cluster with one group needs no classes. Other groups than that of ' +
+    'the entry are restored to just before its time. The parts of a split group return to the latest ' +
+    'states that fit together, so that no message between them is lost or repeated.\n\n' +
     'Sessions are not restored, but named subscriptions are: clients of the old cluster get SessionExpired. The log ' +
     'begins at an index far above that of the backup, so that entries of the two clusters cannot be ' +
     'confused.\n\n' +
@@ -37,7 +38,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
       .requiredOption('--address <host:port>', 'The address of the node.', parseAddress)
       .option(
         '--skip <group,…>',
-        'Leave out these groups, such as those created after the moment.',
+        'Leave out these groups, such as those created after the moment. They start empty.',
         parseList,
       )
       .option('--ignore-hashes', 'Continue if the replay reaches another state than the cluster had.'),
@@ -68,6 +69,11 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
       ]),
     );
     for (const line of table) print(line);
+    for (const { group, setback, timeMs } of groups) {
+      if (!setback) continue;
+      const span = `from ${formatTime(setback.fromMs)} to ${formatTime(timeMs)}`;
+      print(`${group} went back ${span}, to fit ${setback.group}. Its later commands are lost.`);
+    }
     print(`\nRestored ${to} as the new cluster ${clusterId}. The backup is of cluster ${sourceClusterId}.`);
     if (groups.some(({ sourceIndex, verifiedIndex }) => verifiedIndex < sourceIndex))
       print(

@@ -12,6 +12,8 @@ import { planSplit } from './splits.js';
 
 /** Every node keeps a route to every group. */
 const MAX_GROUPS = 10_000;
+/** Takes a seat so that no disk can claim it. */
+const NO_DISK = -1;
 
 /** The first members of a group. */
 export interface Founding {
@@ -119,6 +121,24 @@ export class PlacementTable extends StateMachine {
   isFounded(name: string): boolean {
     const { seats = [] } = this.foundings.get(name) ?? {};
     return 2 * seats.filter(({ disk }) => disk !== 0).length > seats.length;
+  }
+
+  /**
+   * Makes the table describe a restored cluster, before its first start: one node runs all groups, and other
+   * nodes can only join them. Any further group starts afresh.
+   */
+  resetTo(node: MemberAddress, restored: ReadonlyMap<string, { readonly isImporting: boolean }>): void {
+    this.draining.clear();
+    this.foundings.clear();
+    for (const name of restored.keys()) this.add(name);
+    for (const [key, { name, revision, split }] of this.groups) {
+      const state = restored.get(name);
+      const group = { name, revision: revision + 1, nodes: state ? [node.id] : [], joining: [], leaving: [] };
+      if (state) this.foundings.set(name, { clusterId: '', seats: [{ ...node, disk: NO_DISK }] });
+      if (!split) this.put(group);
+      else if (state) this.put({ ...group, split: { ...split, isDone: !state.isImporting } });
+      else this.groups.delete(key);
+    }
   }
 
   private add(name: string): boolean {

@@ -8,6 +8,8 @@
  * - `sources.ts`: presents archives and data directories as histories.
  * - `choose-history.ts`: tells apart the clusters that share a backup.
  * - `replay.ts`: applies a history, and compares the state with the cluster's; uses `recorded-hashes.ts`.
+ * - `cut.ts`: finds states of the parts of a split group that fit together; `relations.ts` reads them.
+ * - `plan-restore.ts`: chooses the state and the new index of each group.
  * - `restore.ts`: writes a state as the first node of a new cluster.
  * - `machines.ts`: the code of each group. `program.ts` takes it from the user's program.
  *

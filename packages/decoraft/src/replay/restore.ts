@@ -1,21 +1,15 @@
+import { DecoraftError, type Random, systemRandom } from '../base/index.js';
 import {
-  DecoraftError,
-  getErrorMessageWithoutCode,
-  hasCode,
-  type Random,
-  systemRandom,
-} from '../base/index.js';
-import {
-  chooseRestoredIndex,
+  BOOTSTRAP_TERM,
   createRestoredClusterId,
   createRestoredSnapshot,
   readNodeSnapshot,
 } from '../host/index.js';
-import { INDEX_JUMP, PLACEMENT_NAME, type PlacementTable } from '../placement/index.js';
+import { findDeclaration, type PlacementTable } from '../placement/index.js';
 import { DEFAULT_GROUP, getRootGroup, isChildGroup, memberRecord } from '../protocol/index.js';
 import { createConfiguration, nodeId, toIndex, toTerm } from '../raft/index.js';
-import { readSnapshotHead, verifySnapshot } from '../state-machine/index.js';
-import { readSplitState, type SplitState } from '../state-machine/features/split/index.js';
+import { verifySnapshot } from '../state-machine/index.js';
+import { createChildSnapshot } from '../state-machine/features/split/index.js';
 import {
   assertDirectoryIsUnused,
   beginWithSnapshot,
@@ -25,14 +19,15 @@ import {
   MIN_SEGMENT_BYTES,
   type ObjectStore,
 } from '../storage/index.js';
-import { assertSplitsFit, listChildren, type ListedChild } from './check-splits.js';
-import { type ChosenHistory, findRelatedHistory } from './choose-history.js';
-import { findStart, locate, type Position } from './history.js';
+import type { CutState } from './cut.js';
+import { findStart } from './history.js';
 import { findMachines, hasPlacement, type NodeMachines } from './machines.js';
+import { chooseIndexes, fitTogether, selectAll } from './plan-restore.js';
+import { findTable, readHead, toRelations, type WithReplay } from './relations.js';
 import { countBytes, Replay } from './replay.js';
-import { openSource, select, type Selection, type Source, type SourceOptions } from './sources.js';
+import { openSource, type Selection, type SourceOptions } from './sources.js';
 
-/** The machines are needed unless a snapshot has exactly the chosen state, as after `takeBackup`. */
+/** The machines are needed unless a snapshot has exactly the chosen state, and no placement table. */
 export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
   /** The URL, store or path of a backup, or the path of a data directory. */
   readonly from: string | ObjectStore;
@@ -41,17 +36,17 @@ export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
   readonly id: string;
   /** Future address of the node, `host:port`. */
   readonly address: string;
-  /** Groups to leave out, such as those that were created after the moment. */
+  /** Groups to leave out with all their parts, such as those created after the moment. They start empty. */
   readonly skip?: readonly string[] | undefined;
   /** Continues if the replayed state differs from the hashes that the cluster has logged. */
   readonly ignoresHashes?: boolean | undefined;
-  /** Accepts parts of a split group that do not fit together. Only to verify them: never start the result. */
-  readonly ignoresSplits?: boolean | undefined;
+  /** Writes only `group`, whether or not it fits the others. Only to verify it: never start the result. */
+  readonly ignoresOtherGroups?: boolean | undefined;
   readonly onProgress?: (progress: RestoreProgress) => void;
   readonly random?: Random;
 }
 
-/** Each group passes through the steps in this order. */
+/** Each group passes through the steps in this order. With several groups, all are read and replayed once before. */
 export interface RestoreProgress {
   readonly group: string;
   readonly step: 'reading' | 'replaying' | 'writing';
@@ -70,7 +65,7 @@ export interface RestoreResult {
 
 export interface RestoredGroup {
   readonly group: string;
-  /** The last entry of the old cluster that the state includes. */
+  /** The last entry of the old cluster that the state includes; 0 for a new part that starts empty. */
   readonly sourceIndex: number;
   /** Up to this entry, a snapshot or hash proves the state. Later ones rely on the machines being the same. */
   readonly verifiedIndex: number;
@@ -78,6 +73,8 @@ export interface RestoredGroup {
   readonly timeMs: number;
   /** Index after which the log of the new cluster starts. */
   readonly index: number;
+  /** Set if a part of a split group went back from the log time `fromMs`, to fit the state of `group`. */
+  readonly setback?: { readonly group: string; readonly fromMs: number };
 }
 
 /**
@@ -86,7 +83,8 @@ export interface RestoredGroup {
  * clusters ignore each other's members.
  *
  * Restores the state `at` a log time, `before` an entry, or the latest. Other groups than that of the entry
- * are restored to just before its time: groups have separate logs, so there is no exact cut across them.
+ * are restored to just before its time. The parts of a split group then go back to the latest states that fit
+ * together, so that no entity, message or event between them is lost or repeated.
  *
  * Sessions are not restored. The log of the new cluster starts beyond every index that the old one can reach.
  * A client of the old cluster that reaches the new one, even at the same address, receives `SessionExpired`
@@ -96,92 +94,90 @@ export interface RestoredGroup {
  * The directory is created completely and flushed, or not at all.
  *
  * @throws DecoraftError `InvalidArgument` if the directory is not empty, `from` is not a backup, machines are
- *   missing, or several clusters could be meant; `NotFound` if the backup does not include the moment, or
- *   the parts of a split group do not fit together at it;
+ *   missing, or several clusters could be meant; `NotFound` if the backup does not include the moment or
+ *   a group, or has no states of the parts of a split group that fit together;
  *   `SchemaMismatch` if the machines cannot replay it, or reach another state than the cluster; `Corrupted`
  *   for a damaged backup, `Unauthenticated` for a wrong key, `Unimplemented` for a backup of a newer release;
  *   `DiskFull`, `PermissionDenied`, `DiskFailed`, `Unavailable`; the signal's reason.
  */
 export async function restoreBackup(options: RestoreOptions): Promise<RestoreResult> {
-  const { directory, from, random = systemRandom, signal } = options;
+  const {
+    directory,
+    from,
+    group: first = DEFAULT_GROUP,
+    ignoresOtherGroups,
+    random = systemRandom,
+    signal,
+  } = options;
   try {
+    options.skip?.forEach((group) => assertSkippable(group, first));
     await assertDirectoryIsUnused(directory);
-    const { positions, sourceClusterId } = await planRestore(await openSource(from, options), options);
-    const clusterId = createRestoredClusterId(sourceClusterId, random);
+    const source = await openSource(from, options);
+    const selected = await selectAll(source, options, ignoresOtherGroups ? [] : source.groups);
+    const { history, position } = selected.get(first)!;
+    if (position.timeMs === 0) {
+      const message = `group ${first} had no state yet after entry ${position.index}; choose a later moment`;
+      throw new DecoraftError('NotFound', message);
+    }
+    if (!ignoresOtherGroups && !selected.has(DEFAULT_GROUP)) {
+      const message = `${source.name} has no backup of group main, which every cluster needs; choose another backup`;
+      throw new DecoraftError('NotFound', message);
+    }
+    const clusterId = createRestoredClusterId(history.id, random);
     const groups: RestoredGroup[] = [];
     await makeDirectory(directory, async (temporary) => {
-      const splits = new Map<string, SplitState | undefined>();
-      let listed: ReadonlyMap<string, ListedChild> = new Map();
-      for (const position of positions.toSorted((left, right) => getRank(left) - getRank(right))) {
-        const { chain, index: sourceIndex, timeMs } = position;
-        // A child stays far above its ancestors: it receives their session IDs and event positions.
-        const earlier = groups.findLast(({ group }) => getRootGroup(group) === getRootGroup(chain.group));
-        const minIndex = earlier ? earlier.index + INDEX_JUMP : 0;
-        const index = Math.max(minIndex, chooseRestoredIndex(sourceIndex, random));
-        const own = getGroupDirectory(temporary, chain.group);
-        const target = { clusterId, index, directory: own, scratchDirectory: `${temporary}/scratch` };
-        const { children, split, verifiedIndex } = await restoreGroup(position, target, options);
-        groups.push({ group: chain.group, sourceIndex, verifiedIndex, timeMs, index });
-        splits.set(chain.group, split);
-        listed = children ?? listed;
+      const withReplay = prepareReplays(`${temporary}/scratch`, options);
+      const cut: Cut =
+        hasPlacement(options) && !ignoresOtherGroups
+          ? await fitTogether(source, selected, withReplay)
+          : new Map(
+              Array.from(selected, ([group, one]) => [group, { ...toRelations(), position: one.position }]),
+            );
+      for (const [group, index] of await chooseIndexes(source, cut, random)) {
+        const target = { clusterId, index, directory: getGroupDirectory(temporary, group) };
+        const verifiedIndex = await restoreGroup(group, target, { ...options, cut, withReplay });
+        const { position: { index: sourceIndex = 0, timeMs = 0 } = {}, setback } = cut.get(group)!;
+        groups.push({ group, sourceIndex, verifiedIndex, timeMs, index, ...(setback && { setback }) });
       }
-      if (!options.ignoresSplits) assertSplitsFit(splits, listed);
     });
-    return { clusterId, sourceClusterId, groups };
+    return { clusterId, sourceClusterId: history.id, groups };
   } catch (thrown) {
     if (signal?.aborted) throw signal.reason;
     throw DecoraftError.from(thrown);
   }
 }
 
-/** Sorts parents before their children, which have higher numbers. */
-function getRank({ chain: { group } }: Position): number {
-  return isChildGroup(group) ? Number(group.split('--').at(-1)) : 0;
+function assertSkippable(group: string, selected: string): void {
+  const refuse = (reason: string) => new DecoraftError('InvalidArgument', `cannot skip ${group}: ${reason}`);
+  if (getRootGroup(group) === DEFAULT_GROUP) throw refuse('every cluster needs main, with all its parts');
+  if (isChildGroup(group)) throw refuse(`it is a part of ${getRootGroup(group)}; skip that group, or none`);
+  if (group === getRootGroup(selected)) throw refuse('--group selects it; select another group');
 }
 
-/** Finds the state of every group, so that a moment that is missing in one is reported before any work. */
-async function planRestore(
-  source: Source,
-  options: RestoreOptions,
-): Promise<{ readonly positions: readonly Position[]; readonly sourceClusterId: string }> {
-  const { at, before, cluster = [], group = DEFAULT_GROUP, skip = [] } = options;
-  const { history, others, position } = await select(source, options);
-  if (position.timeMs === 0) {
-    const message = `group ${group} had no state yet after entry ${position.index}; choose a later moment`;
-    throw new DecoraftError('NotFound', message);
-  }
-  const cutMs = position.nextTimeMs === undefined ? position.timeMs : position.nextTimeMs - 1;
-  const moment = before === undefined ? { at } : { at: new Date(cutMs) };
-  let reference: ChosenHistory = { history, others };
-  const positions = [position];
-  const missing = new Map<string, unknown>();
-  for (const other of source.groups) {
-    if (other === group || skip.includes(other)) continue;
-    const candidates = await source.readHistories(other);
-    try {
-      const chosen = await findRelatedHistory(candidates, reference, moment, [...cluster, history.id]);
-      if (!chosen) continue;
-      // The main group comes first, and every cluster has one.
-      if (other === DEFAULT_GROUP)
-        reference = { history: chosen, others: candidates.histories.filter((one) => one !== chosen) };
-      // The state of its parent tells whether the child is needed.
-      if (isChildGroup(other) && moment.at && +moment.at < chosen.chains[0]!.starts[0].timeMs) continue;
-      const found = await locate(chosen, moment);
-      if (found.timeMs > 0) positions.push(found);
-    } catch (thrown) {
-      if (!hasCode(thrown, 'NotFound')) throw thrown;
-      missing.set(other, thrown);
-    }
-  }
-  if (missing.size === 0) return { positions, sourceClusterId: history.id };
-  const [cause] = missing.values();
-  const message = `${getErrorMessageWithoutCode(cause)}; or leave out groups with --skip ${[...skip, ...missing.keys()].join(',')}`;
-  throw new DecoraftError('NotFound', message, { cause });
+function prepareReplays(scratchDirectory: string, options: RestoreOptions): WithReplay {
+  const { ignoresHashes, onProgress, signal } = options;
+  return async (chain, work) => {
+    const replay = await Replay.open({
+      ...findMachines(options, chain.group),
+      chain,
+      scratchDirectory,
+      verifies: !ignoresHashes,
+      signal,
+      onProgress: (progress) => onProgress?.({ group: chain.group, ...progress }),
+    });
+    return work(replay).finally(() => replay.close());
+  };
+}
+
+type Cut = ReadonlyMap<string, CutState>;
+
+interface Restore extends RestoreOptions {
+  readonly cut: Cut;
+  readonly withReplay: WithReplay;
 }
 
 interface Target {
   readonly directory: string;
-  readonly scratchDirectory: string;
   readonly clusterId: string;
   readonly index: number;
 }
@@ -192,22 +188,18 @@ interface State {
   readonly read: () => AsyncIterable<Uint8Array>;
 }
 
-interface WrittenGroup extends Pick<RestoredGroup, 'verifiedIndex'> {
-  readonly split: SplitState | undefined;
-  /** Set for the group with the placement table. */
-  readonly children?: ReadonlyMap<string, ListedChild> | undefined;
-}
-
-async function restoreGroup(
-  { chain, index }: Position,
-  target: Target,
-  options: RestoreOptions,
-): Promise<WrittenGroup> {
-  const { ignoresHashes, onProgress, signal } = options;
-  const { group } = chain;
+/** @returns See {@link RestoredGroup.verifiedIndex}. */
+async function restoreGroup(group: string, target: Target, options: Restore): Promise<number> {
+  const { cut, ignoresOtherGroups, onProgress, signal, withReplay } = options;
+  const { position } = cut.get(group)!;
+  if (!position) {
+    const empty = createChildSnapshot(cut.get(DEFAULT_GROUP)!.parents!.get(group)!, target.index);
+    await writeGroup(group, { term: BOOTSTRAP_TERM, read: () => countBytes([empty]) }, target, options);
+    return 0;
+  }
+  const { chain, index } = position;
   const start = findStart(chain, index);
-  const hasTable = group === DEFAULT_GROUP && hasPlacement(options) && !!options.machines;
-  if (start.open && start.index === index && !hasTable) {
+  if (start.open && start.index === index && !(await readHead(start))?.hasTable) {
     const snapshot = await start.open();
     const onRead = (done: number): void =>
       onProgress?.({ group, step: 'reading', done, total: snapshot.dataBytes });
@@ -217,29 +209,31 @@ async function restoreGroup(
       yield* (await readNodeSnapshot(snapshot.chunks())).replica;
     }
     await writeGroup(group, { term: snapshot.term, read }, target, options);
-    return { verifiedIndex: index, split: readSplitState(await readSnapshotHead(read())) };
+    return index;
   }
-  const code = findMachines(options, group);
-  const replay = await Replay.open({
-    ...code,
-    chain,
-    scratchDirectory: target.scratchDirectory,
-    verifies: !ignoresHashes,
-    signal,
-    onProgress: (progress) => onProgress?.({ group, ...progress }),
-  });
-  try {
+  return withReplay(chain, async (replay) => {
     await replay.startAt(start);
     await replay.runTo(index);
+    const table = findTable(replay);
+    if (table && !ignoresOtherGroups) resetTable(table, options);
     const read = (): AsyncIterable<Uint8Array> =>
       verifySnapshot(replay.replica.view().chunks(), replay.replica.features.sections);
     await writeGroup(group, { term: replay.term, read }, target, options);
-    const { hasNeighbours, state } = replay.replica.split;
-    const children = hasTable ? listChildren(code.machines[PLACEMENT_NAME] as PlacementTable) : undefined;
-    return { verifiedIndex: replay.equalIndex, split: hasNeighbours ? state : undefined, children };
-  } finally {
-    await replay.close();
+    return replay.equalIndex;
+  });
+}
+
+/** @throws DecoraftError `NotFound` if a group would lose its data unnoticed. */
+function resetTable(table: PlacementTable, { address, cut, groups = {}, id, skip = [] }: Restore): void {
+  const missing = table
+    .view()
+    .groups.filter(({ name, split }) => !split && table.isFounded(name) && findDeclaration(groups, name))
+    .flatMap(({ name }) => (cut.has(name) || skip.includes(name) ? [] : name));
+  if (missing.length > 0) {
+    const message = `the backup lacks groups of the cluster: ${missing.join(', ')}; add their folders, or let them start empty with --skip ${[...skip, ...missing].join(',')}`;
+    throw new DecoraftError('NotFound', message);
   }
+  table.resetTo({ id, address }, cut);
 }
 
 /** Writes a log that begins with the state, as if a leader had sent it. */

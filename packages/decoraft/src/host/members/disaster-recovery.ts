@@ -166,15 +166,11 @@ export interface RestoredGroupIdentity {
 
 /** Minimum distance from the backup's index. More entries than any group will write after its backup. */
 const MIN_INDEX_JUMP = 1e12;
-const MAX_INDEX_JUMP = 1e15;
-/**
- * Each restore uses at most 1/16 of the remaining indexes, so that a group can be backed up and restored any
- * number of times.
- */
-const MAX_SHARE = 16;
 /** Restored indexes follow the clock, faster than any group writes entries. */
 const INDEXES_PER_MS = 1_000;
 const INDEX_EPOCH_MS = Date.UTC(2025, 0);
+/** A century, so that a wrong clock cannot use up the indexes. */
+const MAX_ELAPSED_MS = 100 * 365 * 86_400_000;
 
 /**
  * Converts the state of a replica into the snapshot of a new group, with the same machines, one member and no
@@ -199,15 +195,19 @@ export async function* createRestoredSnapshot(
  * confused. The index rises with the time, so that it also exceeds those of an earlier restore of the same
  * backup: a receiver of events would take lower positions for repetitions.
  *
- * @param index Index of the backup.
+ * @param end The last known entry of the old group.
  */
-export function chooseRestoredIndex(index: number, random: Random, nowMs = systemClock.now()): number {
-  const timed = MIN_INDEX_JUMP + Math.floor((nowMs - INDEX_EPOCH_MS) * INDEXES_PER_MS);
-  if (timed > index && Number.isSafeInteger(2 * timed))
-    return timed + Math.floor(random() * 100 * INDEXES_PER_MS);
-  // The clock is wrong, or was so at an earlier restore.
-  const room = Math.floor((Number.MAX_SAFE_INTEGER - index) / MAX_SHARE);
-  return index + MIN_INDEX_JUMP + Math.floor(random() * Math.min(MAX_INDEX_JUMP, room));
+export function chooseRestoredIndex(
+  end: { readonly index: number; readonly timeMs: number },
+  random: Random,
+  nowMs = systemClock.now(),
+): number {
+  const countSince = (startMs: number): number =>
+    MIN_INDEX_JUMP + Math.floor(Math.min(Math.max(0, nowMs - startMs), MAX_ELAPSED_MS) * INDEXES_PER_MS);
+  const timed = countSince(INDEX_EPOCH_MS);
+  // A group is ahead of the clock if that was wrong, or if it takes back the keys of a child.
+  const index = timed > end.index ? timed : end.index + countSince(Math.max(end.timeMs, INDEX_EPOCH_MS));
+  return index + Math.floor(random() * INDEXES_PER_MS);
 }
 
 /** Creates a name for a new cluster that differs from the previous one. */
