@@ -51,12 +51,19 @@ describe('an endless chain', () => {
   it('that multiplies waits at its budget, while others continue', { tags: 'slow' }, () => {
     const office = Object.assign(new Office(), { twin: undefined });
     office.call('a', 'spread', -1, 2, LARGE);
-    expect(office.status).toEqual({ pending: 22, waiting: 22, failed: 0 });
+    expect(office.status).toEqual({ pending: 41, waiting: 41, failed: 0 });
     office.call('b', 'spread', 5, 2);
     expect(office.read('b', 'countLeaves')).toBe(32);
-    expect(office.resolve('discard', { state: 'waiting', command: 'boxes.spread' })).toBe(22);
+    expect(office.resolve('discard', { state: 'waiting', command: 'boxes.spread' })).toBe(41);
     expect(office.status).toEqual(NONE);
   });
+});
+
+it('a burst that is too large for the group leaves room for other senders', { tags: 'slow' }, () => {
+  const office = Object.assign(new Office(), { twin: undefined });
+  office.call('a', 'spread', 2, 120, LARGE.slice(0, 20_000));
+  office.call('b', 'spread', 2, 2);
+  expect([office.status.waiting > 0, office.read('b', 'countLeaves')]).toEqual([true, 4]);
 });
 
 describe('while a machine is not active', () => {

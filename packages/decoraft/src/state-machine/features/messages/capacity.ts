@@ -1,20 +1,22 @@
 import { DecoraftError } from '../../../base/index.js';
 import { DEFAULT_GROUP_LIMITS } from '../../../protocol/index.js';
-import { type Address, type Backlog, getAllowance, type Message } from '../../replica/delivery.js';
+import { type Address, type Backlog, type Message } from '../../replica/delivery.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { weigh } from './message.js';
 import type { MessageState } from './message-state.js';
 
 /** Clients may fill this part of the limits with messages for a receiver that waits. */
 const WAITING_SHARE = 0.1;
-/** When long chains have used up their budget, those with more than this part of it stop growing. */
-const CHAIN_SHARE = 1 / 64;
+/** A chain or a mailbox is large above this part of the budget. */
+const LARGE = 1 / 64;
+/** The total of pending messages, in budgets, at which each kind of sender stops adding to it. */
+const STOPS_AT = { largeChain: 2, largeMailbox: 3.5, client: 3.75, accepted: 4, relay: 4.25 } as const;
 /** The length of an error's text. Each dead letter counts with all of it, because texts may differ by platform. */
 export const MAX_ERROR_LENGTH = 500;
 
 /**
- * Decides who may add messages. Clients stop first, at the limits, which leaves room for the messages that
- * theirs will send. Long chains have a budget of their own, so that a runaway does not stop clients.
+ * Decides who may add messages. Clients stop at the limits, which leaves room for the messages that theirs will
+ * send. Large chains and mailboxes may fill only a part of that room, so that a runaway stops no other sender.
  */
 export class Capacity {
   readonly #core: ReplicaCore;
@@ -25,11 +27,17 @@ export class Capacity {
     this.#owner = owner;
   }
 
-  /** Whether neighbours must keep their messages for now. Outgoing ones count last, lest two groups block each other. */
-  get isFull(): boolean {
-    const { messageBytes, messages } = this.#core.limits.current;
-    const short = this.#short;
-    return short.count >= messages || weigh(short) >= messageBytes || this.#totalBytes >= this.#maxBytes;
+  /**
+   * Whether a neighbour must keep its messages for now. Ignores what may wait for that neighbour, or two groups
+   * could block each other.
+   */
+  isFullFor(neighbour: string): boolean {
+    const { features, limits } = this.#core;
+    const bytes = this.#totalBytes - weigh(features.ownership.getOutgoing(neighbour));
+    if (bytes >= STOPS_AT.accepted * this.#budget) return true;
+    const { messageBytes, messages } = limits.current;
+    const { waiting } = this.#owner.state.mailboxes;
+    return waiting.size === 0 && (this.#direct.count >= messages || weigh(this.#direct) >= messageBytes);
   }
 
   /** The used part of the room for dead letters: 1 is full. */
@@ -44,14 +52,14 @@ export class Capacity {
     const { messageBytes, messages } = limits.current;
     const { mailboxes } = this.#owner.state;
     const route = features.ownership.findRoute(receiver.key);
-    const { count } = route === undefined ? this.#short : features.ownership.getOutgoing(route);
+    const { count } = route === undefined ? this.#direct : features.ownership.getOutgoing(route);
     if (count + added.count > messages)
       refuse(
         `more than ${messages} messages would wait for ${route ? `the group ${route}` : 'this group'}`,
         'messages',
       );
     const bytes = this.#totalBytes + weigh(added);
-    if (bytes - weigh(mailboxes.inChains) > messageBytes || bytes > this.#maxBytes - this.#budget)
+    if (bytes - weigh(mailboxes.inChains) > messageBytes || bytes > STOPS_AT.client * this.#budget)
       refuse(`the pending messages would take ${bytes} bytes`, 'messageBytes');
     const mailbox = mailboxes.waiting.size > 0 ? mailboxes.findMessages(receiver) : undefined;
     if (!mailbox?.isWaiting) return;
@@ -60,21 +68,24 @@ export class Capacity {
     if (weigh(mailbox) > WAITING_SHARE * messageBytes) refuse(problem, 'messageBytes');
   }
 
-  /** A message may always send one of about its own size, so a full group drains. @throws DecoraftError `Overloaded` */
-  admitFromAccepted(running: Message, added: Backlog): void {
-    const isTimer = running.timer !== undefined;
-    if (!isTimer && added.count === 1 && added.bytes <= weigh({ count: 1, bytes: running.args.length }))
-      return;
+  /** A message that sends a single one, which is no larger, never waits. @throws DecoraftError `Overloaded` */
+  admitFromAccepted({ args, chain, timer }: Message, receiver: Address, added: Backlog): void {
+    const isRelay = timer === undefined && added.count === 1;
+    if (isRelay && added.bytes <= args.length) return;
     const bytes = this.#totalBytes + weigh(added);
-    if (bytes > this.#maxBytes) refuse(`the pending messages would take ${bytes} bytes`, 'messageBytes');
+    if (bytes > STOPS_AT[isRelay ? 'relay' : 'accepted'] * this.#budget)
+      refuse(`the pending messages would take ${bytes} bytes`, 'messageBytes');
+    if (isRelay || bytes <= STOPS_AT.largeChain * this.#budget) return;
     const { mailboxes } = this.#owner.state;
-    const chain = weigh(mailboxes.inChains) > this.#budget && mailboxes.findChain(running.chain);
-    if (chain && weigh(chain) > CHAIN_SHARE * this.#budget)
-      refuse(`one message has multiplied to ${chain.count}, and may never end`, 'messageBytes');
+    const isLarge = (backlog?: Backlog): boolean =>
+      backlog !== undefined && weigh(backlog) > LARGE * this.#budget;
+    if (isLarge(mailboxes.findChain(chain))) refuse('one message keeps multiplying', 'messageBytes');
+    if (bytes > STOPS_AT.largeMailbox * this.#budget && isLarge(mailboxes.findMessages(receiver)))
+      refuse('the messages for this receiver fill the group', 'messageBytes');
   }
 
-  /** The messages in this group, without long chains. */
-  get #short(): Backlog {
+  /** The messages in this group, without those that other messages have sent. */
+  get #direct(): Backlog {
     const { inChains, total } = this.#owner.state.mailboxes;
     return { count: total.count - inChains.count, bytes: total.bytes - inChains.bytes };
   }
@@ -83,13 +94,9 @@ export class Capacity {
     return weigh(this.#owner.state.mailboxes.total) + weigh(this.#core.features.ownership.getOutgoing());
   }
 
-  /** The bytes for long chains, and for dead letters. A lower limit only affects clients. */
+  /** In bytes. A limit below the default only affects clients. */
   get #budget(): number {
     return Math.max(this.#core.limits.current.messageBytes, DEFAULT_GROUP_LIMITS.messageBytes);
-  }
-
-  get #maxBytes(): number {
-    return getAllowance('message', this.#budget);
   }
 }
 

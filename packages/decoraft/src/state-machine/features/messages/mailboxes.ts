@@ -3,9 +3,6 @@ import type { MachineId, MessageError, TimerId } from '../../../protocol/index.j
 import type { Address, Backlog, Message } from '../../replica/delivery.js';
 import { type Letter, tally } from './message.js';
 
-/** From this many hops on, messages also count for their chain, so that one which multiplies can be stopped. */
-const LONG_CHAIN_HOPS = 3;
-
 /**
  * The messages of one receiver, or its due timers, in order. These are apart, because a message may wait for
  * the receiver's timers to fire.
@@ -29,7 +26,7 @@ export class Mailboxes {
   readonly ready = new WaitQueue<Mailbox>();
   readonly waiting = new WaitQueue<Mailbox>();
   readonly total: Backlog = { count: 0, bytes: 0 };
-  /** The part of {@link total} that belongs to long chains. */
+  /** The part of {@link total} that other messages have sent. */
   readonly inChains: Backlog = { count: 0, bytes: 0 };
   readonly #byAddress = new Map<string, Mailbox>();
   readonly #chains = new Map<number, Backlog>();
@@ -47,7 +44,7 @@ export class Mailboxes {
     return this.#timerCounts.get(machine) ?? 0;
   }
 
-  /** Returns the pending messages of a long chain. */
+  /** Returns the pending messages that follow from one message. */
   findChain(chain: number): Backlog | undefined {
     return this.#chains.get(chain);
   }
@@ -114,7 +111,7 @@ export class Mailboxes {
     tally(mailbox, message, change);
     tally(this.total, message, change);
     if (timer !== undefined) this.#timerCounts.set(machine, this.countTimers(machine) + change);
-    if (hops < LONG_CHAIN_HOPS) return;
+    if (hops === 0) return;
     const backlog = this.#chains.get(chain) ?? { count: 0, bytes: 0 };
     tally(backlog, message, change);
     tally(this.inChains, message, change);

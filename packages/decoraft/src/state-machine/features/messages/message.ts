@@ -22,9 +22,14 @@ export interface Letter {
 export const weigh = ({ bytes, count }: Backlog): number => bytes + count * OVERHEAD_BYTES;
 
 /** Adds a message to a backlog, or subtracts it. */
-export function tally(backlog: Backlog, { args, key = '', sender }: Message, change: 1 | -1): void {
+export function tally(
+  backlog: Backlog,
+  { args, key = '', principal, sender }: Message,
+  change: 1 | -1,
+): void {
+  const principalBytes = principal?.roles.reduce((sum, role) => sum + role.length, principal.id.length) ?? 0;
   backlog.count += change;
-  backlog.bytes += change * (args.length + key.length + sender.length);
+  backlog.bytes += change * (args.length + key.length + sender.length + principalBytes);
 }
 
 export function writeMessage(writer: ByteWriter, message: Message): ByteWriter {

@@ -116,7 +116,7 @@ export class Messages implements Feature, Delivery {
 
   assertRoom(receiver: Address, uncommitted: Backlog, cause: CommandCause): void {
     if (cause === 'client') this.capacity.admitFromClient(receiver, uncommitted);
-    else if (this.#running) this.capacity.admitFromAccepted(this.#running, uncommitted);
+    else if (this.#running) this.capacity.admitFromAccepted(this.#running, receiver, uncommitted);
   }
 
   send(messages: readonly NewMessage[], from: Address, principal: Principal | undefined): void {

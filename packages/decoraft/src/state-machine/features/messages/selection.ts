@@ -39,10 +39,17 @@ export function listMessages(
   state: MessageState,
   selection: MessageSelection,
 ): MessageList {
-  const all = selection.state === 'failed' ? [...state.deadLetters.values()] : listWaiting(state);
-  const selected = all.filter(createFilter(core, selection)).toSorted((left, right) => left.id - right.id);
-  const maxLength = selected.length === 1 ? SINGLE_LENGTH : LISTED_LENGTH;
-  const records = selected.slice(0, MAX_LISTED_MESSAGES).map(({ error, id, message }) => {
+  const isSelected = createFilter(core, selection);
+  let [first, count, lastId] = [[] as DeadLetter[], 0, 0];
+  // Keeps few of them, because the heap may be full of messages.
+  for (const letter of selection.state === 'failed' ? state.deadLetters.values() : listWaiting(state)) {
+    if (!isSelected(letter)) continue;
+    count += 1;
+    lastId = Math.max(lastId, letter.id);
+    if (first.push(letter) === 10 * MAX_LISTED_MESSAGES) first = keepFirst(first);
+  }
+  const maxLength = count === 1 ? SINGLE_LENGTH : LISTED_LENGTH;
+  const records = keepFirst(first).map(({ error, id, message }) => {
     const { args, key, principal, sender, timeMs } = message;
     const values = (core.codec.decode(args) as unknown[]).slice(key === undefined ? 0 : 1);
     const call = {
@@ -52,15 +59,18 @@ export function listMessages(
     };
     return { id, kind: getKind(message), sender, ...call, principal: principal?.id, timeMs, error };
   });
-  return { count: selected.length, lastId: selected.at(-1)?.id ?? 0, records };
+  return { count, lastId, records };
 }
 
-function listWaiting({ mailboxes }: MessageState): DeadLetter[] {
-  return mailboxes.waiting
-    .toArray()
-    .flatMap(({ letters, reason }) =>
-      letters.toArray().map(({ id, message }) => ({ id, message, error: reason })),
-    );
+function keepFirst(letters: readonly DeadLetter[]): DeadLetter[] {
+  return letters.toSorted((left, right) => left.id - right.id).slice(0, MAX_LISTED_MESSAGES);
+}
+
+function* listWaiting({ mailboxes }: MessageState): Iterable<DeadLetter> {
+  for (const { letters, reason } of mailboxes.waiting.toArray()) {
+    for (let entry = letters.firstEntry; entry; entry = entry.after)
+      yield { id: entry.item.id, message: entry.item.message, error: reason };
+  }
 }
 
 /** Copies, because a slice keeps the whole text in memory and may split a surrogate pair. */

@@ -60,7 +60,7 @@ export class SplitExchange {
       if (part.number <= link.received) continue;
       const joined = join(link, part);
       if (part.isLast && joined.length > 0)
-        waitsFor = this.#take(codec.decode(concatBytes(joined.map(({ bytes }) => bytes))) as Item);
+        waitsFor = this.#take(codec.decode(concatBytes(joined.map(({ bytes }) => bytes))) as Item, group);
       if (waitsFor !== undefined) break;
       link.incomplete = part.isLast ? [] : joined;
       link.received = part.number;
@@ -69,10 +69,10 @@ export class SplitExchange {
   }
 
   /** @returns The condition that the item waits for, if it was not taken. */
-  #take(item: Item): string | undefined {
+  #take(item: Item, from: string): string | undefined {
     switch (item.kind) {
       case 'message':
-        return this.messages.receive(item);
+        return this.messages.receive(item, from);
       case 'settings':
       case 'session-opened':
       case 'session-ended':

@@ -41,7 +41,7 @@ export class MessageRouter {
   }
 
   /** @returns The condition that the message waits for, if it was not taken. */
-  receive(item: MessageItem): string | undefined {
+  receive(item: MessageItem, from: string): string | undefined {
     const message = readMessage(new ByteReader(item.bytes));
     const next = this.#split.findRoute(message.key);
     if (next !== undefined) {
@@ -49,19 +49,19 @@ export class MessageRouter {
       this.#split.send(next, item, 'messages');
       return undefined;
     }
-    const waitsFor = this.#split.isImporting ? undefined : this.#findObstacle(message, item.version);
+    const waitsFor = this.#split.isImporting ? undefined : this.#findObstacle(message, item.version, from);
     if (waitsFor === undefined) this.#replica.messages.post(message);
     return waitsFor;
   }
 
-  #findObstacle(message: Message, version: number): string | undefined {
+  #findObstacle(message: Message, version: number, from: string): string | undefined {
     const { machines, messages } = this.#replica;
     const { args, machine } = message;
     // Groups upgrade one by one. Within a version, tables only grow.
     const mayBeOlder = (machines.activations.of(machine)?.activated.version ?? 0) <= version;
     if (mayBeOlder && this.#check(message) !== args)
       return `the sender's build of the machine ${machines.findName(machine) ?? `with ID ${machine}`}`;
-    return messages.capacity.isFull ? 'its pending messages to run' : undefined;
+    return messages.capacity.isFullFor(from) ? 'its pending messages to run' : undefined;
   }
 
   /** Returns `args` itself if this group declares all of them, their declared part, or `undefined` if invalid. */
