@@ -42,7 +42,12 @@ async function fetchToken(): Promise<string> {
 
 export async function openConnection(enteredToken: string | null): Promise<Connection> {
   const token = enteredToken ?? ((await fetchToken()) ? fetchToken : undefined);
-  const cluster = await connect([ADDRESS], { token, transport, onSessionExpired: 'renew' });
+  const cluster = await connect([ADDRESS], {
+    token,
+    transport,
+    onSessionExpired: 'renew',
+    reservedSession: true,
+  });
   const options = { timeoutMs: 8_000 };
   return {
     cluster,

@@ -98,7 +98,12 @@ export async function withCluster<Result>(
     log: (level, message) => void (level !== 'debug' && terminal.printError(message)),
   };
   const connectTimeoutMs = Math.min(timeoutMs, CONNECT_TIMEOUT_MS);
-  const cluster = await connect(addresses, { ...readCredentials(terminal), connectTimeoutMs, logger });
+  const cluster = await connect(addresses, {
+    ...readCredentials(terminal),
+    connectTimeoutMs,
+    logger,
+    reservedSession: true,
+  });
   try {
     return await work(cluster);
   } finally {

@@ -128,6 +128,7 @@ export interface ClusterParts {
   readonly group?: string | undefined;
   readonly sessionTimeoutMs: number;
   readonly onSessionExpired: OnSessionExpired;
+  readonly reservedSession?: boolean;
   readonly window: InFlightLimits;
   readonly readToken?: string | undefined;
   readonly interceptors: readonly Interceptor[];

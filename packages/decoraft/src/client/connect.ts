@@ -55,6 +55,11 @@ export interface ConnectOptions extends ClientCredentials {
    */
   readonly onSessionExpired?: OnSessionExpired;
   /**
+   * For the tools of operators: at its limit `sessions`, a group still opens 1,000 such sessions. Nodes, the
+   * console and the command line use them. Ignored for a principal without the role `admin`. False by default.
+   */
+  readonly reservedSession?: boolean;
+  /**
    * Limits for commands in flight and queued in this client. Beyond the queue limits, commands reject with
    * `Overloaded`.
    */
@@ -94,6 +99,7 @@ const OPTIONS = is.options<
   group: is.checkedLater,
   sessionTimeoutMs: is.withDefault(is.number(5_000, 24 * 60 * 60 * 1_000), 30_000),
   onSessionExpired: is.withDefault(is.oneOf('fail', 'renew'), 'fail'),
+  reservedSession: is.withDefault(is.boolean, false),
   window: is.withDefault(WINDOW, {}),
   readToken: is.checkedLater,
   secret: is.checkedLater,

@@ -70,6 +70,8 @@ export interface OpenSessionProposal {
   readonly kind: 'open-session';
   /** The session expires after this time without a sign of life from its client. */
   readonly timeoutMs: number;
+  /** See `ConnectOptions.reservedSession`. */
+  readonly isReserved?: boolean;
 }
 
 interface CloseSessionProposal {
@@ -237,7 +239,8 @@ export function encodeClientProposal(proposal: ClientProposal): Uint8Array {
       writeOrigin(writer, proposal.origin);
       return writer.u32(proposal.machine).u32(proposal.operation).raw(proposal.args).finish();
     case 'open-session':
-      return writer.u32(proposal.timeoutMs).finish();
+      writer.u32(proposal.timeoutMs);
+      return (proposal.isReserved ? writer.u8(1) : writer).finish();
     case 'close-session':
       return writer.u53(proposal.session).finish();
     case 'unsubscribe':
@@ -319,7 +322,11 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
         args: reader.rest(),
       };
     case 'open-session':
-      return { kind, timeoutMs: reader.u32() };
+      return {
+        kind,
+        timeoutMs: reader.u32(),
+        ...(reader.remaining > 0 && { isReserved: reader.u8() === 1 }),
+      };
     case 'close-session':
       return { kind, session: reader.u53() as SessionId };
     case 'expire-sessions':

@@ -39,6 +39,7 @@ const PROPOSE = methodId(GROUP_METHOD.propose);
 export interface CommandExecutorOptions extends GroupCallContext {
   readonly sessionTimeoutMs: number;
   readonly onSessionExpired: OnSessionExpired;
+  readonly reservedSession?: boolean;
   readonly window: InFlightLimits;
   readonly router: KeyRouter<CommandExecutor>;
   /** For the child of a split group: the executor of the root, whose session it uses. */
@@ -71,6 +72,7 @@ export class CommandExecutor {
     this.#sessions = new SessionManager({
       timeoutMs,
       onExpired,
+      isReserved: options.reservedSession ?? false,
       root: options.root && options.root.#sessions,
       propose: (payload) => this.#propose(payload),
     });

@@ -60,6 +60,7 @@ export interface SessionExpired {
 export interface SessionManagerOptions {
   readonly timeoutMs: number;
   readonly onExpired: OnSessionExpired;
+  readonly isReserved: boolean;
   /** For the child of a split group: it numbers its requests itself, but in the session of the root. */
   readonly root?: SessionManager | undefined;
   /** Commits a proposal outside any session, with retries. */
@@ -160,9 +161,9 @@ export class SessionManager {
   }
 
   async #requestSession(): Promise<Session> {
-    const { propose, root, timeoutMs } = this.#options;
+    const { isReserved, propose, root, timeoutMs } = this.#options;
     if (root) return new Session((await root.open()).id);
-    const proposal = encodeClientProposal({ kind: 'open-session', timeoutMs });
+    const proposal = encodeClientProposal({ kind: 'open-session', timeoutMs, isReserved });
     const reply = await propose(proposal).catch((cause: unknown) => {
       const { code, data: details } = DecoraftError.from(cause);
       if (code === 'ClusterMismatch') throw cause;

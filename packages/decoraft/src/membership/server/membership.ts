@@ -163,6 +163,7 @@ export class Membership {
     this.#cluster ??= connect([this.#server.address], {
       group: this.#raft.group,
       onSessionExpired: 'renew',
+      reservedSession: true,
       clock,
       logger,
       random,

@@ -136,6 +136,7 @@ export class ClusterView {
     this.#cluster ??= connect([server.address], {
       clock,
       onSessionExpired: 'renew',
+      reservedSession: true,
       random,
       signal,
       transport,

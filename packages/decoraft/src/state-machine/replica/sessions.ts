@@ -61,6 +61,9 @@ export interface Session {
   replyBytes: number;
 }
 
+/** In addition to the limit `sessions`, for nodes and operators. A change needs a new `SEMANTICS_VERSION`. */
+const RESERVED_SESSIONS = 1_000;
+
 /**
  * The sessions of a group with their cached replies, which make retries safe (thesis §6.3). Part of the
  * replicated state: only `apply` changes it.
@@ -78,9 +81,10 @@ export class Sessions {
   }
 
   /** @throws DecoraftError `Overloaded` if the group's limit of sessions is reached. */
-  open(id: SessionId, { timeoutMs }: OpenSessionProposal, principal?: Principal): Session {
+  open(id: SessionId, { isReserved, timeoutMs }: OpenSessionProposal, principal?: Principal): Session {
     const { sessions: limit } = this.#limits.current;
-    if (this.#sessions.size >= limit) {
+    const mayUseReserve = isReserved && (principal?.roles.includes('admin') ?? true);
+    if (this.#sessions.size >= limit + (mayUseReserve ? RESERVED_SESSIONS : 0)) {
       throw new DecoraftError(
         'Overloaded',
         `the group has reached its limit of ${limit} sessions; close some, or raise the limit \`sessions\``,
