@@ -14,6 +14,7 @@ export function createEntityInstances(
         return store.status.count;
       },
       exists: (key) => store.load(key).exists,
+      copy: (key) => store.copy(key),
       listKeys: (prefix, after) => store.listKeys(prefix, after),
       getBytes: (key) => store.getBytes(key),
     },

@@ -163,6 +163,11 @@ export class EntityStore {
     return machine;
   }
 
+  /** See `InstanceKeys.copy`. */
+  copy(key: string): RunnableVersion {
+    return this.#wakeLocally(new Entity(key, this.readRecord(key)));
+  }
+
   #wakeLocally(entity: Entity): RunnableVersion {
     if (!entity.machine && entity.failure === undefined) this.#instantiate(entity);
     if (entity.machine && !this.hasFailed(entity)) return entity.machine;
@@ -411,7 +416,7 @@ export class EntityStore {
       entity.failure = getErrorMessageWithoutCode(thrown).slice(0, MAX_FAILURE_LENGTH);
     }
     entity.footprint.grow(Infinity);
-    if (entity.exists) this.#cache.recount(entity);
+    if (this.#cache.get(entity.key) === entity) this.#cache.recount(entity);
   }
 
   #countQuery(): void {

@@ -4,6 +4,7 @@ import type { BoundOperation } from '../../replica/calls/operation.js';
 import type { CommandPosition } from '../../replica/calls/running-command.js';
 import { combineObservers } from '../../replica/calls/transaction.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
+import { encodeMachineState } from '../../state/machine-state.js';
 import { UndoLog } from '../../state/undo-log.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
 import { GrowthObserver } from './growth.js';
@@ -27,7 +28,8 @@ export function findGrowth(
   if (keys.hasKnownKey(call, principal)) return undefined;
   const command = keys.unwrap(call);
   const bound = dispatcher.resolve('cmd', command);
-  const addsData = tryOut(replica, bound, command.args, commands.peekPosition(session, principal));
+  const trial = [replica, bound, command.args, commands.peekPosition(session, principal)] as const;
+  const addsData = tryOut(...trial) ?? tryOnCopy(...trial);
   if (addsData === undefined)
     return `${bound.where} may add data (its class can list its commandsThatAddData)`;
   return addsData ? `${bound.where} adds data` : undefined;
@@ -68,4 +70,21 @@ function tryOut(
     machine.timers.discard();
   }
   return log?.isAborted ? undefined : addsData === true;
+}
+
+/** Like {@link tryOut}, without an undo log. Returns `undefined` for a single machine, which may be too large. */
+function tryOnCopy(...[core, bound, args, position]: Parameters<typeof tryOut>): boolean | undefined {
+  const { keys } = bound.instances;
+  if (!keys) return undefined;
+  try {
+    const key = bound.read(args)[0] as string;
+    const machine = keys.copy(key);
+    const { timers } = machine;
+    const beforeBytes = keys.exists(key) ? encodeMachineState(machine).length : 0;
+    if (core.commands.attempt(bound, args, { machine, timers, position }).isDestroyed) return false;
+    const kept = [encodeMachineState(machine), ...timers.requestedArguments];
+    return kept.reduce((sum, { length }) => sum + length, 0) > beforeBytes;
+  } catch {
+    return false;
+  }
 }

@@ -18,6 +18,8 @@ export interface InstanceKeys {
   readonly count: number;
   /** @throws DecoraftError `InvalidArgument` for an invalid key; like `Ownership.assertHolds`. */
   exists(key: unknown): boolean;
+  /** Returns a copy of an instance, whose changes have no effect. */
+  copy(key: string): RunnableVersion;
   /** See `LIST_KEYS`. */
   readonly listKeys: (prefix: string, after: string) => readonly string[];
   /** Returns the estimated size of an instance's state. */
