@@ -27,6 +27,8 @@ export interface HostPorts {
   readonly random: Random;
   readonly logger: Logger;
   readonly heap: HeapGauge;
+  /** The heap together with binary data, limited by the container or the computer. */
+  readonly memory: HeapGauge;
   /** Lists operations that take longer than usual. */
   readonly waits: PendingWaits;
   /** Connections to the other servers. Messages may be lost, repeated and reordered. */

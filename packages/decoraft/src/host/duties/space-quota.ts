@@ -35,6 +35,7 @@ const SAMPLE_BYTES = 2 ** 20;
 
 const REMEDIES = {
   heap: 'delete data, or restart the nodes with a larger --max-old-space-size',
+  memory: 'delete data, or give the nodes more memory',
   snapshot: 'delete data, or raise the setting maxSnapshotBytes',
 } as const;
 
@@ -114,8 +115,7 @@ export interface SpaceQuotaOptions {
 /** The space of one node in one group and, on the leader, that of the other members. */
 export class SpaceQuota implements Duty {
   readonly #options: SpaceQuotaOptions;
-  readonly #heap: Resource | undefined;
-  readonly #snapshot: Resource;
+  readonly #resources: readonly Resource[];
   /** The latest report of any member. */
   #report: { readonly member: string; readonly description: string; readonly endMs: number } | undefined;
   #isReporting = false;
@@ -124,13 +124,15 @@ export class SpaceQuota implements Duty {
   constructor(options: SpaceQuotaOptions) {
     const { ports, settings } = options;
     this.#options = options;
-    if (settings.maxHeapFraction < 1)
-      this.#heap = new Resource('heap', settings.maxHeapFraction * ports.heap.limitBytes, ports);
-    this.#snapshot = new Resource('snapshot', SNAPSHOT_FRACTION * settings.maxSnapshotBytes, ports);
+    const gauges = settings.maxHeapFraction < 1 ? (['heap', 'memory'] as const) : [];
+    this.#resources = [
+      ...gauges.map((name) => new Resource(name, settings.maxHeapFraction * ports[name].limitBytes, ports)),
+      new Resource('snapshot', SNAPSHOT_FRACTION * settings.maxSnapshotBytes, ports),
+    ];
   }
 
   get usages(): readonly SpaceUsage[] {
-    return this.#heap ? [this.#heap, this.#snapshot] : [this.#snapshot];
+    return this.#resources;
   }
 
   waits(): readonly Wait[] {
@@ -187,13 +189,12 @@ export class SpaceQuota implements Duty {
   }
 
   #findFull(): Resource | undefined {
-    if (this.#heap?.isFull) return this.#heap;
-    return this.#snapshot.isFull ? this.#snapshot : undefined;
+    return this.#resources.find(({ isFull }) => isFull);
   }
 
   #sample(node: RaftNode): void {
     this.#unsampledBytes = 0;
-    this.#heap?.sample(this.#options.ports.heap);
-    this.#snapshot.sample(node.snapshots.gauge);
+    for (const each of this.#resources)
+      each.sample(each.resource === 'snapshot' ? node.snapshots.gauge : this.#options.ports[each.resource]);
   }
 }

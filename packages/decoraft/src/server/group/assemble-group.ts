@@ -47,7 +47,7 @@ import { GroupBackup } from '../backup/continuous-backup.js';
 import { GroupLifecycle, type LifecycleSteps } from './group-lifecycle.js';
 import { GroupStatus } from './group-status.js';
 import type { RaftServiceOptions } from './options.js';
-import { processHeap } from './process-heap.js';
+import { processHeap, processMemory } from './process-heap.js';
 import type { RaftEvents } from './raft-events.js';
 import { GroupPeerLinks } from './server-links.js';
 import { stderrLogger } from './stderr-logger.js';
@@ -174,6 +174,7 @@ function createPorts(options: GroupOptions, service: number): HostPorts & { chan
     random,
     logger: ownLogger,
     heap: processHeap,
+    memory: processMemory,
     waits: new PendingWaits(clock, ownLogger),
     channels: new GroupPeerLinks({ server, node, clock, random, logger, soon, transport }, service),
     soon,

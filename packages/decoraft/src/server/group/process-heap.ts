@@ -1,3 +1,4 @@
+import { totalmem } from 'node:os';
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
 import { measureMemory } from 'node:vm';
 import { resourceLimits } from 'node:worker_threads';
@@ -40,8 +41,30 @@ class ProcessHeap implements HeapGauge {
   }
 }
 
-/** The heap of this process. Bun and Deno cannot measure theirs, so it counts as empty there. */
-export const processHeap: HeapGauge =
+/** Adds the contents of binary data, which are outside of the heap. */
+class ProcessMemory implements HeapGauge {
+  #measuredBytes = 0;
+
+  get limitBytes(): number {
+    return Math.min(process.constrainedMemory() || Infinity, totalmem());
+  }
+
+  read(): ReturnType<HeapGauge['read']> {
+    const maxBytes = processHeap.read().maxBytes + getHeapStatistics().external_memory;
+    return { measuredBytes: Math.min(this.#measuredBytes, maxBytes), maxBytes };
+  }
+
+  async measure(): Promise<void> {
+    await processHeap.measure();
+    this.#measuredBytes = this.read().maxBytes;
+  }
+}
+
+/** Bun and Deno cannot measure their memory, so it counts as empty there. */
+const unmeasured: HeapGauge | undefined =
   'bun' in process.versions || 'deno' in process.versions
     ? { limitBytes: Infinity, read: () => ({ measuredBytes: 0, maxBytes: 0 }), measure: async () => {} }
-    : new ProcessHeap();
+    : undefined;
+
+export const processHeap: HeapGauge = unmeasured ?? new ProcessHeap();
+export const processMemory: HeapGauge = unmeasured ?? new ProcessMemory();
