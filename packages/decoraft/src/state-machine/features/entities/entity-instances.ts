@@ -33,18 +33,19 @@ export function createEntityInstances(
       store.prepareChange(entity);
       const verify = entity.hasHooks ? () => store.verify(entity) : undefined;
       const execution = execute({ machine, name, observer, run, verify }, args, position);
-      const session = machine.instance.sessionEnded && position.session;
+      const session =
+        machine.instance.sessionEnded && position.cause !== 'session-end' ? position.session : undefined;
       store.commit(entity, { session, argumentBytes: args.length, isDestroyed: execution.isDestroyed });
       return execution;
     },
-    *endSession(id, limit, release) {
-      const keys = store.listOfSession(id, limit);
+    *endSession(ended, limit, release) {
+      const keys = store.listOfSession(ended.id, limit);
       const share = Math.ceil(limit / keys.length);
       let hasMore = keys.length === limit;
       for (const key of keys) {
         if (store.discardIfMoved(key)) continue;
         if (store.machine.instance.sessionEnded && release(share, key)) hasMore = true;
-        else store.forgetSession(key, id);
+        else store.forgetSession(key, ended);
         yield;
       }
       return hasMore;

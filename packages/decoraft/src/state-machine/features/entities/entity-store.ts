@@ -35,7 +35,7 @@ import { type MachineStateSource, StreamSource } from '../../state/state-source.
 import { Entity } from './entity.js';
 import { EntityCache, type EntityMemory } from './entity-cache.js';
 import { EntityView, type Migration, RestoredEntities } from './entity-snapshot.js';
-import { decodeRecord } from './record.js';
+import { decodeRecord, type EndedSession } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
@@ -60,6 +60,8 @@ export interface EntityStoreOptions {
   readonly createTable: CreateScratchTable;
   /** Called once per version for an entity that cannot wake. */
   readonly onFailed: (key: string, error: DecoraftError) => void;
+  /** Calls `sessionEnded()` of an entity, which is to release everything at once. */
+  readonly release: (key: string, session: EndedSession) => void;
   /** Returns the version that the group has activated. */
   readonly getVersion: () => number;
   /** Connects the events and timers of a new instance. */
@@ -146,7 +148,7 @@ export class EntityStore {
     try {
       return this.#wakeLocally(entity);
     } catch (thrown) {
-      if (entity.exists && !this.hasFailed(entity)) {
+      if (entity.exists && !this.#hasFailed(entity)) {
         this.prepareChange(entity);
         entity.header.failedVersion = this.#options.getVersion();
         this.#markChanged(entity);
@@ -170,13 +172,13 @@ export class EntityStore {
 
   #wakeLocally(entity: Entity): RunnableVersion {
     if (!entity.machine && entity.failure === undefined) this.#instantiate(entity);
-    if (entity.machine && !this.hasFailed(entity)) return entity.machine;
+    if (entity.machine && !this.#hasFailed(entity)) return entity.machine;
     const { failure = 'an earlier build has failed to', key } = entity;
     const message = `cannot wake the entity ${JSON.stringify(key)}: ${failure}; deploy a new version of ${this.machine.name} that accepts its state`;
     throw new DecoraftError('Internal', message);
   }
 
-  hasFailed({ header: { failedVersion } }: Entity): boolean {
+  #hasFailed({ header: { failedVersion } }: Entity): boolean {
     return failedVersion !== 0 && failedVersion === this.#options.getVersion();
   }
 
@@ -308,11 +310,14 @@ export class EntityStore {
     return this.#rows.listOfSession(session, limit);
   }
 
-  forgetSession(key: string, session: SessionId): void {
+  forgetSession(key: string, { id, principal }: EndedSession): void {
     const entity = this.load(key);
     if (!entity.exists) return;
     this.prepareChange(entity);
-    entity.header.sessions = entity.header.sessions.filter((other) => other !== session);
+    const { header } = entity;
+    header.sessions = header.sessions.filter((other) => other !== id);
+    if (this.#hasFailed(entity))
+      header.endedSessions = [...header.endedSessions, { id, ...(principal && { principal }) }];
     this.#markChanged(entity);
   }
 
@@ -428,7 +433,8 @@ export class EntityStore {
   }
 
   #migrate(entity: Entity): void {
-    if (entity.header.version === this.#options.getVersion()) return;
+    const { endedSessions, version } = entity.header;
+    if (version === this.#options.getVersion() && endedSessions.length === 0) return;
     try {
       this.wake(entity);
       this.prepareChange(entity);
@@ -437,7 +443,10 @@ export class EntityStore {
       // `wake` has reported it.
       return;
     }
+    entity.header.endedSessions = [];
     this.commit(entity, { session: undefined, argumentBytes: 0, isDestroyed: false });
+    for (const session of this.machine.instance.sessionEnded ? endedSessions : [])
+      if (this.load(entity.key).exists) this.#options.release(entity.key, session);
   }
 
   #create(entity: Entity): void {

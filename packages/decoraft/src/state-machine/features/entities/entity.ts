@@ -64,6 +64,7 @@ export class Entity implements TimerStore {
       version: 0,
       failedVersion: 0,
       nextTimer: 1 as TimerId,
+      endedSessions: [],
       deletedFields: [],
     };
     this.state = stored?.state;

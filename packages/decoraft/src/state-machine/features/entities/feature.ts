@@ -46,6 +46,7 @@ export class EntityStores implements Feature {
       onFailed: (key, error) => this.#reportFailure(machine.active.name, key, error),
       getVersion: () => machines.activations.of(machine.id)?.activated.version ?? machine.active.version,
       connect: (runnable, entity) => commands.connect(runnable, entity),
+      release: (key, session) => commands.release(machine.active, session, Number.MAX_SAFE_INTEGER, key),
       onLarge: options.onLargeEntity,
     });
     const sorted = [...this.stores.set(machine.id, store)].toSorted(([left], [right]) => left - right);

@@ -16,6 +16,11 @@ export interface EntityTimer {
   readonly principal?: Principal;
 }
 
+export interface EndedSession {
+  readonly id: SessionId;
+  readonly principal?: Principal;
+}
+
 /** Everything about an entity except its fields. */
 export interface EntityHeader {
   /** The version of the machine that wrote the fields. */
@@ -27,6 +32,8 @@ export interface EntityHeader {
   timers: readonly EntityTimer[];
   /** The sessions whose end calls `sessionEnded()`. */
   sessions: readonly SessionId[];
+  /** Those that have ended while the entity could not wake. Its migration calls `sessionEnded()`. */
+  endedSessions: readonly EndedSession[];
   /** Declared fields that a command has deleted. Other missing fields are newer than the record. */
   deletedFields: readonly string[];
 }
@@ -38,23 +45,18 @@ export interface EntityRecord {
   readonly state: Uint8Array;
 }
 
-const FORMAT = 2;
+const FORMAT = 3;
 
 export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
-  const { deletedFields, failedVersion, nextTimer, sessions, timers, version } = header;
+  const { deletedFields, endedSessions, failedVersion, nextTimer, sessions, timers, version } = header;
   const writer = new ByteWriter(state.length + 40).u8(FORMAT).u32(version).u32(failedVersion).u53(nextTimer);
   writer.u32(timers.length);
-  for (const { args, dueMs, id, operation, principal } of timers) {
-    writer
-      .u53(id)
-      .f64(dueMs)
-      .u32(operation)
-      .bytes(args)
-      .u8(principal ? 1 : 0);
-    if (principal) writePrincipal(writer, principal);
-  }
+  for (const { args, dueMs, id, operation, principal } of timers)
+    writeCaller(writer.u53(id).f64(dueMs).u32(operation).bytes(args), principal);
   writer.u32(sessions.length);
   for (const session of sessions) writer.u53(session);
+  writer.u32(endedSessions.length);
+  for (const { id, principal } of endedSessions) writeCaller(writer.u53(id), principal);
   writer.u32(deletedFields.length);
   for (const field of deletedFields) writer.text(field);
   return writer.raw(state).finish();
@@ -76,19 +78,29 @@ export function decodeRecord(bytes: Uint8Array): EntityRecord {
     nextTimer: reader.u53() as TimerId,
     timers: readList(() => readTimer(reader)),
     sessions: readList(() => reader.u53() as SessionId),
+    endedSessions: readList(() => ({ id: reader.u53() as SessionId, ...readCaller(reader) })),
     deletedFields: readList(() => reader.text()),
   };
   return { header, state: reader.rest() };
 }
 
 function readTimer(reader: ByteReader): EntityTimer {
-  const timer = {
+  return {
     id: reader.u53() as TimerId,
     dueMs: reader.f64(),
     operation: reader.u32() as OperationId,
     args: reader.bytes(),
+    ...readCaller(reader),
   };
-  return reader.u8() === 0 ? timer : { ...timer, principal: readPrincipal(reader) };
+}
+
+function writeCaller(writer: ByteWriter, principal: Principal | undefined): void {
+  writer.u8(principal ? 1 : 0);
+  if (principal) writePrincipal(writer, principal);
+}
+
+function readCaller(reader: ByteReader): { readonly principal?: Principal } {
+  return reader.u8() === 0 ? {} : { principal: readPrincipal(reader) };
 }
 
 /** Returns when the next timer is due; Infinity if there is none. */

@@ -245,17 +245,17 @@ export class CommandRunner {
     const { machines } = this.#options;
     for (const machine of machines.active()) {
       if (machine.id <= ended.releasedBy) continue;
-      const release = (share: number, key?: string): boolean => this.#release(machine, ended, share, key);
-      if (yield* machines.getInstances(machine.id).endSession(ended.id, limit, release)) return false;
+      const release = (share: number, key?: string): boolean => this.release(machine, ended, share, key);
+      if (yield* machines.getInstances(machine.id).endSession(ended, limit, release)) return false;
       ended.releasedBy = machine.id;
     }
     return true;
   }
 
-  /** Returns whether the machine, or its instance with this key, holds more. */
-  #release(
+  /** Calls `sessionEnded()`. Returns whether the machine, or its instance with this key, holds more. */
+  release(
     machine: RunnableVersion,
-    { id: session, principal }: Session,
+    { id: session, principal }: Pick<Session, 'id' | 'principal'>,
     limit: number,
     key?: string,
   ): boolean {

@@ -1,8 +1,8 @@
-import type { SessionId } from '../../../protocol/index.js';
 import type { MachineDecoder } from '../../state/machine-decoder.js';
 import type { BoundOperation, CommandMethod } from '../calls/operation.js';
 import type { CommandExecution, CommandPosition } from '../calls/running-command.js';
 import type { Steps } from '../pausable.js';
+import type { Session } from '../sessions.js';
 import type { MachineView } from '../snapshot/replica-view.js';
 import type { ActivatedOperations, RunnableVersion } from './machine-versions.js';
 
@@ -41,7 +41,11 @@ export interface Instances {
    *
    * @returns Whether any instance holds more. So does `release`.
    */
-  endSession(id: SessionId, limit: number, release: (limit: number, key?: string) => boolean): Steps<boolean>;
+  endSession(
+    ended: Session,
+    limit: number,
+    release: (limit: number, key?: string) => boolean,
+  ): Steps<boolean>;
 
   /** Returns the current state, for a snapshot. Later commands must not affect it. */
   openView(): MachineView;

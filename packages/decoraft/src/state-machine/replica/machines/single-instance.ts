@@ -15,7 +15,7 @@ export function createSingleInstance(
     run: (bound, args, position, execute) => execute(bound, args, position),
     change: (_key, execute, ...command) => execute(...command),
     // oxlint-disable-next-line require-yield -- One instance is one step.
-    *endSession(_id, limit, release) {
+    *endSession(_ended, limit, release) {
       return machine.active.instance.sessionEnded !== undefined && release(limit);
     },
     openView: () => views.open(machine.active),
