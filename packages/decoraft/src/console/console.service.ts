@@ -254,7 +254,7 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
   const waits = ports.waits.list().filter(({ waitedMs }) => waitedMs >= MIN_SHOWN_WAIT_MS);
   const problems = stop ? [stop.message] : waits.map(describeWait);
   if (meters.hasDiverged) problems.push('replicas have diverged; see the log of this node');
-  problems.push(...findLaggingSubscriptions(group));
+  problems.push(...findLaggingSubscriptions(group), ...group.replica.entities.describeFailed());
   if (backup?.problem) problems.push(`backup: ${backup.problem}`);
   const { leader = '', term = 0 } = node?.state ?? {};
   return {

@@ -185,7 +185,12 @@ export class EntityStore {
   /** Returns the first keys of the entities that the active version cannot wake. */
   listFailed(limit: number): readonly string[] {
     const { getVersion, ownership } = this.#options;
-    return this.#rows.listFailed(getVersion(), limit).filter((key) => ownership.holds(key));
+    try {
+      return this.#rows.listFailed(getVersion(), limit).filter((key) => ownership.holds(key));
+    } catch {
+      // Monitoring must continue after the table has failed or closed.
+      return [];
+    }
   }
 
   /** Must precede the {@link commit} of an entity with hooks. @throws Like {@link Entity.rehearseSleep}. */

@@ -19,6 +19,8 @@ export interface EntityStoresOptions {
   readonly onLargeEntity?: (entity: LargeEntity) => void;
 }
 
+const MAX_NAMED_KEYS = 20;
+
 type Core = ReplicaCore<CoreOptions & EntityStoresOptions>;
 
 /** The entities of all machines, with their timers and migrations. */
@@ -74,6 +76,16 @@ export class EntityStores implements Feature {
       }
     }
     for (const store of isIdle ? this.stores.values() : []) yield* store.migrateSome(time);
+  }
+
+  /** Returns a line for operators about each machine with failed entities. */
+  describeFailed(): readonly string[] {
+    return [...this.stores.values()].flatMap((store) => {
+      const keys = store.listFailed(MAX_NAMED_KEYS + 1).map((key) => JSON.stringify(key));
+      if (keys.length === 0) return [];
+      const list = keys.fill('and more', MAX_NAMED_KEYS).join(', ');
+      return `entities of ${store.machine.name} cannot wake or migrate: ${list}; the log has their errors, and a new version tries again`;
+    });
   }
 
   assertHealthy(): void {
