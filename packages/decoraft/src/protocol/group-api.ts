@@ -137,6 +137,8 @@ export const GROUP_METHOD = {
   stateHashes: 'state-hashes',
   /** Unary, between servers: versions of the machines that this server supports. */
   machines: 'machines',
+  /** Unary, between servers: the `agree-machines` proposal with which this server would found the group. */
+  firstMachines: 'first-machines',
   /** Unary, between servers: whether a server still belongs to the group. */
   memberStatus: 'member-status',
   /** One-way, between servers: the receiver may have been removed, and should call {@link memberStatus}. */

@@ -36,6 +36,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   installSnapshot: 'node',
   stateHashes: 'node',
   machines: 'node',
+  firstMachines: 'node',
   memberDisk: 'node',
   memberStatus: 'node',
   checkMembership: 'node',

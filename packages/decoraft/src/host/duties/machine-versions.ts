@@ -5,8 +5,16 @@ import {
   getErrorMessage,
   type Wait,
 } from '../../base/index.js';
-import type { Call, MachineDefinition, MachineId } from '../../protocol/index.js';
+import {
+  type Call,
+  DEFAULT_GROUP,
+  groupServiceName,
+  type MachineDefinition,
+  type MachineId,
+} from '../../protocol/index.js';
+import { serviceId } from '../../rpc/index.js';
 import { getMemberIds } from '../common/members.js';
+import { chooseFirstVersions } from '../members/first-versions.js';
 import {
   getDueVersions,
   getLocalSupportedVersions,
@@ -109,7 +117,7 @@ const MAX_RETRY_MS = 4_000;
 
 /**
  * Makes the group activate the versions and operation tables of its machines (see `UpgradeMachinesProposal`).
- * The first leader of a group proposes its own before anything else. A later leader with another build
+ * The first leader of a group proposes those of the oldest build. A later leader with another build
  * queries the members and proposes what all of them can run. A member that does not respond delays the
  * upgrade, because it might not support the new version. Additions wait for their first use, so that the
  * previous build can start until then.
@@ -236,7 +244,14 @@ export class MachineUpgradeCoordinator implements Duty {
 
   async #runRound(node: RaftNode, used: ReadonlySet<MachineId>): Promise<void> {
     const { replica } = node;
-    if (isNewGroup(node)) return this.#propose(node, true, replica.upgrades.createFirstProposal().machines);
+    if (isNewGroup(node)) {
+      // No update can be in progress before the cluster exists.
+      const isNewCluster = this.#options.service === serviceId(groupServiceName(DEFAULT_GROUP));
+      const first = isNewCluster
+        ? replica.upgrades.createFirstProposal().machines
+        : await chooseFirstVersions(node, this.#options);
+      return this.#propose(node, true, first);
+    }
     if (!hasPendingUpgrades(getDueVersions(replica, used), getActivatedVersions(node), this.#hasFailed)) {
       this.#waiting = [];
       return;

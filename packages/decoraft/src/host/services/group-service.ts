@@ -19,6 +19,7 @@ import { handleMemberStatus, isNotified, RemovalCheck } from '../duties/removal.
 import { SessionKeeper } from '../duties/session-keeper.js';
 import { SessionQuotas } from '../duties/session-quotas.js';
 import { SpaceQuota, type SpaceUsage } from '../duties/space-quota.js';
+import { encodeFirstProposal } from '../members/first-versions.js';
 import { handleSupportedVersions } from '../members/supported-versions.js';
 import { getStartedNode, type GroupHost } from '../node/group-host.js';
 import { createAdmissionControllers } from './admission-controller.js';
@@ -125,6 +126,11 @@ export class GroupService implements Service {
           ),
       },
       ...new EventService({ host, forwarder, sessions }).methods,
+      {
+        kind: 'unary',
+        name: GROUP_METHOD.firstMachines,
+        handle: () => encodeFirstProposal(getStartedNode(this.#host)),
+      },
       {
         kind: 'unary',
         name: GROUP_METHOD.machines,

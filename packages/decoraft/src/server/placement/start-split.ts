@@ -15,7 +15,7 @@ export async function startSplit(view: ClusterView, name: string, roots: Roots):
   const parent = chooseParent([...view.table.groups.values()], findGroup(view, name, roots));
   const response = await view.callLeader(parent, GROUP_METHOD.info, NO_BYTES, TIMEOUT_MS);
   const { areUpgradesHeld, hasPendingUpgrades, lastIndex } = decodeValue(response) as GroupInfo;
-  // A new group starts with the newest versions, so the old build could not run it.
+  // A new group starts with the versions of its members, which may be newer than those of its parent.
   if (areUpgradesHeld || hasPendingUpgrades) {
     const message = `cannot split ${parent} during an upgrade; release the upgrades, and wait until all nodes run the same build`;
     throw new DecoraftError('InvalidArgument', message);

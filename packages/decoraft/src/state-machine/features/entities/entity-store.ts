@@ -257,6 +257,11 @@ export class EntityStore {
     return (entity && this.#save(entity)) ?? this.#rows.get(key);
   }
 
+  /** Whether a record from another group has a version that this one has not activated. */
+  isNewer(record: Uint8Array): boolean {
+    return decodeRecord(record).header.version > this.#options.getVersion();
+  }
+
   /** Replaces an entity by a record from another group, or removes it. Runs none of its code. */
   replace(key: string, record: Uint8Array | undefined): void {
     for (const view of this.#views) view.preserve(key);
