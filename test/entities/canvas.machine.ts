@@ -1,0 +1,33 @@
+import { cmd, derived, qry, StateMachine } from 'decoraft';
+
+const SIZE = 100_000;
+
+/** Grows without large arguments. */
+export class Canvas extends StateMachine {
+  protected layers: (string | Uint8Array | number[])[] = [];
+
+  @cmd add(kind: string): void {
+    if (kind === 'text') this.layers.push('.'.repeat(SIZE));
+    if (kind === 'bytes') this.layers.push(new Uint8Array(SIZE));
+    if (kind === 'numbers') this.layers.push(Array.from({ length: SIZE / 20 }, () => 0.5));
+    if (kind === 'timer') this.schedule(60_000, 'add', '.'.repeat(SIZE));
+  }
+
+  @qry count(): number {
+    return this.layers.length;
+  }
+}
+
+export class LargeCanvas extends Canvas {
+  static override readonly version = 2;
+
+  @derived protected preview: Uint8Array | undefined;
+
+  override restored(): void {
+    this.preview = new Uint8Array(SIZE);
+  }
+
+  override previous(): StateMachine {
+    return new Canvas();
+  }
+}

@@ -1,0 +1,70 @@
+import type { StateMachine } from 'decoraft';
+import {
+  encodeOperationTable,
+  encodeProposal,
+  encodeTimestampedProposal,
+  machineId,
+  type Outcome,
+  type Proposal,
+  type SessionId,
+} from 'decoraft/internal/protocol';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { type Applied, EntityMemory, Replica } from 'decoraft/internal/state-machine';
+import { entities } from 'decoraft/server';
+import { expect } from 'vitest';
+import { createCall } from '../split/group-log.js';
+
+const ID = machineId('things');
+
+/** Returns the result, or the message of the error. */
+const unwrap = (outcome: Outcome): unknown =>
+  outcome.kind === 'value' ? decodeValue(outcome.value) : outcome.message;
+
+/** The log of one class of entities, which starts at version 1. */
+export class EntityLog {
+  readonly replica: Replica;
+  /** Restarts from a snapshot before each entry, and must stay equal. */
+  twin: Replica | undefined;
+  readonly session: SessionId;
+  #sequence = 0;
+
+  constructor(type: new () => StateMachine, entityMemory = new EntityMemory()) {
+    const codec = { encode: encodeValue, decode: decodeValue };
+    [this.replica, this.twin] = [new Replica(codec, { entityMemory }), new Replica(codec)];
+    for (const replica of [this.replica, this.twin])
+      replica.register('things', entities(type, { cacheBytes: 500_000 }));
+    this.activate(1);
+    this.session = this.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
+  }
+
+  get status() {
+    return this.replica.entities.stores.get(ID)!.status;
+  }
+
+  activate(version: number): void {
+    const machines = [...this.replica.machines.runnable()]
+      .filter((own) => own.id !== ID || own.version === version)
+      .map((own) => ({ ...own, machine: own.id, table: encodeOperationTable(own.table) }));
+    this.append({ kind: 'agree-machines', onlyFirst: false, machines });
+  }
+
+  call(method: string, ...args: readonly unknown[]): unknown {
+    const origin = { session: this.session, acknowledged: this.#sequence, sequence: ++this.#sequence };
+    return unwrap(this.append({ kind: 'command', origin, calls: [createCall(method, args, ID)] }).outcome);
+  }
+
+  query(method: string, key: string): unknown {
+    return unwrap(this.replica.query(createCall(method, [key], ID)));
+  }
+
+  append(proposal: Proposal): Applied {
+    const { replica, twin } = this;
+    const data = encodeTimestampedProposal(1_000, encodeProposal(proposal), { id: 'ada', roles: [] });
+    const entry = { index: replica.appliedIndex + 1, term: 1, data };
+    const applied = replica.apply(entry);
+    twin?.restore(twin.snapshot());
+    twin?.apply(entry);
+    if (twin) expect(twin.stateHash()).toBe(replica.stateHash());
+    return applied;
+  }
+}

@@ -1,0 +1,28 @@
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { AccountClient } from '../entities/generated/account.client.js';
+import { Account, CentAccount, CountingAccount } from '../entities/generated/operations.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
+
+const createOld = () => ({ changed: new Account(), extended: new Account() });
+const createNew = () => ({
+  changed: new CentAccount(),
+  extended: new CountingAccount(),
+  added: new Account(),
+});
+
+it('groups that are founded during a rolling update run on both builds', { tags: 'slow' }, async () => {
+  const [world, onFatal] = [new VirtualCluster(), vi.fn()];
+  onTestFinished(() => world.close());
+  for (const id of 'abc') {
+    const create = id === 'c' ? createOld : createNew;
+    await world.startNode(id, { groups: { 't-*': () => ({ machines: create(), onFatal }) } });
+  }
+  const cluster = await world.connect();
+  for (const group of ['t-1', 't-2', 't-3']) {
+    await world.during(world.assembled('a').createGroup(group));
+    for (const name of ['changed', 'extended'])
+      await world.during(new AccountClient(cluster.group(group), name).deposit(1));
+  }
+  await world.pass(2_000);
+  expect(onFatal).not.toHaveBeenCalled();
+});
