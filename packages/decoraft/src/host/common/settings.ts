@@ -83,7 +83,8 @@ export interface HostSettings {
   readonly maxSnapshotBytes: number;
   /**
    * The part of the heap limit above which commands that add data fail with `NoSpace`. Snapshots need the
-   * rest. Everything in the process counts, except garbage. 1 disables the check.
+   * rest. Everything in the process counts, except garbage. The same part of all memory limits the heap and
+   * binary data together. 1 disables both checks.
    */
   readonly maxHeapFraction: number;
   /**
