@@ -1,5 +1,6 @@
 import { DecoraftError, type Random, systemClock } from '../base/index.js';
 import {
+  isVolumeFile,
   isObjectStore,
   type ObjectStore,
   type ObjectStoreOptions,
@@ -68,12 +69,12 @@ export class Archive {
   }
 
   async isEmpty(signal?: AbortSignal): Promise<boolean> {
-    return (await this.#store.list('', signal)).length === 0;
+    return (await this.#listTop(signal)).length === 0;
   }
 
   /** Returns the sorted names of the top folders. A folder that is not a group has no histories. */
   async listGroups(signal?: AbortSignal): Promise<readonly string[]> {
-    const names = await this.#store.list('', signal);
+    const names = await this.#listTop(signal);
     return names.filter((name) => name.endsWith('/')).map((name) => name.slice(0, -1));
   }
 
@@ -89,6 +90,10 @@ export class Archive {
   createHistory(group: string, clusterId: string, random: Random, signal?: AbortSignal): History {
     const suffix = Math.floor(random() * 2 ** 32).toString(16);
     return this.#openHistory(group, `${encodeURIComponent(clusterId)}-${suffix.padStart(8, '0')}`, signal);
+  }
+
+  async #listTop(signal: AbortSignal | undefined): Promise<readonly string[]> {
+    return (await this.#store.list('', signal)).filter((name) => !isVolumeFile(name.replace(/\/$/, '')));
   }
 
   #openHistory(group: string, id: string, signal: AbortSignal | undefined): History {

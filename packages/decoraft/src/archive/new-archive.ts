@@ -1,6 +1,7 @@
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { DecoraftError, systemRandom } from '../base/index.js';
+import { DEFAULT_GROUP } from '../protocol/index.js';
 import type { SnapshotDescription } from '../raft/index.js';
 import { getPathKind, makeDirectory, type ObjectStore } from '../storage/index.js';
 import { type Archive, type ArchiveOptions, isUrl, openArchive } from './archive.js';
@@ -45,7 +46,7 @@ export async function writeNewArchive(
     throw new DecoraftError('InvalidArgument', message);
   }
   if (!path) return fillArchive(archive, fill, signal);
-  return makeDirectory(path, (temporary) =>
+  return makeDirectory(path, DEFAULT_GROUP, (temporary) =>
     fillArchive(openArchive(pathToFileURL(temporary).href, options), fill, signal),
   );
 }

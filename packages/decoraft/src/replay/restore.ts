@@ -16,6 +16,7 @@ import {
   durableStorage,
   getGroupDirectory,
   makeDirectory,
+  METADATA_FILE,
   MIN_SEGMENT_BYTES,
   type ObjectStore,
 } from '../storage/index.js';
@@ -31,7 +32,7 @@ import { openSource, type Selection, type SourceOptions } from './sources.js';
 export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
   /** The URL, store or path of a backup, or the path of a data directory. */
   readonly from: string | ObjectStore;
-  /** Data directory for the first node of the new cluster. Must be missing or empty. */
+  /** Data directory for the first node of the new cluster. Missing, empty, or a new volume. */
   readonly directory: string;
   readonly id: string;
   /** Future address of the node, `host:port`. */
@@ -125,7 +126,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     }
     const clusterId = createRestoredClusterId(history.id, random);
     const groups: RestoredGroup[] = [];
-    await makeDirectory(directory, async (temporary) => {
+    await makeDirectory(directory, METADATA_FILE, async (temporary) => {
       const withReplay = prepareReplays(`${temporary}/scratch`, options);
       const cut: Cut =
         hasPlacement(options) && !ignoresOtherGroups

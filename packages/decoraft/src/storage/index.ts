@@ -40,7 +40,8 @@ export { isObjectStore, type ObjectStore } from './objects/object-store.js';
 export { type ObjectStoreOptions, openObjectStore } from './objects/open-store.js';
 export { TimedStore } from './objects/timed-store.js';
 export { memoryStorage } from './memory-storage.js';
-export { assertDirectoryIsUnused, getPathKind, makeDirectory, nodeDisk } from './node-disk.js';
+export { METADATA_FILE } from './metadata.js';
+export { assertDirectoryIsUnused, getPathKind, isVolumeFile, makeDirectory, nodeDisk } from './node-disk.js';
 export {
   durableReplicaStore,
   getPlacedDirectory,

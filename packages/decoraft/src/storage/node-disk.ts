@@ -11,7 +11,7 @@ import {
   write,
 } from 'node:fs';
 import { chmod, mkdir, open as openHandle, readdir, rename, rm, rmdir, stat, unlink } from 'node:fs/promises';
-import { dirname, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { DecoraftError, systemRandom } from '../base/index.js';
 import { lockDirectory } from './directory-lock.js';
 import type { Disk, DiskFile, ReadOnlyFile } from './disk.js';
@@ -188,43 +188,59 @@ function rejectWrite(): Promise<never> {
   return Promise.reject(new DecoraftError('PermissionDenied', 'the directory was opened read-only'));
 }
 
-/** @throws DecoraftError `InvalidArgument` unless the directory is missing or empty. */
+/** Whether an empty volume may hold this name. */
+export function isVolumeFile(name: string): boolean {
+  return name === 'lost+found' || name.startsWith('.');
+}
+
+/** @throws DecoraftError `InvalidArgument` unless the directory is missing, or empty like a new volume. */
 export async function assertDirectoryIsUnused(directory: string): Promise<void> {
   const isFile = (await getPathKind(directory)) === 'file';
-  if (!isFile && (await namesIn(directory)).length === 0) return;
+  if (!isFile && (await namesIn(directory)).every(isVolumeFile)) return;
   const message = `${directory} is ${isFile ? 'a file' : 'not empty'}; choose a directory that does not exist yet`;
   throw new DecoraftError('InvalidArgument', message);
 }
 
 /**
- * Creates a directory atomically: `fill` writes to a temporary directory, which is then renamed. The
- * temporary directory is removed on failure.
+ * Creates a directory, or fills an unused one. `fill` writes to a temporary directory, which is removed on
+ * failure. A new directory appears atomically. An existing one may be a mount point, so the content is written
+ * within it, and then moved up.
  *
+ * @param lastName Moved last: readers refuse the content without it.
  * @throws DecoraftError as {@link assertDirectoryIsUnused}, `PermissionDenied`, `DiskFailed`; and any error
  *   of `fill`.
  */
 export async function makeDirectory(
   directory: string,
+  lastName: string,
   fill: (temporaryDirectory: string) => Promise<void>,
 ): Promise<void> {
   const path = resolve(directory);
   await assertDirectoryIsUnused(path);
+  const exists = (await getPathKind(path)) !== undefined;
   // Not the process ID: in a container, a killed process with the same ID may have left its files.
-  const temporaryDirectory = `${path}.${Math.floor(systemRandom() * 1e9)}.partial`;
+  const temporaryDirectory = `${path}${exists ? '/' : ''}.${Math.floor(systemRandom() * 1e9)}.partial`;
   try {
     await nodeDisk.createDirectory(temporaryDirectory);
     await fill(temporaryDirectory);
     await nodeDisk.fsyncDirectory(temporaryDirectory);
     await assertDirectoryIsUnused(path);
-    // On some systems, an empty target directory blocks the rename.
-    await rmdir(path).catch(() => undefined);
-    await rename(temporaryDirectory, path);
-    await nodeDisk.fsyncDirectory(dirname(path));
+    await (exists ? moveUp(temporaryDirectory, lastName) : rename(temporaryDirectory, path));
+    await nodeDisk.fsyncDirectory(dirname(temporaryDirectory));
   } catch (error) {
     await rm(temporaryDirectory, { recursive: true, force: true }).catch(() => undefined);
     if (systemCode(error) === undefined) throw error;
     throw toStorageError(error, `could not create ${directory}`);
   }
+}
+
+async function moveUp(directory: string, lastName: string): Promise<void> {
+  const move = (name: string) => rename(join(directory, name), join(dirname(directory), name));
+  const names = await readdir(directory);
+  for (const name of names) if (name !== lastName) await move(name);
+  await nodeDisk.fsyncDirectory(dirname(directory));
+  if (names.includes(lastName)) await move(lastName);
+  await rmdir(directory);
 }
 
 /** Returns `undefined` if the path does not exist. @throws DecoraftError `PermissionDenied`, `DiskFailed`. */
