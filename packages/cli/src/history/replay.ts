@@ -1,15 +1,17 @@
 import { Option } from 'commander';
-import { toJson } from 'decoraft/internal/protocol';
+import { DEFAULT_GROUP, getRootGroup, toJson } from 'decoraft/internal/protocol';
 import {
   type Chain,
+  findChain,
   findStart,
   formatTime,
+  type History,
   locate,
   openSource,
   type Program,
   type Replay,
   type ReplayedCommand,
-  select,
+  selectAll,
   type Selection,
 } from 'decoraft/internal/replay';
 import { formatValue, selectChoice, toCall } from '../cluster/machines.js';
@@ -50,9 +52,9 @@ interface Span {
 /** `decoraft replay`: runs a history through the user's classes. */
 export const replayCommand = defineHistoryCommand<ReplayFlags>({
   description:
-    'Runs the history of a group through your own classes, in this process, and changes nothing. Lists its ' +
+    'Runs the history of all groups through your own classes, in this process, and changes nothing. Lists the ' +
     'commands with index, time, caller, arguments and result, unless an option selects another task. Ends at ' +
-    'the latest state, or where --at or --before says.\n\n' +
+    'the latest state, or where --at or --before says. --group selects one group with all its parts.\n\n' +
     'To debug a command: node --inspect-brk node_modules/decoraft/dist/entries/bin.js replay SOURCE --show INDEX',
   define: (command) =>
     addSelection(command)
@@ -99,7 +101,7 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
     const spans = await findSpans(invocation);
     const run = { ...invocation, program: await loadApp(options.app, terminal.cwd, invocation.signal) };
     if (options.show !== undefined) return show(run, spans.at(-1)!.chain, options.show);
-    if (options.get) return get(run, spans.at(-1)!, options.get);
+    if (options.get) return get(run, spans, options.group ?? DEFAULT_GROUP, options.get);
     if (options.against !== undefined) return compareBuilds(run, spans, options.against);
     return options.check ? check(run, spans) : list(run, spans);
   },
@@ -107,22 +109,58 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
 
 /** Returns one span for each chain that the options select. */
 async function findSpans({ from: name, options, signal }: Invocation<ReplayFlags>): Promise<readonly Span[]> {
-  const { from, show: shown } = options;
-  const selection = shown === undefined ? options : { ...options, before: shown };
-  const { history, position } = await select(await openSource(name, { signal }), selection);
+  const { from = 0, show: shown } = options;
+  const source = await openSource(name, { signal });
+  const wanted = options.group ?? (options.get && DEFAULT_GROUP);
+  const groups = source.groups.filter((group) => !wanted || getRootGroup(group) === getRootGroup(wanted));
+  const selected = await (shown === undefined
+    ? selectAll(source, options, groups, () => true)
+    : selectAll(source, { ...options, before: shown }, []));
+  const all = [...selected.values()];
+  const parts = all.filter(
+    ({ position }) => getRootGroup(position.chain.group) === getRootGroup(wanted ?? DEFAULT_GROUP),
+  );
+  const own =
+    parts.find(({ history }) => typeof from === 'number' && findChain(history, { before: from })) ?? all[0]!;
+  const first = await findBeginning(own.history, from);
+  if (first.index > own.position.index)
+    throw new Error(
+      `--from selects entry ${first.index + 1}, but the replay ends at entry ${own.position.index}`,
+    );
+  const time = from instanceof Date ? from : new Date(first.timeMs);
+  const spans: Span[] = [];
+  for (const { history, position } of all) {
+    const { index } = history === own.history ? first : await findBeginning(history, time);
+    for (const chain of history.chains) {
+      const after = Math.max(Math.min(index, position.index), chain.starts[0].index);
+      spans.push({ chain, after, last: Math.min(position.index, chain.end.index) });
+    }
+  }
+  return spans.filter(({ after, last }) => after <= last);
+}
+
+/** Returns the index before the first selected entry, and the time at which other groups begin. */
+async function findBeginning(
+  history: History,
+  from: Date | number,
+): Promise<{ index: number; timeMs: number }> {
   const [oldest] = history.chains[0]!.starts;
-  const isEarly = from instanceof Date ? +from <= oldest.timeMs : (from ?? 0) <= oldest.index;
+  if (+from <= (from instanceof Date ? oldest.timeMs : oldest.index))
+    return { index: oldest.index, timeMs: 0 };
   const moment = from instanceof Date ? { at: new Date(+from - 1) } : { before: from };
-  const after = isEarly ? oldest.index : (await locate(history, moment)).index;
-  if (after > position.index)
-    throw new Error(`--from selects entry ${after + 1}, but the replay ends at entry ${position.index}`);
-  return history.chains
-    .map((chain) => ({
-      chain,
-      after: Math.max(after, chain.starts[0].index),
-      last: Math.min(position.index, chain.end.index),
-    }))
-    .filter((span) => span.after <= span.last);
+  const { index, nextTimeMs, timeMs } = await locate(history, moment);
+  return { index, timeMs: nextTimeMs ?? timeMs };
+}
+
+/** A data directory has only the parts of its node. Without the others, no build may be approved. */
+function assertChildren({ replica }: Replay, spans: readonly Span[]): void {
+  for (const { group } of replica.split.children) getLastSpan(spans, group);
+}
+
+function getLastSpan(spans: readonly Span[], group: string): Span {
+  const span = spans.findLast(({ chain }) => chain.group === group);
+  if (span) return span;
+  throw new Error(`the source lacks the part ${group} at that moment; use a backup with all parts`);
 }
 
 async function seek(replay: Replay, chain: Chain, index: number): Promise<void> {
@@ -141,8 +179,12 @@ function describeSpan({ after, chain, last }: Span): string {
 async function list(run: Run, spans: readonly Span[]): Promise<void> {
   const { options, program, terminal } = run;
   const wanted = options.grep?.toLowerCase() ?? '';
+  const children: { readonly group: string }[] = [];
   for (const span of spans) {
     const { after, chain, last } = span;
+    const root = getRootGroup(chain.group);
+    // The same index means another entry in main.
+    const place = root === (options.group ?? DEFAULT_GROUP) ? '' : `  (--group ${root})`;
     terminal.printError(`Replaying ${describeSpan(span)}.`);
     await withReplay(run, program, { chain }, async (replay) => {
       await seek(replay, chain, after);
@@ -150,11 +192,17 @@ async function list(run: Run, spans: readonly Span[]): Promise<void> {
         for (const command of commands) {
           if (options.who !== undefined && command.principal?.id !== options.who) continue;
           if (wanted && !formatCommand(command, String).toLowerCase().includes(wanted)) continue;
-          terminal.print(options.json ? toJson(toRecord(command)) : formatCommand(command));
+          terminal.print(
+            options.json
+              ? toJson({ group: chain.group, ...toRecord(command) })
+              : formatCommand(command) + place,
+          );
         }
       }
+      children.push(...replay.replica.split.children);
     });
   }
+  for (const { group } of children) getLastSpan(spans, group);
 }
 
 function toRecord({
@@ -220,9 +268,12 @@ function show(run: Run, chain: Chain, index: number): Promise<void> {
   });
 }
 
-function get(run: Run, { chain, last }: Span, [name = '', ...texts]: readonly string[]): Promise<void> {
+/** Continues in the part that holds the key. */
+async function get(run: Run, spans: readonly Span[], group: string, query: readonly string[]): Promise<void> {
   const { options, program, terminal } = run;
-  return withReplay(run, program, { chain }, async (replay) => {
+  const { chain, last } = getLastSpan(spans, group);
+  const [name = '', ...texts] = query;
+  const child = await withReplay(run, program, { chain }, async (replay) => {
     await seek(replay, chain, last);
     const choices = replay.listMachines().flatMap(({ name: own, operations, types }) =>
       Array.from(operations.values(), (operation) => ({
@@ -232,10 +283,15 @@ function get(run: Run, { chain, last }: Span, [name = '', ...texts]: readonly st
       })),
     );
     const queries = choices.filter(({ operation }) => operation.kind === 'qry');
-    const { args, machine, operation } = toCall(selectChoice(queries, 'qry', name), texts);
+    const { args, key, machine, operation } = toCall(selectChoice(queries, 'qry', name), texts);
+    const { split } = replay.replica;
+    const holder = split.children.find((one) => one.group === split.findRoute(key));
+    if (holder) return holder.group;
     const value = replay.query(machine, operation, args);
     terminal.print(options.json ? toJson(value) : formatValue(value));
+    return undefined;
   });
+  if (child) await get(run, spans, child, query);
 }
 
 async function check(run: Run, spans: readonly Span[]): Promise<void> {
@@ -245,6 +301,7 @@ async function check(run: Run, spans: readonly Span[]): Promise<void> {
     await withReplay(run, run.program, { chain, verifies: true }, async (replay) => {
       await seek(replay, chain, after);
       await replay.runTo(last);
+      assertChildren(replay, spans);
       const { comparisons, equalIndex } = replay;
       total += comparisons;
       const result = `${formatCount(comparisons, 'comparison')} with the cluster found no difference up to entry ${formatNumber(equalIndex)}`;
@@ -263,9 +320,11 @@ async function compareBuilds(run: Run, spans: readonly Span[], against: string):
   for (const span of spans) {
     const { after, chain, last } = span;
     const difference = await withReplay(run, run.program, { chain }, (ours) =>
-      withReplay({ ...run, showProgress: () => undefined }, other, { chain }, (theirs) =>
-        findDifference([ours, theirs], findStart(chain, after), last),
-      ),
+      withReplay({ ...run, showProgress: () => undefined }, other, { chain }, async (theirs) => {
+        const found = await findDifference([ours, theirs], findStart(chain, after), last);
+        if (!found) assertChildren(ours, spans);
+        return found;
+      }),
     );
     if (!difference) {
       print(`Both builds give the same results and state for ${describeSpan(span)}.`);
@@ -280,7 +339,8 @@ async function compareBuilds(run: Run, spans: readonly Span[], against: string):
       for (const command of ordinal < 0 ? commands[at]! : commands[at]!.slice(ordinal, ordinal + 1))
         print(`  ${formatCommand(command)}`);
     }
-    print(`See what each changes with --show ${index}.`);
+    const root = getRootGroup(chain.group);
+    print(`See what each changes with --show ${index}${root === DEFAULT_GROUP ? '' : ` --group ${root}`}.`);
     return EXIT.failed;
   }
   return EXIT.done;

@@ -19,6 +19,7 @@ export { assertSnapshots } from './choose-history.js';
 export {
   assertComplete,
   type Chain,
+  findChain,
   findStart,
   formatTime,
   type History,
@@ -27,6 +28,7 @@ export {
   type Start,
 } from './history.js';
 export { findMachines, type GroupMachines, type NodeMachines } from './machines.js';
+export { selectAll } from './plan-restore.js';
 export { interceptStartNode, offerProgram, type Program, toProgram } from './program.js';
 export {
   countBytes,

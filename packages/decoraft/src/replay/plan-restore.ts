@@ -4,7 +4,7 @@ import { INDEX_JUMP } from '../placement/index.js';
 import { DEFAULT_GROUP, getRootGroup, isChildGroup } from '../protocol/index.js';
 import { type ChosenHistory, findRelatedHistory } from './choose-history.js';
 import { createMisfitError, type CutState, findCut } from './cut.js';
-import { formatTime, getEnd, type History, locate, type Mark, type Position } from './history.js';
+import { findChain, formatTime, getEnd, type History, locate, type Mark, type Position } from './history.js';
 import { readPast, type WithReplay } from './relations.js';
 import { select, type Selection, type Source } from './sources.js';
 
@@ -17,18 +17,21 @@ export interface Selected {
 }
 
 /**
- * Selects the state of one group, and the same moment in other groups of its cluster. Leaves out children
- * whose backup begins later.
+ * Selects the state of one group, and the same moment in other groups of its cluster. The result begins with
+ * that group, or with its part that has the entry `before`.
  *
+ * @param isOptional Whether a group is left out if its backup begins later.
  * @throws DecoraftError Like {@link select}.
  */
 export async function selectAll(
   source: Source,
   selection: Selection & { readonly skip?: readonly string[] | undefined },
   groups: readonly string[],
+  isOptional = isChildGroup,
 ): Promise<ReadonlyMap<string, Selected>> {
-  const { at, before, cluster = [], group = DEFAULT_GROUP, skip = [] } = selection;
-  const { history, others, position } = await select(source, selection);
+  const { at, before, cluster = [], skip = [] } = selection;
+  const group = await findPart(source, selection);
+  const { history, others, position } = await select(source, { ...selection, group });
   const cutMs = position.nextTimeMs === undefined ? position.timeMs : position.nextTimeMs - 1;
   const moment = before === undefined ? { at } : { at: new Date(cutMs) };
   let reference: ChosenHistory = { history, others };
@@ -38,7 +41,7 @@ export async function selectAll(
     if (other === group || skip.includes(getRootGroup(other))) continue;
     const candidates = {
       ...(await source.readHistories(other)),
-      ...(isChildGroup(other) && { incomplete: [] }),
+      ...(isOptional(other) && { incomplete: [] }),
     };
     try {
       const chosen = await findRelatedHistory(candidates, reference, moment, [...cluster, history.id]);
@@ -46,7 +49,7 @@ export async function selectAll(
       // The main group comes first, and every cluster has one.
       if (other === DEFAULT_GROUP)
         reference = { history: chosen, others: candidates.histories.filter((one) => one !== chosen) };
-      if (isChildGroup(other) && moment.at && +moment.at < chosen.chains[0]!.starts[0].timeMs) continue;
+      if (isOptional(other) && moment.at && +moment.at < chosen.chains[0]!.starts[0].timeMs) continue;
       const found = await locate(chosen, moment);
       if (found.timeMs > 0) selected.set(other, { history: chosen, position: found });
     } catch (thrown) {
@@ -58,6 +61,15 @@ export async function selectAll(
   const [cause] = missing.values();
   const message = `${getErrorMessageWithoutCode(cause)}; or leave out groups with --skip ${[...skip, ...missing.keys()].join(',')}`;
   throw new DecoraftError('NotFound', message, { cause });
+}
+
+/** The logs of the parts are far apart, so an index tells its part. */
+async function findPart(source: Source, { before, group = DEFAULT_GROUP }: Selection): Promise<string> {
+  const children = source.groups.filter((other) => isChildGroup(other) && getRootGroup(other) === group);
+  if (before === undefined || children.length === 0) return group;
+  for (const part of [group, ...children])
+    if ((await source.readHistories(part)).histories.some((one) => findChain(one, { before }))) return part;
+  return group;
 }
 
 /** Takes the selected states back to a consistent cut. @throws DecoraftError `NotFound` */

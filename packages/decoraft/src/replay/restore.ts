@@ -115,7 +115,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     await assertDirectoryIsUnused(directory);
     const source = await openSource(from, options);
     const selected = await selectAll(source, options, ignoresOtherGroups ? [] : source.groups);
-    const { history, position } = selected.get(first)!;
+    const { history, position } = [...selected.values()][0]!;
     if (position.timeMs === 0) {
       const message = `group ${first} had no state yet after entry ${position.index}; choose a later moment`;
       throw new DecoraftError('NotFound', message);
