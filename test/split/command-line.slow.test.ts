@@ -1,5 +1,4 @@
 import { DASHBOARD_SERVICE, DashboardsClient, DATA_BROWSER } from 'decoraft/internal/dashboard';
-import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
@@ -70,9 +69,7 @@ it('splits from the command line, which then shows, calls and backs up the parts
   for (const line of ['upgrades hold', 'sessions ada --end', 'subscriptions'])
     expect(await decoraft(`${line} --group chat--2`)).toMatch(/^[12]: .*use the group chat\b/);
   const file = join(cluster.directory, 'file');
-  for (const group of ['main', 'chat', 'chat--2'])
-    expect(await decoraft(`backup --group ${group} --to ${file}`)).toMatch(/^1: .*would be incomplete/s);
-  expect(existsSync(file)).toBe(false);
+  expect(await decoraft(`backup --group chat --to ${file}`)).toMatch(/^0: .*chat--2.*chat--3/s);
 
   vi.stubGlobal('createCode', createCode);
   const workspace = new Workspace({

@@ -2,7 +2,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { crc32 } from 'node:zlib';
 import { DecoraftError, systemRandom } from '../base/index.js';
 import { DEFAULT_GROUP } from '../protocol/index.js';
-import type { SnapshotDescription } from '../raft/index.js';
+import type { Entry, SnapshotDescription } from '../raft/index.js';
 import { getPathKind, makeDirectory, type ObjectStore } from '../storage/index.js';
 import { type Archive, type ArchiveOptions, isUrl, openArchive } from './archive.js';
 
@@ -19,10 +19,13 @@ export interface SnapshotHeader extends SnapshotDescription {
  * Stores a snapshot, and reads it back. May be repeated after a failure. Rejects with `Corrupted` if the data
  * does not match the header, and with any error of `chunks` or of the store.
  */
-export type AddSnapshot = (header: SnapshotHeader, chunks: AsyncIterable<Uint8Array>) => Promise<void>;
+export type AddSnapshot = (header: SnapshotHeader, chunks: AsyncIterable<Uint8Array>) => Promise<AddEntries>;
+
+/** Stores the next entries after a snapshot, and reads them back. */
+export type AddEntries = (entries: readonly Entry[]) => Promise<void>;
 
 /**
- * Creates an archive of snapshots without entries. A directory appears completely or not at all. In a store,
+ * Creates an archive with one snapshot per group. A directory appears completely or not at all. In a store,
  * each object does, and a failure deletes the earlier ones as far as the store responds.
  *
  * The location must be empty. Next to other histories, a restore would need `--cluster`, or would combine
@@ -59,21 +62,29 @@ async function fillArchive(
   // All attempts use one folder per group.
   const suffix = systemRandom();
   const removals: (() => Promise<void>)[] = [];
-  async function add(header: SnapshotHeader, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  async function add(header: SnapshotHeader, chunks: AsyncIterable<Uint8Array>): Promise<AddEntries> {
     const { clusterId, group, nodeId, timeMs } = header;
     const history = archive.createHistory(group, clusterId, () => suffix, signal);
     const snapshot = { ...header, chunks: () => checkData(header, chunks) };
     // Without disks, no continuous backup continues this history or lets it expire.
-    const object = await history.writeSnapshot(snapshot, timeMs, { nodeId, disks: [], mainDisks: [] });
+    const origin = { nodeId, disks: [], mainDisks: [] };
+    const object = await history.writeSnapshot(snapshot, timeMs, origin);
     // Without the signal, which may be the reason for the removal.
-    const remove = (): Promise<void> => archive.createHistory(group, clusterId, () => suffix).delete(object);
-    removals.push(remove);
+    const remover = archive.createHistory(group, clusterId, () => suffix);
+    removals.push(() => remover.delete(object));
     try {
       await history.verifySnapshot(object);
     } catch (thrown) {
-      await remove().catch(() => undefined);
+      await remover.delete(object).catch(() => undefined);
       throw thrown;
     }
+    let lastTimeMs = timeMs;
+    return async (entries) => {
+      const segment = await history.writeSegment(entries, lastTimeMs, origin);
+      removals.push(() => remover.delete(segment));
+      await history.readSegment(segment);
+      ({ lastTimeMs } = segment);
+    };
   }
   try {
     await fill(add);

@@ -63,7 +63,7 @@ export function toRelations(state?: SplitState): Relations {
   return { isImporting, lastNumber, links: numbers };
 }
 
-export function findTable({ replica }: Replay): PlacementTable | undefined {
+export function findTable({ replica }: Pick<Replay, 'replica'>): PlacementTable | undefined {
   const table = replica.machines.find(machineId(PLACEMENT_NAME))?.active.instance;
   return table instanceof PlacementTable ? table : undefined;
 }

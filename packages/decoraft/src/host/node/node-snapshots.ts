@@ -46,6 +46,11 @@ export class NodeSnapshots {
     return this.#options.scheduler.isTaking;
   }
 
+  /** Prevents compaction until the result is called. */
+  holdLog(): () => void {
+    return this.#options.scheduler.holdLog();
+  }
+
   /** Takes a snapshot with all entries applied so far. @returns Its index; 0 if there are none. */
   async take(): Promise<number> {
     const { appliedIndex } = this.#options.group.replica;

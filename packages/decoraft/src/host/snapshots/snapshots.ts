@@ -47,6 +47,7 @@ export interface SnapshotSchedulerOptions {
  */
 export class SnapshotScheduler {
   readonly #options: SnapshotSchedulerOptions;
+  #holds = 0;
   readonly #bytes: AppliedBytes;
   readonly #turn: SnapshotTurn;
   #taking: Promise<number> | undefined;
@@ -289,6 +290,12 @@ export class SnapshotScheduler {
     this.#options.group.snapshotBytes = bytes;
   }
 
+  /** Keeps all entries that the log has now, and later ones, until the result is called. */
+  holdLog(): () => void {
+    this.#holds++;
+    return () => void this.#holds--;
+  }
+
   async #compact(): Promise<void> {
     const { limitCompaction, log } = this.#options;
     const newest = log.snapshot()?.index ?? 0;
@@ -299,7 +306,7 @@ export class SnapshotScheduler {
       through = await limitCompaction(through);
       if (cancelled !== this.#cancelled) return;
     }
-    if (through >= log.firstIndex()) await log.compact(through as Index);
+    if (through >= log.firstIndex() && this.#holds === 0) await log.compact(through as Index);
   }
 
   /** Returns the last index to remove. Keeps at most half of `snapshotBytes`, so that the log shrinks. */

@@ -1,14 +1,17 @@
 import type { SnapshotHeader } from '../../archive/index.js';
-import { DecoraftError, NO_BYTES } from '../../base/index.js';
+import { DecoraftError, NO_BYTES, onAbort } from '../../base/index.js';
 import { type GroupHost, type GroupMeters, listMembers, type RaftNode } from '../../host/index.js';
-import { PLACEMENT_NAME, PlacementTable } from '../../placement/index.js';
-import { getNodeName, type GroupMember, machineId } from '../../protocol/index.js';
-import type { LogStore, StoredSnapshot } from '../../raft/index.js';
-import { encodeValue, type Method, type Service } from '../../rpc/index.js';
+import { getNodeName, type GroupMember } from '../../protocol/index.js';
+import { type Entry, type LogStore, type StoredSnapshot, toIndex } from '../../raft/index.js';
+import { findTable } from '../../replay/index.js';
+import { decodeValue, encodeValue, type Method, type Service } from '../../rpc/index.js';
 import type { NodeLog } from '../../storage/index.js';
 
 /** Name of the server stream that serves backups. Never rename it. */
 export const BACKUP_METHOD = 'backup';
+
+/** Name of the server stream of the applied entries after an index. Each item is a list of entries. */
+export const BACKUP_ENTRIES_METHOD = 'backup-entries';
 
 /** Name of the unary method that lists the groups which a group has placed. Only `main` has any. */
 export const PLACED_GROUPS_METHOD = 'placed-groups';
@@ -16,10 +19,13 @@ export const PLACED_GROUPS_METHOD = 'placed-groups';
 /** The first item of the stream that is not empty. */
 export interface BackupHeader extends Omit<SnapshotHeader, 'group'> {
   readonly members: readonly GroupMember[];
+  /** Whether a split involves the group. The stream then stays open after the data, and holds the log. */
+  readonly needsEntries: boolean;
 }
 
 /** Maximum size of a stream item. The reader's credit limits how much is in flight. */
 const MAX_ITEM_BYTES = 64 * 1024;
+const MAX_ITEM_ENTRIES = 1_024;
 /** Interval of the empty items sent while a large snapshot is being taken. */
 const PROGRESS_INTERVAL_MS = 1_000;
 
@@ -27,6 +33,7 @@ const PROGRESS_INTERVAL_MS = 1_000;
 interface BackedUpGroup extends Pick<GroupHost, 'group' | 'ports' | 'servingNode'> {
   readonly log: NodeLog | undefined;
   readonly meters: GroupMeters;
+  readonly isDeclared: (group: string) => boolean;
 }
 
 /**
@@ -52,6 +59,12 @@ export class BackupService implements Service {
         handle: (_, { signal }) => this.#stream(signal),
       },
       {
+        kind: 'stream',
+        name: BACKUP_ENTRIES_METHOD,
+        access: ['admin'],
+        handle: (payload) => this.#streamEntries(toIndex(decodeValue(payload) as number)),
+      },
+      {
         kind: 'unary',
         name: PLACED_GROUPS_METHOD,
         access: ['admin'],
@@ -69,32 +82,51 @@ export class BackupService implements Service {
     );
   }
 
-  /**
-   * Leaves out groups that are not founded yet: they have no data, and no node could serve them. But a restore
-   * needs every child of a split.
-   */
+  /** Leaves out groups that are not founded yet or no longer declared: no node could serve them. */
   async #listPlacedGroups(): Promise<Uint8Array> {
     const { node } = this.#getRunning();
     await node.reads.linearize();
-    const table = node.replica.machines.find(machineId(PLACEMENT_NAME))?.active.instance;
-    if (!(table instanceof PlacementTable)) return encodeValue([]);
-    return encodeValue(
-      table.view().groups.flatMap(({ name, split }) => (split || table.isFounded(name) ? name : [])),
-    );
+    const table = findTable(node);
+    const { isDeclared, ports } = this.#group;
+    const founded = table?.view().groups.flatMap(({ name }) => (table.isFounded(name) ? name : [])) ?? [];
+    const undeclared = founded.filter((name) => !isDeclared(name)).join(', ');
+    if (undeclared)
+      ports.logger.log('warn', 'a backup leaves out groups that the option groups lacks', { undeclared });
+    return encodeValue(founded.filter(isDeclared));
+  }
+
+  async *#streamEntries(after: number): AsyncGenerator<Uint8Array> {
+    const { log, node } = this.#getRunning();
+    await node.reads.linearize();
+    const end = toIndex(node.replica.appliedIndex + 1);
+    for (let next = after + 1; next < end;) {
+      if (next < log.firstIndex())
+        throw new DecoraftError('Unavailable', `entry ${next} was compacted; retry the backup`);
+      const entries = log.entries(
+        toIndex(next),
+        toIndex(Math.min(end, next + MAX_ITEM_ENTRIES)),
+        MAX_ITEM_BYTES,
+      );
+      next += entries.length;
+      yield encodeValue(entries.map(({ data, index, kind, term }): Entry => ({ index, term, kind, data })));
+    }
   }
 
   async *#stream(signal: AbortSignal): AsyncGenerator<Uint8Array> {
     const { ports } = this.#group;
     const { log, node } = this.#getRunning();
     const preparing = takeCurrentSnapshot(node, log, signal);
+    let release: (() => void) | undefined;
     try {
       while (await this.#isPending(preparing)) yield NO_BYTES;
       const snapshot = await preparing;
       // After the snapshot, because a split may begin in the meantime.
-      if (node.replica.split.hasNeighbours) {
-        const message = `the group ${this.#group.group} is split, so a snapshot of it would be incomplete and could not be restored; use the continuous backup (DECORAFT_BACKUP)`;
-        throw new DecoraftError('InvalidArgument', message);
-      }
+      const needsEntries =
+        node.replica.split.hasNeighbours ||
+        !!findTable(node)
+          ?.view()
+          .groups.some(({ split }) => split);
+      if (needsEntries) release = node.snapshots.holdLog();
       const { checksum, configuration, dataBytes, index, term } = snapshot;
       yield encodeValue({
         configuration,
@@ -106,13 +138,17 @@ export class BackupService implements Service {
         clusterId: node.members.clusterId,
         nodeId: getNodeName(node.id),
         members: listMembers(node.members, configuration),
+        needsEntries,
       } satisfies BackupHeader);
       for await (const chunk of snapshot.chunks()) {
         for (let at = 0; at < chunk.length; at += MAX_ITEM_BYTES)
           yield chunk.subarray(at, at + MAX_ITEM_BYTES);
       }
       this.#group.meters.lastBackupMs = ports.clock.now();
+      if (needsEntries && !signal.aborted)
+        await new Promise<void>((resolve) => onAbort(signal, () => resolve()));
     } finally {
+      release?.();
       // The caller may disconnect before the snapshot is ready.
       void preparing.then((snapshot) => snapshot.close()).catch(() => undefined);
     }

@@ -1,4 +1,4 @@
-import { type AddSnapshot, assertLocation, writeNewArchive } from '../../archive/index.js';
+import { type AddEntries, type AddSnapshot, assertLocation, writeNewArchive } from '../../archive/index.js';
 import {
   type Clock,
   DecoraftError,
@@ -8,18 +8,20 @@ import {
   systemClock,
   systemRandom,
 } from '../../base/index.js';
-import { DEFAULT_GROUP, type GroupMember, groupServiceName } from '../../protocol/index.js';
+import { DEFAULT_GROUP, getRootGroup, type GroupMember, groupServiceName } from '../../protocol/index.js';
+import type { Entry } from '../../raft/index.js';
 import { countBytes } from '../../replay/index.js';
 import {
   ChannelPool,
   type ClientCredentials,
   decodeValue,
   type Dialer,
+  encodeValue,
   methodId,
   serviceId,
 } from '../../rpc/index.js';
 import type { ObjectStore } from '../../storage/index.js';
-import { BACKUP_METHOD, type BackupHeader, PLACED_GROUPS_METHOD } from './backup.js';
+import { BACKUP_ENTRIES_METHOD, BACKUP_METHOD, type BackupHeader, PLACED_GROUPS_METHOD } from './backup.js';
 
 /** A cluster with authentication requires credentials with the role `admin`. */
 export interface TakeBackupOptions extends ClientCredentials {
@@ -28,7 +30,7 @@ export interface TakeBackupOptions extends ClientCredentials {
   /** A folder that is missing or empty: a path, `file:///DIRECTORY`, `s3://BUCKET/PREFIX`, or a store. */
   readonly to: string | ObjectStore;
   /**
-   * The groups to back up, one after another. By default, `main` and all groups that the cluster has placed.
+   * The groups to back up, each with all its parts. By default, `main` and all groups that the cluster runs.
    * A new cluster needs `main`.
    */
   readonly groups?: readonly string[] | undefined;
@@ -82,6 +84,15 @@ interface Attempt extends Download {
   readonly signal: AbortSignal;
 }
 
+/** The stored snapshot of a group that a split involves. */
+interface Tail {
+  /** The node that holds the later entries. */
+  readonly address: string;
+  readonly addEntries: AddEntries;
+  /** The last stored entry. */
+  index: number;
+}
+
 type Request<Result> = (attempt: Attempt) => Promise<Result>;
 
 const CONNECT_TIMEOUT_MS = 5_000;
@@ -98,7 +109,7 @@ const BACKOFF = { baseMs: 50, maxMs: 500 } as const;
  * snapshot per group, and is read back. After a failure, whatever was written is removed.
  *
  * @returns One description per group, in the order of their snapshots.
- * @throws DecoraftError `InvalidArgument` if `to` is not empty, the key is invalid or a group is split,
+ * @throws DecoraftError `InvalidArgument` if `to` is not empty or the key is invalid,
  *   `Unavailable` with the last reason if no address served a group or the store failed, `Unauthenticated`,
  *   `DiskFull`, `PermissionDenied`, `DiskFailed`; the signal's reason.
  */
@@ -118,20 +129,9 @@ export async function takeBackup(options: TakeBackupOptions): Promise<readonly B
     transport,
   });
   try {
-    const descriptions: BackupDescription[] = [];
+    let descriptions: readonly BackupDescription[] = [];
     await writeNewArchive(to, { key, signal }, async (add) => {
-      const fromAny = <Result>(group: string, request: Request<Result>): Promise<Result> =>
-        retryDuringElection(() => requestFromAny({ ...options, group, channels, add }, request), signal);
-      const listGroups = async () =>
-        groups ?? [DEFAULT_GROUP, ...(await fromAny(DEFAULT_GROUP, listPlacedGroups))];
-      const all = new Set(await listGroups());
-      // Last, because a killed process leaves its objects in a bucket. Without `main`, a restore refuses them.
-      if (all.delete(DEFAULT_GROUP)) all.add(DEFAULT_GROUP);
-      for (const group of all) {
-        descriptions.push(await fromAny(group, download));
-        // The snapshot of `main` may list groups that were created or split in the meantime.
-        if (group === DEFAULT_GROUP) for (const added of await listGroups()) all.add(added);
-      }
+      descriptions = await downloadAll({ ...options, channels, add });
     });
     return descriptions;
   } catch (thrown) {
@@ -140,6 +140,37 @@ export async function takeBackup(options: TakeBackupOptions): Promise<readonly B
   } finally {
     channels.close();
   }
+}
+
+/**
+ * The snapshots of the parts of a split group are of different moments. So when the last one is stored, each
+ * receives its later entries. All parts then include that moment, and a restore finds a cut at or after it.
+ */
+async function downloadAll(options: Omit<Download, 'group'>): Promise<readonly BackupDescription[]> {
+  const { groups, signal } = options;
+  const descriptions = new Map<string, BackupDescription>();
+  const tails = new Map<string, Tail>();
+  const fromAny = <Result>(group: string, request: Request<Result>, from = options.from): Promise<Result> =>
+    retryDuringElection(() => requestFromAny({ ...options, from, group }, request), signal);
+  const roots = groups?.map(getRootGroup);
+  async function listMissing(): Promise<readonly string[]> {
+    const placed = roots && tails.size === 0 ? [] : await fromAny(DEFAULT_GROUP, listPlacedGroups);
+    const wanted = placed.filter((group) => roots?.includes(getRootGroup(group)) ?? true);
+    const all = new Set([...(roots ?? [DEFAULT_GROUP]), ...wanted]);
+    // Last, because a killed process leaves its objects in a bucket. Without `main`, a restore refuses them.
+    if (all.delete(DEFAULT_GROUP)) all.add(DEFAULT_GROUP);
+    return [...all].filter((group) => !descriptions.has(group));
+  }
+  // Groups may be created or split in the meantime.
+  for (let missing; (missing = await listMissing()).length > 0;) {
+    for (const group of missing)
+      descriptions.set(group, await fromAny(group, (attempt) => download(attempt, tails)));
+    for (const [group, tail] of tails)
+      await fromAny(group, (attempt) => downloadEntries(attempt, tail), [
+        ...new Set([tail.address, ...options.from]),
+      ]);
+  }
+  return [...descriptions.values()];
 }
 
 /** Retries during elections: only a leader knows what is committed. */
@@ -201,7 +232,7 @@ async function listPlacedGroups({ address, channel, group, signal, timeout }: At
   ) as string[];
 }
 
-async function download(attempt: Attempt): Promise<BackupDescription> {
+async function download(attempt: Attempt, tails: Map<string, Tail>): Promise<BackupDescription> {
   const { add, address, channel, group, onProgress, signal, timeout } = attempt;
   const items = channel.stream(serviceId(groupServiceName(group)), methodId(BACKUP_METHOD), NO_BYTES, {
     signal,
@@ -210,13 +241,38 @@ async function download(attempt: Attempt): Promise<BackupDescription> {
   const first = await iterator.next();
   if (first.done === true) throw new DecoraftError('Unavailable', `${address} sent no backup`);
   const header = { ...(decodeValue(first.value) as BackupHeader), group };
-  const { checksum: _, configuration: __, ...description } = header;
+  const { checksum: _, configuration: __, needsEntries, ...description } = header;
   const onRead = (doneBytes: number): void => onProgress?.({ address, description, doneBytes });
-  await add(header, countBytes(iterator, onRead, signal));
+  const chunks = needsEntries ? takeBytes(iterator, header.dataBytes) : iterator;
+  const addEntries = await add(header, countBytes(chunks, onRead, signal));
+  if (needsEntries) tails.set(group, { address, addEntries, index: header.index });
   return description;
 }
 
-/** Aborts a transfer from a node that sends no data for too long. */
+/** Leaves the stream open. */
+async function* takeBytes(items: AsyncIterator<Uint8Array>, bytes: number): AsyncGenerator<Uint8Array> {
+  for (let left = bytes; left > 0;) {
+    const next = await items.next();
+    if (next.done === true) return;
+    left -= next.value.length;
+    yield next.value;
+  }
+}
+
+async function downloadEntries(
+  { address, channel, group, signal, timeout }: Attempt,
+  tail: Tail,
+): Promise<void> {
+  const service = serviceId(groupServiceName(group));
+  const items = channel.stream(service, methodId(BACKUP_ENTRIES_METHOD), encodeValue(tail.index), { signal });
+  for await (const item of timeout.watch(items, `${address} stopped sending entries`)) {
+    const entries = decodeValue(item) as Entry[];
+    await tail.addEntries(entries);
+    tail.index += entries.length;
+  }
+}
+
+/** Aborts a/** Aborts a transfer from a node that sends no data for too long. */
 class InactivityTimeout {
   readonly #clock: Clock;
   readonly #cancelling = new AbortController();

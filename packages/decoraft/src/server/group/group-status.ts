@@ -37,6 +37,8 @@ export class GroupStatus {
   readonly history: CommandHistory;
   /** Set if the group has a continuous backup. */
   readonly backup: BackupStatus | undefined;
+  /** Whether this build can run a placed group. Placement sets it for `main`. */
+  isDeclared: (group: string) => boolean = () => false;
   readonly #lifecycle: GroupLifecycle;
   readonly #service: GroupService;
 

@@ -89,6 +89,7 @@ export class NodePlacement implements PlacementHost {
     this.#replicas = new Replicas({ view, groups, server, store, declarations });
     this.#mover = new Mover(view);
     this.#coordinator = new Coordinator({ view, declarations, replicas, replaceAfterMs });
+    main.groupStatus.isDeclared = (group) => declarations.covers(group);
     main.register(PLACEMENT_NAME, table);
     server.register(PLACEMENT_NAME, new PlacementService(this));
   }

@@ -14,7 +14,7 @@ import { groupServiceName } from '../../protocol/index.js';
 import { serviceId } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import type { NodeLog, ReplicaStore } from '../../storage/index.js';
-import { BACKUP_METHOD } from '../backup/backup.js';
+import { BACKUP_ENTRIES_METHOD, BACKUP_METHOD } from '../backup/backup.js';
 import type { GroupStatus } from '../group/group-status.js';
 import { ClusterJoiner, createStartupContext, type StartupContext } from '../group/join-cluster.js';
 import type { GroupDescription, NodeGroups } from '../group/node-groups.js';
@@ -266,7 +266,7 @@ export class Replicas {
       service: serviceId(groupServiceName(name)),
       ports: view.main.groupStatus.ports,
       findHosts: () => view.findHosts(name),
-      streams: [BACKUP_METHOD],
+      streams: [BACKUP_METHOD, BACKUP_ENTRIES_METHOD],
     });
     this.#relays.set(name, relay);
     this.#registerRelay(name);
