@@ -1,5 +1,12 @@
 import { Option } from 'commander';
-import { DEFAULT_GROUP, getRootGroup, toJson } from 'decoraft/internal/protocol';
+import {
+  compareKeys,
+  DEFAULT_GROUP,
+  getRootGroup,
+  LIST_KEYS,
+  MAX_LISTED_KEYS,
+  toJson,
+} from 'decoraft/internal/protocol';
 import {
   type Chain,
   findChain,
@@ -101,7 +108,10 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
     const spans = await findSpans(invocation);
     const run = { ...invocation, program: await loadApp(options.app, terminal.cwd, invocation.signal) };
     if (options.show !== undefined) return show(run, spans.at(-1)!.chain, options.show);
-    if (options.get) return get(run, spans, options.group ?? DEFAULT_GROUP, options.get);
+    if (options.get) {
+      const value = await get(run, spans, options.group ?? DEFAULT_GROUP, options.get);
+      return terminal.print(options.json ? toJson(value) : formatValue(value));
+    }
     if (options.against !== undefined) return compareBuilds(run, spans, options.against);
     return options.check ? check(run, spans) : list(run, spans);
   },
@@ -268,12 +278,16 @@ function show(run: Run, chain: Chain, index: number): Promise<void> {
   });
 }
 
-/** Continues in the part that holds the key. */
-async function get(run: Run, spans: readonly Span[], group: string, query: readonly string[]): Promise<void> {
-  const { options, program, terminal } = run;
+/** Continues in the part that holds the key, and lists keys in all parts. */
+async function get(
+  run: Run,
+  spans: readonly Span[],
+  group: string,
+  query: readonly string[],
+): Promise<unknown> {
   const { chain, last } = getLastSpan(spans, group);
   const [name = '', ...texts] = query;
-  const child = await withReplay(run, program, { chain }, async (replay) => {
+  const { children, values } = await withReplay(run, run.program, { chain }, async (replay) => {
     await seek(replay, chain, last);
     const choices = replay.listMachines().flatMap(({ name: own, operations, types }) =>
       Array.from(operations.values(), (operation) => ({
@@ -286,12 +300,13 @@ async function get(run: Run, spans: readonly Span[], group: string, query: reado
     const { args, key, machine, operation } = toCall(selectChoice(queries, 'qry', name), texts);
     const { split } = replay.replica;
     const holder = split.children.find((one) => one.group === split.findRoute(key));
-    if (holder) return holder.group;
+    if (holder) return { values: [], children: [holder] };
     const value = replay.query(machine, operation, args);
-    terminal.print(options.json ? toJson(value) : formatValue(value));
-    return undefined;
+    return { values: [value], children: operation === LIST_KEYS.id ? split.children : [] };
   });
-  if (child) await get(run, spans, child, query);
+  const all: unknown[] = values;
+  for (const child of children) all.push(await get(run, spans, child.group, query));
+  return all.length === 1 ? all[0] : (all.flat() as string[]).toSorted(compareKeys).slice(0, MAX_LISTED_KEYS);
 }
 
 async function check(run: Run, spans: readonly Span[]): Promise<void> {
