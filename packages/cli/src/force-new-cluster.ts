@@ -1,4 +1,5 @@
-import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
+import { getErrorMessage, stableHash } from 'decoraft/internal/base';
+import { findMisfit, openSource } from 'decoraft/internal/replay';
 import { assertNoStaticGroups, getGroupDirectory, listStoredGroups } from 'decoraft/internal/storage';
 import {
   durableStorage,
@@ -29,7 +30,7 @@ export const forceNewClusterCommand: CliCommand<ForceOptions> = {
     command
       .description(
         'For a cluster that lost the majority of its members PERMANENTLY: makes one survivor the only ' +
-          'member of a new cluster. Data that only the other members had is lost. If a majority can still ' +
+          'member of a new cluster, in all its groups. Data that only the other members had is lost. If a majority can still ' +
           'be started, start it instead.\n\n' +
           'Without --token, changes nothing: prints what would be lost, which members must never be ' +
           'started again, and the token. Stop the survivor first. Afterwards, start it as usual; other ' +
@@ -59,38 +60,58 @@ async function run(
   if (!existsSync(join(path, METADATA_FILE)))
     throw new Error(`${directory} is not the data directory of a node`);
   await assertNoStaticGroups(path);
-  const survivor = { id, storage: durableStorage(path) };
-  if (token === undefined) explain(await planForcedCluster(survivor), { address, directory }, terminal);
-  else await force(survivor, { address, token }, terminal);
-  warnOfGroups(await listStoredGroups(path), directory, terminal);
+  const plans = await planGroups(path, id);
+  const misfit = await findMisfit(await openSource(path));
+  if (misfit) {
+    throw new Error(
+      `the parts of a split group cannot continue as they are: ${misfit}. This takes them to states that fit, with your classes:\n\n` +
+        `  npx decoraft restore ${directory} --to NEW_DIR --id ${id} --address ${address}`,
+    );
+  }
+  const expected = stableHash(plans.map((plan) => plan.token).join()).toString(16);
+  if (token === undefined) explain(plans, { address, directory, token: expected }, terminal);
+  else if (token === expected) await force(plans, { address, id }, terminal);
+  else throw new Error(`the token ${token} does not match the current log; create and review a new plan`);
   return EXIT.done;
 }
 
-function warnOfGroups(stored: readonly string[], directory: string, { print }: Terminal): void {
-  const groups = stored.filter((group) => group !== DEFAULT_GROUP);
-  if (groups.length === 0) return;
-  print('');
-  print('This covers only the group main. Before you start the node, repeat both steps with:');
-  for (const group of groups) print(`  ${getGroupDirectory(directory, group)}`);
-  print('  !! Any further group exists only on other nodes. Keep their disks until you have recovered it.');
+interface GroupPlan extends ForcedClusterPlan, Survivor {
+  readonly group: string;
+}
+
+/** The main group comes first. */
+async function planGroups(path: string, id: string): Promise<readonly GroupPlan[]> {
+  const plans: GroupPlan[] = [];
+  for (const group of await listStoredGroups(path)) {
+    const storage = durableStorage(getGroupDirectory(path, group), { startsSmall: plans.length > 0 });
+    const plan = await planForcedCluster({ id, storage }).catch((cause: unknown) => {
+      throw new Error(`group ${group}: ${getErrorMessage(cause)}`, { cause });
+    });
+    plans.push({ ...plan, group, storage });
+  }
+  return plans;
 }
 
 function explain(
-  plan: ForcedClusterPlan,
-  { address, directory }: { readonly address: string; readonly directory: string },
+  plans: readonly GroupPlan[],
+  { address, directory, token }: Readonly<Record<'address' | 'directory' | 'token', string>>,
   { print }: Terminal,
 ): void {
-  const { clusterId, id, lastIndex, lastTerm, lost, token } = plan;
+  const { clusterId, id, lastIndex, lastTerm } = plans[0]!;
+  const lost = [...new Set(plans.flatMap((plan) => plan.lost))];
   const others = lost.join(', ');
   print(`Node ${id} would become the only member of a new cluster, with all data on its disk.`);
   print('');
   print(`  old cluster              ${clusterId}`);
   print(`  last log entry           ${lastIndex} of term ${lastTerm}`);
+  for (const plan of plans.slice(1))
+    print(`    of ${plan.group.padEnd(19)} ${plan.lastIndex} of term ${plan.lastTerm}`);
   print(`  lost members             ${lost.length === 0 ? 'none: the node is the only member' : others}`);
   print('');
   if (lost.length > 0) {
     print(`  !! DATA THAT ONLY ${others} HAD IS LOST, including acknowledged commands.`);
     print(`  !! ${others} MUST NEVER BE STARTED AGAIN WITH THEIR DISKS. Delete or disconnect these disks.`);
+    print('  !! A group that is not listed here stays unavailable. If there is one, use `decoraft restore`.');
     print('  !! If a majority of the members can still be started, start them instead.');
     print('');
     print(
@@ -103,11 +124,12 @@ function explain(
 }
 
 async function force(
-  survivor: Survivor,
-  options: { readonly address: string; readonly token: string },
+  plans: readonly GroupPlan[],
+  { address, id }: ForceOptions,
   { print }: Terminal,
 ): Promise<void> {
-  await forceNewCluster(survivor, options);
-  print(`Node ${survivor.id} at ${options.address} is the only member of a new cluster.`);
+  // The main group last: after an interruption, the node must not appear to work.
+  for (const plan of plans.toReversed()) await forceNewCluster(plan, { address, token: plan.token });
+  print(`Node ${id} at ${address} is the only member of a new cluster.`);
   print('Start it as usual; other nodes join it with empty directories. Never start the lost members again.');
 }

@@ -2,7 +2,7 @@ import { ReplicatedMap } from '@decoraft/collections';
 import { noopLogger } from 'decoraft/internal/base';
 import { connect } from 'decoraft/internal/client';
 import { type DecoraftNode, startNode } from 'decoraft/internal/server';
-import { cpSync, renameSync } from 'node:fs';
+import { cpSync } from 'node:fs';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { Workspace } from './command.js';
 import { freePeers, until } from '../../../test/support/node-process.js';
@@ -85,14 +85,12 @@ describe('decoraft force-new-cluster', () => {
     },
   );
 
-  test('names the directories of further groups, and refuses a static group', async () => {
+  test('refuses a static group', async () => {
     const workspace = new Workspace();
     const address = await findFreeAddress();
     await (await startNodeWithTexts(workspace, 'a', { a: address })).close();
-    cpSync(workspace.path('a/metadata'), workspace.path('a/placed/orders/metadata'));
+    cpSync(workspace.path('a/metadata'), workspace.path('a/groups/orders/metadata'));
     const args = ['force-new-cluster', 'a', '--id', 'a', '--address', address];
-    expect((await workspace.run(...args)).output).toContain('repeat both steps with:\n  a/placed/orders\n');
-    renameSync(workspace.path('a/placed'), workspace.path('a/groups'));
     expect((await workspace.run(...args)).errors).toContain('holds a static group');
   });
 

@@ -11,6 +11,7 @@
  * - `cut.ts`: finds states of the parts of a split group that fit together; `relations.ts` reads them.
  * - `plan-restore.ts`: chooses the state and the new index of each group.
  * - `restore.ts`: writes a state as the first node of a new cluster.
+ * - `survivor.ts`: tells whether the parts in a data directory can continue as they are.
  * - `machines.ts`: the code of each group. `program.ts` takes it from the user's program.
  *
  * Not supported: stopping within an entry. No replica ever stores a state between two of its commands.
@@ -47,3 +48,4 @@ export {
   type RestoreResult,
 } from './restore.js';
 export { openSource, select, type Selection, type Source } from './sources.js';
+export { findMisfit } from './survivor.js';
