@@ -1,4 +1,6 @@
 import { unreachable } from 'decoraft/internal/base';
+import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
+import { getGroupDirectory, listStoredGroups } from 'decoraft/internal/storage';
 import { inspectNode, type NodeInspection } from 'decoraft/server';
 import { basename, resolve } from 'node:path';
 import { alignPairs, ByteProgress, formatBytes, formatCount, formatNumber, formatTable } from './output.js';
@@ -14,7 +16,7 @@ export const inspectCommand: CliCommand<InspectOptions> = {
   define: (command) =>
     command
       .description(
-        'Shows the contents of a data directory: its node and cluster, term and vote, log entries and ' +
+        'Shows the contents of each group in a data directory: its node and cluster, term and vote, log entries and ' +
           'their terms, segments and snapshots, and any damage. Takes no lock, changes nothing, and also ' +
           'works while the node runs. For a backup, use `decoraft backups`.\n\n' +
           'By default, checks only the data that a starting node reads. Use ' +
@@ -24,7 +26,7 @@ export const inspectCommand: CliCommand<InspectOptions> = {
       )
       .argument('<path>', 'A data directory.')
       .option('--verify', 'Compare all data that a node may ever need with its checksums.')
-      .option('--json', 'Print one JSON value, with all terms and segments.'),
+      .option('--json', 'Print one JSON value, with all terms and segments. Further groups are in `groups`.'),
   run,
 };
 
@@ -42,12 +44,28 @@ async function run(
       progress?.show(doneBytes, totalBytes),
   };
   const inspection = await inspectNode(path, options);
+  const groups = new Map<string, NodeInspection>();
+  for (const group of inspection.kind === 'inspected' ? await listStoredGroups(path) : [])
+    if (group !== DEFAULT_GROUP)
+      groups.set(group, await inspectNode(getGroupDirectory(path, group), options));
   if (verify) progress?.clear();
-  return report(inspection, json, terminal);
+  if (json) {
+    const others = Object.fromEntries(Array.from(groups, ([group, one]) => [group, toJson(one)]));
+    terminal.print(
+      JSON.stringify({ ...toJson(inspection), ...(groups.size > 0 && { groups: others }) }, undefined, 2),
+    );
+  }
+  const code = report(inspection, json, terminal);
+  const damaged = code === EXIT.failed ? [DEFAULT_GROUP] : [];
+  for (const [group, one] of groups) {
+    if (!json) terminal.print(`\nGroup ${group}`);
+    if (report(one, json, terminal) !== EXIT.done) damaged.push(group);
+  }
+  if (!json && groups.size > 0) terminal.print(`\nDamaged groups: ${damaged.join(', ') || 'none'}.`);
+  return damaged.length > 0 ? EXIT.failed : code;
 }
 
 function report(inspection: NodeInspection, json: boolean, terminal: Terminal): ExitCode {
-  if (json) terminal.print(JSON.stringify(toJson(inspection), undefined, 2));
   if (inspection.kind !== 'inspected') {
     if (!json) terminal.printError(`decoraft: ${inspection.reason}`);
     return EXIT.usage;
@@ -57,7 +75,7 @@ function report(inspection: NodeInspection, json: boolean, terminal: Terminal): 
 }
 
 /** Omits fields that only our own programs use. */
-function toJson(inspection: NodeInspection): unknown {
+function toJson(inspection: NodeInspection): object {
   if (inspection.kind !== 'inspected' || !inspection.log) return inspection;
   const { configurationEntries: _, snapshotBeginning: __, ...log } = inspection.log;
   return { ...inspection, log };

@@ -1,5 +1,5 @@
 import { getErrorMessage } from 'decoraft/internal/base';
-import { MASTER_MACHINE, type MachineHash } from 'decoraft/internal/protocol';
+import { DEFAULT_GROUP, MASTER_MACHINE, type MachineHash } from 'decoraft/internal/protocol';
 import {
   assertComplete,
   assertSnapshots,
@@ -18,6 +18,9 @@ import { formatCount, formatNumber, formatTable } from '../output.js';
 import { loadApp } from './app.js';
 import { defineHistoryCommand, type Invocation, isOnlySnapshot, withReplay } from './history-command.js';
 
+/** The node of the restores, which never starts. */
+const NODE = { id: 'verify', address: '127.0.0.1:1' };
+
 interface BackupsFlags {
   readonly verify?: true;
   readonly json?: true;
@@ -34,7 +37,7 @@ export const backupsCommand = defineHistoryCommand<BackupsFlags>({
         '--verify',
         'Read everything, and run it through your classes. Compare the state with each snapshot and each hash ' +
           'that the cluster has logged. Restore the end of each range into a temporary directory, and compare ' +
-          'that too. Without --app, only the checksums of a backup without entries are verified.',
+          'that too. Then restore all groups of the latest cluster together. Without --app, only the checksums of a backup without entries are verified.',
       )
       .option('--json', 'Print the list as one line of JSON.'),
   async run(invocation) {
@@ -78,6 +81,19 @@ export const backupsCommand = defineHistoryCommand<BackupsFlags>({
         failures++;
         terminal.printError(`decoraft: ${name}: ${getErrorMessage(thrown)}`);
       }
+    }
+    const main = ranges.findLast(({ chain }) => chain.group === DEFAULT_GROUP && chain.end.timeMs > 0);
+    if (program && main && failures === 0) {
+      // Intact groups may still lack another group, or not fit together.
+      const directory = await invocation.createTemporaryDirectory();
+      await program.restore({
+        ...NODE,
+        from,
+        directory,
+        cluster: [main.history.id],
+        signal,
+        onProgress: invocation.showProgress,
+      });
     }
     return failures > 0 ? EXIT.failed : EXIT.done;
   },
@@ -154,7 +170,7 @@ async function verify(invocation: Invocation<BackupsFlags>, program: Program, ra
   const parent = await createTemporaryDirectory();
   const directory = `${parent}/node`;
   const selection = { from, group, cluster: [history.id], before: end.index + 1 };
-  const node = { directory, id: 'verify', address: '127.0.0.1:1' };
+  const node = { ...NODE, directory };
   await program.restore({
     ...selection,
     ...node,
