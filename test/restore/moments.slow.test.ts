@@ -125,7 +125,8 @@ describe('a restore', () => {
     expect(groups.map(({ group }) => group)).toEqual(['main', 'orders']);
     expect(main.index).toBeGreaterThan(1e12);
     const next = await restore({ group: 'orders', before: groups[1]!.sourceIndex + 2 });
-    expect([groups[1]!.timeMs, main.timeMs, next.groups[0]!.timeMs]).toSatisfy(
+    const { main: chosen } = await restore({ before: 101 });
+    expect([groups[1]!.timeMs, chosen.timeMs, next.groups[0]!.timeMs]).toSatisfy(
       ([earlier, own, later]: number[]) => earlier! <= own! && own! <= later!,
     );
 
