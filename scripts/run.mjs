@@ -33,6 +33,7 @@ const scripts = {
   'release:test': ['node --import tsx --test-reporter=spec test/release/main.mjs'],
   drill: [`${ISOLATED} test/drill/main.ts`],
   'drill:grow': [`${ISOLATED} test/drill/grow.ts`],
+  'drill:transfers': ['npx tsx --tsconfig test/tsconfig.json test/drill/transfers.ts'],
 };
 
 const [name = '', ...rest] = process.argv.slice(2);

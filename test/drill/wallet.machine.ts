@@ -1,0 +1,60 @@
+import { cmd, qry, StateMachine } from 'decoraft';
+
+export interface Statement {
+  readonly balance: number;
+  readonly sent: number;
+  readonly received: number;
+  readonly version: number;
+}
+
+export class Wallet extends StateMachine {
+  private balance = 1_000;
+  private sent = 0;
+  private received = 0;
+
+  @cmd transfer(to: string, amount: number): void {
+    this.balance -= amount;
+    this.sent += 1;
+    this.send(Wallet, 'wallets', to).deposit(amount);
+  }
+
+  @cmd deposit(amount: number): void {
+    this.balance += amount;
+    this.received += 1;
+  }
+
+  @qry({ consistency: 'linearizable' }) read(): Statement {
+    return { balance: this.balance, sent: this.sent, received: this.received, version: 1 };
+  }
+}
+
+export class CentWallet extends StateMachine {
+  static override readonly version = 2;
+
+  private cents = 100_000;
+  private sent = 0;
+  private received = 0;
+
+  override previous(): StateMachine {
+    return new Wallet();
+  }
+
+  override migrate(_from: number, { balance, received, sent }: Omit<Statement, 'version'>): unknown {
+    return { cents: 100 * balance, sent, received };
+  }
+
+  @cmd transfer(to: string, amount: number): void {
+    this.cents -= 100 * amount;
+    this.sent += 1;
+    this.send(CentWallet, 'wallets', to).deposit(amount);
+  }
+
+  @cmd deposit(amount: number): void {
+    this.cents += 100 * amount;
+    this.received += 1;
+  }
+
+  @qry({ consistency: 'linearizable' }) read(): Statement {
+    return { balance: this.cents / 100, sent: this.sent, received: this.received, version: 2 };
+  }
+}
