@@ -1,5 +1,5 @@
 import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
-import { formatTime, openSource, type Selection, type Source } from 'decoraft/internal/replay';
+import { formatTime, openSource, readHead, type Selection, type Source } from 'decoraft/internal/replay';
 import { restoreBackup } from 'decoraft/server';
 import { resolve } from 'node:path';
 import { parseAddress, parseText } from '../command.js';
@@ -85,9 +85,11 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
   },
 });
 
-/** Entries run through the classes, and further groups are compared with the placement table. */
+/** Entries run through the classes, and a placement table is rewritten. */
 async function needsClasses(source: Source): Promise<boolean> {
   if (source.groups.some((group) => group !== DEFAULT_GROUP)) return true;
   const { histories } = await source.readHistories(DEFAULT_GROUP);
-  return !histories.every(({ chains }) => chains.every(isOnlySnapshot));
+  for (const chain of histories.flatMap(({ chains }) => chains))
+    if (!isOnlySnapshot(chain) || (await readHead(chain.starts[0]))?.hasTable) return true;
+  return false;
 }

@@ -31,7 +31,7 @@ export {
 export { findMachines, type GroupMachines, type NodeMachines } from './machines.js';
 export { selectAll } from './plan-restore.js';
 export { interceptStartNode, offerProgram, type Program, toProgram } from './program.js';
-export { findTable } from './relations.js';
+export { findTable, readHead } from './relations.js';
 export {
   countBytes,
   Replay,
