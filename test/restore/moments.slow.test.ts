@@ -3,7 +3,8 @@ import { hash128, noopLogger } from 'decoraft/internal/base';
 import { readNodeSnapshot } from 'decoraft/internal/host';
 import { nodeId } from 'decoraft/internal/raft';
 import { openSource } from 'decoraft/internal/replay';
-import { removeSessions } from 'decoraft/internal/state-machine';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { removeSessions, Replica } from 'decoraft/internal/state-machine';
 import { durableStorage, restoreBackup, type RestoreOptions, startNode } from 'decoraft/server';
 import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,6 +22,8 @@ let recorded: Awaited<ReturnType<typeof getHistory>>;
 let root: string;
 let from: string;
 let count = 0;
+
+const { sections } = new Replica({ encode: encodeValue, decode: decodeValue }).features;
 
 beforeAll(async () => {
   root = mkdtempSync(join(tmpdir(), 'decoraft-restore-'));
@@ -95,7 +98,7 @@ describe('a restore', () => {
         yield states.get(index)!.snapshot;
       }
       // Apart from its index and its ended sessions, the restored state has the same bytes.
-      const live = await hash(removeSessions(readLive(), main.index, []));
+      const live = await hash(removeSessions(readLive(), main.index, sections));
       expect({ index: main.sourceIndex, hash: await hashDirectory(directory) }).toEqual({
         index,
         hash: live,
