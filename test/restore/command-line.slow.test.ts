@@ -51,11 +51,11 @@ describe('decoraft replay', () => {
     expect(all).toContainEqual(
       expect.stringMatching(/session \d+ {2}rooms.post\('room-\d', 'forbidden'\) ✕ .*not in this room/),
     );
-    const adds = await replay('backup', '--grep', 'COUNTER.add');
+    const adds = await replay('backup', '--group', 'main', '--grep', 'COUNTER.add');
     const values = adds.map((line) => Number(line.split(' → ')[1]));
     expect(values).toEqual(values.map((_, at) => values[0]! + at));
     const range = ['--from', getIndex(adds[10]), '--before', getIndex(adds[20]), '--grep', 'counter'];
-    expect(await replay('backup', ...range)).toEqual(adds.slice(10, 20));
+    expect(await replay('backup', '--group', 'main', ...range)).toEqual(adds.slice(10, 20));
     const time = adds[20]!.split('  ')[1]!;
     expect(await replay('backup', '--from', time, '--at', time)).toEqual(
       all.filter((line) => line.includes(time)),
@@ -88,7 +88,8 @@ describe('decoraft replay', () => {
       Number(/(\d+) comparisons with the cluster found no difference/.exec(checked!)?.[1]),
     ).toBeGreaterThan(10);
     expect(await replay('backup', '--against', 'other.mjs')).toEqual([
-      expect.stringContaining('Both builds give the same'),
+      expect.stringMatching(/Both builds give the same.*main/),
+      expect.stringMatching(/Both builds give the same.*orders/),
     ]);
   });
 

@@ -93,7 +93,7 @@ describe('a restore', () => {
     expect(indexes.length).toBeGreaterThan(120);
     for (let left = Math.min(scaled(100), indexes.length); left > 0; left--) {
       const [index = 0] = indexes.splice(Math.floor(random() * indexes.length), 1);
-      const { directory, main } = await restore({ before: index + 1, skip: ['orders'] });
+      const { directory, main } = await restore({ before: index + 1, ignoresOtherGroups: true });
       async function* readLive(): AsyncGenerator<Uint8Array> {
         yield states.get(index)!.snapshot;
       }
