@@ -51,16 +51,14 @@ export class TransferLoad {
     this.#expected = statements.map(({ balance, received, sent }) => ({ balance, sent, received }));
   }
 
-  /** Makes `count` transfers, and more until `work` has ended. */
+  /** Makes `count` transfers, and a few more until `work` has ended. */
   async run(count: number, work: () => Promise<unknown>): Promise<void> {
     const end = this.started + count;
-    const keepCalling = async (): Promise<void> => {
-      while (this.started < end || !ended.signal.aborted) {
-        await this.#transfer();
-        if (this.started >= end) await pause(randomInt(2_000));
-      }
-    };
     const ended = new AbortController();
+    const keepCalling = async (_: unknown, caller: number): Promise<void> => {
+      while (this.started < end) await this.#transfer();
+      if (caller === 0) while (!ended.signal.aborted) await this.#transfer().then(() => pause(20));
+    };
     await Promise.all([...Array.from({ length: CALLERS }, keepCalling), work().finally(() => ended.abort())]);
   }
 
