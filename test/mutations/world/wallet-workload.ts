@@ -2,9 +2,15 @@ import { type LiveQuery, NamedSubscription, type Unsubscribe } from 'decoraft/cl
 import { hasCode } from 'decoraft/internal/base';
 import type { InvariantViolated, SimulationOptions, WorkloadContext } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { assertCommands, createViolation, EventSequence, findUnsettled, Replies } from './wallet-facts.js';
-import { BANK, Flag, FlagClient, type Statement, Wallet, WalletClient } from './wallet.js';
-import { failOnSessionExpiry } from './workload.js';
+import {
+  assertCommands,
+  createViolation,
+  EventSequence,
+  findUnsettled,
+  Replies,
+} from '../../swarm/wallets/books.js';
+import { BANK, Flag, FlagClient, type Statement, Wallet, WalletClient } from '../../swarm/wallets/wallet.js';
+import { failOnSessionExpiry } from '../../swarm/ledger/workload.js';
 
 const KEYS = Array.from({ length: 12 }, (_, at) => `w${at}`);
 /** Few, so that messages of one pair are in flight together. */

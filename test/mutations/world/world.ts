@@ -1,15 +1,15 @@
 import { seededRandom } from 'decoraft/internal/base';
 import { DEFAULT_SETTINGS } from 'decoraft/internal/host';
 import type { SimulationOptions } from 'decoraft/internal/testing';
-import { Ledger } from './ledger.js';
-import { ledgerFacts } from './ledger-facts.js';
-import { loyaltyFacts } from './loyalty-facts.js';
-import { quorumFacts } from './quorum-facts.js';
-import { readFacts } from './read-facts.js';
-import { storeFacts } from './store-facts.js';
+import { Ledger } from '../../swarm/ledger/ledger.js';
+import { ledgerFacts } from '../../swarm/ledger/ledger-facts.js';
+import { loyaltyFacts } from '../../swarm/raft/loyalty-facts.js';
+import { quorumFacts } from '../../swarm/raft/quorum-facts.js';
+import { readFacts } from '../../swarm/raft/read-facts.js';
+import { storeFacts } from '../../swarm/raft/store-facts.js';
 import { type Theme, THEMES } from './themes.js';
 import { walletWorkload } from './wallet-workload.js';
-import { ledgerWorkload } from './workload.js';
+import { ledgerWorkload } from '../../swarm/ledger/workload.js';
 
 /**
  * Creates the world for a theme and seed. Worlds differ in node count, snapshot interval and client speed,

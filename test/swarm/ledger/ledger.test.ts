@@ -1,7 +1,7 @@
 import { simulate } from 'decoraft/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { type Effect, Ledger, type LedgerState } from './world/ledger.js';
-import { createWorld } from './world/world.js';
+import { type Effect, Ledger, type LedgerState } from './ledger.js';
+import { createWorld } from '../../mutations/world/world.js';
 
 type Put = (this: Ledger, ...args: Parameters<Ledger['put']>) => Effect;
 
