@@ -72,9 +72,9 @@ export function checkOptions(options: SimulationOptions): void {
       `faultEveryMs must be at least durationMs / ${MAX_PLANNED_FAULTS}, got ${faultEveryMs}`,
     );
   if (access && principals.length === 0 && !hostile) throw createOptionError('access needs principals');
-  if (options.placed && ((options.nodes ?? 0) < 4 || hostile || options.membership))
+  if ((options.placed || options.splits) && ((options.nodes ?? 0) < 4 || hostile || options.membership))
     throw createOptionError(
-      'placed needs at least 4 nodes, and works neither with hostile nor with membership',
+      'placed and splits need at least 4 nodes, and work neither with hostile nor with membership',
     );
   resolveSettings(options.settings);
   resolveLimits(options.limits);
@@ -86,8 +86,8 @@ export function checkOptions(options: SimulationOptions): void {
   for (const { machines } of [options, ...deployments]) checkMachines(machines);
   const hasEntities = (): boolean =>
     Object.values(options.machines).some((create) => getEntityOptions(create()));
-  if (options.splits && !(options.placed && hasEntities()))
-    throw createOptionError('splits needs placed: true, and a machine that is created with entities(…)');
+  if (options.splits && !hasEntities())
+    throw createOptionError('splits needs a machine that is created with entities(…)');
 }
 
 /** Creates and registers each machine once, as a node would. */

@@ -53,17 +53,17 @@ export class ProgressProbeClient extends MachineClient {
 
 /** Errors that guarantee that the call was not applied. The checkers rely on it. */
 const NOT_DONE: ReadonlySet<NextStep> = new Set(['ask another node', 'try later']);
-const EXPECTED: ReadonlySet<NextStep> = new Set([...NOT_DONE, 'may have happened', 'start over']);
+const UNCERTAIN: ReadonlySet<NextStep> = new Set(['may have happened', 'start over']);
 
 /**
  * Whether a cluster under faults may return this error. Any other error is a bug in Decoraft or the workload.
  */
 export function isExpected(error: unknown): error is DecoraftError {
-  return error instanceof DecoraftError && EXPECTED.has(error.nextStep);
+  return isCertainlyNotDone(error) || (error instanceof DecoraftError && UNCERTAIN.has(error.nextStep));
 }
 
 export function isCertainlyNotDone(error: unknown): boolean {
-  return error instanceof DecoraftError && NOT_DONE.has(error.nextStep);
+  return error instanceof DecoraftError && (NOT_DONE.has(error.nextStep) || error.code === 'NoSpace');
 }
 
 const RETRY_MS = 50;

@@ -4,16 +4,14 @@ import type { RpcLimits } from '../rpc/index.js';
 import type { JoinOptions, RaftService } from '../server/index.js';
 import type { AccessOptions, Machines, NodeProbe } from './options.js';
 import { millisecondsBetween, type Randomness } from './scheduler.js';
-import { type Death, type LifePhase, SimulatedNode } from './simulated-node.js';
+import { type Death, type LifePhase, type NodeOptions, SimulatedNode } from './simulated-node.js';
 import type { World } from './world.js';
 
-export interface ClusterOptions {
+export interface ClusterOptions extends Pick<NodeOptions, 'description' | 'placement'> {
   readonly world: World;
   readonly randomness: Randomness;
   readonly machines: Machines;
   readonly membership: boolean;
-  /** See the option of `SimulatedNode`. */
-  readonly onDeleting?: ((group: string, id: string) => void) | undefined;
   /** If set, clients need a token: their principal as JSON. */
   readonly access: AccessOptions | undefined;
   readonly settings: Partial<HostSettings>;
@@ -31,6 +29,8 @@ const DISK_ERRORS: ReadonlySet<string> = new Set(['DiskFailed', 'Corrupted']);
 export class SimulatedCluster {
   /** Initial number of nodes. */
   readonly size: number;
+  /** The machines of the nodes that join from now on. */
+  build: Machines;
   readonly #options: ClusterOptions;
   readonly #nodes = new Map<string, SimulatedNode>();
   /** Addresses that clients were started with. */
@@ -47,6 +47,7 @@ export class SimulatedCluster {
 
   constructor(options: ClusterOptions) {
     this.#options = options;
+    this.build = options.machines;
     this.size = options.nodes;
     this.#supervision = options.randomness.fork('supervision');
     const members = Array.from({ length: options.nodes }, () => this.#nextName());
@@ -170,12 +171,11 @@ export class SimulatedCluster {
     return { id, address: `${id}:1` };
   }
 
-  #create(
-    options: Pick<ConstructorParameters<typeof SimulatedNode>[0], 'id' | 'address' | 'peers' | 'join'>,
-  ): SimulatedNode {
+  #create(options: Pick<NodeOptions, 'id' | 'address' | 'peers' | 'join'>): SimulatedNode {
     const node = new SimulatedNode({
       ...this.#options,
       ...options,
+      machines: this.build,
       onEnded: (ended, error, phase) => this.#ended(ended, error, phase),
     });
     this.#nodes.set(node.id, node);

@@ -12,6 +12,7 @@
  * - `faults/`, `operator.ts`, `maintenance.ts`, `stress.ts`: faults, operations and extreme calls.
  *   `progress.ts` checks liveness. `placed-group.ts` keeps a placed group moving, and checks its moves.
  * - `built-in-checks.ts`, `checkers/`: the guarantees.
+ * - `extension.ts`: the seam for `test/swarm` in the repository.
  *
  * `test-machine.ts` stands alone: it runs one machine without a cluster, for unit tests.
  *
@@ -71,8 +72,12 @@ export {
 } from './checkers/models.js';
 export { RaftInvariants } from './checkers/raft-invariants.js';
 export type { NodeObservation } from './checkers/raft-observation.js';
+export { isCertainlyNotDone, isExpected, PROBE, ProgressProbe } from './client-monitor.js';
+export { SimulatedCluster } from './cluster.js';
+export type { Extension, Stage } from './extension.js';
 export { FAULT_KINDS } from './faults/schedule.js';
 export type { FaultKind, FaultWeights } from './faults/weights.js';
+export { Operator } from './operator.js';
 export type {
   AccessOptions,
   Check,
@@ -83,7 +88,17 @@ export type {
   Workload,
   WorkloadContext,
 } from './options.js';
-export { shrink, type ShrinkOptions, simulate, SimulationFailed, type SimulationReport } from './simulate.js';
+export { choose, integerBetween, Randomness } from './scheduler.js';
+export {
+  shrink,
+  type ShrinkOptions,
+  simulate,
+  simulateWith,
+  SimulationFailed,
+  type SimulationReport,
+} from './simulate.js';
+export { SimulatedClient } from './simulated-client.js';
+export { PLACED_GROUP, type SimulatedNode } from './simulated-node.js';
 export {
   type TestEntities,
   type TestMachine,
@@ -92,3 +107,4 @@ export {
   type TestMachineOptions,
 } from './test-machine.js';
 export { describeEvent, type TraceEvent } from './trace.js';
+export { World } from './world.js';

@@ -81,6 +81,10 @@ export class NodeDisk {
     this.#failsNextFlush = false;
   }
 
+  put(path: string, content: Uint8Array): void {
+    this.#disk.put(path, content);
+  }
+
   wipe(): void {
     for (const path of this.#disk.paths) this.#disk.delete(path);
   }

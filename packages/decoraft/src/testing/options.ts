@@ -104,8 +104,8 @@ export interface SimulationOptions {
    */
   readonly placed?: boolean;
   /**
-   * With `placed`: how often the group is split during the faults, 0 to 7. Its machines must include
-   * `entities(…)`. Your `checks` only see the first group. 0 by default.
+   * How often the group is split during the faults, 0 to 7; its parts move as with `placed`. Needs four nodes,
+   * and `entities(…)` among the machines. Your `checks` only see the first group. 0 by default.
    */
   readonly splits?: number;
   /**

@@ -7,15 +7,15 @@ import {
   type PlacementTable,
   type PlacementView,
 } from '../placement/index.js';
-import { getNodeName, groupServiceName } from '../protocol/index.js';
+import { DEFAULT_GROUP, getNodeName, groupServiceName } from '../protocol/index.js';
 import type { Configuration, Message } from '../raft/index.js';
 import { serviceId } from '../rpc/index.js';
 import type { RaftService } from '../server/index.js';
-import type { Replica } from '../state-machine/index.js';
 import { createEqualStateCheck, createRaftCheck } from './built-in-checks.js';
 import { InvariantViolated } from './checkers/history.js';
 import { Ownership } from './checkers/ownership.js';
 import { createPlacedProbe, type SimulatedCluster } from './cluster.js';
+import type { Extension } from './extension.js';
 import type { Operator } from './operator.js';
 import type { Check, NodeProbe, SimulationOptions } from './options.js';
 import { choose, millisecondsBetween, type Randomness } from './scheduler.js';
@@ -30,7 +30,7 @@ const SPLIT_EVERY_MS = [100, 1_000] as const;
 const HIT_SHARE = 0.3;
 const HIT_WITHIN_MS = 5;
 
-export interface PlacedGroupOptions {
+export interface PlacedGroupOptions extends Pick<Extension, 'allows'> {
   readonly world: World;
   readonly cluster: SimulatedCluster;
   readonly operator: Operator;
@@ -53,6 +53,8 @@ interface Group {
 export class PlacedGroupMonitor {
   /** The number of times that a node has received the vote of another one. */
   moves = 0;
+  /** The group of the user's machines. */
+  readonly root: string;
   readonly #options: PlacedGroupOptions;
   readonly #drains: Random;
   readonly #splits: Random;
@@ -65,7 +67,9 @@ export class PlacedGroupMonitor {
     this.#options = options;
     this.#drains = randomness.fork('drains');
     this.#splits = randomness.fork('splits');
-    this.#add(PLACED_GROUP, [createRaftCheck(), ...(simulation.checks ?? []).map((create) => create())]);
+    this.root = simulation.placed ? PLACED_GROUP : DEFAULT_GROUP;
+    if (simulation.placed)
+      this.#add(PLACED_GROUP, [createRaftCheck(), ...(simulation.checks ?? []).map((create) => create())]);
   }
 
   /** The number of finished splits. */
@@ -96,7 +100,7 @@ export class PlacedGroupMonitor {
 
   /** Whether no group has anything left to send to its neighbours, or to delete after a split. */
   get isDrained(): boolean {
-    return this.probes.flat().every(({ raft }) => {
+    return [...this.#options.cluster.probes, ...this.probes.flat()].every(({ raft }) => {
       const { links, purge } = raft.replica.split.state;
       return !purge && links.every(({ outgoing }) => outgoing.length === 0);
     });
@@ -122,6 +126,7 @@ export class PlacedGroupMonitor {
 
   /** Must be called after each event of a node. */
   stepped(node: SimulatedNode): void {
+    if (this.root === DEFAULT_GROUP && node.raft?.status) this.#checkOwnership(node, node.raft);
     for (const raft of node.placed) {
       const probe = createPlacedProbe(raft);
       if (!probe) continue;
@@ -130,11 +135,15 @@ export class PlacedGroupMonitor {
         this.#groups.get(raft.group) ?? this.#add(raft.group, [createRaftCheck(raft.log?.snapshot())]);
       this.#checkVoters(group, raft);
       for (const check of group.checks) check.stepped?.(probe);
-      if (!this.#ownership.stepped(group.name, raft.replica)) continue;
-      this.#options.world.scheduler.note(node.id, 'split-phase', group.name);
-      if (this.#splits() < HIT_SHARE)
-        this.#options.hastenFault(millisecondsBetween(this.#splits, 0, HIT_WITHIN_MS));
+      this.#checkOwnership(node, raft);
     }
+  }
+
+  #checkOwnership(node: SimulatedNode, { group, replica }: RaftService): void {
+    if (!this.#ownership.stepped(group, replica)) return;
+    this.#options.world.scheduler.note(node.id, 'split-phase', group);
+    if (this.#splits() < HIT_SHARE)
+      this.#options.hastenFault(millisecondsBetween(this.#splits, 0, HIT_WITHIN_MS));
   }
 
   /** Must be called with each message that a node sends. */
@@ -149,7 +158,7 @@ export class PlacedGroupMonitor {
 
   /** See `Check.healed`. */
   healed(): void {
-    const replicas = new Map<string, Replica>();
+    const replicas = new Map([[DEFAULT_GROUP, this.#options.cluster.probes[0]!.raft.replica]]);
     for (const { checks, name } of this.#groups.values()) {
       const probes = this.#options.cluster.getPlacedProbes(name);
       for (const check of checks) check.healed?.(probes);
@@ -171,7 +180,7 @@ export class PlacedGroupMonitor {
   findUnsettled(): string | undefined {
     const { nodes: all, leader } = this.#options.cluster;
     const { draining, groups } = readTable(leader);
-    if (groups.length === 0 || groups.some(isBusy) || !this.isComplete)
+    if (groups.length < this.#groups.size || groups.some(isBusy) || !this.isComplete)
       return `the groups are at ${JSON.stringify(groups)}`;
     const usable = all.filter(({ id }) => !draining.includes(id));
     const expected = usable.length >= REPLICAS ? usable : all;
@@ -212,11 +221,16 @@ export class PlacedGroupMonitor {
     throw new InvariantViolated({ fact: 'enough-voters', finding, nodes: [id], indexes: [status.applied] });
   }
 
-  #repeat(kind: string, random: Random, everyMs: readonly [number, number], act: () => void): void {
+  #repeat(
+    kind: 'drain' | 'split',
+    random: Random,
+    everyMs: readonly [number, number],
+    act: () => void,
+  ): void {
     const period = this.#period;
     this.#options.world.after(millisecondsBetween(random, ...everyMs), kind, () => {
       if (period !== this.#period) return;
-      act();
+      if (this.#options.allows(kind)) act();
       this.#repeat(kind, random, everyMs, act);
     });
   }
@@ -226,9 +240,9 @@ export class PlacedGroupMonitor {
     const { cluster, operator, simulation } = this.#options;
     const { leader } = cluster;
     const { groups } = readTable(leader);
-    if (!leader || groups.length === 0 || groups.length > simulation.splits!) return;
+    if (!leader || groups.length > simulation.splits!) return;
     if (operator.pending.some((what) => what.startsWith('split'))) return;
-    const { name } = choose(this.#splits, groups);
+    const name = groups.length > 0 ? choose(this.#splits, groups).name : this.root;
     operator.request(choose(this.#splits, cluster.up), `split ${name}`, (_, node) => node.splitGroup(name));
   }
 

@@ -83,7 +83,8 @@ export class Progress {
     await this.#within(sinceMs, LIMITS, 'membership', () => operator.isIdle && operator.pending.length === 0);
     const newest = Math.max(0, ...monitors.map(({ committedIndex }) => committedIndex));
     if (placed) await this.#within(sinceMs, LIMITS, 'placement', () => placed.findUnsettled() === undefined);
-    const getReplicas = () => (placed ? cluster.getPlacedProbes(PLACED_GROUP) : cluster.nodes);
+    const getReplicas = () =>
+      placed?.root === PLACED_GROUP ? cluster.getPlacedProbes(PLACED_GROUP) : cluster.nodes;
     await this.#within(placed ? this.#options.world.nowMs : sinceMs, LIMITS, 'catch-up', () =>
       getReplicas().every(({ raft }) => raft !== undefined && raft.appliedIndex >= newest),
     );

@@ -1,6 +1,7 @@
 import { DecoraftError, getErrorMessage } from '../base/index.js';
 import { checkOptions } from './check-options.js';
 import { Violation } from './checkers/history.js';
+import type { Extension } from './extension.js';
 import type { FaultKind } from './faults/weights.js';
 import type { SimulationOptions } from './options.js';
 import { Simulation } from './simulation.js';
@@ -34,7 +35,7 @@ export interface SimulationReport {
   readonly lives: number;
   /** How often a node stopped because of a disk fault. */
   readonly endedByDisk: number;
-  /** With `placed`: how often the group moved a vote to another node. */
+  /** With `placed` or `splits`: how often a group moved a vote to another node. */
   readonly moves: number;
   /** With `splits`: how many of them have finished. Faults may prevent some from starting. */
   readonly splits: number;
@@ -125,14 +126,19 @@ let previousRun: Promise<unknown> = Promise.resolve();
  *   or a machine cannot be created and registered; nothing is run then.
  */
 export function simulate(options: SimulationOptions): Promise<SimulationReport> {
-  const run = previousRun.then(() => runOnce(options));
+  return simulateWith(options);
+}
+
+/** Like {@link simulate}. */
+export function simulateWith(options: SimulationOptions, extension?: Extension): Promise<SimulationReport> {
+  const run = previousRun.then(() => runOnce(options, extension));
   previousRun = run.catch(() => undefined);
   return run;
 }
 
-async function runOnce(options: SimulationOptions): Promise<SimulationReport> {
+async function runOnce(options: SimulationOptions, extension?: Extension): Promise<SimulationReport> {
   checkOptions(options);
-  const simulation = new Simulation(options);
+  const simulation = new Simulation(options, extension);
   try {
     return await simulation.run();
   } catch (error) {

@@ -4,7 +4,13 @@ import type { HttpApi } from '../http/index.js';
 import { DEFAULT_GROUP } from '../protocol/index.js';
 import { defaultLimits, type RpcLimits } from '../rpc/index.js';
 import type { SecurityOptions } from '../rpc/server/index.js';
-import { assembleNode, type DecoraftNode, type JoinOptions, type RaftService } from '../server/index.js';
+import {
+  assembleNode,
+  type DecoraftNode,
+  type JoinOptions,
+  type NodeDescription,
+  type RaftService,
+} from '../server/index.js';
 import { entities, getEntityOptions, type StateMachine } from '../state-machine/index.js';
 import { durableReplicaStore, durableStorage } from '../storage/index.js';
 import { createNondeterminismError } from './built-in-checks.js';
@@ -30,6 +36,13 @@ const FIRST_TERM = 1;
 
 export type Death = 'killed' | 'power-cut';
 
+interface Placement {
+  /** The group of the machines: `main` or {@link PLACED_GROUP}. */
+  readonly root: string;
+  /** Called before the node deletes the log of a member. */
+  readonly onDeleting?: (group: string, id: string) => void;
+}
+
 export interface NodeOptions {
   readonly world: World;
   readonly id: string;
@@ -39,8 +52,8 @@ export interface NodeOptions {
   readonly join?: JoinOptions & { readonly seeds: readonly string[] };
   readonly machines: Machines;
   readonly membership: boolean;
-  /** Set if the machines run in a placed group. Called before the node deletes the log of a member. */
-  readonly onDeleting?: ((group: string, id: string) => void) | undefined;
+  readonly placement?: Placement | undefined;
+  readonly description?: Pick<NodeDescription, 'backup' | 'groupLimits'> | undefined;
   /** If set, clients need a token: their principal as JSON. */
   readonly access: AccessOptions | undefined;
   readonly settings: Partial<HostSettings>;
@@ -54,6 +67,7 @@ export interface NodeOptions {
 interface Life {
   readonly number: number;
   readonly process: SimulatedProcess;
+  readonly build: Machines;
   readonly machines: Readonly<Record<string, StateMachine>>;
   node: DecoraftNode | undefined;
 }
@@ -169,6 +183,11 @@ export class SimulatedNode {
     return this.#life?.machines ?? {};
   }
 
+  /** Adds a file of a real data directory, by its path in there. Call it before the start. */
+  addFile(path: string, content: Uint8Array): void {
+    this.disk.put(`/${path}`.startsWith(PLACED_DIRECTORY) ? `/${path}` : `${DIRECTORY}/${path}`, content);
+  }
+
   /** Takes effect at the next start. */
   doubleMessageLimit(): void {
     const { maxMessageBytes = defaultLimits.maxMessageBytes } = this.#limits;
@@ -178,24 +197,25 @@ export class SimulatedNode {
   /** Starts a process, unless one is running. */
   start(): void {
     if (this.#life || this.#isGone) return;
-    const { world } = this.#options;
+    const { placement, world } = this.#options;
     const process: SimulatedProcess = world.process({
       name: this.id,
       clock: this.clock,
       random: this.#random,
       onUncaught: (error) => world.fail(error),
     });
-    const machines = this.#options.onDeleting ? {} : this.#createMachines(this.#lives);
-    const life: Life = { number: ++this.#lives, process, machines, node: undefined };
+    const { build } = this;
+    const machines = placement?.root === PLACED_GROUP ? {} : this.#createMachines(build, this.#lives);
+    const life: Life = { number: ++this.#lives, process, build, machines, node: undefined };
     this.#life = life;
     world.network.switchOn(this.id, this.address);
     process.schedule(0, 'start', () => void this.#run(life));
   }
 
-  #createMachines(earlierLives: number): Record<string, StateMachine> {
+  #createMachines(build: Machines, earlierLives: number): Record<string, StateMachine> {
     const hasSmallCache = (stableHash(this.id) + earlierLives) % 2 === 0;
     return Object.fromEntries(
-      Object.entries(this.build).map(([name, create]) => [
+      Object.entries(build).map(([name, create]) => [
         name,
         hasSmallCache ? withSmallCache(create()) : create(),
       ]),
@@ -257,7 +277,7 @@ export class SimulatedNode {
   }
 
   async #run(life: Life): Promise<void> {
-    const { access, address, id, join, membership, onDeleting, peers, settings, world } = this.#options;
+    const { access, address, id, join, membership, peers, placement, settings, world } = this.#options;
     const { machines, process } = life;
     const ended = (error: unknown): void => {
       if (this.#life !== life) return;
@@ -277,12 +297,12 @@ export class SimulatedNode {
       const replicas = durableReplicaStore(PLACED_DIRECTORY, storageOptions);
       const remove = (group: string): Promise<void> => {
         const member = this.#lastPlacedIds.get(group);
-        if (member !== undefined) onDeleting?.(group, member);
+        if (member !== undefined) placement?.onDeleting?.(group, member);
         this.#lastPlacedIds.delete(group);
         return replicas.remove(group);
       };
       const describePlaced = () => ({
-        machines: { ...this.#createMachines(life.number), [PROBE]: new ProgressProbe() },
+        machines: { ...this.#createMachines(life.build, life.number), [PROBE]: new ProgressProbe() },
         onFatal: ended,
       });
       life.node = await assembleNode(
@@ -298,17 +318,16 @@ export class SimulatedNode {
           onFatal: ended,
           ...(access && toSecurityOptions(access)),
           ...(join && { join }),
-          ...(onDeleting && {
-            groups: { [PLACED_GROUP]: describePlaced },
-            placement: { replaceAfterMs: REPLACE_AFTER_MS },
-          }),
+          ...(placement && { placement: { replaceAfterMs: REPLACE_AFTER_MS } }),
+          ...(placement?.root === PLACED_GROUP && { groups: { [PLACED_GROUP]: describePlaced } }),
+          ...this.#options.description,
         },
         {
           clock: process.clock,
           random: this.#random,
           logger: world.logger(id),
           storage: () => storage,
-          ...(onDeleting && { replicas: { ...replicas, remove } }),
+          ...(placement && { replicas: { ...replicas, remove } }),
           soon: afterEventLoopTurn,
           dialer: world.network.dialer(id, process),
           listener: world.network.listener(process),

@@ -5,6 +5,7 @@ import { createEqualStateCheck, createRaftCheck } from './built-in-checks.js';
 import { StateHashes } from './checkers/client-guarantees.js';
 import { HistoryRecorder, Violation } from './checkers/history.js';
 import { createProbe, SimulatedCluster } from './cluster.js';
+import type { Extension } from './extension.js';
 import { drawSchedule, drawWeights, FaultInjector, type PlannedFault } from './faults/schedule.js';
 import type { FaultKind } from './faults/weights.js';
 import { addHostile, createHostileCheck, HostileClient } from './hostile/index.js';
@@ -55,6 +56,7 @@ function haveAppliedAll(replicas: readonly NodeProbe[]): boolean {
 /** One run: a simulated world with a cluster and clients. */
 export class Simulation {
   readonly #options: SimulationOptions;
+  readonly #extension: Extension | undefined;
   readonly #seed: number;
   readonly #world: World;
   readonly #cluster: SimulatedCluster;
@@ -70,12 +72,13 @@ export class Simulation {
   readonly #faults: readonly PlannedFault[];
   #stateHash: string | undefined;
 
-  constructor(given: SimulationOptions) {
+  constructor(given: SimulationOptions, extension?: Extension) {
     const stressed = given.stress ? addStress(given) : given;
     const options = given.hostile ? addHostile(stressed) : stressed;
     const { checks = [], clients = DEFAULT_CLIENTS, nodes = DEFAULT_NODES, seed = 1 } = options;
     const { lastRound, thinkMs = DEFAULT_THINK_MS, tiedClients = 0, workload } = options;
     this.#options = options;
+    this.#extension = extension;
     this.#seed = seed;
     const randomness = new Randomness(seed);
     const world = new World(randomness);
@@ -84,13 +87,18 @@ export class Simulation {
     this.#history = new HistoryRecorder(() => world.nowMs);
     const { limits = {}, machines, membership = false, principals = [] } = options;
     const settings = { ...drawSettings(randomness.fork('settings')), ...options.settings };
+    const root = options.placed ? PLACED_GROUP : DEFAULT_GROUP;
+    const hasPlacement = options.placed || (options.splits ?? 0) > 0;
     this.#cluster = new SimulatedCluster({
       world,
       randomness,
       machines,
       access: principals.length > 0 ? (options.access ?? {}) : undefined,
       membership,
-      onDeleting: options.placed ? (group, id) => this.#placed?.deleting(group, id) : undefined,
+      placement: hasPlacement
+        ? { root, onDeleting: (group, id) => this.#placed?.deleting(group, id) }
+        : undefined,
+      description: extension?.description,
       settings,
       limits,
       nodes,
@@ -98,13 +106,14 @@ export class Simulation {
     if (options.stress)
       for (const [at, node] of this.#cluster.nodes.entries()) if (at % 2 === 1) node.doubleMessageLimit();
     this.#operator = new Operator(world, this.#cluster);
-    const placed = options.placed
+    const placed = hasPlacement
       ? new PlacedGroupMonitor({
           world,
           cluster: this.#cluster,
           operator: this.#operator,
           randomness,
           simulation: options,
+          allows: (change) => extension?.allows(change) ?? true,
           hastenFault: (delayMs) => this.#faultInjector.hasten(delayMs),
         })
       : undefined;
@@ -122,7 +131,7 @@ export class Simulation {
         workload,
         lastRound,
         thinkMs,
-        group: placed ? PLACED_GROUP : DEFAULT_GROUP,
+        group: root,
         limits,
         addresses,
       });
@@ -151,7 +160,7 @@ export class Simulation {
       createEqualStateCheck(options, hashes),
       createRaftCheck(),
       ...(options.hostile ? [createHostileCheck(world, this.#cluster, hashes)] : []),
-      ...(placed ? [] : checks.map((create) => create())),
+      ...(options.placed ? [] : checks.map((create) => create())),
     ];
     this.#observeMessages();
     const weights = drawWeights(randomness.fork('swarm'), options.faults);
@@ -258,7 +267,10 @@ export class Simulation {
     for (let fromMs = 0; fromMs < durationMs && scheduler.trace.count < steps; fromMs += periodMs) {
       this.#operator.allowUnfinished();
       this.#placed?.startChanging();
+      const stage = { world: this.#world, cluster: this.#cluster, operator: this.#operator };
+      const endSteps = this.#extension?.beginFaults(stage);
       await this.#runWithFaults(fromMs, periodMs);
+      endSteps?.();
       this.#placed?.stopChanging();
       this.#faultInjector.end();
       this.#cluster.startAll();
@@ -326,6 +338,7 @@ export class Simulation {
       const probe = node && createProbe(node);
       if (probe) for (const check of this.#checks) check.stepped?.(probe);
       if (node) this.#placed?.stepped(node);
+      if (node) this.#extension?.stepped(node);
       if (node?.isWiped) for (const check of this.#checks) check.steppedUnseen?.(node.id);
       return isDone();
     });

@@ -1,0 +1,21 @@
+import type { SimulatedCluster } from './cluster.js';
+import type { Operator } from './operator.js';
+import type { NodeOptions, SimulatedNode } from './simulated-node.js';
+import type { World } from './world.js';
+
+/** The parts of a running simulation. */
+export interface Stage {
+  readonly world: World;
+  readonly cluster: SimulatedCluster;
+  readonly operator: Operator;
+}
+
+/** Lets Decoraft's own tests act as the operator of a simulation. Not public: it exposes the simulator. */
+export interface Extension extends Pick<NodeOptions, 'description'> {
+  /** Whether the simulator may start this change now. */
+  allows(change: 'drain' | 'split'): boolean;
+  /** Called for each period with faults. Returns a function that is called at its end. */
+  beginFaults(stage: Stage): () => void;
+  /** Called after every event of a node. May throw a violation. */
+  stepped(node: SimulatedNode): void;
+}
