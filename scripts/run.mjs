@@ -22,7 +22,7 @@ const scripts = {
   docs: ['node site/main.mjs --serve'],
   'docs:build': ['node site/main.mjs'],
   'docs:test': ['node site/main.mjs', 'node --import tsx --test-reporter=spec site/site.test.mjs'],
-  soak: ['node --import tsx scripts/soak.mjs'],
+  swarm: ['node --import tsx scripts/swarm.mjs'],
   'soak:jobs': ['node --import tsx test/soak-jobs/main.ts'],
   parity: ['npx tsx --tsconfig test/tsconfig.json --test-reporter=spec test/parity/main.mjs'],
   stacks: ['node --import tsx --test-reporter=spec test/stacks/main.mjs'],

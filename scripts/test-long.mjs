@@ -9,9 +9,7 @@ const PARTS = {
   mutations: ['npm run mutations'],
   seeds: ["DECORAFT_TEST_SCALE=17 npx vitest run --project=fast '--project=faults*' --testTimeout=3600000"],
   soaks: [
-    'npm run soak -- --minutes 30',
-    'npm run soak -- --minutes 10 --hostile',
-    'npm run soak -- --minutes 20 --theme splits,hand-overs',
+    'npm run swarm -- --minutes 60',
     'npm run crash -- --rounds 500',
     'npm run blackbox -- --minutes 10',
     'npm run soak:jobs -- --minutes 30',

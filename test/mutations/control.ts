@@ -1,7 +1,7 @@
 import { hunt, type SeedOutcome, seedsBetween } from './hunt.js';
 import type { Mutant } from './mutant.js';
 import { runTests, type TestOutcome, type TestSelection } from './run-tests.js';
-import type { Theme } from './world/themes.js';
+import type { Focus } from './focus.js';
 
 const NO_LIMIT_MS = 3_600_000;
 
@@ -11,8 +11,8 @@ const NO_LIMIT_MS = 3_600_000;
  */
 export class Control {
   readonly #mutant: Mutant;
-  /** Number of seeds that passed, by theme. */
-  readonly #passed = new Map<Theme, number>();
+  /** Number of seeds that passed, by focus. */
+  readonly #passed = new Map<Focus, number>();
   /** By the JSON of their selection. */
   readonly #testOutcomes = new Map<string, TestOutcome>();
 
@@ -21,13 +21,13 @@ export class Control {
   }
 
   /** Runs seeds up to `last`, each once. Returns the failure, or `undefined` if all pass. */
-  async findFailureUpTo(theme: Theme, last: number): Promise<SeedOutcome | undefined> {
-    const passed = this.#passed.get(theme) ?? 0;
+  async findFailureUpTo(focus: Focus, last: number): Promise<SeedOutcome | undefined> {
+    const passed = this.#passed.get(focus) ?? 0;
     if (last <= passed) return undefined;
     const seeds = seedsBetween(passed + 1, last);
-    const outcomes = await hunt(this.#mutant, { theme, seeds, limitMs: NO_LIMIT_MS });
+    const outcomes = await hunt(this.#mutant, { focus, seeds, limitMs: NO_LIMIT_MS });
     const failure = outcomes.find(({ broken }) => broken !== undefined);
-    if (!failure) this.#passed.set(theme, last);
+    if (!failure) this.#passed.set(focus, last);
     return failure;
   }
 

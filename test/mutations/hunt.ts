@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
+import { FOCUS, type Focus } from './focus.js';
 import type { Mutant } from './mutant.js';
-import type { Theme } from './world/themes.js';
 
 /** Result of one seed. */
 export interface SeedOutcome {
@@ -23,11 +23,20 @@ export async function hunt(
   {
     limitMs,
     seeds,
-    theme,
-  }: { readonly theme: Theme; readonly seeds: readonly number[]; readonly limitMs: number },
+    focus,
+  }: { readonly focus: Focus; readonly seeds: readonly number[]; readonly limitMs: number },
 ): Promise<readonly SeedOutcome[]> {
   const outcomes: SeedOutcome[] = [];
-  const child = spawn(process.execPath, [mutant.hunter, theme, seeds.join(','), String(limitMs)], {
+  const args = [
+    '--import',
+    'tsx',
+    'test/mutations/hunter/main.ts',
+    FOCUS[focus],
+    seeds.join(','),
+    String(limitMs),
+  ];
+  const child = spawn(process.execPath, args, {
+    cwd: mutant.directory,
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   const kill = (): boolean => child.kill('SIGKILL');

@@ -2,7 +2,6 @@ import { execFileSync } from 'node:child_process';
 import {
   cpSync,
   existsSync,
-  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -12,14 +11,12 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { basename, dirname, join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
 import type { Edit, Mutation } from './mutation.js';
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url));
-const HUNTER = fileURLToPath(new URL('hunter', import.meta.url));
-const WORLD = fileURLToPath(new URL('world', import.meta.url));
 
 /**
  * Number of occurrences of `find` in the mutation's source file. If it is not 1, the mutation is outdated.
@@ -37,12 +34,6 @@ export class Mutant {
 
   constructor() {
     copyRepository(this.directory);
-    for (const source of [WORLD, HUNTER]) transpileFolder(source, join(this.directory, basename(source)));
-  }
-
-  /** Path of the program that runs seeds in this copy. */
-  get hunter(): string {
-    return join(this.directory, 'hunter', 'main.js');
   }
 
   /** Applies the mutation while `work` runs. At all other times, the copy has the unmodified code. */
@@ -91,14 +82,6 @@ function breakLine(directory: string, { file, find, replace }: Edit): string {
       `${JSON.stringify(find)} occurs ${pieces.length - 1} times in ${file}; update the mutation`,
     );
   return transpile(pieces.join(replace), file);
-}
-
-function transpileFolder(from: string, to: string): void {
-  mkdirSync(to, { recursive: true });
-  for (const name of readdirSync(from)) {
-    const code = transpile(readFileSync(join(from, name), 'utf8'), name);
-    writeFileSync(join(to, name.replace(/\.ts$/, '.js')), code);
-  }
 }
 
 function transpile(source: string, fileName: string): string {

@@ -1,4 +1,4 @@
-import type { Theme } from './world/themes.js';
+import type { Focus } from './focus.js';
 
 /** A line of the product broken on purpose. The simulator, a named test, or both must detect it. */
 export interface Mutation extends Edit {
@@ -10,8 +10,8 @@ export interface Mutation extends Edit {
   readonly title?: string;
   /** The entry in docs/contributing/raft-pitfalls.md, such as `C11`, if there is one. */
   readonly point?: `C${number}`;
-  /** Theme of the simulated worlds that should detect it. */
-  readonly theme?: Theme;
+  /** The focus with which the swarm must detect it. */
+  readonly focus?: Focus;
   /** Removes a second safeguard that would hide the fault. Must be in another file. */
   readonly also?: Edit;
 }

@@ -1,6 +1,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { Swarm } from '../swarm/swarm.js';
+import { FOCUS } from './focus.js';
 import { countOccurrences, ROOT } from './mutant.js';
 import { MUTATIONS } from './mutations.js';
 
@@ -16,8 +18,13 @@ describe('the list of mutations', () => {
     expect(new Set(MUTATIONS.map(({ name }) => name)).size).toBe(MUTATIONS.length);
   });
 
-  test('names a theme or a test for each mutation', () => {
-    expect(MUTATIONS.filter((mutation) => !mutation.theme && !mutation.test)).toEqual([]);
+  test('names a focus or a test for each mutation', () => {
+    expect(MUTATIONS.filter((mutation) => !mutation.focus && !mutation.test)).toEqual([]);
+  });
+
+  test('only narrows choices that the swarm draws', () => {
+    for (const focus of Object.values(FOCUS)) expect(() => new Swarm(1, focus)).not.toThrow();
+    expect(() => new Swarm(1, 'mesages')).toThrow('the focus names mesages');
   });
 
   test('names tests that exist', () => {

@@ -19,12 +19,12 @@ export const SURVIVES = 'survives';
 const FILE = fileURLToPath(new URL('RESULTS.md', import.meta.url));
 const HEAD = `# Mutations
 
-Written by \`npm run mutations\`: each mutation breaks one line of the product. If it has a theme, the simulator runs seeds
-1, 2, 3, … of that theme until it notices. If it names a test, that test must fail; the last column has its tier. The
+Written by \`npm run mutations\`: each mutation breaks one line of the product. If it has a focus, the swarm runs seeds
+1, 2, 3, … of that focus until it notices. If it names a test, that test must fail; the last column has its tier. The
 unbroken product passed the same seeds and tests. Each cell is from the last run that included it, and seeds shift when
 the code changes.
 `;
-const TABLE = `| mutation | point | theme | seed | caught by | simulated seconds | tier of its test |
+const TABLE = `| mutation | point | focus | seed | caught by | simulated seconds | tier of its test |
 | --- | --- | --- | ---: | --- | ---: | --- |`;
 
 /** Reads the table by mutation name. */
@@ -44,9 +44,9 @@ export function readResults(): ReadonlyMap<string, Result> {
 /** Updates cells of one mutation, and removes mutations that no longer exist. */
 export function writeResult(changed: string, cells: Partial<Result>): void {
   const known = readResults();
-  const rows = MUTATIONS.map(({ name, point, test, theme }) => {
+  const rows = MUTATIONS.map(({ name, point, test, focus }) => {
     const { caughtBy, seed, simulatedSeconds, tier } = { ...known.get(name), ...(name === changed && cells) };
-    return [name, point, theme, seed, caughtBy, simulatedSeconds, test && tier];
+    return [name, point, focus, seed, caughtBy, simulatedSeconds, test && tier];
   });
   const summary = describeFirstTier(rows.filter((row) => row.at(-1) === 'first').length, rows.length);
   writeFileSync(

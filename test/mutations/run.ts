@@ -1,11 +1,11 @@
 /**
  * `npm run mutations`: checks that the tests and the simulator detect injected bugs. For each mutation, a
  * copy of the built repository with that one line broken runs the test that the mutation names, and seed
- * after seed of its theme. Each must fail, and then pass with the unbroken product. Otherwise the exit code
+ * after seed of its focus. Each must fail, and then pass with the unbroken product. Otherwise the exit code
  * is 1.
  *
  * --list         shows the mutations
- * --only NAME    runs mutations whose point or theme is NAME, or whose name contains it; may be repeated
+ * --only NAME    runs mutations whose point or focus is NAME, or whose name contains it; may be repeated
  * --open         runs mutations that RESULTS.md does not list as caught
  * --tests        runs no seeds: counts the mutations that the first tier catches, in minutes
  * --search PATH  finds a test to name, among the files of the first tier whose path contains PATH; may be
@@ -21,7 +21,7 @@ import type { Mutation } from './mutation.js';
 import { MUTATIONS } from './mutations.js';
 import { describeFirstTier, readResults, SURVIVES, writeResult } from './results.js';
 import { runTests, type TestOutcome } from './run-tests.js';
-import type { Theme } from './world/themes.js';
+import type { Focus } from './focus.js';
 
 const { values } = parseArgs({
   options: {
@@ -47,13 +47,13 @@ if (values.list) {
   await (values.search ? search(mutant, values.search) : runAll(mutant));
 }
 
-function isSelected({ name, point, theme }: Mutation): boolean {
-  return values.only.some((text) => point === text || theme === text || name.includes(text));
+function isSelected({ name, point, focus }: Mutation): boolean {
+  return values.only.some((text) => point === text || focus === text || name.includes(text));
 }
 
-function isOpen({ name, test, theme }: Mutation): boolean {
+function isOpen({ name, test, focus }: Mutation): boolean {
   const { seed = '', tier = '' } = known.get(name) ?? {};
-  return [theme && seed, test && tier].some((cell) => cell === '' || cell === SURVIVES);
+  return [focus && seed, test && tier].some((cell) => cell === '' || cell === SURVIVES);
 }
 
 async function search(mutant: Mutant, files: readonly string[]): Promise<void> {
@@ -66,12 +66,12 @@ async function runAll(mutant: Mutant): Promise<void> {
   const control = new Control(mutant);
   let inFirstTier = 0;
   for (const mutation of chosen) {
-    const { name, point = '', test, theme } = mutation;
+    const { name, point = '', test, focus } = mutation;
     print(`${point.padEnd(4)} ${name}`);
     const tier = test && (await findFailingTier(mutant, control, mutation, test));
     if (tier) writeResult(name, { tier });
     if (tier === 'first') inFirstTier++;
-    const survivesSeeds = theme && !values.tests && !(await runSeeds(mutant, control, mutation, theme));
+    const survivesSeeds = focus && !values.tests && !(await runSeeds(mutant, control, mutation, focus));
     if (tier !== SURVIVES && !survivesSeeds) continue;
     print('     NOT CAUGHT');
     process.exitCode = 1;
@@ -104,10 +104,10 @@ async function runSeeds(
   mutant: Mutant,
   control: Control,
   mutation: Mutation,
-  theme: Theme,
+  focus: Focus,
 ): Promise<boolean> {
   const seeds = seedsBetween(1, Number(values.seeds));
-  const outcomes = await mutant.during(mutation, () => hunt(mutant, { theme, seeds, limitMs }));
+  const outcomes = await mutant.during(mutation, () => hunt(mutant, { focus, seeds, limitMs }));
   const simulatedSeconds = (outcomes.reduce((sum, { simulatedMs }) => sum + simulatedMs, 0) / 1_000).toFixed(
     0,
   );
@@ -118,7 +118,7 @@ async function runSeeds(
   };
   const last = outcomes.at(-1);
   if (last?.broken === undefined) return report(SURVIVES, `nothing in ${outcomes.length} seeds`);
-  const failure = await control.findFailureUpTo(theme, last.seed);
+  const failure = await control.findFailureUpTo(focus, last.seed);
   if (!failure) return report(String(last.seed), last.broken);
   print(`     the unmodified code fails too: ${failure.message ?? failure.broken}`);
   return report(SURVIVES, `nothing: the product fails at seed ${failure.seed}`);

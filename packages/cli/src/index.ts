@@ -12,7 +12,7 @@
  * - `vite.ts` is a separate entry point, `@decoraft/cli/vite`: the generator as a plugin.
  *
  * Commands only print; `@decoraft/codegen`, `decoraft/testing` and `decoraft/server` do the work.
- * `npm run soak` in the repository simulates seeds in several processes.
+ * `npm run swarm` in the repository simulates seeds in several processes.
  */
 export { run } from './run.js';
 export { SimulationTotals, summarize } from './simulation-report.js';

@@ -5,7 +5,7 @@ export const PLACEMENT: readonly Mutation[] = [
   {
     name: 'the seat of a founder goes to a second disk',
     point: 'C45',
-    theme: 'moves',
+    focus: 'moves',
     file: 'packages/decoraft/src/placement/placement-table.machine.ts',
     find: ' && (seat.disk === 0 || seat.disk === disk);',
     replace: ';',
@@ -14,7 +14,7 @@ export const PLACEMENT: readonly Mutation[] = [
     name: 'a voter loses its vote before its successor has caught up',
     test: 'packages/decoraft/test/placement/steps.test.ts',
     point: 'C26',
-    theme: 'moves',
+    focus: 'moves',
     file: 'packages/decoraft/src/placement/steps.ts',
     find: "  if (!incoming && !isComplete) return { kind: 'wait' };\n",
     replace: '',
@@ -22,7 +22,7 @@ export const PLACEMENT: readonly Mutation[] = [
   {
     name: 'a node deletes its replica as soon as the table omits it',
     point: 'C45',
-    theme: 'moves',
+    focus: 'moves',
     file: 'packages/decoraft/src/server/placement/replicas.ts',
     find: '      if (!nodes.includes(main.id) || this.#tasks.has(name)) continue;',
     replace: `      if (!nodes.includes(main.id))
@@ -33,7 +33,7 @@ export const PLACEMENT: readonly Mutation[] = [
     name: 'the planner never replaces a dead node',
     test: 'packages/decoraft/test/placement/planner.test.ts',
     point: 'C26',
-    theme: 'moves',
+    focus: 'moves',
     file: 'packages/decoraft/src/placement/planner.ts',
     find: "    const dead = hosts.find(({ state }) => state === 'dead');\n",
     replace: '    const dead = undefined;\n',

@@ -1,7 +1,6 @@
-import { simulate } from 'decoraft/testing';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { type Effect, Ledger, type LedgerState } from './ledger.js';
-import { createWorld } from '../../mutations/world/world.js';
+import { Swarm } from '../swarm.js';
 
 type Put = (this: Ledger, ...args: Parameters<Ledger['put']>) => Effect;
 
@@ -14,14 +13,7 @@ function simulateWith(faulty: Put) {
   Ledger.prototype.put = function (...args) {
     return (args[1] < 5 ? put : faulty).apply(this, args);
   };
-  return simulate({
-    ...createWorld('soak', 1),
-    nodes: 1,
-    clients: 2,
-    durationMs: 1_500,
-    thinkMs: 20,
-    faults: 'none',
-  });
+  return new Swarm(1, 'single-machine nodes=1 clients=2 durationMs=1500 thinkMs=20').run();
 }
 
 /** Returns a command that calls `damage` after the correct one. */
@@ -73,10 +65,12 @@ describe('the checks of a world detect', () => {
       /received no event for its own value/,
     ],
   ])('%s', async (_title, faulty, finding) => {
-    await expect(simulateWith(faulty)).rejects.toThrow(finding);
+    expect((await simulateWith(faulty)).violation?.message).toMatch(finding);
   });
 
   test('nothing in a correct ledger', async () => {
-    expect((await simulateWith(put)).operations.returned).toBeGreaterThan(20);
+    const { report, violation } = await simulateWith(put);
+    expect(violation).toBeUndefined();
+    expect(report.operations.returned).toBeGreaterThan(20);
   });
 });

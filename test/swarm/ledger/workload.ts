@@ -1,6 +1,6 @@
 import { DecoraftError } from 'decoraft/internal/base';
 import type { Unsubscribe } from 'decoraft/internal/client';
-import type { Workload, WorkloadContext } from 'decoraft/internal/testing';
+import type { WorkloadContext } from 'decoraft/internal/testing';
 import { type LedgerInput } from './ledger-facts.js';
 import { type Effect, type KeyEvent, LedgerClient, type PutEvent } from './ledger.js';
 
@@ -20,35 +20,15 @@ export interface WorkloadOptions {
   readonly readers: number;
   /** Fraction of rounds with commands that throw. */
   readonly refusedShare: number;
-  /** Whether each writer also subscribes to the changes of one key. */
-  readonly watchesKeys: boolean;
+  readonly onWritten: () => void;
   /** Consistency level of reads that must not be stale. */
   readonly exact: 'linearizable' | 'lease';
   /** Timeout of client calls. */
   readonly timeoutMs: number;
 }
 
-export interface LedgerWorkload {
-  readonly workload: Workload;
-  /** Events published by then must have been received at the end. */
-  readonly lastRound: Workload;
-}
-
-/** Clients that write, read, get errors and subscribe. Each remembers its results across rounds. */
-export function ledgerWorkload(options: WorkloadOptions): LedgerWorkload {
-  const users = new Map<string, LedgerUser>();
-  const getUser = (context: WorkloadContext): LedgerUser => {
-    const user = users.get(context.name) ?? new LedgerUser(context, options);
-    users.set(context.name, user);
-    return user;
-  };
-  return {
-    workload: (context) => getUser(context).round(context.random()),
-    lastRound: (context) => getUser(context).lastRound(),
-  };
-}
-
-class LedgerUser {
+/** A client that writes, reads, gets errors and subscribes. */
+export class LedgerUser {
   readonly #context: WorkloadContext;
   readonly #options: WorkloadOptions;
   readonly #ledger: LedgerClient;
@@ -67,12 +47,13 @@ class LedgerUser {
     this.#isReader = Number(context.name.replace('client-', '')) <= options.readers;
   }
 
-  async round(ticket: number): Promise<void> {
+  async round(): Promise<void> {
+    const ticket = this.#context.random();
     if (this.#isReader) return this.#get(this.#options.exact);
     this.#listener?.assertComplete();
     if (this.#failure) throw this.#failure.thrown;
     if (!this.#unsubscribe) await this.#listen();
-    if (this.#options.watchesKeys && !this.#watcher) await this.#watch();
+    if (!this.#watcher) await this.#watch();
     if (ticket < 0.45) await this.#put();
     else if (ticket < 0.55) await Promise.all([this.#put(), this.#put(), this.#put(), this.#put()]);
     else if (ticket < 0.55 + this.#options.refusedShare) await this.#refuse();
@@ -83,7 +64,7 @@ class LedgerUser {
   }
 
   /** Sends one more command. Its events, and all before, must be received. */
-  async lastRound(): Promise<void> {
+  async stop(): Promise<void> {
     await this.#watcher?.assertComplete(this.#context);
     const listener = this.#listener;
     // The last event must be the client's own: earlier ones may precede the subscription.
@@ -105,6 +86,7 @@ class LedgerUser {
       failOnSessionExpiry(this.#ledger.put(client, number, key, sent)),
     );
     if (effect && key === this.#watcher?.key) this.#watcher.expect(input.value);
+    if (effect) this.#options.onWritten();
     return effect !== undefined;
   }
 

@@ -4,6 +4,7 @@ import { defineOperations } from 'decoraft/internal/state-machine';
 
 /** The name of the one wallet that is a single machine, and so stays in the first group. */
 export const BANK = 'bank';
+export const KEYS = Array.from({ length: 12 }, (_, at) => `w${at}`);
 
 /** Everything that has happened to a wallet. */
 export interface Statement {
@@ -46,22 +47,28 @@ export class Wallet extends StateMachine {
     this.change();
   }
 
-  /** Receives `amount`, and pays `number` to the first wallet of `route`, which does the same with the rest. */
-  @cmd add(source: string, number: number, amount: number, [to, ...route]: string[]): number {
+  /** Receives `amount`. Pays `number` along `route`, which forks wherever an even number of wallets is left. */
+  @cmd add(source: string, number: number, amount: number, route: string[]): number {
     const { state } = this;
     (state.received[source] ??= []).push(number);
     state.balance += amount;
-    if (to !== undefined) {
+    const half = route.length % 2 === 0 ? route.length / 2 : 0;
+    for (const [to, ...rest] of [route.slice(0, half), route.slice(half)]) {
+      if (to === undefined) continue;
       const receiver = to === BANK ? this.send(Wallet, BANK) : this.send(Wallet, 'wallets', to);
-      receiver.add(this.key ?? BANK, (state.paid[to] = (state.paid[to] ?? 0) + 1), number, route);
+      receiver.add(this.key ?? BANK, (state.paid[to] = (state.paid[to] ?? 0) + 1), number, rest);
       state.balance -= number;
     }
     return this.change();
   }
 
-  @cmd remind(client: string, number: number, delayMs: number): number {
-    this.schedule(delayMs, 'add', 'timer', ++this.state.timers, 0, []);
-    return this.add(client, number, 0, []);
+  /** Starts two timers for each delay, once the first timer of the previous delay has fired. */
+  @cmd remind(source: string, number: number, [delayMs, ...later]: number[], route: string[]): number {
+    if (delayMs !== undefined) {
+      this.schedule(delayMs, 'remind', 'timer', ++this.state.timers, later, []);
+      this.schedule(delayMs, 'add', 'timer', ++this.state.timers, 0, route);
+    }
+    return this.add(source, number, 0, []);
   }
 
   @cmd enter(): void {
@@ -86,11 +93,11 @@ export class Wallet extends StateMachine {
   }
 }
 
-const WALLET = `
+export const WALLET = `
 machine Wallet
 sub onChanged(): number
 cmd add(source: string, number: number, amount: number, route: string[]): number
-cmd remind(client: string, number: number, delayMs: number): number
+cmd remind(source: string, number: number, delaysMs: number[], route: string[]): number
 cmd enter(): void
 qry count(): number
 qry read(): unknown
@@ -110,8 +117,13 @@ export class WalletClient extends MachineClient {
     return this.command('add', [client, number, 0, route]);
   }
 
-  remind(client: string, number: number, delayMs: number): Promise<number> {
-    return this.command('remind', [client, number, delayMs]);
+  remind(
+    client: string,
+    number: number,
+    delaysMs: readonly number[],
+    route: readonly string[],
+  ): Promise<number> {
+    return this.command('remind', [client, number, delaysMs, route]);
   }
 
   enter(): Promise<void> {
@@ -128,24 +140,5 @@ export class WalletClient extends MachineClient {
 
   get live(): LiveQueries<WalletClient, 'count'> {
     return this.liveQueries({ count: 'session' });
-  }
-}
-
-/** An entity that every second call destroys. */
-export class Flag extends StateMachine {
-  private isSet = false;
-
-  /** Returns whether the entity exists afterwards. */
-  @cmd flip(): boolean {
-    if (this.isSet) this.destroy();
-    return (this.isSet = !this.isSet);
-  }
-}
-
-defineOperations(Flag, '\nmachine Flag\ncmd flip(): boolean\n');
-
-export class FlagClient extends MachineClient {
-  flip(): Promise<boolean> {
-    return this.command('flip', []);
   }
 }

@@ -1,28 +1,32 @@
 /**
- * `npm run soak -- --minutes 30 [--seed N] [--nodes 3,5] [--workers 1] [--hostile]`: runs the theme
- * `soak` in the simulator, seed after seed, and prints the totals every minute. Each worker is a separate
- * process; a worker that crashes or hangs counts as a violation. With `--theme splits,hand-overs`, the seeds
- * take turns with these worlds of `test/mutations/world/themes.ts` instead.
+ * `npm run swarm -- --minutes 30 [--seed FIRST] [--workers 1]`: runs seed after seed of `test/swarm`. Prints
+ * each violation at once and continues, the totals every minute, and the overlaps of the features at the end.
+ * Each worker is a separate process; a worker that crashes or hangs counts as a violation.
+ *
+ * `npm run swarm -- --seed 7 [--trace 'fault|warn']` runs one seed, and prints the events of these kinds.
+ * `--focus 'messages splits kill'` narrows the draws of both forms: see `test/swarm/draws.ts`.
  */
 import { SimulationTotals, summarize } from '@decoraft/cli';
-import { simulate, SimulationFailed } from 'decoraft/internal/testing';
+import { describeEvent } from 'decoraft/internal/testing';
 import { fork } from 'node:child_process';
 import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { THEMES } from '../test/mutations/world/themes.ts';
-import { createWorld } from '../test/mutations/world/world.ts';
+import { FEATURES } from '../test/swarm/features/index.ts';
+import { Overlaps } from '../test/swarm/overlaps.ts';
+import { Swarm } from '../test/swarm/swarm.ts';
 
 const MINUTE_MS = 60_000;
 /** A run takes seconds; one that exceeds this limit has hung. */
 const RUN_TIMEOUT_MS = 5 * MINUTE_MS;
-/** Runs with the option `stress` take longer. */
-const STRESS_EVERY = 5;
-const HOSTILE_EVERY = 7;
+/** After this many seeds without a focus, every pair of features must have overlapped. */
+const LONG_RUN_SEEDS = 500;
+/** A simulation creates much short-lived garbage, and each worker should need one core. */
+const WORKER_FLAGS = ['--min-semi-space-size=32', '--max-semi-space-size=64', '--single-threaded-gc'];
 const MAX_RANDOM_SEED = 2 ** 40;
 
-if (process.env['DECORAFT_SOAK_WORKER']) startWorker();
-else await soak(parseOrExit());
+if (process.env['DECORAFT_SWARM_WORKER']) startWorker();
+else await main(parseOrExit());
 
 /** Runs each seed received from the parent process. Exits when the parent disconnects. */
 function startWorker() {
@@ -32,31 +36,26 @@ function startWorker() {
   process.on('message', (request) => void runSeed(request));
 }
 
-async function runSeed({ theme, ...options }) {
-  try {
-    const world = theme
-      ? createWorld(theme, options.seed)
-      : { ...createWorld('soak', options.seed), ...options };
-    process.send({ report: await simulate(world) });
-  } catch (error) {
-    if (!(error instanceof SimulationFailed)) throw error;
-    process.send({ report: error.report, message: error.message });
-  }
+async function runSeed({ focus, seed, trace }) {
+  const kinds = new RegExp(trace);
+  const print = (event) => kinds.test(event.kind) && console.log(describeEvent(event));
+  process.send(await new Swarm(seed, focus, trace && print).run());
 }
 
-async function soak({ hostile, minutes, nodes, seed, themes, workers }) {
+async function main({ focus, minutes, seed, trace, workers }) {
   const totals = new SimulationTotals();
+  const overlaps = new Overlaps(FEATURES.map(({ name }) => name));
   const startedMs = performance.now();
-  const endMs = startedMs + minutes * MINUTE_MS;
   const state = {
     totals,
-    hostile,
-    nodes,
-    themes,
+    overlaps,
+    focus,
+    trace,
     moves: 0,
     splits: 0,
     nextSeed: seed,
-    endMs,
+    lastSeed: minutes ? Infinity : seed,
+    endMs: startedMs + (minutes ?? Infinity) * MINUTE_MS,
     crashes: 0,
     isInterrupted: false,
     children: new Set(),
@@ -64,17 +63,23 @@ async function soak({ hostile, minutes, nodes, seed, themes, workers }) {
   const show = () => {
     console.log('');
     for (const line of summarize(totals, performance.now() - startedMs)) console.log(line);
-    if (state.moves > 0) console.log(`placement           ${state.moves} moves, ${state.splits} splits`);
+    console.log(`placement           ${state.moves} moves, ${state.splits} splits`);
     if (state.crashes > 0) console.log(`crashed workers     ${state.crashes}`);
   };
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interrupt(state));
-  const worlds = themes?.join(' or ') ?? `${nodes.join(' or ')} nodes`;
-  console.log(`soak: ${minutes} minutes, first seed ${seed}, ${worlds}, ${workers} workers`);
+  console.log(
+    minutes
+      ? `swarm: ${minutes} minutes, first seed ${seed}, ${workers} workers`
+      : `swarm: ${new Swarm(seed, focus).drawn}`,
+  );
   const interval = setInterval(show, MINUTE_MS);
   await Promise.all(Array.from({ length: workers }, () => keepWorkerRunning(state)));
   clearInterval(interval);
   show();
-  process.exitCode = totals.violations + state.crashes > 0 ? 1 : 0;
+  console.log(`\nSeeds in which two features had an effect at the same time:\n${String(overlaps)}`);
+  const missing = focus === '' && state.nextSeed - seed >= LONG_RUN_SEEDS ? overlaps.missing : [];
+  for (const pair of missing) console.log(`NEVER OVERLAPPED: ${pair}`);
+  process.exitCode = totals.violations + state.crashes + missing.length > 0 ? 1 : 0;
 }
 
 function interrupt(state) {
@@ -82,45 +87,41 @@ function interrupt(state) {
   for (const child of state.children) child.kill('SIGKILL');
 }
 
-function shouldContinue({ endMs, isInterrupted }) {
-  return !isInterrupted && performance.now() < endMs;
+function shouldContinue({ endMs, isInterrupted, lastSeed, nextSeed }) {
+  return !isInterrupted && nextSeed <= lastSeed && performance.now() < endMs;
 }
 
 /** Runs seeds in a worker, and replaces it after a crash. */
 async function keepWorkerRunning(state) {
   while (shouldContinue(state)) {
-    const seed = state.nextSeed;
     try {
       await runSeeds(state);
     } catch (error) {
       if (state.isInterrupted) return;
       state.crashes += 1;
-      console.log(`VIOLATION after seed ${seed}: ${error.message}`);
+      console.log(`VIOLATION: ${error.message}`);
     }
   }
 }
 
 async function runSeeds(state) {
   const child = fork(fileURLToPath(import.meta.url), [], {
-    env: { ...process.env, DECORAFT_SOAK_WORKER: '1' },
+    execArgv: [...process.execArgv, ...WORKER_FLAGS],
+    env: { ...process.env, DECORAFT_SWARM_WORKER: '1' },
   });
   state.children.add(child);
   try {
     while (shouldContinue(state)) {
       const seed = state.nextSeed++;
-      const nodes = state.nodes[seed % state.nodes.length];
-      const stress = seed % STRESS_EVERY === 0;
-      const hostile = state.hostile || seed % HOSTILE_EVERY === 0;
-      const theme = state.themes?.[seed % state.themes.length];
-      const world = theme ?? `${nodes} nodes${stress ? ', --stress' : ''}${hostile ? ', --hostile' : ''}`;
-      const name = `seed ${seed}, ${world}`;
-      const { message, report } = await runInWorker(child, name, { seed, nodes, stress, hostile, theme });
-      state.totals.add(report, message !== undefined);
+      const { focus, trace } = state;
+      const name = `npm run swarm -- --seed ${seed}${focus && ` --focus '${focus}'`}`;
+      const { pairs, report, violation } = await runInWorker(child, name, { seed, focus, trace });
+      state.totals.add(report, violation !== undefined);
+      state.overlaps.add(pairs);
       state.moves += report.moves;
       state.splits += report.splits;
-      if (message === undefined) continue;
-      console.log(`VIOLATION, ${name}, trace hash ${report.traceHash}`);
-      console.log(message);
+      if (violation)
+        console.log(`VIOLATION: ${name}\n${violation.message}\ndrawn: ${new Swarm(seed, focus).drawn}`);
     }
   } finally {
     state.children.delete(child);
@@ -153,35 +154,34 @@ function parseOrExit() {
   try {
     return parse();
   } catch (error) {
-    console.error(`soak: ${error.message}`);
+    console.error(`swarm: ${error.message}`);
     return process.exit(2);
   }
 }
 
 function parse() {
-  const { hostile, minutes, nodes, seed, theme, workers } = parseArgs({
+  const { values } = parseArgs({
     options: {
-      hostile: { type: 'boolean', default: false },
-      minutes: { type: 'string', default: '30' },
-      seed: { type: 'string', default: String(randomInt(MAX_RANDOM_SEED)) },
-      nodes: { type: 'string', default: '3,5' },
-      theme: { type: 'string' },
+      focus: { type: 'string', default: '' },
+      minutes: { type: 'string' },
+      seed: { type: 'string' },
+      trace: { type: 'string' },
       workers: { type: 'string', default: '1' },
     },
-  }).values;
+  });
+  const {
+    focus,
+    minutes = values.seed ? undefined : '30',
+    seed = String(randomInt(MAX_RANDOM_SEED)),
+  } = values;
+  // Throws for an invalid focus.
+  void new Swarm(0, focus);
   return {
-    hostile,
-    minutes: parseNumber('--minutes', minutes, 0.01, 100_000),
+    ...values,
+    minutes: minutes && parseNumber('--minutes', minutes, 0.01, 100_000),
     seed: parseInteger('--seed', seed, 0, Number.MAX_SAFE_INTEGER),
-    nodes: nodes.split(',').map((count) => parseInteger('--nodes', count, 1, 9)),
-    themes: theme?.split(',').map(parseTheme),
-    workers: parseInteger('--workers', workers, 1, 256),
+    workers: parseInteger('--workers', values.workers, 1, 256),
   };
-}
-
-function parseTheme(name) {
-  if (Object.hasOwn(THEMES, name)) return name;
-  throw new Error(`--theme must list some of ${Object.keys(THEMES).join(', ')}, got '${name}'`);
 }
 
 function parseInteger(option, text, min, max) {

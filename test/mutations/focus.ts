@@ -1,0 +1,58 @@
+/**
+ * Narrows the draws of the swarm, so that it finds a mutation in seconds: see `test/swarm/draws.ts`. The swarm
+ * itself uses none of these, and a new feature needs none.
+ */
+export const FOCUS = {
+  common: `kill=4 power-cut=4 split=3 isolation=3 broken-connection=2 half-open=2 drop-storm=2
+    pause=3 transfer=3`,
+  disks:
+    'kill=2 power-cut=8 isolation=4 pause=2 slow-disk=8 flush-error=2 bit-flip=2 snapshot=2 nodes=3,3,5,1',
+  elections: 'power-cut=2 split=4 isolation=6 one-way=2 flapping=2 pause=4 clock-jump=2 transfer=3',
+  storms: `kill=2 isolation=3 drop-storm=6 duplicate-storm=4 reorder-storm=6 transfer=8 snapshot=4
+    nodes=3,4,5,5 snapshotEntries=20,60`,
+  members: `kill=2 power-cut=2 split=2 isolation=4 slow-link=4 slow-disk=2 join=8 remove=8 replace=6
+    transfer=4 nodes=3,3,4`,
+  reads: `isolation=10 one-way=2 bridge=2 drop-storm=4 reorder-storm=4 pause=2 slow-disk=4
+    transfer=10 timeoutMs=250 faultEveryMs=1000,2000 readers=2`,
+  // Leases require reliable clocks.
+  leases: `isolation=10 one-way=2 bridge=2 drop-storm=4 reorder-storm=4 pause=2 slow-disk=4
+    transfer=10 timeoutMs=250 faultEveryMs=1000,2000 readers=2 leaseReads`,
+  // Followers take their leader for stopped, rightly or wrongly.
+  failovers: 'kill=6 broken-connection=3 refused=10 reorder-storm=2 slow-disk=2 thinkMs=15,80,1000',
+  // The same while the leader serves reads from its lease.
+  firewalls: 'kill=2 refused=10 timeoutMs=250 faultEveryMs=1000,2000 readers=2 leaseReads',
+  snapshots: `kill=6 power-cut=4 split=3 isolation=6 broken-connection=3 reorder-storm=2 clock-jump=3
+    transfer=3 snapshot=6 snapshotEntries=10,20,40`,
+  // Writes fill many segments.
+  large: 'kill=2 power-cut=8 isolation=2 slow-disk=2 largeShare=0.3',
+  // Subscribers are disconnected during many events, and return to a leader restored from a snapshot.
+  events: `kill=8 power-cut=2 split=10 flapping=4 half-open=2 transfer=4 nodes=3 snapshotEntries=5,10
+    faultEveryMs=200,400`,
+  // Replies are lost, including those of commands that throw.
+  retries: 'kill=4 broken-connection=10 half-open=4 transfer=2 nodes=3 refusedShare=0.2 faultEveryMs=100,200',
+  // Clients also call followers, whose disks are slow.
+  tied: `kill=3 split=3 isolation=6 slow-link=8 slow-disk=8 transfer=3 nodes=3 timeoutMs=1000
+    faultEveryMs=200,400 readers=2 tiedClients=2`,
+  // The target of a leadership transfer starts a term, but its messages are lost.
+  stuck: 'kill=2 drop-storm=8 slow-disk=3 transfer=14 nodes=3 faultEveryMs=150,250',
+  // A node is repeatedly lost and replaced in one step, while the others are slow.
+  replacements: `kill=2 isolation=3 slow-link=2 slow-disk=4 replace=12 transfer=4 nodes=3
+    faultEveryMs=300,600 durationMs=20000 thinkMs=100,200 tickMs=20 promotionLagEntries=50`,
+  // Few faults. Operators change a healthy group of four nodes between them.
+  maintenance: 'kill remove replace transfer nodes=4 faultEveryMs=2000 durationMs=2000',
+  // Commands and events are as large as the message limits, which differ between the nodes.
+  limits: 'kill transfer=2 nodes=3 snapshotEntries=100000 durationMs=3000 stress',
+  // Leaders are replaced so quickly that their entries are not yet durable.
+  hasty: `isolation=2 slow-link=10 broken-connection=4 pause=2 slow-disk=8 nodes=3
+    snapshotEntries=5,10,60 timeoutMs=250 faultEveryMs=150,300 tickMs=10`,
+  // Few writes, so that a node disconnected only from the leader has an up-to-date log and could be elected.
+  quiet: `isolation=2 one-way=4 bridge=10 flapping=4 nodes=3 faultEveryMs=500,1000 durationMs=15000
+    thinkMs=1000,2000 tickMs=20`,
+  moves:
+    'drains kill=4 power-cut=4 isolation=3 pause join remove replace=6 durationMs=14000 faultEveryMs=1000',
+  splits: `splits placed drains messages timers events named-subscriptions live-queries sessions
+    maxSplits=3 slow-link=3 slow-disk=6 broken-connection=10 transfer=6 snapshot=2 kill
+    faultEveryMs=500,1000`,
+} as const;
+
+export type Focus = keyof typeof FOCUS;

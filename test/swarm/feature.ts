@@ -1,0 +1,107 @@
+import { type Cluster, MachineClient, type Unsubscribe } from 'decoraft/client';
+import type { Random } from 'decoraft/internal/base';
+import {
+  type Extension,
+  InvariantViolated,
+  type SimulationOptions,
+  type Stage,
+  type TraceEvent,
+  type WorkloadContext,
+} from 'decoraft/internal/testing';
+import type { RaftService } from 'decoraft/server';
+import type { Draws } from './draws.js';
+import type { Books } from './wallets/books.js';
+
+/** Something that an application or its operator may do. `features/index.ts` lists them all. */
+export interface Feature {
+  readonly name: string;
+  /** Earlier features of the list that are enabled with this one. */
+  readonly needs?: readonly string[];
+  /** Called once for each seed that has drawn the feature. */
+  create(run: Run): Part;
+}
+
+/** One seed, as a feature sees it. */
+export interface Run {
+  readonly draws: Draws;
+  /** For the operator's steps. Each client has its own. */
+  readonly random: Random;
+  readonly books: Books;
+  readonly has: (feature: string) => boolean;
+  /** Records that the feature has really had an effect at this time, by default now. */
+  readonly note: (atMs?: number) => void;
+  /** Ends the run with a violation, from code whose caller would catch it. */
+  readonly fail: (thrown: unknown) => void;
+}
+
+/** The share of a feature in one run. Every function throws to report a violation. */
+export interface Part
+  extends
+    Partial<Pick<SimulationOptions, 'checks' | 'machines' | 'settings'>>,
+    Pick<Extension, 'description'> {
+  /** Called once for each client. */
+  use?(context: WorkloadContext): User;
+  /** A step of the operator; called every 100 ms during the faults. */
+  operate?(stage: Stage): void;
+  /** Called when the faults end. */
+  finish?(stage: Stage): void;
+  observe?(event: TraceEvent): void;
+  /** Checks the state by itself, so it also applies to a restored cluster. Retried until all work has settled. */
+  audit?(client: Cluster, stage: Stage): Promise<void>;
+  /** Called outside of the simulation, after it has passed. */
+  afterwards?(ended: EndedRun): Promise<void>;
+}
+
+/** The share of a feature in one client. */
+export interface User {
+  /** May reject with the errors that faults cause. */
+  round(): Promise<void> | void;
+  /** Called after the last round. */
+  stop?(): Promise<void> | void;
+  /** Compares what the client has observed with the audited state. Retried like an audit. */
+  verify?(): Promise<void> | void;
+}
+
+export interface EndedRun {
+  readonly options: SimulationOptions;
+  readonly stage: Stage;
+  /** Runs the audits of all features. */
+  readonly audit: (context: WorkloadContext, stage: Stage) => Promise<void>;
+}
+
+export function createViolation(fact: string, finding: string): InvariantViolated {
+  return new InvariantViolated({ fact, finding, nodes: [], indexes: [] });
+}
+
+export function check(holds: boolean, fact: string, finding: string): asserts holds {
+  if (!holds) throw createViolation(fact, finding);
+}
+
+export const sum = (numbers: readonly number[]): number => numbers.reduce((total, one) => total + one, 0);
+
+/** The running replicas of all groups. */
+export function listReplicas({ cluster }: Stage): readonly RaftService[] {
+  return cluster.nodes
+    .flatMap(({ placed, raft }) => (raft ? [raft, ...placed] : []))
+    .filter(({ status }) => status);
+}
+
+/** Calls operations by name, so that a small machine needs no client of its own. */
+export class Caller extends MachineClient {
+  run<Result>(name: string, ...args: unknown[]): Promise<Result> {
+    return this.command(name, args);
+  }
+
+  read<Result = number>(name: string): Promise<Result> {
+    return this.query(name, [], 'linearizable');
+  }
+
+  listen(name: string, listener: (value: unknown) => void): Promise<Unsubscribe> {
+    return this.subscribe(name, [], listener) as Promise<Unsubscribe>;
+  }
+}
+
+/** Calls an entity, or without a key a single machine. */
+export function call(client: Cluster, machine: string, key?: string): Caller {
+  return key === undefined ? new Caller(client, machine) : Caller.entities(client, machine).get(key);
+}

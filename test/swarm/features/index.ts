@@ -1,0 +1,50 @@
+import type { Draws } from '../draws.js';
+import type { Feature } from '../feature.js';
+import { backups } from './backups.js';
+import { collections } from './collections.js';
+import { wallets } from './entities.js';
+import { events } from './events.js';
+import { fullNodes } from './full-nodes.js';
+import { idempotencyKeys } from './idempotency-keys.js';
+import { lifecycles } from './lifecycles.js';
+import { limits } from './limits.js';
+import { liveQueries } from './live-queries.js';
+import { messages } from './messages.js';
+import { namedSubscriptions } from './named-subscriptions.js';
+import { oddValues } from './odd-values.js';
+import { drains, splits } from './placement.js';
+import { sessions } from './sessions.js';
+import { singleMachine } from './single-machine.js';
+import { timers } from './timers.js';
+import { upgrades } from './upgrades.js';
+
+export const FEATURES: readonly Feature[] = [
+  singleMachine,
+  collections,
+  wallets,
+  lifecycles,
+  messages,
+  timers,
+  events,
+  namedSubscriptions,
+  liveQueries,
+  sessions,
+  idempotencyKeys,
+  oddValues,
+  limits,
+  fullNodes,
+  drains,
+  splits,
+  upgrades,
+  backups,
+];
+
+/** Some seeds have nearly all features. Others have only the single machine: they are fast, and test Raft. */
+export function drawFeatures(draws: Draws): readonly Feature[] {
+  const share = draws.number('featureShare', [0, 0, 0.25, 0.5, 0.5, 0.85]);
+  const names = new Set<string>();
+  for (const { name, needs = [] } of FEATURES.toReversed())
+    if (draws.sometimes(name, share) || names.has(name)) for (const each of [name, ...needs]) names.add(each);
+  if (!names.has(wallets.name)) names.add(singleMachine.name);
+  return FEATURES.filter(({ name }) => names.has(name));
+}

@@ -1,0 +1,47 @@
+import { NamedSubscription } from 'decoraft/client';
+import { hasCode } from 'decoraft/internal/base';
+import type { Feature } from '../feature.js';
+import { EventSequence } from '../wallets/event-sequence.js';
+import { KEYS, WalletClient } from '../wallets/wallet.js';
+
+/** Each client exports the events of all wallets, at times slowly. */
+export const namedSubscriptions: Feature = {
+  name: 'named-subscriptions',
+  needs: ['entities'],
+  create(run) {
+    const batchMs = run.draws.sometimes('batchMs', 0.5, [200]);
+    return {
+      use({ client, name, sleep }) {
+        const wallets = WalletClient.entities(client, 'wallets');
+        const named = new NamedSubscription(wallets, { name, events: ['onChanged'], whenFull: 'refuse' });
+        const sequences = new Map<string, EventSequence>();
+        let last = '';
+        const consume = () =>
+          named.consume(async (batch) => {
+            // A batch may be repeated.
+            for (const { key, position, value } of batch.filter((one) => one.position > last)) {
+              last = position;
+              sequences.get(key)!.receive(value);
+            }
+            await sleep(batchMs);
+          });
+        return {
+          async round() {
+            if (sequences.size > 0) return;
+            try {
+              await named.create();
+            } catch (thrown) {
+              // The first named subscription of a group needs a response from all its members.
+              if (hasCode(thrown, 'SchemaMismatch')) return;
+              throw thrown;
+            }
+            for (const key of KEYS)
+              sequences.set(key, new EventSequence(run, `the consumer ${name}`, key).begin());
+            consume().catch(run.fail);
+          },
+          verify: () => sequences.forEach((sequence) => sequence.assertComplete()),
+        };
+      },
+    };
+  },
+};

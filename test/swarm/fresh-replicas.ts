@@ -1,0 +1,59 @@
+import type { StateMachine } from 'decoraft';
+import { hasCode } from 'decoraft/internal/base';
+import { type Entry, toIndex } from 'decoraft/internal/raft';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { getEntityOptions, Replica } from 'decoraft/internal/state-machine';
+import { entities, type RaftService } from 'decoraft/server';
+import { check } from './feature.js';
+
+interface Recording {
+  /** The state with which a child of a split was founded. */
+  readonly snapshot: Uint8Array | undefined;
+  readonly entries: Entry[];
+  lastIndex: number;
+}
+
+/** Records the whole log of each group. A replica that applies it in one go must reach the group's state. */
+export class FreshReplicas {
+  readonly #recordings = new Map<string, Recording>();
+
+  /** Must be called after each event of a replica, before it compacts its log. */
+  record(raft: RaftService): void {
+    const { appliedIndex, group, log } = raft;
+    let recording = this.#recordings.get(group);
+    if (!log || appliedIndex <= (recording?.lastIndex ?? 0)) return;
+    if (!recording) {
+      const snapshot = log.firstIndex() > 1 ? raft.replica.snapshot() : undefined;
+      recording = { snapshot, entries: [], lastIndex: snapshot ? appliedIndex : 0 };
+      this.#recordings.set(group, recording);
+    }
+    try {
+      for (; recording.lastIndex < appliedIndex; recording.lastIndex++) {
+        const index = recording.lastIndex + 1;
+        recording.entries.push(...log.entries(toIndex(index), toIndex(index + 1), Infinity));
+      }
+    } catch (thrown) {
+      // After a flipped bit, another replica provides the entry.
+      if (!hasCode(thrown, 'Corrupted')) throw thrown;
+    }
+  }
+
+  /** @param replicas Replicas that have applied their whole logs. */
+  replay(replicas: readonly RaftService[], cacheBytes: number): void {
+    for (const [group, { entries, snapshot }] of this.#recordings) {
+      const { machines, replica } = replicas.find((raft) => raft.group === group && !raft.isClosed)!;
+      const fresh = new Replica({ encode: encodeValue, decode: decodeValue });
+      for (const [name, machine] of machines) {
+        const type = machine.constructor as new () => StateMachine;
+        fresh.register(name, getEntityOptions(machine) ? entities(type, { cacheBytes }) : new type());
+      }
+      if (snapshot) fresh.restore(snapshot);
+      for (const entry of entries) {
+        if (entry.kind === 'normal' && entry.data.length > 0) fresh.apply(entry);
+        else fresh.skip(entry.index);
+      }
+      const finding = `a replica of ${group} with a cache of ${cacheBytes} bytes replays to another state`;
+      check(fresh.stateHash() === replica.stateHash(), 'replays-agree', finding);
+    }
+  }
+}

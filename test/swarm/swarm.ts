@@ -1,0 +1,196 @@
+/**
+ * # The swarm
+ *
+ * Each seed draws the features of one application, its limits, values and faults, and the steps of its
+ * operator (Groce et al., "Swarm testing", ISSTA 2012). Read in this order:
+ *
+ * - `feature.ts`, `features/`: one file for each feature, with its calls and its checks.
+ * - `draws.ts`, `conditions.ts`: the choices of a seed.
+ * - `clients.ts`, `wallets/books.ts`: the rounds, and the account of all that was accepted.
+ * - `fresh-replicas.ts`, `raft/`: the checks of every run. `overlaps.ts` counts which features met.
+ */
+import { getErrorMessage } from 'decoraft/internal/base';
+import { DEFAULT_SETTINGS } from 'decoraft/internal/host';
+import {
+  type Extension,
+  InvariantViolated,
+  SimulationFailed,
+  type SimulationOptions,
+  type SimulationReport,
+  simulateWith,
+  type Stage,
+  type TraceEvent,
+  type WorkloadContext,
+} from 'decoraft/internal/testing';
+import { Clients, eventually } from './clients.js';
+import { drawConditions } from './conditions.js';
+import { Draws } from './draws.js';
+import { listReplicas, type Part } from './feature.js';
+import { drawFeatures } from './features/index.js';
+import { FreshReplicas } from './fresh-replicas.js';
+import { Activity } from './overlaps.js';
+import { loyaltyFacts } from './raft/loyalty-facts.js';
+import { quorumFacts } from './raft/quorum-facts.js';
+import { readFacts } from './raft/read-facts.js';
+import { storeFacts } from './raft/store-facts.js';
+import { Books } from './wallets/books.js';
+
+const STEP_MS = 100;
+/** The phases of a split are short. For this long after each, clients think for `BUSY_THINK_MS` only. */
+const BUSY_MS = 40;
+const BUSY_THINK_MS = 10;
+
+export interface SeedResult {
+  readonly report: SimulationReport;
+  /** The features that have overlapped. */
+  readonly pairs: readonly string[];
+  readonly violation: { readonly broken: string; readonly message: string } | undefined;
+}
+
+/** The world of one seed. */
+export class Swarm {
+  readonly #draws: Draws;
+  readonly #has: (feature: string) => boolean;
+  readonly #parts: readonly Part[];
+  readonly #options: SimulationOptions;
+  readonly #extension: Extension;
+  readonly #activity = new Activity();
+  readonly #fresh = new FreshReplicas();
+  readonly #cacheBytes: number;
+  readonly #mode: string;
+  /** Set before the first event. */
+  #stage!: Stage;
+
+  /** @param focus See {@link Draws}. Throws if it has an unknown name. */
+  constructor(seed: number, focus = '', onEvent?: (event: TraceEvent) => void) {
+    const draws = (this.#draws = new Draws(seed, focus));
+    const features = drawFeatures(draws);
+    const has = (this.#has = (feature) => features.some(({ name }) => name === feature));
+    const fail = this.#fail;
+    const books = new Books(draws.number('walletTimeoutMs', [1_000, 10_000, 10_000]), fail);
+    this.#parts = features.map((feature) => {
+      const note = (atMs = this.#nowMs): void => this.#activity.note(feature.name, atMs);
+      return feature.create({
+        draws,
+        books,
+        has,
+        fail,
+        note,
+        random: draws.fork(`steps of ${feature.name}`),
+      });
+    });
+    this.#options = { seed, ...this.#createOptions(onEvent) };
+    this.#extension = this.#createExtension();
+    // The nodes keep either one entity awake, or all.
+    this.#cacheBytes = draws.number('cacheBytes', [0, 3_000, 8_000, 2 ** 30]);
+    this.#mode = draws.sometimes('development', 0.15) ? 'development' : 'production';
+    draws.assertFocusUsed();
+  }
+
+  /** The choices of the seed, in the form of a focus. */
+  get drawn(): string {
+    return String(this.#draws);
+  }
+
+  /** Call it once, and run one world at a time. */
+  async run(): Promise<SeedResult> {
+    const { env } = process;
+    let report: SimulationReport | undefined;
+    let violation: SeedResult['violation'];
+    try {
+      process.env = { ...env, NODE_ENV: this.#mode };
+      report = await simulateWith(this.#options, this.#extension);
+      this.#fresh.replay(listReplicas(this.#stage), this.#cacheBytes);
+      for (const part of this.#parts)
+        await part.afterwards?.({ options: this.#options, stage: this.#stage, audit: this.#audit });
+    } catch (thrown) {
+      if (thrown instanceof SimulationFailed) ({ report } = thrown);
+      if (!report) throw thrown;
+      violation = {
+        broken: getBroken(thrown),
+        message: getErrorMessage(thrown).split('\n\nlatest events')[0]!,
+      };
+    } finally {
+      process.env = env;
+    }
+    return { report, violation, pairs: this.#activity.pairs };
+  }
+
+  get #nowMs(): number {
+    return this.#stage.world.nowMs;
+  }
+
+  readonly #fail = (thrown: unknown): void => this.#stage.world.fail(thrown);
+
+  readonly #audit = (context: WorkloadContext, stage: Stage): Promise<void> =>
+    eventually(context, async () => {
+      for (const part of this.#parts) await part.audit?.(context.client, stage);
+    });
+
+  #createOptions(onEvent?: (event: TraceEvent) => void): SimulationOptions {
+    const parts = this.#parts;
+    const conditions = drawConditions({ draws: this.#draws, has: this.#has });
+    const loyalForMs = (conditions.settings.tickMs * DEFAULT_SETTINGS.electionTicks) / 2;
+    const raftChecks = [
+      quorumFacts,
+      readFacts,
+      storeFacts,
+      () => loyaltyFacts(() => this.#nowMs, loyalForMs),
+    ];
+    const clients = new Clients(parts, this.#fail);
+    const thinkMs = conditions.splits ? BUSY_THINK_MS : conditions.thinkMs;
+    let busyUntilMs = 0;
+    return {
+      ...conditions,
+      thinkMs,
+      machines: merge(parts.map(({ machines }) => machines)),
+      settings: merge([conditions.settings, ...parts.map(({ settings }) => settings)]),
+      checks: [...raftChecks, ...parts.flatMap(({ checks = [] }) => checks)],
+      workload: async (context) => {
+        const isDue = context.round === 0 || context.random() * conditions.thinkMs < thinkMs;
+        if (isDue || this.#nowMs < busyUntilMs) await clients.round(context);
+      },
+      lastRound: (context) => clients.lastRound(context, () => this.#audit(context, this.#stage)),
+      onEvent: (event) => {
+        if (event.kind === 'split-phase') busyUntilMs = event.timeMs + BUSY_MS;
+        for (const part of parts) part.observe?.(event);
+        onEvent?.(event);
+      },
+    };
+  }
+
+  #createExtension(): Extension {
+    const firstSplitMs = this.#draws.sometimes('firstSplitMs', this.#has('splits') ? 0.5 : 0, [3_500]);
+    return {
+      description: merge(this.#parts.map(({ description }) => description)),
+      allows: (change) => (change === 'drain' ? this.#has('drains') : this.#nowMs >= firstSplitMs),
+      beginFaults: (stage) => this.#operate(stage),
+      stepped: ({ assembled }) => assembled?.groups.forEach((raft) => this.#fresh.record(raft)),
+    };
+  }
+
+  /** Takes the operator's steps until the returned function is called. */
+  #operate(stage: Stage): () => void {
+    this.#stage = stage;
+    let hasEnded = false;
+    const step = (): void => {
+      if (hasEnded) return;
+      for (const part of this.#parts) part.operate?.(stage);
+      stage.world.after(STEP_MS, 'step', step);
+    };
+    step();
+    return () => {
+      hasEnded = true;
+      for (const part of this.#parts) part.finish?.(stage);
+    };
+  }
+}
+
+function merge<Merged extends object>(objects: readonly (Merged | undefined)[]): Merged {
+  return Object.assign({}, ...objects) as Merged;
+}
+
+function getBroken(thrown: unknown): string {
+  if (thrown instanceof SimulationFailed) return thrown.broken;
+  return thrown instanceof InvariantViolated ? thrown.fact : 'error';
+}
