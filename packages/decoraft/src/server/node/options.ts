@@ -140,8 +140,8 @@ export interface NodeDescription extends SecurityOptions {
    */
   readonly segmentBytes?: number;
   /**
-   * Called when the node has stopped because the disk of its main group failed, or its state differs from the
-   * other nodes'. Failures of `groups` are reported to their own `GroupDescription.onFatal`.
+   * Called when the main group, or a part of it, has stopped because its disk failed, or its state differs from
+   * the other nodes'. Failures of `groups` are reported to their own `GroupDescription.onFatal`.
    */
   readonly onFatal: (error: unknown) => void;
 }

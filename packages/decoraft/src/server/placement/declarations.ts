@@ -1,4 +1,4 @@
-import { DecoraftError, is, parseOptions } from '../../base/index.js';
+import { DecoraftError, hasCode, is, parseOptions } from '../../base/index.js';
 import { resolveSettings } from '../../host/index.js';
 import { MEMBER_REGISTRY_NAME, MemberRegistry } from '../../membership/server/index.js';
 import { findDeclaration } from '../../placement/index.js';
@@ -72,7 +72,7 @@ export class Declarations {
     if (isChildGroup(name)) {
       const root =
         getRootGroup(name) === DEFAULT_GROUP
-          ? { machines: this.#main.machines }
+          ? { machines: this.#main.machines, onFatal: this.#failMain }
           : this.describe(getRootGroup(name));
       return { ...root, machines: selectEntities(root.machines), membership: false };
     }
@@ -85,6 +85,11 @@ export class Declarations {
     parseOptions(`group ${name}`, GROUP, group);
     return group;
   }
+
+  /** A part of `main` fails like `main`. With an older build, it only waits for the upgrade of this node. */
+  readonly #failMain = (error: unknown): void => {
+    if (!hasCode(error, 'SchemaMismatch')) this.#main.onFatal?.(error);
+  };
 
   /**
    * Fails now instead of on the nodes that receive the group.
