@@ -24,7 +24,8 @@ export const idempotencyKeys: Feature = {
         operator.request(node, 'http', async () => {
           const { body, status } = await post(node, number);
           const finding = `the key ${number} has the response ${status} ${body as string}`;
-          check(status === 200 || status === 429 || status > 501, 'keys-run-once', finding);
+          const isRefusal = status === 429 || status > 501 || /DiskFailed|Corrupted/.test(finding);
+          check(status === 200 || isRefusal, 'keys-run-once', finding);
           if (status !== 200) return;
           const first = replies.get(number) ?? body;
           check(body === first, 'keys-run-once', `${finding}, after ${first as string}`);

@@ -2,6 +2,7 @@ import type { Draws } from '../draws.js';
 import type { Feature } from '../feature.js';
 import { backups } from './backups.js';
 import { collections } from './collections.js';
+import { deadLetters } from './dead-letters.js';
 import { wallets } from './entities.js';
 import { events } from './events.js';
 import { fullNodes } from './full-nodes.js';
@@ -25,6 +26,7 @@ export const FEATURES: readonly Feature[] = [
   lifecycles,
   messages,
   timers,
+  deadLetters,
   events,
   namedSubscriptions,
   liveQueries,

@@ -14,6 +14,8 @@ export const limits: Feature = {
       );
     const groupLimits = drawSome({
       timers: [2, 5, 20],
+      messages: [2, 10],
+      messageBytes: [2_000],
       cachedReplies: [4, 30],
       // The subscribers of the ledger expect every event.
       pendingEvents: has('single-machine') ? [0] : [30, 200],

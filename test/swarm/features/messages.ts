@@ -5,9 +5,12 @@ import { BANK, KEYS } from '../wallets/wallet.js';
 
 /** Few, so that messages of one pair are in flight together. */
 const PAYEES = [BANK, ...KEYS.slice(0, 4)];
+/** More hops than one entry runs. */
+const LONG_ROUTE = 22;
 
 export function drawRoute(random: Random): readonly string[] {
-  return Array.from({ length: choose(random, [1, 1, 1, 2, 3, 3, 7]) }, () => choose(random, PAYEES));
+  const length = random() < 0.05 ? LONG_ROUTE : choose(random, [1, 1, 1, 2, 3, 7]);
+  return Array.from({ length }, () => choose(random, PAYEES));
 }
 
 /** Payments that pass through chains of wallets, and fork on their way. */

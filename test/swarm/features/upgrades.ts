@@ -84,7 +84,8 @@ const listOld = ({ cluster }: Stage) => cluster.nodes.filter(({ build }) => !bui
 
 function upgrade({ cluster, world }: Stage, node: SimulatedNode, isGraceful: boolean): void {
   world.scheduler.note(node.id, 'upgrade');
-  node.build = cluster.build = { ...cluster.build, ...CHANGES };
+  if (!cluster.build['totals']) cluster.build = { ...cluster.build, ...CHANGES };
+  node.build = cluster.build;
   if (!node.isUp) return;
   if (isGraceful) cluster.close(node);
   else cluster.hold(node, 'killed');

@@ -47,12 +47,12 @@ export class Wallet extends StateMachine {
     this.change();
   }
 
-  /** Receives `amount`. Pays `number` along `route`, which forks wherever an even number of wallets is left. */
+  /** Receives `amount`. Pays `number` along `route`, which forks where two or six wallets are left. */
   @cmd add(source: string, number: number, amount: number, route: string[]): number {
     const { state } = this;
     (state.received[source] ??= []).push(number);
     state.balance += amount;
-    const half = route.length % 2 === 0 ? route.length / 2 : 0;
+    const half = route.length === 2 || route.length === 6 ? route.length / 2 : 0;
     for (const [to, ...rest] of [route.slice(0, half), route.slice(half)]) {
       if (to === undefined) continue;
       const receiver = to === BANK ? this.send(Wallet, BANK) : this.send(Wallet, 'wallets', to);

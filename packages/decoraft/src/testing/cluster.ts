@@ -29,7 +29,7 @@ const DISK_ERRORS: ReadonlySet<string> = new Set(['DiskFailed', 'Corrupted']);
 export class SimulatedCluster {
   /** Initial number of nodes. */
   readonly size: number;
-  /** The machines of the nodes that join from now on. */
+  /** The latest build of a rolling upgrade. New nodes start with it. */
   build: Machines;
   readonly #options: ClusterOptions;
   readonly #nodes = new Map<string, SimulatedNode>();
@@ -175,7 +175,7 @@ export class SimulatedCluster {
     const node = new SimulatedNode({
       ...this.#options,
       ...options,
-      machines: this.build,
+      getBuild: () => this.build,
       onEnded: (ended, error, phase) => this.#ended(ended, error, phase),
     });
     this.#nodes.set(node.id, node);

@@ -1,4 +1,4 @@
-import { afterEventLoopTurn, type Principal, type Random, stableHash } from '../base/index.js';
+import { afterEventLoopTurn, hasCode, type Principal, type Random, stableHash } from '../base/index.js';
 import type { HostSettings } from '../host/index.js';
 import type { HttpApi } from '../http/index.js';
 import { DEFAULT_GROUP } from '../protocol/index.js';
@@ -50,7 +50,8 @@ export interface NodeOptions {
   readonly peers: Readonly<Record<string, string>>;
   /** Joins an existing cluster instead of creating one. */
   readonly join?: JoinOptions & { readonly seeds: readonly string[] };
-  readonly machines: Machines;
+  /** Returns the machines that the cluster is meant to run. */
+  readonly getBuild: () => Machines;
   readonly membership: boolean;
   readonly placement?: Placement | undefined;
   readonly description?: Pick<NodeDescription, 'backup' | 'groupLimits'> | undefined;
@@ -101,7 +102,7 @@ export class SimulatedNode {
     this.#options = options;
     this.id = id;
     this.address = address;
-    this.build = options.machines;
+    this.build = options.getBuild();
     this.#limits = options.limits;
     const clockRandom = randomness.fork(`clock of ${id}`);
     this.clock = new MachineClock(
@@ -303,7 +304,10 @@ export class SimulatedNode {
       };
       const describePlaced = () => ({
         machines: { ...this.#createMachines(life.build, life.number), [PROBE]: new ProgressProbe() },
-        onFatal: ended,
+        // A group that has upgraded may move here before this node is upgraded. Its replica waits for that.
+        onFatal: (error: unknown) => {
+          if (!hasCode(error, 'SchemaMismatch') || life.build === this.#options.getBuild()) ended(error);
+        },
       });
       life.node = await assembleNode(
         {
