@@ -13,6 +13,7 @@ import { randomInt } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { FEATURES } from '../test/swarm/features/index.ts';
+import { NODE_FLAGS } from '../test/swarm/node-flags.ts';
 import { Overlaps } from '../test/swarm/overlaps.ts';
 import { Swarm } from '../test/swarm/swarm.ts';
 
@@ -21,8 +22,6 @@ const MINUTE_MS = 60_000;
 const RUN_TIMEOUT_MS = 5 * MINUTE_MS;
 /** After this many seeds without a focus, every pair of features must have overlapped. */
 const LONG_RUN_SEEDS = 500;
-/** A simulation creates much short-lived garbage, and each worker should need one core. */
-const WORKER_FLAGS = ['--min-semi-space-size=32', '--max-semi-space-size=64', '--single-threaded-gc'];
 const MAX_RANDOM_SEED = 2 ** 40;
 
 if (process.env['DECORAFT_SWARM_WORKER']) startWorker();
@@ -106,7 +105,7 @@ async function keepWorkerRunning(state) {
 
 async function runSeeds(state) {
   const child = fork(fileURLToPath(import.meta.url), [], {
-    execArgv: [...process.execArgv, ...WORKER_FLAGS],
+    execArgv: [...process.execArgv, ...NODE_FLAGS],
     env: { ...process.env, DECORAFT_SWARM_WORKER: '1' },
   });
   state.children.add(child);

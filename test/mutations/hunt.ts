@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
+import { NODE_FLAGS } from '../swarm/node-flags.js';
 import { FOCUS, type Focus } from './focus.js';
 import type { Mutant } from './mutant.js';
 
@@ -35,7 +36,7 @@ export async function hunt(
     seeds.join(','),
     String(limitMs),
   ];
-  const child = spawn(process.execPath, args, {
+  const child = spawn(process.execPath, [...NODE_FLAGS, ...args], {
     cwd: mutant.directory,
     stdio: ['ignore', 'pipe', 'pipe'],
   });
