@@ -4,6 +4,7 @@ import { type Entry, toIndex } from 'decoraft/internal/raft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { getEntityOptions, Replica } from 'decoraft/internal/state-machine';
 import { entities, type RaftService } from 'decoraft/server';
+import type { Draws } from './draws.js';
 import { check } from './feature.js';
 
 interface Recording {
@@ -13,9 +14,17 @@ interface Recording {
   lastIndex: number;
 }
 
-/** Records the whole log of each group. A replica that applies it in one go must reach the group's state. */
+/** Records the whole log of each group. A replica that applies it afterwards must reach the group's state. */
 export class FreshReplicas {
   readonly #recordings = new Map<string, Recording>();
+  readonly #cacheBytes: number;
+  readonly #restartEntries: number;
+
+  constructor(draws: Draws) {
+    // The nodes keep either one entity awake, or all.
+    this.#cacheBytes = draws.number('cacheBytes', [0, 3_000, 8_000, 2 ** 30]);
+    this.#restartEntries = draws.number('restartEntries', [23, 101, Infinity]);
+  }
 
   /** Must be called after each event of a replica, before it compacts its log. */
   record(raft: RaftService): void {
@@ -39,21 +48,33 @@ export class FreshReplicas {
   }
 
   /** @param replicas Replicas that have applied their whole logs. */
-  replay(replicas: readonly RaftService[], cacheBytes: number): void {
+  replay(replicas: readonly RaftService[]): void {
     for (const [group, { entries, snapshot }] of this.#recordings) {
-      const { machines, replica } = replicas.find((raft) => raft.group === group && !raft.isClosed)!;
-      const fresh = new Replica({ encode: encodeValue, decode: decodeValue });
-      for (const [name, machine] of machines) {
-        const type = machine.constructor as new () => StateMachine;
-        fresh.register(name, getEntityOptions(machine) ? entities(type, { cacheBytes }) : new type());
-      }
-      if (snapshot) fresh.restore(snapshot);
+      const raft = replicas.find((one) => one.group === group && !one.isClosed)!;
+      let fresh = this.#start(raft, snapshot);
       for (const entry of entries) {
         if (entry.kind === 'normal' && entry.data.length > 0) fresh.apply(entry);
         else fresh.skip(entry.index);
+        if (entry.index % this.#restartEntries === 0) fresh = this.#start(raft, fresh.snapshot());
       }
-      const finding = `a replica of ${group} with a cache of ${cacheBytes} bytes replays to another state`;
-      check(fresh.stateHash() === replica.stateHash(), 'replays-agree', finding);
+      check(
+        fresh.stateHash() === raft.replica.stateHash(),
+        'replays-agree',
+        `a fresh replica of ${group} reaches another state`,
+      );
     }
+  }
+
+  #start({ machines }: RaftService, snapshot: Uint8Array | undefined): Replica {
+    const fresh = new Replica({ encode: encodeValue, decode: decodeValue });
+    for (const [name, machine] of machines) {
+      const type = machine.constructor as new () => StateMachine;
+      fresh.register(
+        name,
+        getEntityOptions(machine) ? entities(type, { cacheBytes: this.#cacheBytes }) : new type(),
+      );
+    }
+    if (snapshot) fresh.restore(snapshot);
+    return fresh;
   }
 }

@@ -55,8 +55,7 @@ export class Swarm {
   readonly #options: SimulationOptions;
   readonly #extension: Extension;
   readonly #activity = new Activity();
-  readonly #fresh = new FreshReplicas();
-  readonly #cacheBytes: number;
+  readonly #fresh: FreshReplicas;
   readonly #mode: string;
   /** Set before the first event. */
   #stage!: Stage;
@@ -81,8 +80,7 @@ export class Swarm {
     });
     this.#options = { seed, ...this.#createOptions(onEvent) };
     this.#extension = this.#createExtension();
-    // The nodes keep either one entity awake, or all.
-    this.#cacheBytes = draws.number('cacheBytes', [0, 3_000, 8_000, 2 ** 30]);
+    this.#fresh = new FreshReplicas(draws);
     this.#mode = draws.sometimes('development', 0.15) ? 'development' : 'production';
     draws.assertFocusUsed();
   }
@@ -100,7 +98,7 @@ export class Swarm {
     try {
       process.env = { ...env, NODE_ENV: this.#mode };
       report = await simulateWith(this.#options, this.#extension);
-      this.#fresh.replay(listReplicas(this.#stage), this.#cacheBytes);
+      this.#fresh.replay(listReplicas(this.#stage));
       for (const part of this.#parts)
         await part.afterwards?.({ options: this.#options, stage: this.#stage, audit: this.#audit });
     } catch (thrown) {

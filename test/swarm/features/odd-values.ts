@@ -25,8 +25,10 @@ const LEAVES: readonly (() => unknown)[] = [
   () => /a/.exec('a'),
   () => new RangeError('odd'),
 ];
-/** Mostly around the limit of nesting. */
-const DEPTHS = [0, 0, 0, 0, 1, 1, 59, 60, 61, 62, 63, 64, 200];
+/** Mostly around the limits of nesting. */
+const DEPTHS = [0, 0, 0, 0, 1, 1, 62, 63, 64, 253, 254, 255, 256, 257];
+/** The state has no limit of nesting, but the query that reads it has. */
+const STATE_DEPTHS = DEPTHS.filter((depth) => depth < 254);
 const WAYS = ['state', 'message', 'timer', 'event', 'result'];
 
 const createValue = (leaf: number, depth: number): unknown =>
@@ -93,7 +95,10 @@ export const oddValues: Feature = {
           async round() {
             subscription ??= await shelf.listen('onValue', () => note());
             const [way, to] = [choose(random, WAYS), choose(random, SHELVES)];
-            const [leaf, depth] = [choose(random, leaves), choose(random, DEPTHS)];
+            const [leaf, depth] = [
+              choose(random, leaves),
+              choose(random, way === 'state' ? STATE_DEPTHS : DEPTHS),
+            ];
             try {
               if (random() < 0.7) await shelf.run('compute', way, to, leaf, depth);
               else await shelf.run('pass', way, to, createValue(leaf, depth));
