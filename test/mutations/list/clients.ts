@@ -36,7 +36,8 @@ export const CLIENTS: readonly Mutation[] = [
     focus: 'common',
     file: 'packages/decoraft/src/client/commands/command-pipeline.ts',
     find: '      sequence: first.origin!.sequence,\n      acknowledged: session.acknowledged,\n',
-    replace: '      sequence: 1_000 * number,\n      acknowledged: 1_000 * number - 1,\n',
+    replace:
+      '      sequence: 1_000 * (session.tries = (session.tries ?? 0) + 1),\n      acknowledged: 1_000 * session.tries - 1,\n',
   },
   {
     name: 'a command with a lost reply is reported as not executed',
