@@ -14,7 +14,6 @@ export const FOCUS = {
     transfer=4 nodes=3,3,4`,
   reads: `isolation=10 one-way=2 bridge=2 drop-storm=4 reorder-storm=4 pause=2 slow-disk=4
     transfer=10 timeoutMs=250 faultEveryMs=1000,2000 readers=2`,
-  // Leases require reliable clocks.
   leases: `isolation=10 one-way=2 bridge=2 drop-storm=4 reorder-storm=4 pause=2 slow-disk=4
     transfer=10 timeoutMs=250 faultEveryMs=1000,2000 readers=2 leaseReads`,
   // Followers take their leader for stopped, rightly or wrongly.
@@ -51,8 +50,13 @@ export const FOCUS = {
   moves:
     'drains kill=4 power-cut=4 isolation=3 pause join remove replace=6 durationMs=14000 faultEveryMs=1000',
   splits: `splits placed drains messages timers events named-subscriptions live-queries sessions
-    maxSplits=3 slow-link=3 slow-disk=6 broken-connection=10 transfer=6 snapshot=2 kill
+    maxSplits=3 durationMs=4000 slow-link=3 slow-disk=6 broken-connection=10 transfer=6 snapshot=2 kill
     faultEveryMs=500,1000`,
+  busy: 'messages timers named-subscriptions limits limits.pendingEvents=30 batchMs=200 nodes=3',
+  letters: 'dead-letters nodes=1',
+  values: 'odd-values lifecycles nodes=1',
+  full: 'full-nodes splits firstSplitMs=3500',
+  restores: 'messages splits backups clients=3',
 } as const;
 
 export type Focus = keyof typeof FOCUS;

@@ -1,3 +1,4 @@
+import { ACCEPTED_WORK } from './list/accepted-work.js';
 import { CLIENTS } from './list/clients.js';
 import { CONNECTIONS } from './list/connections.js';
 import { DETERMINISM } from './list/determinism.js';
@@ -19,6 +20,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...MEMBERSHIP,
   ...PLACEMENT,
   ...SPLITS,
+  ...ACCEPTED_WORK,
   ...SNAPSHOTS,
   ...READS,
   ...CLIENTS,
