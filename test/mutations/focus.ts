@@ -47,11 +47,15 @@ export const FOCUS = {
   // Few writes, so that a node disconnected only from the leader has an up-to-date log and could be elected.
   quiet: `isolation=2 one-way=4 bridge=10 flapping=4 nodes=3 faultEveryMs=500,1000 durationMs=15000
     thinkMs=1000,2000 tickMs=20`,
+  clocks: 'clock-jump=4 transfer kill nodes=3 faultEveryMs=300 thinkMs=150',
   moves:
     'drains kill=4 power-cut=4 isolation=3 pause join remove replace=6 durationMs=14000 faultEveryMs=1000',
   splits: `splits placed drains messages timers events named-subscriptions live-queries sessions
-    maxSplits=3 durationMs=4000 slow-link=3 slow-disk=6 broken-connection=10 transfer=6 snapshot=2 kill
+    maxSplits=3 slow-link=3 slow-disk=6 broken-connection=10 transfer=6 snapshot=2 kill
     faultEveryMs=500,1000`,
+  // Messages are pending while their receivers move.
+  chains: 'splits maxSplits=1 messages longRouteShare=0.5 thinkMs=1000 durationMs=2000',
+  subscribers: 'splits maxSplits=1 events named-subscriptions durationMs=3000',
   busy: 'messages timers named-subscriptions limits limits.pendingEvents=30 batchMs=200 nodes=3',
   letters: 'dead-letters nodes=1',
   values: 'odd-values lifecycles nodes=1',

@@ -60,7 +60,7 @@ export const CLIENTS: readonly Mutation[] = [
   {
     name: 'sessions expire by the wall clock',
     point: 'C40',
-    focus: 'snapshots',
+    focus: 'clocks',
     file: 'packages/decoraft/src/host/duties/session-keeper.ts',
     find: 'this.#host.ports.clock.monotonicMs()',
     replace: 'this.#host.ports.clock.now()',
@@ -69,7 +69,7 @@ export const CLIENTS: readonly Mutation[] = [
     name: 'log time goes backwards under a new leader',
     test: 'packages/decoraft/test/state-machine/replica.test.ts',
     point: 'C40',
-    focus: 'snapshots',
+    focus: 'clocks',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
     find: 'if (time > this.#time && Number.isFinite(time)) this.#time = time;',
     replace: 'if (Number.isFinite(time)) this.#time = time;',

@@ -50,7 +50,7 @@ export const SPLITS: readonly Mutation[] = [
   {
     name: 'pending messages are lost at the hand-over',
     point: 'C39',
-    focus: 'splits',
+    focus: 'chains',
     file: `${SPLIT}/messages.ts`,
     find: " this.forward(child.group, message, 'state');",
     replace: ' void child;',
@@ -85,7 +85,7 @@ export const SPLITS: readonly Mutation[] = [
     name: 'the parent accepts a subscription to a key that has moved',
     test: 'test/split/subscribe.test.ts',
     point: 'C41',
-    focus: 'splits',
+    focus: 'subscribers',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
     find: '      if (event.instances.keys) this.features.ownership.assertHolds(parameters[0] as string);\n',
     replace: '',
@@ -102,7 +102,7 @@ export const SPLITS: readonly Mutation[] = [
   {
     name: 'a child drops the events of its own children',
     point: 'C41',
-    focus: 'splits',
+    focus: 'subscribers',
     file: `${SPLIT}/root.ts`,
     find: "this.#split.send(this.#split.state.parent, item, 'events')",
     replace: 'undefined',

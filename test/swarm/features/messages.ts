@@ -8,8 +8,8 @@ const PAYEES = [BANK, ...KEYS.slice(0, 4)];
 /** More hops than one entry runs. */
 const LONG_ROUTE = 22;
 
-export function drawRoute(random: Random): readonly string[] {
-  const length = random() < 0.05 ? LONG_ROUTE : choose(random, [1, 1, 1, 2, 3, 7]);
+export function drawRoute(random: Random, longShare = 0): readonly string[] {
+  const length = random() < longShare ? LONG_ROUTE : choose(random, [1, 1, 1, 2, 3, 7]);
   return Array.from({ length }, () => choose(random, PAYEES));
 }
 
@@ -17,10 +17,13 @@ export function drawRoute(random: Random): readonly string[] {
 export const messages: Feature = {
   name: 'messages',
   needs: ['entities'],
-  create: ({ books, note }) => ({
-    use: (context) =>
-      books.createSender(context, note, (wallet, number) =>
-        wallet.add(context.name, number, drawRoute(context.random)),
-      ),
-  }),
+  create({ books, draws, note }) {
+    const longShare = draws.number('longRouteShare', [0.05], [0, 0.5]);
+    return {
+      use: (context) =>
+        books.createSender(context, note, (wallet, number) =>
+          wallet.add(context.name, number, drawRoute(context.random, longShare)),
+        ),
+    };
+  },
 };
