@@ -19,7 +19,7 @@ class Page extends StateMachine {
 
 defineOperations(Page, '\nmachine Page\ncmd write(text: string): void\n');
 
-/** One client keeps the nodes full for most of the time. Whatever repairs, moves or shrinks must still run. */
+/** One client keeps the nodes full for most of the time. Splits, drains and deletions must still run. */
 export const fullNodes: Feature = {
   name: 'full-nodes',
   needs: ['entities'],
