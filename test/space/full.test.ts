@@ -1,5 +1,6 @@
 import { ReplicatedMap } from '@decoraft/collections';
 import { ReplicatedMapClient } from '@decoraft/collections/client';
+import { DecoraftError } from 'decoraft';
 import { entities } from 'decoraft/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { VirtualCluster } from '../support/virtual-cluster.js';
@@ -58,6 +59,16 @@ it('a full group warns first, refuses what adds data, and accepts it again after
   expect(await world.during(map.size())).toBe(2);
   expect(await getCode(map.clear())).toBe('done');
   await world.pass(5_000);
+  expect(await getCode(map.set('third', 1))).toBe('done');
+});
+
+it('a full node notices a deletion although its next snapshot fails', async () => {
+  const { getCode, map, world } = await fill();
+  vi.spyOn(world.node('b').log!, 'saveSnapshot').mockRejectedValueOnce(
+    new DecoraftError('DiskFull', 'ENOSPC'),
+  );
+  expect(await getCode(map.clear())).toBe('done');
+  await world.pass(10_000);
   expect(await getCode(map.set('third', 1))).toBe('done');
 });
 

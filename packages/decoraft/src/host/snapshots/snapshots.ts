@@ -12,6 +12,8 @@ import { SnapshotTurn } from './snapshot-turn.js';
 /** Errors that leave log and state unchanged. */
 const RECOVERABLE: ReadonlySet<string> = new Set(['InvalidArgument', 'Internal', 'DiskFull', 'Cancelled']);
 const RETRY_TICKS = 100;
+/** A full node cannot wait for its log to grow before it measures again: it refuses most commands. */
+const RETRY_MEASUREMENT_MS = 5_000;
 /** Number of marks within `snapshotBytes`. */
 const MARKS_PER_SNAPSHOT = 64;
 /**
@@ -59,6 +61,7 @@ export class SnapshotScheduler {
   /** The newest snapshot, and the progress since, when the last attempt failed. */
   #failure: { readonly index: number; readonly progress: number } | undefined;
   #ticksSinceFailure = 0;
+  #nextMeasurementMs = 0;
   /** See {@link requireCoverage}. */
   #requiredIndex = 0;
   /** Since the last snapshot, see {@link applied}. */
@@ -113,9 +116,12 @@ export class SnapshotScheduler {
 
   /** Takes a snapshot to learn its size. Starts no comparison, whose entries would make the next one due. */
   async measure(): Promise<void> {
-    const { group, log } = this.#options;
+    const { clock, group, log } = this.#options;
     if (this.#taking) await this.take();
-    else if (!this.#isBackingOff && group.appliedIndex > (log.snapshot()?.index ?? 0))
+    else if (
+      clock.monotonicMs() >= this.#nextMeasurementMs &&
+      group.appliedIndex > (log.snapshot()?.index ?? 0)
+    )
       await this.take(group.view()).catch((error: unknown) => this.#failed(error));
   }
 
@@ -242,12 +248,13 @@ export class SnapshotScheduler {
    * stays valid, and grows until a snapshot succeeds.
    */
   #failed(error: unknown): void {
-    const { log, logger, onFatal } = this.#options;
+    const { clock, log, logger, onFatal } = this.#options;
     if (!(error instanceof DecoraftError && RECOVERABLE.has(error.code))) return onFatal(error);
     if (error.code === 'Cancelled') return;
     const index = log.snapshot()?.index ?? 0;
     this.#failure = { index, progress: this.#getProgress(index) };
     this.#ticksSinceFailure = 0;
+    this.#nextMeasurementMs = clock.monotonicMs() + RETRY_MEASUREMENT_MS;
     logger.log('error', 'could not take a snapshot; the log grows until one succeeds', {
       reason: getErrorMessage(error),
     });
