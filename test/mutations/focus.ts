@@ -60,7 +60,7 @@ export const FOCUS = {
   letters: 'dead-letters nodes=1',
   values: 'odd-values lifecycles nodes=1',
   full: 'full-nodes splits firstSplitMs=3500',
-  restores: 'messages splits backups clients=3',
+  restores: 'messages splits maxSplits=1 backups backupEveryMs=200 clients=3 durationMs=3000',
 } as const;
 
 export type Focus = keyof typeof FOCUS;

@@ -1,6 +1,7 @@
 import type { Mutation } from '../mutation.js';
 
-const MACHINE = 'packages/decoraft/src/state-machine';
+const SOURCES = 'packages/decoraft/src';
+const MACHINE = `${SOURCES}/state-machine`;
 
 /** Work that was accepted, and is lost where two features meet. The swarm has found each kind in the product. */
 export const ACCEPTED_WORK: readonly Mutation[] = [
@@ -30,6 +31,42 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     focus: 'values',
     file: `${MACHINE}/features/entities/entity.ts`,
     find: 'for (const version of chain) adoptState(version, version.name);',
+    replace: '',
+  },
+  {
+    name: 'a full node refuses a split',
+    focus: 'full',
+    file: `${SOURCES}/placement/placement-table.machine.ts`,
+    find: "static override readonly commandsThatAddData = ['create'];",
+    replace: '',
+  },
+  {
+    name: 'a full node does not measure again after a failed snapshot',
+    test: 'test/space/full.test.ts',
+    title: 'although its next snapshot fails',
+    file: `${SOURCES}/host/snapshots/snapshots.ts`,
+    find: 'clock.monotonicMs() >= this.#nextMeasurementMs',
+    replace: '!this.#isBackingOff',
+  },
+  {
+    name: 'a part of main fails without ending its node',
+    test: 'test/split/failed-part.test.ts',
+    file: `${SOURCES}/server/placement/declarations.ts`,
+    find: ', onFatal: this.#failMain',
+    replace: '',
+  },
+  {
+    name: 'a restore keeps a message whose sender has not sent it',
+    focus: 'restores',
+    file: `${SOURCES}/replay/cut.ts`,
+    find: 'received > lastNumber || ',
+    replace: '',
+  },
+  {
+    name: 'a restore loses a message that only its sender has confirmed',
+    focus: 'restores',
+    file: `${SOURCES}/replay/cut.ts`,
+    find: ' || confirmed > (opposite?.received ?? 0)',
     replace: '',
   },
 ];

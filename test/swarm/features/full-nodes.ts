@@ -1,4 +1,5 @@
 import { cmd, StateMachine } from 'decoraft';
+import type { Cluster } from 'decoraft/client';
 import { hasCode } from 'decoraft/internal/base';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
@@ -8,47 +9,49 @@ const MAX_SNAPSHOT_BYTES = 400_000;
 /** Together, the pages have the 80 % of that at which a node is full. */
 const PAGES = ['a', 'b', 'c', 'd'];
 const PAGE_BYTES = 80_000;
+/** The pages are filled for the first half of each period. */
+const PERIOD_MS = 10_000;
 
 class Page extends StateMachine {
   text = '';
 
   @cmd write(text: string): void {
     this.text = text;
+    if (text === '') this.destroy();
   }
 }
 
 defineOperations(Page, '\nmachine Page\ncmd write(text: string): void\n');
 
-/** One client keeps the nodes full for most of the time. Splits, drains and deletions must still run. */
+async function write(client: Cluster, text: string): Promise<void> {
+  await Promise.all(PAGES.map((key) => call(client, 'pages', key).run('write', text)));
+}
+
+/** The nodes are full at times. Splits, drains and deletions must still run. */
 export const fullNodes: Feature = {
   name: 'full-nodes',
   needs: ['entities'],
   create({ fail, note }) {
     const refuse = (what: string): void =>
       fail(createViolation('remedies-run', `a full node refused ${what}`));
+    const clear = (client: Cluster) =>
+      write(client, '').catch((thrown: unknown) => {
+        if (hasCode(thrown, 'NoSpace')) refuse('to clear a page');
+        throw thrown;
+      });
+    let isFilled = false;
     return {
       machines: { pages: () => entities(Page) },
       settings: { maxSnapshotBytes: MAX_SNAPSHOT_BYTES },
-      use({ client, name, random }) {
-        let isFilled = false;
-        async function write(bytes: number): Promise<void> {
-          await Promise.all(PAGES.map((key) => call(client, 'pages', key).run('write', 'x'.repeat(bytes))));
-          isFilled = bytes > 0;
-        }
-        const clear = () =>
-          write(0).catch((thrown: unknown) => {
-            if (hasCode(thrown, 'NoSpace')) refuse('to clear a page');
-            throw thrown;
-          });
-        return {
-          async round() {
-            if (name !== 'client-3') return;
-            if (!isFilled) await write(PAGE_BYTES);
-            else if (random() < 0.05) await clear();
-          },
-          stop: clear,
-        };
-      },
+      use: ({ client }) => ({
+        async round() {
+          const mustFill = performance.now() % PERIOD_MS < PERIOD_MS / 2;
+          if (mustFill === isFilled) return;
+          isFilled = mustFill;
+          await (mustFill ? write(client, 'x'.repeat(PAGE_BYTES)) : clear(client));
+        },
+        stop: () => clear(client),
+      }),
       operate(stage) {
         const waits = listReplicas(stage).flatMap(({ waiting }) => waiting);
         if (waits.some(({ what }) => what === 'space for more data')) note();
