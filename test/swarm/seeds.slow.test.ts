@@ -9,12 +9,13 @@ import { Swarm } from './swarm.js';
 const NAMES = FEATURES.map(({ name }) => name);
 
 // These seeds guard no particular fix. If one fails, write a scenario and a mutation for its bug.
-test.each(seeds(8, SEED))('seed %i of the swarm has no violation', async (seed) => {
+test.each(seeds(12, SEED))('seed %i of the swarm has no violation', async (seed) => {
   expect((await new Swarm(seed).run()).violation).toBeUndefined();
 });
 
 test('every feature has an effect in a world with all of them', async () => {
-  const focus = `${NAMES.join(' ')} limits.timers=5 firstSplitMs=2000 upgradeAtMs=4000 clients=3 transfer broken-connection`;
+  const focus = `${NAMES.join(' ')} limits.timers=1 limits.messages=1 maxSplits=1 firstSplitMs=3500
+    upgradeAtMs=1500 restartShare=0.4 thinkMs=80 clients=3 transfer broken-connection`;
   const { pairs, report, violation } = await new Swarm(1, focus).run();
   expect(violation).toBeUndefined();
   expect(NAMES.filter((name) => !pairs.includes(`${name} + ${name}`))).toEqual([]);

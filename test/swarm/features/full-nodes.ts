@@ -9,8 +9,8 @@ const MAX_SNAPSHOT_BYTES = 400_000;
 /** Together, the pages have the 80 % of that at which a node is full. */
 const PAGES = ['a', 'b', 'c', 'd'];
 const PAGE_BYTES = 80_000;
-/** The pages are filled for the first half of each period. */
-const PERIOD_MS = 10_000;
+/** The pages are filled for the second half of each period. */
+const PERIOD_MS = 5_000;
 
 class Page extends StateMachine {
   text = '';
@@ -45,7 +45,7 @@ export const fullNodes: Feature = {
       settings: { maxSnapshotBytes: MAX_SNAPSHOT_BYTES },
       use: ({ client }) => ({
         async round() {
-          const mustFill = performance.now() % PERIOD_MS < PERIOD_MS / 2;
+          const mustFill = performance.now() % PERIOD_MS > PERIOD_MS / 2;
           if (mustFill === isFilled) return;
           isFilled = mustFill;
           await (mustFill ? write(client, 'x'.repeat(PAGE_BYTES)) : clear(client));
