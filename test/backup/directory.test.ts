@@ -91,6 +91,6 @@ it.for<[backup: unknown, message: string]>([
   [{ to: 'file:///a', retentionMs: '7d' }, 'retentionMs must be an integer'],
   [{ to: 'file:///a', retention: 7 }, 'retention'],
 ])('startNode refuses the backup %j', async ([backup, message]) => {
-  vi.stubEnv('AWS_ACCESS_KEY_ID', '');
+  vi.stubEnv('AWS_ACCESS_KEY_ID', '').stubEnv('AWS_SECRET_ACCESS_KEY', 'half a pair');
   await expect(start({ backup: backup as NodeOptions['backup'] })).rejects.toThrow(message);
 });

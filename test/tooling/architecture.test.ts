@@ -149,6 +149,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // Its timers can be unreferenced, so that the Socket.IO adapter keeps no process alive.
   'node:timers/promises': ['collections'],
   eventemitter3: ['base'],
+  '@aws-sdk/credential-provider-node': ['storage'],
   aws4fetch: ['storage'],
   commander: ['cli'],
   '@opentelemetry/api': ['entries'],
@@ -173,7 +174,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:path': ['storage', 'codegen', 'cli', 'entries'],
   'node:url': ['storage', 'archive', 'replay', 'codegen', 'cli', 'entries'],
   'node:util': ['cli', 'storage'],
-  'node:module': ['cli', 'entries'],
+  'node:module': ['storage', 'cli', 'entries'],
   // Runs `git show` to read released lock files, `npx` to fetch the CLI, and `flock`.
   'node:child_process': ['cli', 'entries', 'storage'],
 };

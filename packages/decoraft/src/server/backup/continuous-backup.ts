@@ -15,8 +15,8 @@ import type { NodeLog, ObjectStore } from '../../storage/index.js';
 /** The continuous backup of all groups of a node. Must be the same on all nodes. */
 export interface BackupOptions {
   /**
-   * `s3://BUCKET/PREFIX`, `file:///DIRECTORY`, or a store of your own. S3 uses `AWS_ACCESS_KEY_ID`,
-   * `AWS_SECRET_ACCESS_KEY`, `AWS_SESSION_TOKEN`, `AWS_REGION` and `AWS_ENDPOINT_URL`. Default:
+   * `s3://BUCKET/PREFIX`, `file:///DIRECTORY`, or a store of your own. S3 uses `AWS_REGION`,
+   * `AWS_ENDPOINT_URL` and the credentials of AWS's own tools: keys, a profile or a role. Default:
    * `DECORAFT_BACKUP`.
    */
   readonly to?: string | ObjectStore;

@@ -2,9 +2,8 @@ import { fileURLToPath } from 'node:url';
 import { type Clock, DecoraftError, systemClock } from '../../base/index.js';
 import { DirectoryStore } from './directory-store.js';
 import type { ObjectStore } from './object-store.js';
+import { selectCredentials, type Variables } from './s3-credentials.js';
 import { type S3Location, S3Store } from './s3-store.js';
-
-type Variables = Readonly<Record<string, string | undefined>>;
 
 export interface ObjectStoreOptions {
   /** The variables of AWS's own tools, such as `AWS_ACCESS_KEY_ID`; `process.env` by default. */
@@ -15,7 +14,7 @@ export interface ObjectStoreOptions {
 /**
  * Opens `s3://BUCKET/PREFIX` or `file:///DIRECTORY`, without any I/O.
  *
- * @throws DecoraftError `InvalidArgument` for another URL, or if credentials are missing.
+ * @throws DecoraftError `InvalidArgument` for another URL, and like {@link selectCredentials}.
  */
 export function openObjectStore(url: string, options: ObjectStoreOptions = {}): ObjectStore {
   const { clock = systemClock, variables = process.env } = options;
@@ -29,15 +28,6 @@ function parseS3Location(url: string, variables: Variables): S3Location {
   // A URL would resolve segments of dots, and lead to another object.
   if (!bucket || !/^[\w.-]+$/.test(bucket) || [bucket, ...folders].some((name) => /^\.{0,2}$/.test(name)))
     throw createUrlError(url);
-  const {
-    AWS_ACCESS_KEY_ID: accessKeyId,
-    AWS_SECRET_ACCESS_KEY: secretAccessKey,
-    AWS_SESSION_TOKEN: sessionToken,
-  } = variables;
-  if (!accessKeyId || !secretAccessKey) {
-    const message = `no credentials for ${url}; set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY`;
-    throw new DecoraftError('InvalidArgument', message);
-  }
   const region = variables['AWS_REGION'] || variables['AWS_DEFAULT_REGION'] || 'us-east-1';
   const endpoint =
     variables['AWS_ENDPOINT_URL_S3'] || variables['AWS_ENDPOINT_URL'] || `https://s3.${region}.amazonaws.com`;
@@ -46,14 +36,23 @@ function parseS3Location(url: string, variables: Variables): S3Location {
     throw new DecoraftError('InvalidArgument', message);
   }
   return {
-    endpoint: endpoint.replace(/\/$/, ''),
+    endpoint: locateBucket(new URL(endpoint), bucket, variables),
     bucket,
     prefix: folders.map((name) => `${name}/`).join(''),
     region,
-    accessKeyId,
-    secretAccessKey,
-    ...(sessionToken && { sessionToken }),
+    getCredentials: selectCredentials(url, variables),
   };
+}
+
+/** AWS prefers the bucket in the host, unless its name does not fit a certificate. Other stores vary. */
+function locateBucket(endpoint: URL, bucket: string, variables: Variables): string {
+  const { host, hostname, pathname, protocol } = endpoint;
+  const prefersHost = hostname.endsWith('.amazonaws.com') && /^[a-z\d-]+$/.test(bucket);
+  const style = variables['AWS_S3_ADDRESSING_STYLE'] || (prefersHost ? 'virtual' : 'path');
+  const base = host + pathname.replace(/\/$/, '');
+  if (style === 'virtual') return `${protocol}//${bucket}.${base}`;
+  if (style === 'path') return `${protocol}//${base}/${bucket}`;
+  throw new DecoraftError('InvalidArgument', `AWS_S3_ADDRESSING_STYLE must be virtual or path, got ${style}`);
 }
 
 function createUrlError(url: string): DecoraftError {

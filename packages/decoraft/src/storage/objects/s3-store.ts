@@ -8,6 +8,7 @@ import {
   getErrorMessage,
   hasCode,
   onAbort,
+  rejectOnAbort,
   retry,
   systemRandom,
 } from '../../base/index.js';
@@ -17,18 +18,17 @@ import {
   type PutOptions,
   REQUEST_TIMEOUT_MS,
 } from './object-store.js';
+import type { GetCredentials } from './s3-credentials.js';
 
 /** A folder in S3 or a compatible store, with the credentials to use it. */
 export interface S3Location {
-  /** Such as `https://s3.us-east-1.amazonaws.com`. */
+  /** The URL of the bucket, such as `https://bucket.s3.us-east-1.amazonaws.com`. */
   readonly endpoint: string;
   readonly bucket: string;
   /** Empty, or ends with `/`. */
   readonly prefix: string;
   readonly region: string;
-  readonly accessKeyId: string;
-  readonly secretAccessKey: string;
-  readonly sessionToken?: string;
+  readonly getCredentials: GetCredentials;
 }
 
 interface S3Request {
@@ -52,6 +52,7 @@ const PART_BYTES = 8 << 20;
 const FIRST_RANGE_BYTES = 256 << 10;
 /** S3 allows 10,000 parts. Their size doubles after this many, which allows 240 GiB. */
 const PARTS_PER_SIZE = 2_000;
+const MAX_SIGNING_KEYS = 8;
 const MAX_ATTEMPTS = 5;
 const BACKOFF = { baseMs: 50, maxMs: 1_000 } as const;
 
@@ -60,7 +61,7 @@ export class S3Store implements ObjectStore {
   readonly url: string;
   readonly #location: S3Location;
   readonly #clock: Clock;
-  /** Signing keys by day. */
+  /** Signing keys by secret and day. */
   readonly #cache = new Map<string, ArrayBuffer>();
 
   constructor(location: S3Location, clock: Clock) {
@@ -198,14 +199,19 @@ export class S3Store implements ObjectStore {
   }
 
   async #fetch({ body, headers, key, method, query }: S3Request, signal: AbortSignal): Promise<Response> {
-    const { bucket, endpoint, prefix, ...credentials } = this.#location;
+    const { endpoint, getCredentials, prefix, region } = this.#location;
+    const { accessKeyId, secretAccessKey, sessionToken } = await rejectOnAbort(getCredentials(), signal);
+    if (this.#cache.size > MAX_SIGNING_KEYS) this.#cache.clear();
     const path = key === undefined ? [] : (prefix + key).split('/').map(encodeURIComponent);
     const search = Object.entries(query ?? {}).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
     // The store verifies this hash. It is computed off the event loop.
     const hash = await crypto.subtle.digest('SHA-256', body ?? new Uint8Array());
     const signed = await new AwsV4Signer({
-      ...credentials,
-      url: [endpoint, bucket, ...path].join('/') + (query ? `?${search.join('&')}` : ''),
+      accessKeyId,
+      secretAccessKey,
+      ...(sessionToken && { sessionToken }),
+      region,
+      url: [endpoint, ...path].join('/') + (query ? `?${search.join('&')}` : ''),
       service: 's3',
       method,
       headers: { ...headers, 'x-amz-content-sha256': Buffer.from(hash).toString('hex') },
@@ -261,8 +267,14 @@ function createStatusError(place: string, status: number, body: Uint8Array): Dec
   if (kind === 'NoSuchBucket') return create('InvalidArgument', 'create the bucket, or correct its name');
   if (status === 404) return new DecoraftError('NotFound', `${place} does not exist`);
   if (status === 401 || status === 403 || kind.endsWith('Token'))
-    return create('PermissionDenied', 'check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and their permissions');
+    return create(
+      'PermissionDenied',
+      'check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY or the role, and their permissions',
+    );
   if (status >= 500 || status === 408 || status === 429 || kind === 'RequestTimeout')
     return create('Unavailable', 'retry later');
-  return create('InvalidArgument', 'check the bucket, AWS_REGION and AWS_ENDPOINT_URL');
+  return create(
+    'InvalidArgument',
+    'check the bucket, AWS_REGION, AWS_ENDPOINT_URL and AWS_S3_ADDRESSING_STYLE',
+  );
 }
