@@ -97,7 +97,7 @@ describe('a continuous backup', () => {
     },
   );
 
-  it('makes no requests while the group is idle', async () => {
+  it('makes no requests between audits while the group is idle', async () => {
     const { ageSeconds, links, pass } = await start({ snapshotIntervalMs: 3_000 }, {});
     await pass(2_000);
     const countRequests = () => Object.values(links).map((link) => link.requestCount);
@@ -208,6 +208,39 @@ describe('a continuous backup', () => {
   });
 });
 
+describe('an audit', () => {
+  const cut = ({ objects }: Bucket, key = '') => objects.set(key, objects.get(key)!.subarray(0, -1));
+  const LOSSES: Record<string, (bucket: Bucket) => unknown> = {
+    'an emptied bucket': ({ objects }) => objects.clear(),
+    'an expired snapshot': (bucket) => bucket.objects.delete(bucket.keys(/snapshot$/)[0]!),
+    'deleted entries': (bucket) => bucket.objects.delete(bucket.keys(/entries$/).at(-2)!),
+    'truncated entries': (bucket) => cut(bucket, bucket.keys(/entries$/).at(-2)),
+    'a truncated end': (bucket) => cut(bucket, bucket.keys(/entries$/).at(-1)),
+  };
+
+  describe.for(['while idle', 'at close', 'after a crash'])('%s', (when) => {
+    it.for(Object.keys(LOSSES))('repairs %s', async (loss) => {
+      const { add, bucket, cluster, links, pass, restored } = await start({}, {});
+      for (let round = 0; round < 3; round++) await add(1).then(() => pass(1_100));
+      LOSSES[loss]!(bucket);
+      links.a.requestCount = 0;
+      links.a.isDown = when === 'after a crash';
+      if (links.a.isDown) await cluster.stopNode('a');
+      await (when === 'at close' ? cluster.closeNode(...IDS) : pass(16_000));
+      expect(await restored()).toMatchObject([{ value: 3 }]);
+      expect(links.a.requestCount).toBeLessThan(30);
+    });
+  });
+
+  it('shows in the age on all nodes if the repair is damaged too', async () => {
+    const { ageSeconds, bucket, links, pass } = await start();
+    links.a.cuts = /snapshot$/;
+    bucket.objects.clear();
+    await pass(20_000);
+    for (const id of IDS) expect(await ageSeconds(id)).toBeGreaterThan(20);
+  });
+});
+
 describe('a bucket that is down', () => {
   it('shows in the age on all nodes and in one log line, and leaves no gap', async () => {
     const { add, ageSeconds, logged, pass, restored, setAll } = await start();
@@ -306,6 +339,8 @@ describe('the newest snapshot', () => {
     await add(2).then(() => pass(1_100));
     const [key = ''] = bucket.keys(/\.snapshot$/);
     bucket.objects.set(key, bucket.objects.get(key)!.subarray(0, -1));
+    // Otherwise it would repair the snapshot when it steps down.
+    links.a.isDown = true;
     const put = links.b.put.bind(links.b);
     links.b.put = (name, ...rest) =>
       name.endsWith('.snapshot') ? Promise.reject(new Error('refused')) : put(name, ...rest);

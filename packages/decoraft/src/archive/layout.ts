@@ -99,3 +99,6 @@ export function findRanges(
   }
   return ranges;
 }
+
+/** A request takes about as long as 16 KiB. */
+export const getCost = ({ dataBytes }: SegmentObject): number => dataBytes + (16 << 10);

@@ -1,4 +1,4 @@
-import { areEqualBytes, getErrorMessage, type Logger } from '../base/index.js';
+import { areEqualBytes, getErrorMessage, hasCode, type Logger } from '../base/index.js';
 import { type Entry, type LogStore, toIndex } from '../raft/index.js';
 import type { NodeLog } from '../storage/index.js';
 import { type History, isUnreadable } from './history.js';
@@ -38,6 +38,14 @@ export interface HistoryEnd {
 /** The time of a snapshot may be slightly late. */
 const MARGIN_MS = 300_000;
 
+/** Lists at least the segments that follow a snapshot. */
+export function listSegmentsSince(
+  history: History,
+  snapshot: SnapshotObject | undefined,
+): Promise<readonly SegmentObject[]> {
+  return history.listSegments({ fromMs: Math.max(0, (snapshot?.timeMs ?? 0) - MARGIN_MS) });
+}
+
 /**
  * Finds the history that earlier leaders of this group have written.
  *
@@ -54,30 +62,41 @@ export async function findOwnHistory(
   for (const history of histories) {
     if (history.clusterId !== source.read().clusterId) continue;
     const snapshot = (await history.listSnapshots()).at(-1);
-    const segments = await history.listSegments({ fromMs: Math.max(0, (snapshot?.timeMs ?? 0) - MARGIN_MS) });
-    const segment = segments.at(-1);
-    const last = segment && segment.lastIndex >= (snapshot?.index ?? 0) ? segment : snapshot;
-    if (!last) continue;
-    const index = 'index' in last ? last.index : last.lastIndex;
-    if (index <= foundIndex || !(await isOwn(history, last, source, logger))) continue;
+    const segments = await listSegmentsSince(history, snapshot);
+    const newestFirst = [...segments.slice(-2).toReversed(), ...(snapshot ? [snapshot] : [])].toSorted(
+      (left, right) => getLastIndex(right) - getLastIndex(left),
+    );
+    const index = Math.max(0, ...newestFirst.map(getLastIndex));
+    if (index <= foundIndex || !(await isOwn(history, newestFirst, source, logger))) continue;
     found = { history, snapshot, segments: snapshot ? followChain(segments, snapshot.index) : [] };
     foundIndex = index;
   }
   return found;
 }
 
-/** Whether an object comes from a disk of this group, and agrees with its log. */
+const getLastIndex = (object: SnapshotObject | SegmentObject): number =>
+  'index' in object ? object.index : object.lastIndex;
+
+/** Whether the first undamaged object comes from a disk of this group, and agrees with its log. */
 async function isOwn(
   history: History,
-  object: SnapshotObject | SegmentObject,
+  [object, ...older]: readonly (SnapshotObject | SegmentObject)[],
   source: BackupSource,
   logger: Logger,
 ): Promise<boolean> {
+  if (!object) return false;
   let read;
   try {
     read = await ('index' in object ? history.readSnapshot(object) : history.readSegment(object));
   } catch (thrown) {
     if (!isUnreadable(thrown)) throw thrown;
+    // A second history would make a restore ambiguous.
+    if (
+      hasCode(thrown, 'Corrupted') &&
+      older.length > 0 &&
+      getLastIndex(object) <= source.read().appliedIndex
+    )
+      return isOwn(history, older, source, logger);
     logger.log('warn', `not continuing the backup ${history.url}`, { reason: getErrorMessage(thrown) });
     return false;
   }

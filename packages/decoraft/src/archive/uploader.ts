@@ -2,7 +2,7 @@ import {
   backoff,
   type Clock,
   DecoraftError,
-  getErrorMessage,
+  hasCode,
   type Logger,
   type Random,
   Semaphore,
@@ -10,17 +10,21 @@ import {
 } from '../base/index.js';
 import { type StoredSnapshot, toIndex } from '../raft/index.js';
 import type { Archive } from './archive.js';
+import { Auditor } from './audit.js';
 import { advanceLogTime, type History, isUnreadable, type ObjectOrigin } from './history.js';
-import { getSnapshotKey, type SegmentObject, type SnapshotObject } from './layout.js';
+import { getCost, type SegmentObject, type SnapshotObject } from './layout.js';
 import { type BackupSource, findOwnHistory, type HistoryEnd, readEntry } from './resume.js';
 import { deleteExpired } from './retention.js';
 
 /** Limits the requests and the memory of all groups of a node together. */
 export class UploadLimits {
   readonly segments = new Semaphore(16);
+  readonly audits = new Semaphore(8);
   readonly snapshots = new Semaphore(2);
   /** Verifications and deletions, which both download snapshots. */
   readonly maintenance = new Semaphore(2);
+  /** The uploaders that run. The more there are, the less often each audits. */
+  readonly uploaders = new Set<Uploader>();
 }
 
 type Step = 'upload' | 'verification' | 'retention';
@@ -37,6 +41,8 @@ export interface UploaderOptions {
   readonly logger: Logger;
   /** Everything that was applied at this monotonic time can now be restored. */
   readonly onComplete: (atMs: number) => void;
+  /** An object that the newest state needs is missing or unreadable. A new snapshot follows. */
+  readonly onLost: (error: DecoraftError) => void;
   /** A step has failed, and will be repeated. */
   readonly onError: (step: Step, error: DecoraftError) => void;
 }
@@ -49,8 +55,8 @@ interface Chain {
   timeMs: number;
   /** The newest snapshot. Until there is one, nothing of the chain can be restored. */
   snapshot: SnapshotObject | undefined;
-  /** Why `snapshot` must be followed by a new one. */
-  flaw?: 'unreadable' | 'oldKey' | undefined;
+  /** If true, a new snapshot must follow. */
+  needsOldKey?: boolean;
   /** The cost of the segments after `snapshot`, see {@link getCost}. */
   costBytes: number;
 }
@@ -58,22 +64,19 @@ interface Chain {
 const MAX_SEGMENT_BYTES = 4 << 20;
 /** A snapshot follows when the entries cost this much, and at least as much as the last snapshot. */
 const MIN_COST_BYTES = 64 << 20;
-/** Lists the archive again after this time, in case objects were removed, and deletes expired ones. */
+/** Lists the archive again after this time, and deletes expired objects. */
 const REVIEW_MS = 3_600_000;
-/** A snapshot up to this size is verified at each review, and a larger one once per uploader. */
-const SMALL_SNAPSHOT_BYTES = 256 << 10;
+const AUDIT_MS = 15_000;
+/** The average time between two audits on a node with many groups. */
+const AUDIT_SPACING_MS = 3_000;
 const REGISTRATION_POLL_MS = 50;
 const MAX_RETRY_MS = 5_000;
 /** Each attempt reads the whole file. */
 const SNAPSHOT_BACKOFF = { baseMs: 2_000, maxMs: 60_000 } as const;
 
-/** A request takes about as long as 16 KiB. */
-const getCost = ({ dataBytes }: SegmentObject): number => dataBytes + (16 << 10);
-const isRestorable = (chain: Chain | undefined): boolean => !!chain?.snapshot && chain.flaw !== 'unreadable';
-
 /**
  * Copies the applied entries of a group from its log to the archive, with a snapshot from time to time. Has
- * no queue, and commands never wait for it. Snapshots, verifications and deletions run in the background,
+ * no queue, and commands never wait for it. Snapshots, long downloads and deletions run in the background,
  * so that they do not delay entries.
  *
  * Everything it writes is committed, so it is correct on any node and in addition to another uploader.
@@ -82,20 +85,23 @@ export class Uploader {
   readonly #options: UploaderOptions;
   readonly #stopping = new AbortController();
   readonly #rounds = new Semaphore(1);
+  readonly #auditor = new Auditor();
   #chain: Chain | undefined;
   /** Monotonic times. */
   #reviewAtMs = 0;
+  #auditedAtMs = -Infinity;
   #snapshotRetryAtMs = 0;
   #snapshotFailures = 0;
   /** A retry uploads the stored snapshot again, unless it is older than this index. */
   #snapshotIndex: number | undefined;
   #snapshotting: Promise<void> | undefined;
-  #isMaintaining = false;
-  /** The last snapshot that was downloaded completely. */
-  #verified: { readonly key: string; readonly isIntact: boolean } | undefined;
+  readonly #maintaining = new Set<Step>();
+  /** Set after a loss, until a snapshot of at least this index has arrived. */
+  #lostIndex: number | undefined;
 
   constructor(options: UploaderOptions) {
     this.#options = options;
+    options.limits.uploaders.add(this);
     void this.#run();
   }
 
@@ -104,15 +110,21 @@ export class Uploader {
     return this.#chain?.index;
   }
 
-  /** Uploads everything that has been applied, in one attempt. Never rejects. */
+  /** Uploads everything that has been applied and repairs a loss, in one attempt. Never rejects. */
   async flush(): Promise<void> {
+    this.#auditedAtMs = -Infinity;
     await this.#tryRound();
-    if (!isRestorable(this.#chain)) await this.#snapshotting;
+    if (!this.#isRestorable) await this.#snapshotting;
   }
 
   /** Cancels all requests. */
   stop(): void {
+    this.#options.limits.uploaders.delete(this);
     this.#stopping.abort();
+  }
+
+  get #isRestorable(): boolean {
+    return !!this.#chain?.snapshot && this.#lostIndex === undefined;
   }
 
   async #run(): Promise<void> {
@@ -158,7 +170,8 @@ export class Uploader {
     const chain = this.#chain!;
     const [startedMs, { appliedIndex }] = [clock.monotonicMs(), source.read()];
     while (chain.index < appliedIndex) await this.#inTurn(limits.segments, () => this.#append(chain));
-    if (isRestorable(chain)) onComplete(startedMs);
+    await this.#maybeAudit(chain);
+    if (this.#isRestorable) onComplete(startedMs);
     if (this.#isSnapshotDue(chain))
       this.#snapshotting ??= this.#uploadSnapshot(chain).finally(() => (this.#snapshotting = undefined));
   }
@@ -178,10 +191,10 @@ export class Uploader {
       segments.at(-1) ?? {};
     if (snapshot && !this.#hasGap(index)) {
       const costBytes = segments.reduce((sum, segment) => sum + getCost(segment), 0);
-      const flaw = await this.#inTurn(limits.segments, () =>
-        this.#findFlaw(history, snapshot, segments.at(-1)),
+      const needsOldKey = await this.#inTurn(limits.segments, () =>
+        this.#needsOldKey(history, snapshot, segments.at(-1)),
       );
-      this.#chain = { history, index, timeMs, snapshot, flaw, costBytes };
+      this.#chain = { history, index, timeMs, snapshot, needsOldKey, costBytes };
     } else {
       this.#chain = await this.#beginChain(history);
       if (snapshot) {
@@ -190,53 +203,50 @@ export class Uploader {
       }
     }
     this.#reviewAtMs = clock.monotonicMs() + Math.min(REVIEW_MS, retentionMs);
-    if (snapshot && !this.#isMaintaining) void this.#maintain(this.#chain);
+    if (snapshot) void this.#maintain('retention', () => deleteExpired(history, source.now() - retentionMs));
   }
 
   /** Reads the beginnings of the newest snapshot, and of the last segment after it. */
-  async #findFlaw(history: History, snapshot: SnapshotObject, last?: SegmentObject): Promise<Chain['flaw']> {
-    if (this.#verified?.key === getSnapshotKey(snapshot) && !this.#verified.isIntact) return 'unreadable';
+  async #needsOldKey(history: History, snapshot: SnapshotObject, last?: SegmentObject): Promise<boolean> {
     try {
-      const needsOldKey =
-        (await history.needsOldKey(snapshot)) || (last && (await history.needsOldKey(last)));
-      if (!needsOldKey) return undefined;
+      if (!(await history.needsOldKey(snapshot)) && !(last && (await history.needsOldKey(last))))
+        return false;
     } catch (thrown) {
-      return this.#reportUnreadable(thrown);
+      this.#noteLoss(thrown, last?.lastIndex ?? snapshot.index);
+      return false;
     }
     this.#options.logger.log('info', 'the backup still needs an old key; uploading a new snapshot');
-    return 'oldKey';
+    return true;
   }
 
-  /** Downloads the newest snapshot, to detect damage after its beginning. */
-  async #verify({ flaw, history, snapshot }: Chain): Promise<void> {
-    if (!snapshot || flaw) return;
-    const key = getSnapshotKey(snapshot);
-    if (this.#verified?.key === key && snapshot.dataBytes > SMALL_SNAPSHOT_BYTES) return;
-    const found = await history
-      .verifySnapshot(snapshot)
-      .catch((thrown: unknown) => this.#reportUnreadable(thrown));
-    this.#verified = { key, isIntact: !found };
-    // A review or an upload may have happened in the meantime.
-    const chain = this.#chain!;
-    if (found && chain.snapshot && getSnapshotKey(chain.snapshot) === key) chain.flaw = found;
+  /** Rejects if the store fails, so that the age of an idle group grows too. */
+  async #maybeAudit(chain: Chain): Promise<void> {
+    const { clock, limits, retentionMs } = this.#options;
+    const { history, index, snapshot } = chain;
+    const pauseMs = Math.min(retentionMs, Math.max(AUDIT_MS, AUDIT_SPACING_MS * limits.uploaders.size));
+    if (!snapshot || !this.#isRestorable || clock.monotonicMs() < this.#auditedAtMs + pauseMs) return;
+    const noteLoss = (thrown: unknown): void => {
+      // A newer snapshot may have arrived in the meantime.
+      if (chain.snapshot === snapshot) this.#noteLoss(thrown, index);
+    };
+    await this.#inTurn(limits.audits, () => this.#auditor.audit(history, snapshot, index)).catch(noteLoss);
+    this.#auditedAtMs = clock.monotonicMs();
+    if (this.#isRestorable && !this.#maintaining.has('verification') && this.#auditor.takeTurn(snapshot))
+      void this.#maintain('verification', () => history.verifySnapshot(snapshot).catch(noteLoss));
   }
 
-  /** Throws again if the store has failed, and not the object. */
-  #reportUnreadable(thrown: unknown): 'unreadable' {
-    if (!isUnreadable(thrown)) throw thrown;
-    const reason = getErrorMessage(thrown);
-    this.#options.logger.log('error', 'the backup cannot be restored; uploading a new snapshot', { reason });
-    return 'unreadable';
+  /** Throws again if the store has failed, and not an object. */
+  #noteLoss(thrown: unknown, index: number): void {
+    if (!isUnreadable(thrown) && !hasCode(thrown, 'NotFound')) throw thrown;
+    this.#lostIndex = Math.max(index, this.#lostIndex ?? 0);
+    this.#options.onLost(DecoraftError.from(thrown));
   }
 
-  async #maintain(chain: Chain): Promise<void> {
-    const { limits, retentionMs, source } = this.#options;
-    this.#isMaintaining = true;
-    await this.#attempt('verification', limits.maintenance, () => this.#verify(chain));
-    await this.#attempt('retention', limits.maintenance, () =>
-      deleteExpired(chain.history, source.now() - retentionMs),
-    );
-    this.#isMaintaining = false;
+  async #maintain(step: Step, work: () => Promise<void>): Promise<void> {
+    if (this.#maintaining.has(step)) return;
+    this.#maintaining.add(step);
+    await this.#attempt(step, this.#options.limits.maintenance, work);
+    this.#maintaining.delete(step);
   }
 
   async #findEnd(): Promise<HistoryEnd> {
@@ -277,10 +287,10 @@ export class Uploader {
     chain.costBytes += getCost(segment);
   }
 
-  #isSnapshotDue({ costBytes, flaw, snapshot, timeMs }: Chain): boolean {
+  #isSnapshotDue({ costBytes, needsOldKey, snapshot, timeMs }: Chain): boolean {
     const { clock, snapshotIntervalMs } = this.#options;
     if (clock.monotonicMs() < this.#snapshotRetryAtMs) return false;
-    if (!snapshot || flaw) return true;
+    if (!snapshot || needsOldKey || !this.#isRestorable) return true;
     if (costBytes >= Math.max(MIN_COST_BYTES, snapshot.dataBytes)) return true;
     // Not the current time: a snapshot causes a few entries itself, so an idle group would never rest.
     return timeMs - snapshot.timeMs >= snapshotIntervalMs;
@@ -301,7 +311,7 @@ export class Uploader {
     };
     if (await this.#attempt('upload', limits.snapshots, upload)) {
       [this.#snapshotIndex, this.#snapshotFailures] = [undefined, 0];
-      if (isRestorable(chain) && chain.index === source.read().appliedIndex) onComplete(clock.monotonicMs());
+      if (this.#isRestorable && chain.index === source.read().appliedIndex) onComplete(clock.monotonicMs());
     } else {
       this.#snapshotRetryAtMs =
         clock.monotonicMs() + backoff(this.#snapshotFailures++, SNAPSHOT_BACKOFF, random);
@@ -317,10 +327,13 @@ export class Uploader {
     if (chain.index < stored.index)
       throw new DecoraftError('Unavailable', `the entries before snapshot ${stored.index} were not uploaded`);
     const { costBytes } = chain;
-    chain.snapshot = await chain.history.writeSnapshot(stored, timeMs, this.#getOrigin());
+    const snapshot = await chain.history.writeSnapshot(stored, timeMs, this.#getOrigin());
+    // A store that has lost one object may lose its replacement too.
+    if (this.#lostIndex !== undefined) await chain.history.verifySnapshot(snapshot);
+    chain.snapshot = snapshot;
     chain.costBytes -= costBytes;
-    chain.flaw = undefined;
-    this.#verified = undefined;
+    chain.needsOldKey = false;
+    if (stored.index >= (this.#lostIndex ?? 0)) this.#lostIndex = undefined;
   }
 
   /** Returns the log time at `index`; a later one if the log no longer has an entry with that time. */

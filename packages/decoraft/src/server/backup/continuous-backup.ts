@@ -123,13 +123,14 @@ export class GroupBackup implements Duty {
   #finishing: Promise<unknown> = Promise.resolve();
   /** The last uploaded entry, as far as this node is informed. */
   #index = 0;
-  /** Monotonic time at which the backup was last known to be complete; at first, that of the start. */
+  /** Monotonic time at which the backup was last known to be complete; at first and after a loss, the start. */
   #completeAtMs: number;
+  readonly #startedAtMs: number;
   /** Why the uploads of this node fail. */
   #error: DecoraftError | undefined;
   /** Why the leader's backup is incomplete. */
   #leaderProblem: string | undefined;
-  #loggedAtMs = -Infinity;
+  readonly #loggedAtMs = { upload: -Infinity, verification: -Infinity, retention: -Infinity };
 
   /** @throws DecoraftError `InvalidArgument` for invalid options or missing credentials. */
   constructor(
@@ -141,7 +142,7 @@ export class GroupBackup implements Duty {
     this.#meters = meters;
     this.#destination = getDestination(server, clock, options);
     if (group.group === DEFAULT_GROUP) this.#destination.main = group;
-    this.#completeAtMs = clock.monotonicMs();
+    this.#completeAtMs = this.#startedAtMs = clock.monotonicMs();
   }
 
   /** The location of the archive, for administrators. */
@@ -182,7 +183,8 @@ export class GroupBackup implements Duty {
       : `the leader ${id} lacks the option backup; set it on all nodes`;
     if (backup) {
       this.#index = Math.max(this.#index, backup.index);
-      this.#completeAtMs = Math.max(this.#completeAtMs, ports.clock.monotonicMs() - backup.ageMs);
+      const atMs = ports.clock.monotonicMs() - backup.ageMs;
+      this.#completeAtMs = backup.problem ? atMs : Math.max(this.#completeAtMs, atMs);
     }
     return this.state;
   }
@@ -247,12 +249,20 @@ export class GroupBackup implements Duty {
         if (this.#error) logger.log('info', 'the backup is complete again');
         this.#error = undefined;
       },
+      onLost: (error) => {
+        this.errorCount += 1;
+        this.#error = error;
+        this.#completeAtMs = this.#startedAtMs;
+        logger.log('error', 'the backup cannot be restored; uploading a new snapshot', {
+          reason: error.message,
+        });
+      },
       onError: (step, error) => {
         if (uploader !== this.#uploader) return;
         this.errorCount += 1;
         if (step === 'upload') this.#error = error;
-        if (clock.monotonicMs() < this.#loggedAtMs + LOG_INTERVAL_MS) return;
-        this.#loggedAtMs = clock.monotonicMs();
+        if (clock.monotonicMs() < this.#loggedAtMs[step] + LOG_INTERVAL_MS) return;
+        this.#loggedAtMs[step] = clock.monotonicMs();
         logger.log('error', `could not ${STEPS[step]}; retrying`, { reason: error.message });
       },
     });
