@@ -90,7 +90,9 @@ describe('an unused queue is deleted', () => {
 
   it('but not while a deduplicationId is remembered', () => {
     const { log, run } = usedBy('queues');
+    run('configure', 'q', { deduplicationMs: 300_000 });
     const { id } = run('enqueue', 'q', { ...enqueue, deduplicationId: 'a' }) as { id: number };
+    run('configure', 'q', { deduplicationMs: 0 });
     const { items } = run('receive', 'q', receive) as { items: readonly { receipt: number }[] };
     run('acknowledge', 'q', items[0]?.receipt);
     expect(run('enqueue', 'q', { ...enqueue, deduplicationId: 'a' })).toEqual({ id, isDuplicate: true });

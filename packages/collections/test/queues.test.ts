@@ -150,6 +150,26 @@ describe('a queue', () => {
     expect(enqueue(ann, 'a', { deduplicationId: '__proto__' }).isDuplicate).toBe(false);
   });
 
+  it.for(['acknowledge', 'fail', 'remove'] as const)('holds a deduplicationId until %s by default', (end) => {
+    const ann = arrive();
+    const add = () => enqueue(ann, 'a', { deduplicationId: 'a' });
+    const { id } = add();
+    expect(add()).toEqual({ id, isDuplicate: true });
+    run(ann, end, end === 'remove' ? id : one(receive(ann)).receipt, ...(end === 'fail' ? ['broken'] : []));
+    expect(add().isDuplicate).toBe(false);
+  });
+
+  it('frees a timed deduplicationId at a removal, and gives the next item its full time', () => {
+    const ann = arrive();
+    const add = () => enqueue(ann, 'a', { deduplicationId: 'a' });
+    run(ann, 'configure', { deduplicationMs: 1_000 });
+    run(ann, 'remove', add().id);
+    log.pass(600);
+    expect(add().isDuplicate).toBe(false);
+    log.pass(600);
+    expect(add().isDuplicate).toBe(true);
+  });
+
   it('rejects items above its limit and invalid numbers', () => {
     const ann = arrive();
     run(ann, 'configure', { maxItems: 1 });

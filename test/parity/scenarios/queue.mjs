@@ -287,8 +287,8 @@ export const scenarios = [
   },
   {
     rows: [
-      'Deduplication | until done, by time, debounce | by time',
-      '{ deduplication: { id } } | { deduplicationId }, which lasts for a time, not until done',
+      'Deduplication | until done, by time, debounce | until done, by time',
+      '{ deduplication: { id } } | { deduplicationId }; ttl is the setting deduplicationMs',
     ],
     async theirs({ add, events, queue, work }) {
       const isDuplicate = async (first, deduplication) =>
@@ -312,7 +312,6 @@ export const scenarios = [
     async ours({ queue, work }) {
       const isDuplicate = async (first) =>
         (await queue.enqueue('again', { deduplicationId: 'a' })).id === first.id;
-      await queue.configure({ deduplicationMs: 2_000 });
       for (const item of ['first', 'last'])
         await queue.enqueue(item, { delayMs: 60_000, deduplicationId: 'c' });
       const debounced = await collect(queue.items('delayed'), getItem);
@@ -320,13 +319,16 @@ export const scenarios = [
       const waiting = await isDuplicate(first);
       work(() => undefined);
       await queue.result(first.id);
-      const done = await isDuplicate(first);
+      await queue.configure({ deduplicationMs: 2_000 });
+      const timed = await queue.enqueue('b', { deduplicationId: 'a', keepResult: true });
+      await queue.result(timed.id);
+      const inTime = await isDuplicate(timed);
       await sleep(2_100);
-      return { waiting, done, inTime: done, later: await isDuplicate(first), debounced };
+      return { waiting, done: timed.isDuplicate, inTime, later: await isDuplicate(timed), debounced };
     },
     differ: [
       { waiting: true, done: false, inTime: true, later: false, debounced: ['last'] },
-      { waiting: true, done: true, inTime: true, later: false, debounced: ['first'] },
+      { waiting: true, done: false, inTime: true, later: false, debounced: ['first'] },
     ],
   },
   {

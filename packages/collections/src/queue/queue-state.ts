@@ -16,7 +16,10 @@ export interface QueueSettings {
   readonly maxAttempts: number;
   /** Name of the dead-letter queue: by default, this queue's name followed by `.dead`. */
   readonly deadLetters: string;
-  /** How long a `deduplicationId` is remembered, in milliseconds of log time; 300,000 by default. */
+  /**
+   * How long a `deduplicationId` is remembered, in milliseconds of log time. With 0, the default, until its item
+   * completes or fails for good. Removing the item always frees the ID.
+   */
   readonly deduplicationMs: number;
   /**
    * Handling of delivered items when the receiver's session ends. `redeliver`, the default, makes them
@@ -109,6 +112,8 @@ export interface QueueItem {
   readonly from?: string;
   readonly options?: ItemOptions | undefined;
   readonly progress?: Data;
+  /** A timed ID outlasts the completion or failure of the item. */
+  readonly deduplication?: { readonly id: string; readonly isTimed: boolean };
   /** The reason why the latest attempt failed, while the item has attempts left. */
   readonly error?: string;
   /** The log time at which the item last became ready, unless that is `enqueuedAtMs`. */
@@ -154,6 +159,7 @@ export interface Receiver {
 /** When to forget a `deduplicationId`. */
 interface DeduplicationExpiry {
   readonly id: string;
+  readonly item: number;
   readonly untilMs: number;
 }
 
@@ -187,7 +193,7 @@ export function createQueueState(name: string): QueueState {
       maxItems: 100_000,
       maxAttempts: name.endsWith('.dead') ? 0 : 10,
       deadLetters: `${name}.dead`,
-      deduplicationMs: 300_000,
+      deduplicationMs: 0,
       onSessionEnd: 'redeliver',
       isPaused: false,
       maxInFlight: 0,
@@ -225,14 +231,25 @@ export function findDuplicate(queue: QueueState, id: string, nowMs: number): num
     oldest = peek(queue.deduplicationExpiries)
   ) {
     shift(queue.deduplicationExpiries);
-    queue.known.delete(oldest.id);
+    if (queue.known.get(oldest.id) === oldest.item) queue.known.delete(oldest.id);
   }
   return queue.known.get(id);
 }
 
 export function rememberDeduplicationId(queue: QueueState, id: string, item: number, nowMs: number): void {
   queue.known.set(id, item);
-  push(queue.deduplicationExpiries, { id, untilMs: nowMs + queue.settings.deduplicationMs });
+  const { deduplicationMs } = queue.settings;
+  if (deduplicationMs > 0) push(queue.deduplicationExpiries, { id, item, untilMs: nowMs + deduplicationMs });
+}
+
+/** Frees the `deduplicationId` of an item that has ended, unless a later item has taken it. */
+export function releaseDeduplicationId(
+  queue: QueueState,
+  { deduplication, id }: QueueItem,
+  state: ItemStatus['state'],
+): void {
+  if (!deduplication || queue.known.get(deduplication.id) !== id) return;
+  if (state === 'removed' || !deduplication.isTimed) queue.known.delete(deduplication.id);
 }
 
 /** An item to enqueue. */

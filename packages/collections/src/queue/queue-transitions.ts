@@ -33,6 +33,7 @@ import {
   type QueueItem,
   type QueueState,
   type Receiver,
+  releaseDeduplicationId,
   type Task,
   type TaskId,
 } from './queue-state.js';
@@ -156,7 +157,11 @@ export abstract class QueueTransitions extends StateMachine {
     else this.queues.set(name, queue);
   }
 
-  protected add(name: string, queue: QueueState, { body, delayMs, options }: EnqueueRequest): number {
+  protected add(
+    name: string,
+    queue: QueueState,
+    { body, deduplicationId, delayMs, options }: EnqueueRequest,
+  ): number {
     const id = this.lastItem + 1;
     if (delayMs !== 0) queue.delayed.set(id, this.addTask(delayMs, { kind: 'endDelay', queue: name, id }));
     this.lastItem = id;
@@ -167,6 +172,9 @@ export abstract class QueueTransitions extends StateMachine {
       enqueuedAtMs: this.context.time,
       attempts: 0,
       ...(options && { options }),
+      ...(deduplicationId !== undefined && {
+        deduplication: { id: deduplicationId, isTimed: queue.settings.deduplicationMs > 0 },
+      }),
     });
     this.save(name, queue);
     if (delayMs === 0) this.makeReady(name, queue, id);
@@ -189,6 +197,7 @@ export abstract class QueueTransitions extends StateMachine {
   }
 
   protected endItem(name: string, queue: QueueState, status: ItemStatus): void {
+    releaseDeduplicationId(queue, queue.items.get(status.id)!, status.state);
     this.deleteItem(name, queue, status.id);
     this.onChanged(name).notify(status);
     this.onEnded(name, status.id).notify(status);

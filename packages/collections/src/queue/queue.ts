@@ -135,8 +135,8 @@ export interface EnqueueOptions extends ItemOptions {
   /** Delay before the item becomes visible, in milliseconds; 0 by default. */
   readonly delayMs?: number;
   /**
-   * An item with the same ID as an earlier one within `deduplicationMs`, 5 minutes by default, is not
-   * enqueued again. Makes retries safe.
+   * An item is not enqueued while an earlier one with this ID has not completed, failed for good or been removed.
+   * With the queue's setting `deduplicationMs`, the ID lasts for that time instead, which makes retries safe.
    */
   readonly deduplicationId?: string;
 }
@@ -189,8 +189,8 @@ export class Queue<Item = Data> {
    *
    * @returns The item's ID, or that of the earlier item if this one is a duplicate.
    * @throws DecoraftError `Overloaded` if the queue is full; `Indeterminate` if the item may have been
-   *   enqueued. A `deduplicationId` makes it safe to retry. `InvalidArgument` for an unknown or invalid
-   *   option.
+   *   enqueued. A `deduplicationId` with `deduplicationMs` makes it safe to retry. `InvalidArgument` for an
+   *   unknown or invalid option.
    */
   async enqueue(
     item: Item,
