@@ -78,7 +78,7 @@ export class CommandExecutor {
     });
     this.#sessions.onExpired(({ error }) => this.#expire(error));
     this.#deadlines = new DeadlineTimer(ports.clock, (nowMs) => this.#rejectExpired(nowMs));
-    ports.closed.addEventListener('abort', () => this.#close(), { once: true });
+    onAbort(ports.closed, () => this.#close());
   }
 
   /** The open session, if any. */
