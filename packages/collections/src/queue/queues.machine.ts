@@ -39,6 +39,7 @@ import {
   type QueueSummary,
   type ReceiveResponse,
   type ReceiveRequest,
+  releaseDeduplicationId,
   rememberDeduplicationId,
 } from './queue-state.js';
 import { QueueTransitions } from './queue-transitions.js';
@@ -353,8 +354,15 @@ export class Queues extends QueueTransitions {
   @cmd retryFailed(name: string, ids: readonly number[]): number {
     const items = this.takeFailed(name, ids);
     const queue = this.findOrCreateQueue(name);
-    for (const { body, enqueuedAtMs, id, options } of items) {
-      this.addItem(name, queue, { id, body, enqueuedAtMs, attempts: 0, ...(options && { options }) });
+    for (const { body, deduplication, enqueuedAtMs, id, options } of items) {
+      this.addItem(name, queue, {
+        id,
+        body,
+        enqueuedAtMs,
+        attempts: 0,
+        ...(options && { options }),
+        ...(deduplication && { deduplication }),
+      });
       this.makeReady(name, queue, id);
     }
     this.save(name, queue);
@@ -363,7 +371,11 @@ export class Queues extends QueueTransitions {
 
   /** Deletes failed items. Returns and throws like `retryFailed`. */
   @cmd removeFailed(name: string, ids: readonly number[]): number {
-    return this.takeFailed(name, ids).length;
+    const items = this.takeFailed(name, ids);
+    const queue = this.findOrCreateQueue(name);
+    for (const item of items) releaseDeduplicationId(queue, item, 'removed');
+    this.save(name, queue);
+    return items.length;
   }
 
   /** Retries up to 1,000 items that have failed by the log time `untilMs`. @returns Their number. */
