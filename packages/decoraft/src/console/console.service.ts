@@ -141,13 +141,18 @@ export class ConsoleService extends RpcService {
   /** Returns the timers that fire next. */
   @rpc timers(group: string): TimerList {
     const { node, replica } = this.#getGroup(group);
-    const next = replica.timers.listNext(MAX_ROWS).map((timer) => ({
+    const { entities, timers } = replica;
+    const all = [
+      ...timers.listNext(MAX_ROWS).map((timer) => ({ ...timer, key: '' })),
+      ...[...entities.stores.values()].flatMap((store) => store.listTimers(MAX_ROWS)),
+    ].toSorted((left, right) => left.dueMs - right.dueMs);
+    const next = all.slice(0, MAX_ROWS).map((timer) => ({
       ...describeCall(replica.machines.findTable(timer.machine), timer),
-      key: `${timer.machine}.${timer.id}`,
+      key: `${timer.machine}.${timer.id}.${timer.key}`,
       principal: timer.principal?.id,
       timeMs: timer.dueMs,
     }));
-    return { count: replica.timers.count, nowMs: node?.logClock.now() ?? replica.time, next };
+    return { count: timers.count + entities.timerCount, nowMs: node?.logClock.now() ?? replica.time, next };
   }
 
   /** Lists the messages and timers that have failed or wait. */

@@ -289,13 +289,27 @@ export class EntityStore {
   purge(key: string): void {
     if (this.discardIfMoved(key)) return;
     const record = this.#rows.get(key)!;
-    this.#rows.set(key, record);
-    this.#rows.updateIndexes(key, NOT_INDEXED, this.#cache.get(key)?.indexed ?? decodeRecord(record).header);
+    this.#rows.rewrite(key, record, this.#cache.get(key)?.indexed ?? decodeRecord(record).header);
   }
 
   /** Frees the old file, once {@link purge} was called for all keys. */
   endPurge(): void {
     this.#rows.endRewrite();
+  }
+
+  /** Includes those of entities that have moved, until they are purged. */
+  get timerCount(): number {
+    return this.#rows.timerCount;
+  }
+
+  /** Returns at least the `limit` timers that fire next, in any order. Wakes no entity. */
+  listTimers(limit: number): readonly (Timer & { readonly key: string })[] {
+    const keys = this.#rows.listScheduled(limit).filter((key) => this.#options.ownership.holds(key));
+    return keys.flatMap((key) => {
+      const { header } = this.#cache.get(key) ?? decodeRecord(this.#rows.get(key)!);
+      const next = header.timers.toSorted((one, other) => one.dueMs - other.dueMs).slice(0, limit);
+      return next.map((timer) => ({ ...timer, machine: this.machine.id, key }));
+    });
   }
 
   /** Like `Timers.takeDue`. Entities take turns by their earliest due time, then by key. */

@@ -57,6 +57,10 @@ export class EntityStores implements Feature {
     return createEntityInstances(store, options.beforeChange);
   }
 
+  get timerCount(): number {
+    return [...this.stores.values()].reduce((sum, store) => sum + store.timerCount, 0);
+  }
+
   get nextDueMs(): number {
     let dueMs = Infinity;
     for (const [machine, store] of this.stores) {

@@ -27,6 +27,7 @@ export class EntityRows {
   #old: ScratchTable | undefined;
   /** No timer is due before this time. Too early after a timer was cancelled, until {@link listDue}. */
   nextDueMs = Infinity;
+  timerCount = 0;
 
   /** @param create Called at the first write. */
   constructor(create: CreateScratchTable) {
@@ -61,6 +62,12 @@ export class EntityRows {
     return rows.filter((row) => readNumber(row) <= timeMs).map(readKey);
   }
 
+  /** Like {@link listDue}, for any time. Changes nothing, so it may run outside of the log. */
+  listScheduled(limit: number): readonly string[] {
+    const prefix = Uint8Array.of(DUE_TIME);
+    return this.#list(prefix, prefix, limit).map(readKey);
+  }
+
   listOfSession(session: SessionId, limit: number): readonly string[] {
     const prefix = toPrefix(SESSION, session);
     return this.#list(prefix, prefix, limit).map(readKey);
@@ -73,6 +80,7 @@ export class EntityRows {
 
   updateIndexes(key: string, before: Indexed, after: Indexed): void {
     if (before.timers !== after.timers) {
+      this.timerCount += after.timers.length - before.timers.length;
       const [fromMs, toMs] = [getNextDueMs(before), getNextDueMs(after)];
       this.#move(DUE_TIME, key, [fromMs].filter(Number.isFinite), [toMs].filter(Number.isFinite));
       this.nextDueMs = Math.min(this.nextDueMs, toMs);
@@ -85,6 +93,13 @@ export class EntityRows {
   /** Writes to a new table from now on, because the file of a table never shrinks. Changes no row. */
   beginRewrite(): void {
     if (!this.#old) [this.#old, this.#table] = [this.#table, undefined];
+  }
+
+  /** Sets the rows of an entity again. */
+  rewrite(key: string, record: Uint8Array, indexed: Indexed): void {
+    this.set(key, record);
+    this.updateIndexes(key, indexed, NOT_INDEXED);
+    this.updateIndexes(key, NOT_INDEXED, indexed);
   }
 
   /** Frees the previous table, if all its rows were set again or deleted. */
