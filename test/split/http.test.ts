@@ -50,6 +50,27 @@ async function start(groupLimits = {}): Promise<void> {
 const describeChat = (groupLimits: object) => ({ machines: createMachines(), groupLimits });
 
 describe('HTTP on a split group', () => {
+  it.for(['chat', 'ch*'])('never denies an entity of %s while the nodes restart', async (pattern) => {
+    cluster = await SplitCluster.create('abcd', { groups: { [pattern]: () => describeChat({}) } });
+    await cluster.during(cluster.assembled('a').createGroup('chat'));
+    await cluster.pass(3_000);
+    await cluster.split();
+    await post(MOVES, 'kept');
+    await cluster.closeNode(...'abcd');
+    cluster.loseDisk('a');
+    const replies: Promise<Response>[] = [];
+    for (const id of 'abcd') {
+      await cluster.startAll(id);
+      replies.push(
+        cluster.assembled(id).http.fetch(createRequest(`http://localhost/api/rooms/${MOVES}/list`)),
+      );
+    }
+    for (const { status } of await cluster.during(Promise.all(replies))) expect(status).toBeOneOf([200, 503]);
+    await cluster.pass(3_000);
+    expect(await call(`/${MOVES}/list`)).toEqual(['kept']);
+    expect((await request('-unknown/list')).status).toBe(404);
+  });
+
   it('runs commands, queries and live queries, lists keys, and keeps idempotency keys', async () => {
     await start();
     const keyed = (key: string, name: string, node?: string) =>

@@ -70,6 +70,8 @@ export interface ServedTarget extends ApiTarget {
 export interface HttpApiOptions extends CallersOptions {
   /** Returns the same array while nothing has changed. The first target with a name is the default. */
   readonly getTargets: () => readonly ServedTarget[];
+  /** Resolves when the targets include all groups that exist. Rejects with `Unavailable`. */
+  readonly catchUp: () => Promise<void>;
   readonly origins: readonly string[];
   /** Whether the `Host` of a request cannot be a name of an attacker, and no proxy has hidden it. */
   readonly isOwnHost: (request: ApiRequest) => boolean;
@@ -81,6 +83,11 @@ interface Route {
   readonly target: ServedTarget;
   readonly operation: ApiOperation;
   readonly methods: readonly string[];
+}
+
+interface Match {
+  readonly route: Route;
+  readonly entity: string | undefined;
 }
 
 /** A request whose operation and arguments are known. */
@@ -219,15 +226,13 @@ export class HttpApi implements HttpHandlers {
     cluster: Cluster,
     countBody: (bytes: number) => void,
   ): Promise<ApiResponse> {
-    const targets = this.#options.getTargets();
-    const routes = this.#routes?.targets === targets ? this.#routes : (this.#routes = new Routes(targets));
     if (request.path === `${API_PATH}/openapi.json`) {
       checkMethod(request, ['GET']);
       // The document needs the permission of the service that lists the same.
       await cluster.service(REFLECTION_SERVICE).call('list');
-      return { status: 200, headers: JSON_HEADERS, body: routes.document };
+      return { status: 200, headers: JSON_HEADERS, body: this.#getRoutes().document };
     }
-    const { entity, route } = routes.find(request);
+    const { entity, route } = this.#getRoutes().find(request) ?? (await this.#findLate(request));
     const { methods, operation, target } = route;
     checkMethod(request, methods);
     let args: readonly unknown[];
@@ -250,6 +255,19 @@ export class HttpApi implements HttpHandlers {
     // Starting a call encodes its arguments.
     const result = await caller.work(() => callOnce(call));
     return { status: 200, headers: JSON_HEADERS, body: await caller.work(() => toJson(result)) };
+  }
+
+  #getRoutes(): Routes {
+    const targets = this.#options.getTargets();
+    return this.#routes?.targets === targets ? this.#routes : (this.#routes = new Routes(targets));
+  }
+
+  /** A node that starts or lags lacks groups, and callers do not retry a 404. */
+  async #findLate(request: ApiRequest): Promise<Match> {
+    await this.#options.catchUp();
+    const match = this.#getRoutes().find(request);
+    if (match) return match;
+    throw createPathError(request.path);
   }
 
   #describeStream(call: ApiCall): StreamOptions {
@@ -299,8 +317,8 @@ class Routes {
     ));
   }
 
-  /** @throws DecoraftError `NotFound`, `InvalidArgument` */
-  find(request: ApiRequest): { readonly route: Route; readonly entity: string | undefined } {
+  /** Returns `undefined` for an unknown target. @throws DecoraftError `NotFound`, `InvalidArgument` */
+  find(request: ApiRequest): Match | undefined {
     const { path } = request;
     const [name = '', ...others] = path.startsWith(`${API_PATH}/`)
       ? splitPath(path.slice(API_PATH.length + 1))
@@ -309,21 +327,26 @@ class Routes {
     const found = this.#byName
       .get(name)
       ?.find(({ target }) => group === undefined || target.group?.group === group);
-    const entity = found?.target.kind === 'entities' && others.length === 2 ? others.shift() : undefined;
-    const isComplete = others.length === (found?.target.kind === 'entities' && entity === undefined ? 0 : 1);
-    const routes = isComplete ? found?.routes : undefined;
+    if (!found) return undefined;
+    const entity = found.target.kind === 'entities' && others.length === 2 ? others.shift() : undefined;
+    const isComplete = others.length === (found.target.kind === 'entities' && entity === undefined ? 0 : 1);
+    const routes = isComplete ? found.routes : undefined;
     // The ID of a renamed operation is that of its first name, so that URL stays valid.
     const route = routes?.get(others[0]) ?? routes?.get(operationId(others[0] ?? ''));
     if (!route) {
-      const hint = found?.target.kind === 'entities' ? `use ${API_PATH}/${name}/KEY/METHOD, or ` : '';
-      throw createRefusal(
-        'NotFound',
-        `nothing is served at ${quote(path)}; ${hint}see ${API_PATH}/openapi.json`,
-      );
+      const hint = found.target.kind === 'entities' ? `use ${API_PATH}/${name}/KEY/METHOD, or ` : '';
+      throw createPathError(path, hint);
     }
     if (entity !== undefined) checkEntityKey(name, entity);
     return { route, entity };
   }
+}
+
+function createPathError(path: string, hint = ''): DecoraftError {
+  return createRefusal(
+    'NotFound',
+    `nothing is served at ${quote(path)}; ${hint}see ${API_PATH}/openapi.json`,
+  );
 }
 
 function splitPath(path: string): string[] {

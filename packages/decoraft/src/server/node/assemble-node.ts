@@ -210,6 +210,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
     server,
     groups: groups.all,
     listServed,
+    placement,
     origins: node.origins ?? [],
     insecure: node.insecure,
   });

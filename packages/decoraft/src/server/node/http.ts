@@ -7,6 +7,7 @@ import type { ServedGroup } from '../group/node-groups.js';
 import type { NodePorts } from '../group/options.js';
 import type { RaftService } from '../group/raft-service.js';
 import { isOwnHost } from '../monitoring/monitor.js';
+import type { NodePlacement } from '../placement/node-placement.js';
 
 interface HttpOptions extends Pick<NodePorts, 'clock' | 'logger' | 'random'> {
   readonly server: RpcServer;
@@ -14,11 +15,12 @@ interface HttpOptions extends Pick<NodePorts, 'clock' | 'logger' | 'random'> {
   readonly groups: ReadonlyMap<string, RaftService>;
   /** Returns the groups of this node, and those that it relays. */
   readonly listServed: () => readonly ServedGroup[];
+  readonly placement: Pick<NodePlacement, 'catchUp' | 'groupCount'> | undefined;
   readonly origins: readonly string[];
   readonly insecure: boolean | undefined;
 }
 
-export function createHttpApi({ groups, insecure, listServed, ...options }: HttpOptions): HttpApi {
+export function createHttpApi({ groups, insecure, listServed, placement, ...options }: HttpOptions): HttpApi {
   const { server } = options;
   let known: { readonly revision: string; readonly targets: readonly ServedTarget[] } | undefined;
   return new HttpApi({
@@ -27,9 +29,10 @@ export function createHttpApi({ groups, insecure, listServed, ...options }: Http
       const [main] = groups.values();
       return main?.members.find(({ id }) => id === main.id)?.address ?? server.address;
     },
+    catchUp: async () => placement?.catchUp(),
     getTargets() {
       // A group is a service too.
-      const revision = `${server.revision}/${groups.size}`;
+      const revision = `${server.revision}/${groups.size}/${placement?.groupCount}`;
       if (known?.revision !== revision) known = { revision, targets: listTargets(server, listServed()) };
       return known.targets;
     },

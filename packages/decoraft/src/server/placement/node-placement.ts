@@ -1,4 +1,11 @@
-import { DecoraftError, getErrorMessage, sleep, type Timer, withTimeout } from '../../base/index.js';
+import {
+  createRefusal,
+  DecoraftError,
+  getErrorMessage,
+  sleep,
+  type Timer,
+  withTimeout,
+} from '../../base/index.js';
 import {
   type GroupOverview,
   type LeaderReport,
@@ -130,6 +137,19 @@ export class NodePlacement implements PlacementHost {
       (name) => !isChildGroup(name) && this.#declarations.covers(name),
     );
     return names.map((name) => this.#options.groups.all.get(name) ?? this.#declarations.getServed(name));
+  }
+
+  /** The size of this node's copy of the table. */
+  get groupCount(): number {
+    return this.#view.table.groups.size;
+  }
+
+  /** Resolves when {@link listServed} has all groups that exist. Rejects with `Unavailable`. */
+  async catchUp(): Promise<void> {
+    const refuse = (): DecoraftError =>
+      createRefusal('Unavailable', `node ${this.label.id} may lack groups until it has caught up; retry`);
+    const catchingUp = this.#view.catchUp().catch(() => Promise.reject(refuse()));
+    await withTimeout(this.#options.ports.clock, REPORT_TIMEOUT_MS, catchingUp, refuse);
   }
 
   async createGroup(name: string): Promise<boolean> {
