@@ -1,9 +1,12 @@
 import {
+  CONFIGURATION_NAME,
+  ConfigurationClient,
   deleteNamedSubscription,
   type EventBatchContext,
   listNamedSubscriptions,
   type NamedEvent,
   NamedSubscription,
+  skipNamedEvent,
 } from 'decoraft/client';
 import { createDeferred } from 'decoraft/internal/base';
 import { decodeSnapshotHead, hashSnapshot } from 'decoraft/internal/state-machine';
@@ -393,4 +396,27 @@ describe('versions', () => {
       [2, 'new'],
     ]);
   });
+});
+
+it('lets an operator skip exactly the event that blocks a batch', async () => {
+  const { book, client, cluster, log } = await startLedgers();
+  const bookings = subscribeToBookings(client);
+  await cluster.during(bookings.create());
+  await book('before', 'poison', 'after');
+  const handled: string[] = [];
+  void bookings.consume((events) => {
+    const texts = events.map(({ value }) => value.text);
+    if (texts.includes('poison')) throw new Error('refused');
+    handled.push(...texts);
+  });
+  await cluster.pass(5_000);
+  const oldest = await cluster.during(
+    new ConfigurationClient(client, CONFIGURATION_NAME).oldestEvent('bookings'),
+  );
+  expect(oldest).toMatchObject({ name: 'onBooked', value: expect.stringContaining('poison') });
+  const skip = () => skipNamedEvent(client, 'bookings', oldest!.position);
+  expect(await cluster.during(Promise.all([skip(), skip()]))).toEqual([true, false]);
+  await cluster.until('the consumer continues', () => handled.length > 1);
+  expect(handled).toEqual(['before', 'after']);
+  expect(log.join()).toContain(`has skipped the event ${oldest!.position}`);
 });

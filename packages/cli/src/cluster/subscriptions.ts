@@ -1,8 +1,15 @@
-import { deleteNamedSubscription, listNamedSubscriptions } from 'decoraft/client';
+import {
+  type Cluster,
+  CONFIGURATION_NAME,
+  ConfigurationClient,
+  deleteNamedSubscription,
+  listNamedSubscriptions,
+  skipNamedEvent,
+} from 'decoraft/client';
 import { getRootGroup, isChildGroup } from 'decoraft/internal/protocol';
 import { UsageError } from '../command.js';
 import { escapeControls, formatBytes, formatNumber, formatTable } from '../output.js';
-import { defineClusterCommand, withCluster } from './cluster-command.js';
+import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';
 
 const COLUMNS = [
   ...['NAME', 'MACHINE', 'WHEN FULL'].map((title) => ({ title })),
@@ -12,16 +19,24 @@ const COLUMNS = [
 export const subscriptionsCommand = defineClusterCommand({
   description: 'Lists the named subscriptions, with the events that wait for their consumers.',
   define: (command) =>
-    command.argument('[name]').option('--delete', 'Delete the subscription, with its pending events.'),
+    command
+      .argument('[name]')
+      .option('--delete', 'Delete the subscription, with its pending events.')
+      .option('--oldest', 'Show the event that its consumer must handle next.')
+      .option('--skip <position>', 'Drop that event for good, if it has this position.'),
   run(invocation) {
     const { group, options, positionals, report } = invocation;
     const [name] = positionals;
-    if (options['delete'] && name === undefined) throw new UsageError('--delete needs a name');
+    const [action, other] = ['delete', 'oldest', 'skip'].filter((flag) => options[flag] !== undefined);
+    if (other) throw new UsageError(`pass either --${action} or --${other}`);
+    if (action && name === undefined) throw new UsageError(`--${action} needs a name`);
     if (group && isChildGroup(group))
       throw new UsageError(`${group} has no subscriptions of its own; use the group ${getRootGroup(group)}`);
     return withCluster(invocation, async (main) => {
       const cluster = group ? main.group(group) : main;
-      if (options['delete']) {
+      if (action === 'oldest') return showOldest(invocation, cluster, name!);
+      if (action === 'skip') return skip(invocation, cluster, name!);
+      if (action === 'delete') {
         const deleted = await deleteNamedSubscription(cluster, name!);
         return report({ name, deleted }, [
           deleted ? `Deleted ${name}.` : `There is no subscription ${name}.`,
@@ -42,3 +57,23 @@ export const subscriptionsCommand = defineClusterCommand({
     });
   },
 });
+
+async function showOldest({ report, timeoutMs }: Invocation, cluster: Cluster, name: string): Promise<void> {
+  const options = { consistency: 'linearizable', timeoutMs } as const;
+  const event = await new ConfigurationClient(cluster, CONFIGURATION_NAME, options).oldestEvent(name);
+  if (!event) return report(null, [`No event waits for ${name} in this group.`]);
+  const { parameters, position, timeMs, value } = event;
+  const lines = [`${position}  ${new Date(timeMs).toISOString()}  ${event.name} ${parameters}`, value];
+  report(event, lines.map(escapeControls));
+}
+
+async function skip(
+  { options, report, timeoutMs }: Invocation,
+  cluster: Cluster,
+  name: string,
+): Promise<void> {
+  const position = options['skip'] as string;
+  if (!(await skipNamedEvent(cluster, name, position, { timeoutMs })))
+    throw new UsageError(`${position} is not the oldest event of ${name} in this group; see --oldest`);
+  report({ name, skipped: position }, [`Skipped the event ${position} of ${name}.`]);
+}

@@ -1,10 +1,15 @@
 import { useState } from 'preact/hooks';
-import { deleteNamedSubscription, type NamedSubscriptionRecord } from '../../src/client/index.js';
+import {
+  deleteNamedSubscription,
+  type NamedSubscriptionRecord,
+  type OldestEventRecord,
+  skipNamedEvent,
+} from '../../src/client/index.js';
 import { formatDuration } from '../../src/dashboard/index.js';
 import { CONFIGURATION_NAME, ConfigurationClient } from '../../src/service/client.js';
 import { Badge, Dialog, formatNumber, Table } from '../components.js';
 import type { ViewProps } from '../connection.js';
-import { useLive } from '../hooks.js';
+import { useLive, usePoll } from '../hooks.js';
 
 function renderState({ acknowledged, consumers, hasOverflowed, usedFraction }: NamedSubscriptionRecord) {
   if (hasOverflowed) return <Badge tone="bad">lost events{acknowledged && ` after ${acknowledged}`}</Badge>;
@@ -29,10 +34,37 @@ const renderName = ({ events, machine, name }: NamedSubscriptionRecord) => (
 const renderAge = ({ oldestTimeMs }: NamedSubscriptionRecord) =>
   oldestTimeMs === undefined ? '–' : formatDuration(Math.max(0, Date.now() - oldestTimeMs));
 
+function SkipDialog({
+  cluster,
+  name,
+  onClose,
+}: Pick<ViewProps, 'cluster'> & { name: string; onClose: () => void }) {
+  const configuration = new ConfigurationClient(cluster, CONFIGURATION_NAME, { consistency: 'linearizable' });
+  // Keeps the first event, so that the operator confirms the one that they have read.
+  const { error, value: event } = usePoll<OldestEventRecord | undefined>(
+    async (shown) => shown ?? configuration.oldestEvent(name),
+  );
+  const skip = async (): Promise<void> => {
+    if (!event || !(await skipNamedEvent(cluster, name, event.position)))
+      throw new Error('the event no longer waits; nothing was skipped');
+  };
+  return (
+    <Dialog title={`Skip the oldest event of ${name}?`} isFinal onClose={onClose} action={['Skip', skip]}>
+      <pre>
+        {event
+          ? `${event.position}\n${event.name} ${event.parameters}\n${event.value}`
+          : (error?.message ?? 'No event yet.')}
+      </pre>
+      <p>The consumer continues after this event, and never receives it again.</p>
+    </Dialog>
+  );
+}
+
 /** Shows nothing in a group without named subscriptions. */
 export function NamedSubscriptions({ cluster }: Pick<ViewProps, 'cluster'>) {
   const { value } = useLive(new ConfigurationClient(cluster, CONFIGURATION_NAME).live.namedSubscriptions());
   const [deleting, setDeleting] = useState('');
+  const [skipping, setSkipping] = useState('');
   return (
     <>
       {Boolean(value?.length) && (
@@ -46,6 +78,15 @@ export function NamedSubscriptions({ cluster }: Pick<ViewProps, 'cluster'>) {
             ['Bytes', 'number stacked', ({ pendingBytes }) => formatNumber(pendingBytes)],
             ['Oldest', 'number stacked', renderAge],
             [
+              'Oldest event',
+              'medium bare',
+              ({ name, pendingEvents }) => (
+                <button disabled={pendingEvents === 0} onClick={() => setSkipping(name)}>
+                  Skip…
+                </button>
+              ),
+            ],
+            [
               'Action',
               'medium bare',
               ({ name }) => <button onClick={() => setDeleting(name)}>Delete…</button>,
@@ -53,6 +94,7 @@ export function NamedSubscriptions({ cluster }: Pick<ViewProps, 'cluster'>) {
           ]}
         />
       )}
+      {skipping && <SkipDialog cluster={cluster} name={skipping} onClose={() => setSkipping('')} />}
       {deleting && (
         <Dialog
           title={`Delete the subscription ${deleting}?`}

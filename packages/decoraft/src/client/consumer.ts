@@ -57,6 +57,8 @@ const MAX_OPTIONS = {
   retryDelayMs: MAX_INT32,
   maxRetryDelayMs: MAX_INT32,
 } as const;
+/** Then the events follow one by one, so that one that always fails becomes the oldest, and can be skipped. */
+const MAX_BATCH_ATTEMPTS = 5;
 const REJOIN_BACKOFF = { baseMs: 50, maxMs: 2_000 } as const;
 /** How long a consumer that stops waits for the cluster. */
 const LEAVE_TIMEOUT_MS = 5_000;
@@ -117,8 +119,14 @@ export class Consumer<Event> {
       this.#failures = 0;
       while (!signal.aborted) {
         const batch = await rejectOnAbort(subscription.takeBatch(batchSize), signal);
-        if (batch.length > 0 && (await this.#handle(batch, subscription)))
-          acknowledging = subscription.acknowledge(batch.at(-1)!.position);
+        const handle = async (events: readonly QueuedEvent[]): Promise<boolean> => {
+          const isDone = await this.#handle(events, subscription);
+          if (isDone) acknowledging = subscription.acknowledge(events.at(-1)!.position);
+          return isDone;
+        };
+        if (batch.length === 0 || (await handle(batch))) continue;
+        for (const event of batch)
+          if (signal.aborted || subscription.hasEnded || !(await handle([event]))) break;
       }
     } finally {
       // In this order, so that the next consumer repeats nothing.
@@ -130,7 +138,7 @@ export class Consumer<Event> {
     }
   }
 
-  /** Repeats a batch until the handler succeeds. Returns false if the subscription has ended before that. */
+  /** Repeats a batch until it succeeds. Returns false if it must be divided, or the subscription has ended. */
   async #handle(batch: readonly QueuedEvent[], subscription: ClientSubscription): Promise<boolean> {
     const { maxRetryDelayMs: maxMs = 10_000, retryDelayMs: baseMs = 100 } = this.#options;
     const { signal: stop } = this.#stop;
@@ -154,7 +162,7 @@ export class Consumer<Event> {
       }
       await sleep(clock, backoff(Math.min(attempt - 1, 32), { baseMs, maxMs }, random), stop);
       stop.throwIfAborted();
-      if (subscription.hasEnded) return false;
+      if (subscription.hasEnded || (batch.length > 1 && attempt === MAX_BATCH_ATTEMPTS)) return false;
     }
   }
 

@@ -21,7 +21,7 @@
  * - `named-subscription.ts`, with its worker `consumer.ts`: subscriptions that outlive sessions.
  */
 export type { PendingWait, Workers } from '../base/index.js';
-export type { NamedSubscriptionRecord, WhenFull } from '../protocol/index.js';
+export type { NamedSubscriptionRecord, OldestEventRecord, WhenFull } from '../protocol/index.js';
 export {
   type ClientCredentials,
   type Dialer,
@@ -53,6 +53,7 @@ export {
   type NamedEvent,
   NamedSubscription,
   type NamedSubscriptionOptions,
+  skipNamedEvent,
 } from './named-subscription.js';
 export type { CallOptions, Metadata } from './connection/options.js';
 export {

@@ -17,6 +17,7 @@ import {
   type OperationId,
   operationId,
   parseCanonicalKey,
+  SKIP_NAMED,
   type StoredEvent,
   SUBSCRIPTIONS_NAME,
   type WhenFull,
@@ -148,7 +149,9 @@ export class NamedSubscription<
   /**
    * Creates the subscription if necessary, and passes its events to `handler`: in order, one batch at a time,
    * and at least once. A batch is acknowledged when the handler has succeeded, and repeated for as long as it
-   * throws. Only one consumer is active; the others stand by, and take over when it stops or its session ends.
+   * throws: after five attempts, event by event.
+   *
+   * Only one consumer is active; the others stand by, and take over when it stops or its session ends.
    * Outlasts outages, and renews the session of its connection when it expires.
    *
    * @returns Resolves when the consumer has stopped: by `signal`, by `cluster.drain()`, by SIGTERM, or with
@@ -235,14 +238,40 @@ export function listNamedSubscriptions(
 }
 
 /** Like {@link NamedSubscription.delete}, whatever events the subscription has. */
-export async function deleteNamedSubscription(
+export function deleteNamedSubscription(
   cluster: Cluster,
   name: string,
   options?: CallOptions,
 ): Promise<boolean> {
+  return callByName(cluster, DELETE_NAMED, [name], options);
+}
+
+/**
+ * Drops the oldest event of a subscription for good, so that its consumer continues. The leader and the consumers
+ * log it. Needs the secret, or the role `admin`. Safe to repeat.
+ *
+ * @param position From `ConfigurationClient.oldestEvent`.
+ * @returns False, without a change, unless the oldest event has this position.
+ * @throws DecoraftError `PermissionDenied`; the errors of commands.
+ */
+export function skipNamedEvent(
+  cluster: Cluster,
+  name: string,
+  position: string,
+  options?: CallOptions,
+): Promise<boolean> {
+  return callByName(cluster, SKIP_NAMED, [name, position], options);
+}
+
+async function callByName(
+  cluster: Cluster,
+  operation: Operation,
+  [name, ...more]: readonly string[],
+  options: CallOptions | undefined,
+): Promise<boolean> {
   const found = (await listNamedSubscriptions(cluster, options)).find((record) => record.name === name);
   if (!found) return false;
-  const call = createCall(DELETE_NAMED, [name, found.machine, found.events.map(({ id }) => id)]);
+  const call = createCall(operation, [name, found.machine, found.events.map(({ id }) => id), ...more]);
   return (await cluster.command(call, options)) as boolean;
 }
 

@@ -191,6 +191,8 @@ export {
   MAX_NAMED_SUBSCRIPTIONS,
   type NamedSelection,
   type NamedSubscriptionRecord,
+  type OldestEventRecord,
+  SKIP_NAMED,
   splitNamedArguments,
   type StoredEvent,
   SUBSCRIPTIONS_MACHINE,

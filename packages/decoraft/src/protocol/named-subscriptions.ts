@@ -63,6 +63,9 @@ export const CREATE_NAMED = /* @__PURE__ */ createOperation('create', 'cmd', {
 /** Returns whether the subscription existed. */
 export const DELETE_NAMED = /* @__PURE__ */ createOperation('delete', 'cmd', {});
 
+/** Drops the oldest event if it has this position, and returns whether it did. */
+export const SKIP_NAMED = /* @__PURE__ */ createOperation('skip', 'cmd', { position: { kind: 'string' } });
+
 /** Takes the `version` of {@link EventContracts}. Its values are {@link StoredEvent}s. */
 export const CONSUME_NAMED = /* @__PURE__ */ createOperation('consume', 'sub', {
   version: { kind: 'number' },
@@ -104,6 +107,17 @@ export interface NamedSubscriptionRecord {
   readonly oldestTimeMs?: number;
   /** The used part of the nearer one of its two limits: 1 is full. */
   readonly usedFraction: number;
+}
+
+/** The event of a named subscription that its consumer must handle next. */
+export interface OldestEventRecord {
+  readonly position: string;
+  readonly name: string;
+  /** Log time in milliseconds since 1970. */
+  readonly timeMs: number;
+  /** JSON, cut after 10,000 characters. The key of an entity is the first parameter. */
+  readonly parameters: string;
+  readonly value: string;
 }
 
 /** Returns a text of 27 characters. Texts sort like their positions. */

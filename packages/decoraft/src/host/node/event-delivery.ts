@@ -115,7 +115,7 @@ export class EventDelivery {
   announce(news: readonly DeliveryNotice[]): void {
     if (!this.#leading) return;
     for (const notice of news) {
-      if (notice.kind === 'overflow') this.#logger.log('error', notice.reason);
+      if (notice.kind === 'events-lost') this.#logger.log('error', notice.reason);
       else if (this.#streams.size === 0) continue;
       else if (notice.kind === 'events') this.#changedTopics.add(notice.key);
       else this.#endings.push(notice);

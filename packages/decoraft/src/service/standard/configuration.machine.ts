@@ -4,6 +4,7 @@ import type {
   GroupMember,
   MachineId,
   NamedSubscriptionRecord,
+  OldestEventRecord,
   OperationId,
   SessionId,
 } from '../../protocol/index.js';
@@ -42,7 +43,10 @@ export interface KnownReplica {
     ofSession(session: SessionId): Iterable<{ readonly pendingCount: number }>;
     counts(session?: SessionId): readonly CountedEvent[];
   };
-  readonly named: { list(): readonly NamedSubscriptionRecord[] };
+  readonly named: {
+    list(): readonly NamedSubscriptionRecord[];
+    describeOldest(name: string): OldestEventRecord | undefined;
+  };
   readonly limits: { readonly current: GroupLimits };
 }
 
@@ -118,6 +122,11 @@ export class Configuration extends StateMachine {
   /** The named subscriptions of the group with their lag, sorted by name. */
   @qry({ roles: ['backend'] }) namedSubscriptions(): readonly NamedSubscriptionRecord[] {
     return this.group.replica.named.list();
+  }
+
+  /** The event that a named subscription delivers next; `undefined` if there is none. */
+  @qry oldestEvent(subscription: string): OldestEventRecord | undefined {
+    return this.group.replica.named.describeOldest(subscription);
   }
 
   /** Current limits of the group for its clients' state: the agreed ones, and defaults for all others. */

@@ -21,8 +21,8 @@ export type DeliveryNotice =
       readonly subscription: SubscriptionId;
     }
   | { readonly kind: 'session-over'; readonly session: SessionId }
-  /** A named subscription has lost its events. */
-  | { readonly kind: 'overflow'; readonly reason: string };
+  /** A named subscription has overflowed, or an operator has skipped an event. */
+  | { readonly kind: 'events-lost'; readonly reason: string };
 
 /** The result of applying one entry; the same on every replica. Only the leader acts on it. */
 export interface Applied extends Reply {

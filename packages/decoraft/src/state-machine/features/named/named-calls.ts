@@ -10,6 +10,7 @@ import {
   type NamedSelection,
   type Outcome,
   type SessionId,
+  SKIP_NAMED,
   splitNamedArguments,
   SUBSCRIPTIONS_MACHINE,
   type WhenFull,
@@ -26,19 +27,21 @@ import type { CheckContext, FirstUse, SystemCalls } from '../../replica/seams.js
 /** Declares the operations and their roles. Has no state. */
 export class SubscriptionsMachine extends StateMachine {
   static override readonly roles = ['backend'];
-  /** A full node must admit both: consuming begins with `create`, and frees memory. */
+  /** A full node must admit all: consuming begins with `create`, and frees memory. */
   static override readonly commandsThatAddData = [];
 
   @sub consume = event<() => unknown>();
 
   @cmd create(): void {}
   @cmd delete(): void {}
+
+  @cmd({ roles: ['admin'] }) skip(): void {}
 }
 
 defineOperations(SubscriptionsMachine, {
   format: 1,
   machine: 'SubscriptionsMachine',
-  operations: [CONSUME_NAMED, CREATE_NAMED, DELETE_NAMED],
+  operations: [CONSUME_NAMED, CREATE_NAMED, DELETE_NAMED, SKIP_NAMED],
   types: {},
 });
 
@@ -46,6 +49,7 @@ defineOperations(SubscriptionsMachine, {
 interface NamedCommands {
   create(selection: NamedSelection, whenFull: WhenFull | null): EventContracts;
   delete(selection: NamedSelection): boolean;
+  skip(selection: NamedSelection, position: string, principal: Principal | undefined): boolean;
 }
 
 /** Checks and runs the calls on named subscriptions, which need the permission for each of their events too. */
@@ -62,9 +66,11 @@ export class NamedCalls implements SystemCalls {
   run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
     const { codec, commands } = this.#core;
     const change = (bound: BoundOperation): Uint8Array => {
-      const [selection, whenFull] = splitNamedArguments<WhenFull | null>(bound.read(call.args));
-      const isCreate = call.operation === CREATE_NAMED.id;
-      return codec.encode(isCreate ? this.#named.create(selection, whenFull) : this.#named.delete(selection));
+      const [selection, last] = splitNamedArguments(bound.read(call.args));
+      if (call.operation === DELETE_NAMED.id) return codec.encode(this.#named.delete(selection));
+      if (call.operation === SKIP_NAMED.id)
+        return codec.encode(this.#named.skip(selection, last as string, principal));
+      return codec.encode(this.#named.create(selection, last as WhenFull | null));
     };
     return commands.runWith(change, call, session, principal);
   }
@@ -78,7 +84,7 @@ export class NamedCalls implements SystemCalls {
   findFirstUse(call: Call, checkAccess?: CheckAccess): FirstUse | undefined {
     const [name, machineName, events] = this.#admit(call, checkAccess);
     // A later version may have removed an event.
-    if (call.operation === DELETE_NAMED.id) return undefined;
+    if (call.operation === DELETE_NAMED.id || call.operation === SKIP_NAMED.id) return undefined;
     const { machines } = this.#core;
     const target = [...machines.registered()].find((machine) => machine.name === machineName);
     if (!target) {

@@ -2,7 +2,7 @@
  * Subscriptions that outlive sessions: see `named-subscriptions.ts` of `protocol/`. The numbers in this file
  * are part of the log's semantics.
  */
-import { compareText, DecoraftError } from '../../../base/index.js';
+import { compareText, DecoraftError, getErrorMessage, type Principal } from '../../../base/index.js';
 import {
   bytesToKey,
   checkNamedSelection,
@@ -15,10 +15,13 @@ import {
   MAX_NAMED_SUBSCRIPTIONS,
   type NamedSelection,
   type NamedSubscriptionRecord,
+  type OldestEventRecord,
+  parseCanonicalKey,
   splitNamedArguments,
   type StoredEvent,
   SUBSCRIPTIONS_MACHINE,
   SUBSCRIPTIONS_NAME,
+  toJson,
   type WhenFull,
 } from '../../../protocol/index.js';
 import type { DeliveryNotice } from '../../replica/entry-result.js';
@@ -40,6 +43,7 @@ import { getTopicKey, NamedTopic, type PendingLimits } from './named-topic.js';
 
 /** How many subscriptions may each use the limits in full. More share this total equally. */
 const FULL_SHARES = 4;
+const MAX_SHOWN_LENGTH = 10_000;
 
 /** The named subscriptions of a group. Part of the replicated state: only `apply` changes it. */
 export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
@@ -125,6 +129,32 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
     this.#core.features.settingsChanged();
     this.#core.effects.addNotices(this.#endConsumers(topic, createDeletedError(selection)));
     return true;
+  }
+
+  /** Runs {@link SKIP_NAMED}. */
+  skip(selection: NamedSelection, position: string, principal: Principal | undefined): boolean {
+    const topic = this.#find(selection);
+    if (!topic?.first || formatPosition(topic.first.position) !== position) return false;
+    topic.skip();
+    const reason = `subscription ${topic.name}: ${principal?.id ?? 'an operator'} has skipped the event ${position}`;
+    // The active consumer still holds the event, until it joins again.
+    const endings = this.#endConsumers(topic, new DecoraftError('Unavailable', reason));
+    this.#core.effects.addNotices([{ kind: 'events-lost', reason }, ...endings]);
+    return true;
+  }
+
+  describeOldest(name: string): OldestEventRecord | undefined {
+    const { codec, machines } = this.#core;
+    const topic = this.all.find((other) => other.name === name);
+    if (!topic?.first) return undefined;
+    const [timeMs, , id, parameters, value] = this.#decode(topic.first);
+    return {
+      position: formatPosition(topic.first.position),
+      name: machines.activations.of(topic.machine)?.operations.get(id)?.name ?? `#${id}`,
+      timeMs,
+      parameters: describeValue(() => parseCanonicalKey(bytesToKey(parameters))),
+      value: describeValue(() => codec.decode(value)),
+    };
   }
 
   /** Returns the topic for the arguments of {@link CONSUME_NAMED}. Throws like {@link create}. */
@@ -265,7 +295,7 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
     topic.overflow();
     this.#core.features.settingsChanged();
     const error = createOverflowError(topic);
-    return [{ kind: 'overflow', reason: error.message }, ...this.#endConsumers(topic, error)];
+    return [{ kind: 'events-lost', reason: error.message }, ...this.#endConsumers(topic, error)];
   }
 
   #endConsumers({ subscriptions }: NamedTopic, error: DecoraftError): readonly DeliveryNotice[] {
@@ -300,6 +330,15 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
     this.#all = topics.toSorted((left, right) => compareText(left.name, right.name));
     this.#byKey = new Map(topics.map((topic) => [topic.key, topic]));
     this.settingsChanged();
+  }
+}
+
+/** Never throws: an event may block its consumer because it is unreadable. */
+function describeValue(decode: () => unknown): string {
+  try {
+    return toJson(decode()).slice(0, MAX_SHOWN_LENGTH);
+  } catch (thrown) {
+    return `<${getErrorMessage(thrown)}>`;
   }
 }
 

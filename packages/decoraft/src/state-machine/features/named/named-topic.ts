@@ -73,6 +73,12 @@ export class NamedTopic extends Topic {
     this.#advance(seen);
   }
 
+  /** Drops {@link first}, which must exist. */
+  skip(): void {
+    this.acknowledged = this.first!.position;
+    this.#advance(this.#seen + 1);
+  }
+
   /** Drops all events. */
   overflow(): void {
     this.hasOverflowed = true;
