@@ -11,7 +11,7 @@ export interface Connection {
   readonly dashboardService: DashboardsClient;
 }
 
-/** The input of every view. `cluster` is connected to the selected group. */
+/** The input of every view. `cluster` is connected to the selected group or, for a part, to its root. */
 export interface ViewProps extends Connection {
   readonly node: NodeRecord;
   readonly group: GroupRecord;

@@ -2,10 +2,12 @@
 import { render } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import { type DashboardRecord, DATA_BROWSER } from '../src/dashboard/index.js';
+import { getRootGroup } from '../src/protocol/index.js';
 import { Badge, formatNumber, Placeholder } from './components.js';
 import { type Connection, isRefusal, openConnection } from './connection.js';
-import { settle, usePoll } from './hooks.js';
+import { settle } from './hooks.js';
 import { DASHBOARD_VIEW, parseLink, toDashboardLink, toLink } from './links.js';
+import { readFrom, useAllGroups } from './other-nodes.js';
 import { Call } from './views/call.js';
 import { Dashboard } from './views/dashboard.js';
 import { Log } from './views/log.js';
@@ -131,10 +133,9 @@ function Menu({ current, dashboards, groupName }: MenuProps) {
 }
 
 function App(connection: Connection) {
-  const { cluster, dashboardService, service } = connection;
+  const { cluster } = connection;
   const [hash, setHash] = useState(location.hash);
-  const overview = usePoll(() => service.overview());
-  const dashboards = usePoll(() => dashboardService.list());
+  const { dashboards, hosts, overview } = useAllGroups(connection);
   const { error, value: node } = overview;
   const { groupName, machine, path, view } = parseLink(hash);
   const isDashboard = view === DASHBOARD_VIEW;
@@ -144,8 +145,15 @@ function App(connection: Connection) {
   const dashboard = own.find((each) => isDashboard && each.machine === machine);
   const title = isDashboard ? (dashboard?.title ?? machine) : viewName;
   const group = node?.groups.find(({ name }) => name === groupName);
+  const host = hosts.get(groupName);
   const props = node &&
-    group && { ...connection, cluster: cluster.group(group.name), node, group, dashboards };
+    group && {
+      ...(host ? readFrom(connection, host) : connection),
+      cluster: cluster.group(getRootGroup(group.name)),
+      node,
+      group,
+      dashboards,
+    };
   useLayoutEffect(() => addEventListener('hashchange', () => setHash(location.hash)), []);
   useLayoutEffect(() => {
     document.title = `${title} · ${node?.id ?? location.host} · Decoraft`;
@@ -169,7 +177,7 @@ function App(connection: Connection) {
         </select>
         <span class="status" role="status">
           {error ? <Badge tone="bad">Offline</Badge> : node && <Health node={node} dashboards={dashboards} />}
-          <span class="optional muted">{node && `as seen by node ${node.id}`}</span>
+          <span class="optional muted">{node && `as seen by node ${host ?? node.id}`}</span>
         </span>
         {token && <button onClick={() => restartWith('')}>Sign out</button>}
         <button
@@ -182,7 +190,7 @@ function App(connection: Connection) {
         </button>
       </header>
       <Menu groupName={groupName} dashboards={own} current={isDashboard ? dashboard : viewName} />
-      <main key={`${view}/${groupName}/${machine}`} class={error && 'stale'}>
+      <main key={`${view}/${groupName}/${machine}/${host}`} class={error && 'stale'}>
         {props && dashboard ? (
           <Dashboard {...props} dashboard={dashboard} path={path} />
         ) : (
@@ -191,7 +199,7 @@ function App(connection: Connection) {
             <p class="muted">{!isDashboard && summary}</p>
             {!props && (
               <Placeholder source={overview}>
-                This node hosts no group {groupName}. Choose another one above.
+                No node that responds hosts the group {groupName}. Choose another one above.
               </Placeholder>
             )}
             {props && isDashboard && (

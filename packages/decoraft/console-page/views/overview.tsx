@@ -54,7 +54,7 @@ function listAllProblems({ dashboards: { error, value = [] }, node }: Sources): 
   ].toSorted((left, right) => Number(right.tone === 'bad') - Number(left.tone === 'bad'));
 }
 
-/** The state of the whole node: all its groups, and all their dashboards. */
+/** The state of the whole cluster: all its groups, and all their dashboards. */
 export function Health(sources: Sources) {
   const { dashboards, node } = sources;
   const [worst] = listAllProblems(sources);

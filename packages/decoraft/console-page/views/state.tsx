@@ -74,7 +74,7 @@ export function Sessions({ cluster, group, service }: ViewProps) {
           onClose={() => setIsEnding(false)}
           action={[
             'End',
-            () => service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).endSessions(group.name, selected),
+            () => service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).endSessions(cluster.groupName, selected),
           ]}
         >
           <p>
@@ -166,7 +166,7 @@ function renderUpgrade({ blockedBy, running, waiting }: VersionRecord) {
   return running ? <Badge tone="good">up to date</Badge> : <Badge>not used yet</Badge>;
 }
 
-export function Versions({ group, service }: ViewProps) {
+export function Versions({ cluster, group, service }: ViewProps) {
   const [verb, setVerb] = useState('');
   const source = usePoll(() => service.versions(group.name), [verb]);
   const { isHeld, machines } = source.value ?? {};
@@ -213,7 +213,8 @@ export function Versions({ group, service }: ViewProps) {
           onClose={() => setVerb('')}
           action={[
             verb,
-            () => service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).holdUpgrades(group.name, verb === 'Hold'),
+            () =>
+              service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).holdUpgrades(cluster.groupName, verb === 'Hold'),
           ]}
         >
           <p>

@@ -1,5 +1,5 @@
 import { compareText, DecoraftError, describeWait, withTimeout } from '../base/index.js';
-import { findDashboard } from '../dashboard/index.js';
+import { DASHBOARD_SERVICE, findDashboard } from '../dashboard/index.js';
 import type { GroupMeters, HostPorts, PendingUpgrade, RaftNode } from '../host/index.js';
 import {
   type BackupState,
@@ -9,17 +9,20 @@ import {
   type MessageList,
   type MessageSelection,
 } from '../protocol/index.js';
+import { decodeValue, encodeValue } from '../rpc/index.js';
 import type { RpcServer } from '../rpc/server/index.js';
 import { rpc, RpcService } from '../service/index.js';
 import type { Replica } from '../state-machine/index.js';
 import { type CommandHistory, describeCall } from './history.js';
 import {
   type CommandRecord,
+  CONSOLE_SERVICE,
   type GroupRecord,
   MAX_ROWS,
   type MethodRecord,
   type MethodSample,
   type NodeRecord,
+  RELAYED_READS,
   type TimerList,
   type VersionList,
 } from './records.js';
@@ -62,7 +65,15 @@ export interface ConsoleServiceOptions {
   readonly server: RpcServer;
   readonly placesGroups?: boolean;
   readonly groups: () => readonly ConsoleGroup[];
-  readonly createAdmin: (group: ConsoleGroup) => GroupAdmin;
+  /** Also for a group on other nodes. */
+  readonly createAdmin: (group: string) => GroupAdmin;
+  /** Calls a service of another node, with the permissions of this one. */
+  readonly callNode: (
+    id: string,
+    service: string,
+    method: string,
+    args: readonly unknown[],
+  ) => Promise<unknown>;
 }
 
 /** The figures of one node, which need no leader, and the changes that the console offers. */
@@ -85,6 +96,17 @@ export class ConsoleService extends RpcService {
   @rpc async overview(): Promise<NodeRecord> {
     const { groups, id, placesGroups = false } = this.#options;
     return { id, placesGroups, groups: await Promise.all(groups().map(describeGroup)) };
+  }
+
+  /** Reads from the console or the dashboards of another node: the page can only connect to its own. */
+  @rpc async readFrom(id: string, method: string, encodedArgs: Uint8Array): Promise<Uint8Array> {
+    const isDashboard = RELAYED_READS.dashboards.includes(method);
+    if (!isDashboard && !RELAYED_READS.console.includes(method))
+      throw new DecoraftError('InvalidArgument', `${method} is not a read; call it on node ${id} itself`);
+    const service = isDashboard ? DASHBOARD_SERVICE : CONSOLE_SERVICE;
+    return encodeValue(
+      await this.#options.callNode(id, service, method, decodeValue(encodedArgs) as unknown[]),
+    );
   }
 
   /** Returns the counters of the group's machines and of the node's services, without the built-in ones. */
@@ -214,7 +236,7 @@ export class ConsoleService extends RpcService {
   }
 
   async #change(group: string, change: (admin: GroupAdmin) => Promise<unknown>): Promise<void> {
-    const admin = this.#options.createAdmin(this.#getGroup(group));
+    const admin = this.#options.createAdmin(group);
     await change(admin).finally(() => admin.close());
   }
 

@@ -6,6 +6,12 @@ export const CONSOLE_SERVICE = 'decoraft.console';
 /** The most rows that a list returns. */
 export const MAX_ROWS = 100;
 
+/** The methods that `ConsoleService.readFrom` passes on. */
+export const RELAYED_READS = {
+  console: ['overview', 'sample', 'commands', 'timers', 'messages', 'versions'],
+  dashboards: ['list', 'page'],
+};
+
 export interface NodeRecord {
   readonly id: string;
   readonly groups: readonly GroupRecord[];

@@ -1,5 +1,6 @@
 /** Serves the console of a node, and decides which browsers may open it. */
 import { DecoraftError } from '../../base/index.js';
+import { connect } from '../../client/index.js';
 import { CONSOLE_SERVICE, ConsoleService, loadPage } from '../../console/index.js';
 import { PLACEMENT_NAME } from '../../placement/index.js';
 import { isLoopback } from '../../rpc/index.js';
@@ -25,6 +26,7 @@ interface ConsoleOptions {
 const MODES: readonly ConsoleMode[] = [true, false, 'open'];
 /** The page renews its token by itself. */
 const TOKEN_TTL_MS = 300_000;
+const CONNECT_TIMEOUT_MS = 2_000;
 const CHANGE_TIMEOUT_MS = 15_000;
 
 const PRIVATE_HEADERS = {
@@ -68,9 +70,22 @@ export function addConsole(
     server,
     placesGroups: raft.machines.has(PLACEMENT_NAME),
     groups: () => Array.from(groups.values(), ({ groupStatus }) => groupStatus),
-    createAdmin: ({ group, members }) =>
+    async callNode(id, name, method, args) {
+      const { address } = raft.members.find((member) => member.id === id) ?? {};
+      if (!address) throw new DecoraftError('NotFound', `no node has the id ${JSON.stringify(id)}`);
+      const cluster = await connect([address], {
+        transport: server.dialAsNode(raft.id),
+        connectTimeoutMs: CONNECT_TIMEOUT_MS,
+      });
+      return cluster
+        .node(address)
+        .service(name)
+        .call(method, args)
+        .finally(() => cluster.close());
+    },
+    createAdmin: (group) =>
       new ClusterAdmin({
-        addresses: members.map(({ address }) => address),
+        addresses: (groups.get(group) ?? raft).members.map(({ address }) => address),
         group,
         timeoutMs: CHANGE_TIMEOUT_MS,
         transport: server.dialAsNode(raft.id),
