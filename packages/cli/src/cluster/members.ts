@@ -1,8 +1,8 @@
 import { Argument } from 'commander';
 import { DecoraftError, type GroupMember } from 'decoraft/client';
 import { describeWait, hasCode, sleep, systemClock } from 'decoraft/internal/base';
-import { PLACEMENT_NAME } from 'decoraft/internal/placement';
-import type { GroupInfo } from 'decoraft/internal/protocol';
+import { type GroupOverview, PLACEMENT_NAME } from 'decoraft/internal/placement';
+import type { BackupState, GroupInfo } from 'decoraft/internal/protocol';
 import { ClusterAdmin, type ClusterSurvey } from 'decoraft/server';
 import { readCredentials } from '../credentials.js';
 import { formatNumber, formatTable } from '../output.js';
@@ -27,10 +27,22 @@ export const statusCommand = defineClusterCommand({
     const placement = isPlacing ? await admin.getPlacement().catch(ignoreRefusal) : undefined;
     const healthy = status.healthy && !placement?.groups.some(({ leader }) => !leader);
     const placed = placement ? ['', ...describePlacement(placement, options['all'] === true)] : [];
-    report({ ...status, healthy, ...(placement && { placement }) }, [...describeStatus(status), ...placed]);
+    const all = { ...status, backup: status.backup && includeGroups(status.backup, placement?.groups ?? []) };
+    const ailing = placement?.groups.filter(({ leader, problems }) => !leader || problems.length > 0) ?? [];
+    report({ ...all, healthy, ...(placement && { placement }) }, [
+      ...describeStatus(all, ailing.length),
+      ...placed,
+    ]);
     return healthy ? EXIT.done : EXIT.failed;
   }),
 });
+
+/** A restore needs all groups, so the backup is as old as that of the oldest. */
+function includeGroups(backup: BackupState, groups: readonly GroupOverview[]): BackupState {
+  const ageMs = groups.reduce((oldest, { backupAgeMs = 0 }) => Math.max(oldest, backupAgeMs), backup.ageMs);
+  const unknown = groups.find(({ backupAgeMs }) => backupAgeMs === undefined);
+  return { ...(unknown && { problem: `but ${unknown.name} reports no backup` }), ...backup, ageMs };
+}
 
 /** Any token may read the status, but only administrators see the placement. */
 function ignoreRefusal(thrown: unknown): undefined {
@@ -170,7 +182,7 @@ function toStatus({ nodes, view }: ClusterSurvey) {
   };
 }
 
-function describeStatus(status: Status): readonly string[] {
+function describeStatus(status: Status, ailingGroups: number): readonly string[] {
   const { backup, failureTolerance, healthy, leader, machines, members, upgradesHeld } = status;
   const columns = [
     ...['ID', 'ADDRESS', 'STATE'].map((title) => ({ title })),
@@ -198,6 +210,8 @@ function describeStatus(status: Status): readonly string[] {
     lines.push('The group cannot survive a failure: commands stop if one more voter fails.');
   else if (leader) lines.push(`The group survives the failure of ${failureTolerance} more voter(s).`);
   if (healthy && backup?.problem) lines.push(`All members follow ${leader}, but the backup fails.`);
+  else if (healthy && ailingGroups > 0)
+    lines.push(`All members follow ${leader}, but ${ailingGroups} placed group(s) need attention.`);
   else if (healthy) lines.push(`Healthy: all members follow ${leader}.`);
   else if (leader) lines.push(`Degraded: not all members follow ${leader}. Start them, or read their logs.`);
   else lines.push('No leader: commands fail. Start or reconnect a majority of the voters.');

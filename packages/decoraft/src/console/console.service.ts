@@ -30,6 +30,8 @@ import {
 /** Shorter waits are part of normal work. */
 const MIN_SHOWN_WAIT_MS = 1_000;
 const PROBE_TIMEOUT_MS = 2_000;
+/** The threshold of the shipped alert. */
+const HIGH_BACKUP_AGE_MS = 60_000;
 /** The thresholds of the shipped alert for named subscriptions. */
 const HIGH_LAG = { ageMs: 300_000, usedFraction: 0.5 } as const;
 
@@ -269,7 +271,7 @@ function createHousekeepingFilter({ machines }: Replica) {
 }
 
 async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
-  const { meters, node, ports } = group;
+  const { node } = group;
   const ownCommit = node?.status().commit ?? 0;
   const [backup, ...members] = await Promise.all([
     group.backup?.readState(),
@@ -277,12 +279,6 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
   ]);
   // If this node lags, so does its commit index.
   const commitIndex = Math.max(ownCommit, ...members.map(({ appliedIndex = 0 }) => appliedIndex));
-  const stop = group.failure ?? group.outOfService;
-  const waits = ports.waits.list().filter(({ waitedMs }) => waitedMs >= MIN_SHOWN_WAIT_MS);
-  const problems = stop ? [stop.message] : waits.map(describeWait);
-  if (meters.hasDiverged) problems.push('replicas have diverged; see the log of this node');
-  problems.push(...findLaggingSubscriptions(group), ...group.replica.entities.describeFailed());
-  if (backup?.problem) problems.push(`backup: ${backup.problem}`);
   const { leader = '', term = 0 } = node?.state ?? {};
   return {
     name: group.group,
@@ -292,9 +288,23 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
     members,
     backupAgeMs: backup?.ageMs,
     backupUrl: group.backup?.url,
-    problems,
+    problems: findProblems(group, backup),
     messages: group.replica.messages.status,
   };
+}
+
+/** Returns the faults of a group that this replica shows, except those of members and messages. */
+export function findProblems(group: ConsoleGroup, backup: BackupState | undefined): readonly string[] {
+  const { meters, ports } = group;
+  const stop = group.failure ?? group.outOfService;
+  const waits = ports.waits.list().filter(({ waitedMs }) => waitedMs >= MIN_SHOWN_WAIT_MS);
+  const problems = stop ? [stop.message] : waits.map(describeWait);
+  if (meters.hasDiverged) problems.push('replicas have diverged; see the log of this node');
+  problems.push(...findLaggingSubscriptions(group), ...group.replica.entities.describeFailed());
+  if (backup?.problem) problems.push(`backup: ${backup.problem}`);
+  if (backup && !backup.problem && backup.ageMs > HIGH_BACKUP_AGE_MS)
+    problems.push(`backup: incomplete for ${Math.round(backup.ageMs / 1_000)} s`);
+  return problems;
 }
 
 function findLaggingSubscriptions({ node, replica }: ConsoleGroup): readonly string[] {

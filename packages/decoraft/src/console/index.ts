@@ -7,6 +7,7 @@
  * - `history.ts`: the latest commands with their results.
  * - `../../console-page/`: the Preact app, from `main.tsx` to one file per view. Its `build.mjs` bundles it.
  */
+export { findProblems } from './console.service.js';
 export { ConsoleService } from './generated/console-service.operations.js';
 export { CommandHistory } from './history.js';
 export { CONSOLE_SERVICE } from './records.js';

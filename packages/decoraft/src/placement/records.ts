@@ -78,6 +78,10 @@ export interface LeaderReport {
   readonly diskBytes: number;
   /** The average of the last five to ten seconds. */
   readonly commandsPerSecond: number;
+  /** Faults that need an operator: long waits, dead letters, a backup that fails. */
+  readonly problems: readonly string[];
+  /** Absent without a continuous backup. */
+  readonly backupAgeMs?: number;
 }
 
 export interface NodeOverview extends NodeLabel {
@@ -98,6 +102,10 @@ export interface GroupOverview extends Omit<GroupPlacement, 'revision'> {
   readonly diskBytes: number;
   /** See {@link LeaderReport.commandsPerSecond}. */
   readonly commandsPerSecond: number;
+  /** See {@link LeaderReport.problems}. */
+  readonly problems: readonly string[];
+  /** Milliseconds since the continuous backup was complete; absent without one, or without a leader. */
+  readonly backupAgeMs?: number;
 }
 
 /** Which placed group runs where. */

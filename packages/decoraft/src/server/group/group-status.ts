@@ -18,6 +18,8 @@ import type { GroupLifecycle, GroupPhase } from './group-lifecycle.js';
 interface BackupStatus {
   readonly url: string;
   readonly errorCount: number;
+  /** Only current on the leader. */
+  readonly state: BackupState;
   readState(): Promise<BackupState>;
 }
 

@@ -9,6 +9,7 @@ import { isClosed } from '../group/group-lifecycle.js';
 import type { GroupStatus } from '../group/group-status.js';
 import type { RaftService } from '../group/raft-service.js';
 import { writeGroupMetrics, writeProcessMetrics, writeServerMetrics } from './metrics.js';
+import { findLeaderProblems } from './problems.js';
 import { MetricsWriter, PROMETHEUS_CONTENT_TYPE } from './prometheus.js';
 
 /** Below the second after which a probe of Kubernetes times out by default. */
@@ -183,10 +184,14 @@ function findMissingVote({ isPlaced, isVoter, node }: GroupStatus): string | und
 
 const isIdle = (raft: RaftService): boolean => raft.isQuiescent && raft.group !== DEFAULT_GROUP;
 
+/** The alerts need the series of a group with a problem. */
+const isUneventful = (raft: RaftService): boolean =>
+  isIdle(raft) && findLeaderProblems(raft.groupStatus).length === 0;
+
 async function collectMetrics(options: MonitorOptions): Promise<string> {
   const out = new MetricsWriter();
   const groups = [...options.groups()];
-  const unmeasured = groups.length > MAX_GROUPS_WITH_IDLE ? groups.filter(isIdle) : [];
+  const unmeasured = groups.length > MAX_GROUPS_WITH_IDLE ? groups.filter(isUneventful) : [];
   const omitted = new Set(unmeasured.map(({ group }) => groupServiceName(group)));
   const measured = groups.filter(({ group }) => !omitted.has(groupServiceName(group)));
   await Promise.all(

@@ -22,6 +22,7 @@ import type { GroupStatus } from '../group/group-status.js';
 import type { NodeGroups, ServedGroup } from '../group/node-groups.js';
 import type { NodePorts } from '../group/options.js';
 import type { RaftService } from '../group/raft-service.js';
+import { findLeaderProblems } from '../monitoring/problems.js';
 import { ClusterView } from './cluster-view.js';
 import { Coordinator } from './coordinator.js';
 import { Courier } from './courier.js';
@@ -219,7 +220,13 @@ export class NodePlacement implements PlacementHost {
     const groups = Array.from(
       table.groups.values(),
       ({ joining, leaving, name, nodes, split }): GroupOverview => {
-        const { commandsPerSecond = 0, diskBytes = 0, leader = '' } = leaders.get(name) ?? {};
+        const {
+          backupAgeMs,
+          commandsPerSecond = 0,
+          diskBytes = 0,
+          leader = '',
+          problems = [],
+        } = leaders.get(name) ?? {};
         return {
           name,
           nodes,
@@ -229,6 +236,8 @@ export class NodePlacement implements PlacementHost {
           leader,
           diskBytes,
           commandsPerSecond,
+          problems,
+          ...(backupAgeMs !== undefined && { backupAgeMs }),
         };
       },
     );
@@ -260,7 +269,7 @@ export class NodePlacement implements PlacementHost {
   }
 
   async #report(replica: GroupStatus): Promise<LeaderReport> {
-    const { group: name, log, node, ports } = replica;
+    const { backup, group: name, log, node, ports } = replica;
     const now = this.#takeSample(replica);
     const [before = now] = this.#samples.get(replica) ?? [];
     const commandsPerSecond =
@@ -274,7 +283,14 @@ export class NodePlacement implements PlacementHost {
       measuring,
       () => new Error('timed out'),
     ).catch(() => undefined);
-    return { name, term, commandsPerSecond, diskBytes: usage ? usage.logBytes + usage.snapshotBytes : 0 };
+    return {
+      name,
+      term,
+      commandsPerSecond,
+      diskBytes: usage ? usage.logBytes + usage.snapshotBytes : 0,
+      problems: findLeaderProblems(replica),
+      ...(backup && { backupAgeMs: backup.state.ageMs }),
+    };
   }
 
   #takeSample({ meters, ports }: GroupStatus): Sample {

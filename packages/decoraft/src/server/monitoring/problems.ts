@@ -1,0 +1,10 @@
+import { findProblems } from '../../console/index.js';
+import type { GroupStatus } from '../group/group-status.js';
+
+/** Returns the faults of a group that need an operator, if this node leads it. Calls no other node. */
+export function findLeaderProblems(group: GroupStatus): readonly string[] {
+  if (!group.node?.isLeader) return [];
+  const { failed, waiting } = group.replica.messages.status;
+  const messages = `${failed} dead letter(s) and ${waiting} waiting message(s); run \`decoraft messages\``;
+  return [...findProblems(group, group.backup?.state), ...(failed + waiting > 0 ? [messages] : [])];
+}
