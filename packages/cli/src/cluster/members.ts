@@ -3,12 +3,12 @@ import { DecoraftError, type GroupMember } from 'decoraft/client';
 import { describeWait, hasCode, sleep, systemClock } from 'decoraft/internal/base';
 import { type GroupOverview, PLACEMENT_NAME } from 'decoraft/internal/placement';
 import type { BackupState, GroupInfo } from 'decoraft/internal/protocol';
-import { ClusterAdmin, type ClusterSurvey } from 'decoraft/server';
-import { readCredentials } from '../credentials.js';
+import type { ClusterAdmin, ClusterSurvey } from 'decoraft/server';
 import { formatNumber, formatTable } from '../output.js';
 import { EXIT } from '../command.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
 import { describePlacement } from './describe-placement.js';
+import { listRoots, useAdmin, visit } from './groups.js';
 
 const POLL_MS = 200;
 const REPORT_INTERVAL_MS = 5_000;
@@ -109,26 +109,22 @@ export const transferCommand = defineClusterCommand({
 
 export const upgradesCommand = defineClusterCommand({
   description:
-    '`hold` keeps all machines at their versions, so that a new build can be rolled back. After ' +
+    '`hold` keeps the machines of all groups at their versions, so that a new build can be rolled back. After ' +
     '`release`, the group switches when all members can, and the previous build no longer starts.',
   define: (command) => command.addArgument(new Argument('<action>').choices(['hold', 'release'])),
-  run: withAdmin(async (admin, { positionals: [action], report }) => {
-    const upgradesHeld = action === 'hold';
-    await admin.setUpgradesHeld(upgradesHeld);
-    report({ upgradesHeld }, [describeHold(upgradesHeld)]);
-  }),
+  async run(invocation) {
+    const upgradesHeld = invocation.positionals[0] === 'hold';
+    const exitCode = await visit(invocation, await listRoots(invocation), (admin) =>
+      admin.setUpgradesHeld(upgradesHeld),
+    );
+    if (exitCode === EXIT.done) invocation.report({ upgradesHeld }, [describeHold(upgradesHeld)]);
+    return exitCode;
+  },
 });
 
 export function withAdmin<Result>(work: (admin: ClusterAdmin, invocation: Invocation) => Promise<Result>) {
-  return async (invocation: Invocation): Promise<Result> => {
-    const { addresses, group, terminal, timeoutMs } = invocation;
-    const admin = new ClusterAdmin({ ...readCredentials(terminal), addresses, group, timeoutMs });
-    try {
-      return await work(admin, invocation);
-    } finally {
-      admin.close();
-    }
-  };
+  return (invocation: Invocation): Promise<Result> =>
+    useAdmin(invocation, invocation.group, (admin) => work(admin, invocation));
 }
 
 /** Polls the cluster until its view meets a condition, and says every few seconds what it waits for. */

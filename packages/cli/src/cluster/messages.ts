@@ -1,11 +1,8 @@
-import { getErrorMessage, hasCode } from 'decoraft/internal/base';
-import { DEFAULT_GROUP, getRootGroup } from 'decoraft/internal/protocol';
-import { PLACEMENT_NAME } from 'decoraft/internal/placement';
-import { ClusterAdmin, type MessageList, type MessageRecord, type MessageSelection } from 'decoraft/server';
-import { EXIT, type ExitCode, UsageError } from '../command.js';
-import { readCredentials } from '../credentials.js';
+import type { MessageList, MessageRecord, MessageSelection } from 'decoraft/server';
+import { type ExitCode, UsageError } from '../command.js';
 import { escapeControls, formatNumber } from '../output.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
+import { listGroups, visit } from './groups.js';
 
 type Filter = Omit<MessageSelection, 'state'>;
 type State = MessageSelection['state'];
@@ -86,41 +83,4 @@ function describeRecord(group: string, record: MessageRecord): readonly string[]
     `    ${command}(${args})${key === undefined ? '' : ` for the key ${key}`}`,
     `    ${error ? `${error.code}: ${error.message}` : 'not tried since the restart'}`,
   ].map(escapeControls);
-}
-
-/** Returns all groups, or the one of `--group` with its parts. */
-async function listGroups(invocation: Invocation): Promise<readonly string[]> {
-  const placed = await useAdmin(invocation, DEFAULT_GROUP, async (admin) => {
-    const isPlacing = (await admin.survey()).view.machines.some(({ name }) => name === PLACEMENT_NAME);
-    return isPlacing ? (await admin.getPlacement()).groups.map(({ name }) => name) : [];
-  });
-  const { group } = invocation;
-  const others = placed.filter((name) => group === undefined || getRootGroup(name) === group);
-  return [...new Set([group ?? DEFAULT_GROUP, ...others])];
-}
-
-/** Continues after a group that is down: its neighbours are the likeliest to have messages. */
-async function visit(
-  invocation: Invocation,
-  groups: readonly string[],
-  work: (admin: ClusterAdmin, group: string) => Promise<void>,
-): Promise<ExitCode> {
-  let exitCode: ExitCode = EXIT.done;
-  for (const group of groups) {
-    await useAdmin(invocation, group, (admin) => work(admin, group)).catch((thrown: unknown) => {
-      if (!hasCode(thrown, 'Unavailable')) throw thrown;
-      invocation.terminal.printError(`${group} was left out: ${getErrorMessage(thrown)}`);
-      exitCode = EXIT.failed;
-    });
-  }
-  return exitCode;
-}
-
-function useAdmin<Result>(
-  { addresses, terminal, timeoutMs }: Invocation,
-  group: string,
-  work: (admin: ClusterAdmin) => Promise<Result>,
-): Promise<Result> {
-  const admin = new ClusterAdmin({ ...readCredentials(terminal), addresses, group, timeoutMs });
-  return work(admin).finally(() => admin.close());
 }

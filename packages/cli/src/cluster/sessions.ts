@@ -1,13 +1,13 @@
-import { CONFIGURATION_NAME, ConfigurationClient, type SessionRecord } from 'decoraft/client';
+import { type Cluster, CONFIGURATION_NAME, ConfigurationClient, type SessionRecord } from 'decoraft/client';
 import { compareText } from 'decoraft/internal/base';
 import { escapeControls, formatNumber, formatTable } from '../output.js';
-import { UsageError } from '../command.js';
-import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';
-import { withAdmin } from './members.js';
+import { type ExitCode, UsageError } from '../command.js';
+import { defineClusterCommand, type Invocation } from './cluster-command.js';
+import { listRoots, qualify, readRoots, visit } from './groups.js';
 
 export const sessionsCommand = defineClusterCommand({
   description:
-    'Lists the principals that have sessions, those with the most first. With the ID of one, lists ' +
+    'Lists the principals that have sessions in any group, those with the most first. With the ID of one, lists ' +
     'its sessions.',
   define: (command) =>
     command
@@ -17,7 +17,7 @@ export const sessionsCommand = defineClusterCommand({
     const { options, positionals, report } = invocation;
     const [principal] = positionals;
     if (options['end']) return endSessions(invocation);
-    const sessions = await readSessions(invocation, principal);
+    const sessions = await readRoots(invocation, (cluster) => readSessions(invocation, cluster, principal));
     if (principal === undefined) {
       const totals = sumByPrincipal(sessions);
       const rows = totals.map((total) => [
@@ -28,7 +28,7 @@ export const sessionsCommand = defineClusterCommand({
       return report(totals, format(['PRINCIPAL', 'SESSIONS'], rows));
     }
     const rows = sessions.map((each) => [
-      String(each.id),
+      qualify(each.group, each.id),
       formatNumber(each.timeoutMs),
       ...formatUsage(each),
     ]);
@@ -36,30 +36,33 @@ export const sessionsCommand = defineClusterCommand({
   },
 });
 
-const endSessions = withAdmin(async (admin, { positionals: [principal], report }) => {
+async function endSessions(invocation: Invocation): Promise<ExitCode> {
+  const { positionals, report } = invocation;
+  const [principal] = positionals;
   if (principal === undefined) throw new UsageError('--end needs the ID of a principal');
-  const ended = await admin.endSessions(principal);
+  let ended = 0;
+  const exitCode = await visit(invocation, await listRoots(invocation), async (admin) => {
+    ended += await admin.endSessions(principal);
+  });
   const next = ended > 0 ? ' It can open new ones until `isRevoked` refuses it.' : '';
   report({ principal, ended }, [`Ended ${ended} session(s) of ${principal}.${next}`]);
-});
+  return exitCode;
+}
 
-function readSessions(
-  invocation: Invocation,
+async function readSessions(
+  { timeoutMs }: Invocation,
+  cluster: Cluster,
   principal: string | undefined,
 ): Promise<readonly SessionRecord[]> {
-  const { group, timeoutMs } = invocation;
-  return withCluster(invocation, async (main) => {
-    const cluster = group ? main.group(group) : main;
-    const options = { consistency: 'linearizable', timeoutMs } as const;
-    const configuration = new ConfigurationClient(cluster, CONFIGURATION_NAME, options);
-    const sessions: SessionRecord[] = [];
-    for (;;) {
-      const after = sessions.at(-1)?.id ?? 0;
-      const page = await configuration.sessions({ after, ...(principal !== undefined && { principal }) });
-      sessions.push(...page.sessions);
-      if (!page.hasMore) return sessions;
-    }
-  });
+  const options = { consistency: 'linearizable', timeoutMs } as const;
+  const configuration = new ConfigurationClient(cluster, CONFIGURATION_NAME, options);
+  const sessions: SessionRecord[] = [];
+  for (;;) {
+    const after = sessions.at(-1)?.id ?? 0;
+    const page = await configuration.sessions({ after, ...(principal !== undefined && { principal }) });
+    sessions.push(...page.sessions);
+    if (!page.hasMore) return sessions;
+  }
 }
 
 type Usage = Pick<SessionRecord, 'subscriptions' | 'pendingEvents' | 'keptReplyBytes'>;

@@ -10,6 +10,7 @@ import { getRootGroup, isChildGroup } from 'decoraft/internal/protocol';
 import { UsageError } from '../command.js';
 import { escapeControls, formatBytes, formatNumber, formatTable } from '../output.js';
 import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';
+import { qualify, readRoots } from './groups.js';
 
 const COLUMNS = [
   ...['NAME', 'MACHINE', 'WHEN FULL'].map((title) => ({ title })),
@@ -17,7 +18,7 @@ const COLUMNS = [
 ];
 
 export const subscriptionsCommand = defineClusterCommand({
-  description: 'Lists the named subscriptions, with the events that wait for their consumers.',
+  description: 'Lists the named subscriptions of all groups, with the events that wait for their consumers.',
   define: (command) =>
     command
       .argument('[name]')
@@ -32,31 +33,31 @@ export const subscriptionsCommand = defineClusterCommand({
     if (action && name === undefined) throw new UsageError(`--${action} needs a name`);
     if (group && isChildGroup(group))
       throw new UsageError(`${group} has no subscriptions of its own; use the group ${getRootGroup(group)}`);
+    if (!action) return list(invocation, name);
     return withCluster(invocation, async (main) => {
       const cluster = group ? main.group(group) : main;
       if (action === 'oldest') return showOldest(invocation, cluster, name!);
       if (action === 'skip') return skip(invocation, cluster, name!);
-      if (action === 'delete') {
-        const deleted = await deleteNamedSubscription(cluster, name!);
-        return report({ name, deleted }, [
-          deleted ? `Deleted ${name}.` : `There is no subscription ${name}.`,
-        ]);
-      }
-      const all = await listNamedSubscriptions(cluster);
-      const listed = all.filter((one) => name === undefined || one.name === name);
-      const rows = listed.map((one) => [
-        escapeControls(one.name),
-        one.machine,
-        one.whenFull,
-        formatNumber(one.consumers),
-        formatNumber(one.pendingEvents),
-        formatBytes(one.pendingBytes),
-        one.hasOverflowed ? 'overflowed' : `${Math.round(100 * one.usedFraction)} %`,
-      ]);
-      return report(listed, rows.length > 0 ? formatTable(COLUMNS, rows) : ['No named subscriptions.']);
+      const deleted = await deleteNamedSubscription(cluster, name!);
+      return report({ name, deleted }, [deleted ? `Deleted ${name}.` : `There is no subscription ${name}.`]);
     });
   },
 });
+
+async function list(invocation: Invocation, name: string | undefined): Promise<void> {
+  const all = await readRoots(invocation, listNamedSubscriptions);
+  const listed = all.filter((one) => name === undefined || one.name === name);
+  const rows = listed.map((one) => [
+    escapeControls(qualify(one.group, one.name)),
+    one.machine,
+    one.whenFull,
+    formatNumber(one.consumers),
+    formatNumber(one.pendingEvents),
+    formatBytes(one.pendingBytes),
+    one.hasOverflowed ? 'overflowed' : `${Math.round(100 * one.usedFraction)} %`,
+  ]);
+  invocation.report(listed, rows.length > 0 ? formatTable(COLUMNS, rows) : ['No named subscriptions.']);
+}
 
 async function showOldest({ report, timeoutMs }: Invocation, cluster: Cluster, name: string): Promise<void> {
   const options = { consistency: 'linearizable', timeoutMs } as const;
