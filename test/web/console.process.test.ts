@@ -10,7 +10,7 @@ import { BoardClient } from '../../examples/board/src/generated/board.client.js'
 import { Board } from '../../examples/board/src/generated/operations.js';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
 import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
-import { freePeers } from '../support/node-process.js';
+import { freePeers, until } from '../support/node-process.js';
 import { LeasesClient } from '../../examples/lease/src/generated/leases.client.js';
 import { Leases } from '../../examples/lease/src/generated/operations.js';
 import { ConsoleServiceClient } from '../../packages/decoraft/src/console/generated/console-service.client.js';
@@ -20,6 +20,8 @@ import { Ledger as OldLedger } from '../upgrades/rolling-upgrade/v1/generated/op
 import { Ledger } from '../upgrades/rolling-upgrade/v2/generated/operations.js';
 import { BoxClient } from '../messages/generated/box.client.js';
 import { Box } from '../messages/generated/operations.js';
+import { SecureCluster } from '../security/secure-cluster.js';
+import { MOVES } from '../split/support.js';
 import { chromiumFor, Page } from './chromium.js';
 import { closeAll, later } from '../support/later.js';
 
@@ -202,6 +204,45 @@ describe('the console in Chromium', () => {
     await click('dialog footer button:last-child');
     await see('There is no dead letter');
     expect(await box.read()).toEqual(['second']);
+  });
+
+  it('shows and changes a part that its node does not host', async (context) => {
+    const chromium = chromiumFor(context);
+    const cluster = later(new SecureCluster());
+    await cluster.startAll(
+      { groups: { post: () => ({ machines: { boxes: entities(Box) } }) }, console: 'open' },
+      [...'abcd'],
+    );
+    await cluster.nodes.get('a')!.splitGroup('post');
+    const { client } = await cluster.connect({ secret: cluster.secret });
+    const box = BoxClient.entities(client.group('post'), 'boxes', PATIENT).get(MOVES);
+    await Promise.all([box.setClosed(true), box.tell(MOVES, 'first')]);
+    await box.setClosed(false);
+    const { address } = await until('a node lacks the part', () =>
+      [...cluster.nodes.values()].find(({ groups }) => !groups.has('post--2')),
+    );
+    const page = later(await Page.open(chromium, `http://${address}/console`));
+    const { click, follow, press, see } = operate(page);
+    await see(/Needs attention.*post--2 1 dead letter/);
+    await follow('1 dead letter');
+    await see('boxes.note("first")');
+    await click('tbody button');
+    await click('dialog footer button:last-child');
+    await see('There is no dead letter');
+    const views = {
+      2: 'boxes.tell',
+      3: 'boxes.setClosed(',
+      4: 'setClosed',
+      5: 'Backlog',
+      6: 'No command is',
+      7: 'up to date',
+      8: 'follower',
+    };
+    for (const [key, shown] of Object.entries(views)) await press(key).then(() => see(shown));
+    await follow('Data');
+    await follow('boxes');
+    await see(MOVES);
+    expect(page.console).toEqual([]);
   });
 
   it('shows and changes a cluster through a node that does not lead', async (context) => {
@@ -422,6 +463,10 @@ describe('the console in Chromium', () => {
     await press('5');
     await see(/search users.onInserted no consumer, 67 % full 2 \d+ \d/);
     await click('td button');
+    await see(/Skip the oldest event.*onInserted.*ada/);
+    await click('dialog .primary');
+    await see(/^(?!.*Skip the oldest).*no consumer 1 /);
+    await click('td:last-child button');
     await click('dialog .primary');
     await expect.poll(() => listNamedSubscriptions(cluster)).toEqual([]);
     expect(page.console).toEqual([]);
