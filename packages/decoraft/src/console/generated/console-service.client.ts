@@ -22,6 +22,14 @@ export class ConsoleServiceClient extends ServiceClient {
   }
 
   /**
+   * Reads from the console or the dashboards of another node: the page can only connect to its own.
+   * @see {@link ConsoleService.readFrom}
+   */
+  readFrom(id: string, method: string, encodedArgs: Uint8Array): Promise<Uint8Array> {
+    return this.unary('readFrom', [id, method, encodedArgs]);
+  }
+
+  /**
    * Returns the counters of the group's machines and of the node's services, without the built-in ones.
    * @see {@link ConsoleService.sample}
    */

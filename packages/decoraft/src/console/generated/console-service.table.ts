@@ -5,6 +5,7 @@
 export const TABLE = `
 service ConsoleService
 rpc overview(): NodeRecord
+rpc readFrom(id: string, method: string, encodedArgs: Uint8Array): Uint8Array
 rpc sample(group: string): MethodSample
 rpc commands(group: string, text: string, onlyFailed: boolean, showsHousekeeping?: boolean): CommandRecord[]
 rpc timers(group: string): TimerList

@@ -3,7 +3,7 @@
 import { type LiveQueries, MachineClient } from '../../../client/index.js';
 import type { GroupMember } from '../../../protocol/group-api.js';
 import type { GroupLimits } from '../../../protocol/group-settings.js';
-import type { NamedSubscriptionRecord } from '../../../protocol/named-subscriptions.js';
+import type { NamedSubscriptionRecord, OldestEventRecord } from '../../../protocol/named-subscriptions.js';
 import type { Configuration } from '../configuration.machine.js';
 import type {
   SessionsPage,
@@ -57,6 +57,14 @@ export class ConfigurationClient extends MachineClient {
   }
 
   /**
+   * The event that a named subscription delivers next; `undefined` if there is none.
+   * @see {@link Configuration.oldestEvent}
+   */
+  oldestEvent(subscription: string): Promise<OldestEventRecord | undefined> {
+    return this.query('oldestEvent', [subscription]);
+  }
+
+  /**
    * Current limits of the group for its clients' state: the agreed ones, and defaults for all others.
    * @see {@link Configuration.limits}
    */
@@ -67,13 +75,14 @@ export class ConfigurationClient extends MachineClient {
   /** The queries as live queries: the current value, then each change. */
   get live(): LiveQueries<
     ConfigurationClient,
-    'members' | 'sessions' | 'subscriptions' | 'namedSubscriptions' | 'limits'
+    'members' | 'sessions' | 'subscriptions' | 'namedSubscriptions' | 'oldestEvent' | 'limits'
   > {
     return this.liveQueries({
       members: 'session',
       sessions: 'session',
       subscriptions: 'session',
       namedSubscriptions: 'session',
+      oldestEvent: 'session',
       limits: 'session',
     });
   }

@@ -8,6 +8,7 @@ qry members(): GroupMember[]
 qry sessions(question?: SessionsQuestion): SessionsPage
 qry subscriptions(question?: SubscriptionsQuestion): SubscriptionCounts
 qry namedSubscriptions(): NamedSubscriptionRecord[]
+qry oldestEvent(subscription: string): OldestEventRecord | undefined
 qry limits(): GroupLimits
 type EventSubscriptions = { machine: string; event: string; count: number }
 type GroupLimits = { sessions: number; cachedReplies: number; cachedReplyBytes: number; subscriptions: number;
@@ -17,6 +18,7 @@ type MemberRole = "voter" | "learner" | "joining" | "leaving"
 type NamedSubscriptionRecord = { name: string; machine: string; events: { id: number; name: string }[];
   whenFull: WhenFull; hasOverflowed: boolean; consumers: number; acknowledged?: string; pendingEvents: number;
   pendingBytes: number; oldestTimeMs?: number; usedFraction: number }
+type OldestEventRecord = { position: string; name: string; timeMs: number; parameters: string; value: string }
 type SessionRecord = { id: number; principal?: string; timeoutMs: number; keptReplies: number;
   keptReplyBytes: number; subscriptions: number; pendingEvents: number }
 type SessionsPage = { count: number; sessions: SessionRecord[]; hasMore: boolean }
