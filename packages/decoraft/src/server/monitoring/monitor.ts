@@ -7,9 +7,9 @@ import type { Health } from '../../service/standard/index.js';
 import { getStatistics } from '../../storage/index.js';
 import { isClosed } from '../group/group-lifecycle.js';
 import type { GroupStatus } from '../group/group-status.js';
+import { findLeaderProblems } from '../group/leader-problems.js';
 import type { RaftService } from '../group/raft-service.js';
 import { writeGroupMetrics, writeProcessMetrics, writeServerMetrics } from './metrics.js';
-import { findLeaderProblems } from './problems.js';
 import { MetricsWriter, PROMETHEUS_CONTENT_TYPE } from './prometheus.js';
 
 /** Below the second after which a probe of Kubernetes times out by default. */

@@ -19,10 +19,10 @@ import {
 import { type GroupMember, isChildGroup } from '../../protocol/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import type { GroupStatus } from '../group/group-status.js';
+import { findLeaderProblems } from '../group/leader-problems.js';
 import type { NodeGroups, ServedGroup } from '../group/node-groups.js';
 import type { NodePorts } from '../group/options.js';
 import type { RaftService } from '../group/raft-service.js';
-import { findLeaderProblems } from '../monitoring/problems.js';
 import { ClusterView } from './cluster-view.js';
 import { Coordinator } from './coordinator.js';
 import { Courier } from './courier.js';

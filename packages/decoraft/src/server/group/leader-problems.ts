@@ -1,5 +1,5 @@
 import { findProblems } from '../../console/index.js';
-import type { GroupStatus } from '../group/group-status.js';
+import type { GroupStatus } from './group-status.js';
 
 /** Returns the faults of a group that need an operator, if this node leads it. Calls no other node. */
 export function findLeaderProblems(group: GroupStatus): readonly string[] {
