@@ -5,7 +5,15 @@ import { createDataBrowser } from '../../packages/decoraft/dist/dashboard/data-b
 import { MOVES, SplitCluster } from './support.js';
 
 it('status counts keys for the parent until its child has received them', () => {
-  const common = { nodes: ['a'], joining: [], leaving: [], leader: 'a', diskBytes: 0, commandsPerSecond: 0 };
+  const common = {
+    nodes: ['a'],
+    joining: [],
+    leaving: [],
+    leader: 'a',
+    diskBytes: 0,
+    commandsPerSecond: 0,
+    problems: [],
+  };
   const createChild = (name: string, parent: string, from: number, isDone: boolean) => ({
     ...common,
     name,
