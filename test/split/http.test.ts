@@ -56,7 +56,7 @@ describe('HTTP on a split group', () => {
     await cluster.pass(3_000);
     await cluster.split();
     await post(MOVES, 'kept');
-    await cluster.closeNode(...'abcd');
+    await cluster.closeNode('a', 'b', 'c', 'd');
     cluster.loseDisk('a');
     const replies: Promise<Response>[] = [];
     for (const id of 'abcd') {

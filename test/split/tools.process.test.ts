@@ -30,7 +30,7 @@ async function connectAs(id: string, ...roles: string[]) {
 }
 
 beforeAll(async () => {
-  const ids = [...'abcd'];
+  const ids = ['a', 'b', 'c', 'd'];
   const groups = { chat: () => ({ machines: createMachines() }) };
   await cluster.startAll({ groups, backup: { to: bucket }, console: 'open' }, ids);
   const { rooms } = await connectAs('ada', 'member');

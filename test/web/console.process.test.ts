@@ -211,7 +211,7 @@ describe('the console in Chromium', () => {
     const cluster = later(new SecureCluster());
     await cluster.startAll(
       { groups: { post: () => ({ machines: { boxes: entities(Box) } }) }, console: 'open' },
-      [...'abcd'],
+      ['a', 'b', 'c', 'd'],
     );
     await cluster.nodes.get('a')!.splitGroup('post');
     const { client } = await cluster.connect({ secret: cluster.secret });

@@ -77,11 +77,11 @@ export function addConsole(
         transport: server.dialAsNode(raft.id),
         connectTimeoutMs: CONNECT_TIMEOUT_MS,
       });
-      return cluster
-        .node(address)
-        .service(name)
-        .call(method, args)
-        .finally(() => cluster.close());
+      try {
+        return await cluster.node(address).service(name).call(method, args);
+      } finally {
+        await cluster.close();
+      }
     },
     createAdmin: (group) =>
       new ClusterAdmin({
