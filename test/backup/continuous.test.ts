@@ -212,7 +212,7 @@ describe('an audit', () => {
   const cut = ({ objects }: Bucket, key = '') => objects.set(key, objects.get(key)!.subarray(0, -1));
   const LOSSES: Record<string, (bucket: Bucket) => unknown> = {
     'an emptied bucket': ({ objects }) => objects.clear(),
-    'an expired snapshot': (bucket) => bucket.objects.delete(bucket.keys(/snapshot$/)[0]!),
+    'an expired snapshot': (bucket) => bucket.keys(/snapshot$/).map((key) => bucket.objects.delete(key)),
     'deleted entries': (bucket) => bucket.objects.delete(bucket.keys(/entries$/).at(-2)!),
     'truncated entries': (bucket) => cut(bucket, bucket.keys(/entries$/).at(-2)),
     'a truncated end': (bucket) => cut(bucket, bucket.keys(/entries$/).at(-1)),
