@@ -272,7 +272,7 @@ async function downloadEntries(
   }
 }
 
-/** Aborts a/** Aborts a transfer from a node that sends no data for too long. */
+/** Aborts a transfer from a node that sends no data for too long. */
 class InactivityTimeout {
   readonly #clock: Clock;
   readonly #cancelling = new AbortController();
