@@ -3,7 +3,7 @@
  * and its archive. The counts exceed what one entry or one step does, so those limits show in the hashes.
  */
 import { type Cluster, NamedSubscription } from 'decoraft/client';
-import type { DecoraftNode } from 'decoraft/server';
+import { ClusterAdmin, type DecoraftNode } from 'decoraft/server';
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -141,6 +141,15 @@ async function usePurses(node: DecoraftNode, cluster: Cluster): Promise<void> {
   await purses.get('0').pay(MANY);
   await until('all purses exist', async () => (await purses.get(String(MANY - 1)).getSum()) === 1);
   await purses.get('7').close();
+  await Promise.all(['8', '9'].map((key) => purses.get(key).addLater(0, -9)));
+  const admin = new ClusterAdmin({ addresses: [node.address], secret: SECRET, group: 'shop' });
+  await until(
+    'both timers have failed',
+    async () => (await admin.listMessages({ state: 'failed' })).count === 2,
+  );
+  await admin.resolveMessages('retry', { state: 'failed', key: '8' });
+  await admin.resolveMessages('discard', { state: 'failed', key: '9' });
+  admin.close();
 }
 
 async function upgrade(node: DecoraftNode, cluster: Cluster): Promise<void> {

@@ -9,7 +9,7 @@ import { defineOperations } from './registration.js';
 export class Semantics extends StateMachine {
   static override readonly version: number = SEMANTICS_VERSION;
   /** Raise it when the code for an older version is removed. */
-  static override readonly oldestVersion: number = 1;
+  static override readonly oldestVersion: number = 2;
 }
 
 defineOperations(Semantics, { format: 1, machine: 'Semantics', operations: [], types: {} });
