@@ -99,17 +99,12 @@ describe('whatever a user sends, the state can be stored', () => {
       expect(JSON.parse(await profiles.show(name))).toEqual({ credits: 0, name: 'm', pets: [{ name: 'p' }] });
   });
 
-  it('stores an object whose prototype a key from a client has replaced', async () => {
+  it.each(['m', 'nobody'])('refuses a key from a client that would replace a prototype: %s', async (name) => {
     const { restart, signIn } = await start();
     const { profiles } = await signIn('mallory');
-    await profiles.update('__proto__', { name: 'm' });
+    await expect(profiles.update('__proto__', { name })).rejects.toThrow('cannot store a prototype');
+    expect(await profiles.show('name')).toBe('null');
     await restart();
-    expect(await profiles.show('name')).toBe('"m"');
-  });
-
-  it('rolls such a prototype back if the command throws', async () => {
-    const { profiles } = await (await start()).signIn('mallory');
-    await expect(profiles.update('__proto__', { name: 'nobody' })).rejects.toThrow('reserved');
     expect(await profiles.show('name')).toBe('null');
   });
 

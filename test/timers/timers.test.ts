@@ -85,7 +85,8 @@ it('an error in a timer is logged as a warning by the leader only', async () => 
   expect(warnings()).toEqual([
     {
       level: 'warn',
-      message: "a timer's command failed: CommandRejected: counter.add: no luck",
+      message:
+        "a timer's command failed, and is kept as a dead letter: CommandRejected: counter.add: no luck",
       node: await cluster.leader(),
     },
   ]);

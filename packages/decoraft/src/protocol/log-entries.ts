@@ -239,8 +239,10 @@ export function encodeClientProposal(proposal: ClientProposal): Uint8Array {
       writeOrigin(writer, proposal.origin);
       return writer.u32(proposal.machine).u32(proposal.operation).raw(proposal.args).finish();
     case 'open-session':
-      writer.u32(proposal.timeoutMs);
-      return (proposal.isReserved ? writer.u8(1) : writer).finish();
+      return writer
+        .u32(proposal.timeoutMs)
+        .u8(proposal.isReserved ? 1 : 0)
+        .finish();
     case 'close-session':
       return writer.u53(proposal.session).finish();
     case 'unsubscribe':
@@ -325,7 +327,7 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
       return {
         kind,
         timeoutMs: reader.u32(),
-        ...(reader.remaining > 0 && { isReserved: reader.u8() === 1 }),
+        ...(reader.u8() === 1 && { isReserved: true }),
       };
     case 'close-session':
       return { kind, session: reader.u53() as SessionId };
