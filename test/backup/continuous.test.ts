@@ -474,3 +474,13 @@ it.for([{}, { key: KEY }])(
     }
   },
 );
+
+it('a new leader continues in the folder of a first upload that has not arrived yet', async () => {
+  const { bucket, catalogs, cluster, pass } = await start();
+  const [first] = bucket.keys(/snapshot$/);
+  bucket.objects.clear();
+  bucket.objects.set(`${first}.partial`, new Uint8Array());
+  await cluster.leadBy('b');
+  await pass(1_500);
+  expect((await catalogs()).map(({ ranges }) => ranges.length)).toEqual([1]);
+});

@@ -69,6 +69,10 @@ export class History {
     this.#folder = `${options.group}/${options.id}/`;
   }
 
+  async isEmpty(): Promise<boolean> {
+    return (await this.listSnapshots()).length === 0 && (await this.listSegments()).length === 0;
+  }
+
   /** Sorted by index. */
   async listSnapshots(): Promise<readonly SnapshotObject[]> {
     return (await this.#list(SNAPSHOTS_FOLDER)).flatMap((name) => parseSnapshotName(name) ?? []);

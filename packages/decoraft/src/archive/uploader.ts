@@ -260,7 +260,12 @@ export class Uploader {
     const create = (draw: Random): History => archive.createHistory(source.group, clusterId, draw, signal);
     // The first upload of the previous leader may still be in flight. It has chosen the same name.
     let history = create(() => Math.min(...disks) / 2 ** 32);
-    if (histories.some(({ id }) => id === history.id)) history = create(random);
+    // In a directory, that upload creates the folder before its first object.
+    if (histories.some(({ id }) => id === history.id) && !(await history.isEmpty())) {
+      const arrived = await findOwnHistory([history], source, logger);
+      if (arrived) return arrived;
+      history = create(random);
+    }
     logger.log('info', `starting the backup ${history.url}`);
     return { history, snapshot: undefined, segments: [] };
   }
