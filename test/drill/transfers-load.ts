@@ -55,11 +55,14 @@ export class TransferLoad {
   async run(count: number, work: () => Promise<unknown>): Promise<void> {
     const end = this.started + count;
     const ended = new AbortController();
-    const keepCalling = async (_: unknown, caller: number): Promise<void> => {
+    const keepCalling = async (caller: number): Promise<void> => {
       while (this.started < end) await this.#transfer();
       if (caller === 0) while (!ended.signal.aborted) await this.#transfer().then(() => pause(20));
     };
-    await Promise.all([...Array.from({ length: CALLERS }, keepCalling), work().finally(() => ended.abort())]);
+    await Promise.all([
+      ...Array.from({ length: CALLERS }, (_, at) => keepCalling(at)),
+      work().finally(() => ended.abort()),
+    ]);
   }
 
   assertEqual(statements: readonly Statement[]): void {

@@ -85,7 +85,8 @@ beforeAll(async () => {
     work: (bank: Awaited<ReturnType<typeof start>>) => Promise<unknown>,
   ): Promise<Bucket> {
     const bank = await start(data, { backup: { to: bucket } });
-    await work(bank).finally(bank[Symbol.asyncDispose]);
+    await work(bank);
+    await bank[Symbol.asyncDispose]();
     return new Bucket(new Map(bucket.objects));
   }
   unsplit = await record(({ transfer }) => transfer());

@@ -166,7 +166,11 @@ function prepareReplays(scratchDirectory: string, options: RestoreOptions): With
       signal,
       onProgress: (progress) => onProgress?.({ group: chain.group, ...progress }),
     });
-    return work(replay).finally(() => replay.close());
+    try {
+      return await work(replay);
+    } finally {
+      await replay.close();
+    }
   };
 }
 
