@@ -30,7 +30,7 @@ export async function* readPast(
   }
 }
 
-/** Of consecutive states with equal relations, keeps the last. */
+/** Keeps only the last of consecutive states with equal relations. */
 async function trace(replay: Replay, chain: Chain, start: Start, last: number): Promise<Relations[]> {
   const states: Relations[] = [];
   let [lastKey, lastChange] = ['', -1];
