@@ -40,7 +40,13 @@ describe('while a backup is taken,', () => {
       await put(...args);
       await change(node);
     });
-    return await takeBackup({ from: [node.address], secret: SECRET, to });
+    const saved = await takeBackup({ from: [node.address], secret: SECRET, to });
+    const [dataDir, { b = '' }] = [new Workspace().path('b'), await freePeers(['b'])];
+    await restoreBackup({ ...createCode(), groups, from: to, directory: dataDir, id: 'b', address: b });
+    await using restored = await start({ id: 'b', dataDir, groups, peers: { b } });
+    await using copy = await signIn(restored);
+    expect(await query(copy)).toEqual(await query(cluster));
+    return saved;
   }
 
   it('a new group is added to it', { tags: 'slow' }, async () => {
@@ -51,7 +57,8 @@ describe('while a backup is taken,', () => {
     expect(saved.map(({ group }) => group)).toEqual(['shop', 'main', 'late']);
   });
 
-  it('a split makes it fail, because it could not be restored', { tags: 'slow' }, async () => {
-    await expect(backUpDuring((node) => node.splitGroup('shop'))).rejects.toThrow('shop--2');
+  it('a split leaves it restorable', { tags: 'slow' }, async () => {
+    const saved = await backUpDuring((node) => node.splitGroup('shop'));
+    expect(saved.map(({ group }) => group)).toEqual(['shop', 'main', 'shop--2']);
   });
 });
