@@ -18,6 +18,9 @@ import { restoreBackup } from 'decoraft/server';
 import { Bucket } from '../../backup/bucket.js';
 import { createViolation, type EndedRun, type Feature } from '../feature.js';
 
+/** For this long after a phase of a split, only some parts have uploaded it. Random moments rarely hit that. */
+const SPLIT_UPLOAD_MS = 300;
+
 /**
  * A continuous backup to a store with outages. After the run, the store is restored as it was at a random
  * moment, as if all disks had been lost then. The new cluster must pass all audits.
@@ -27,7 +30,8 @@ export const backups: Feature = {
   needs: ['entities'],
   create({ draws, note, random }) {
     const bucket = new Bucket();
-    const copies: { readonly atMs: number; readonly from: Bucket }[] = [];
+    const copies: { readonly atMs: number; readonly from: Bucket; readonly isSplitting: boolean }[] = [];
+    let splitPhaseMs = -Infinity;
     return {
       description: { backup: { to: bucket, intervalMs: draws.number('backupEveryMs', [200, 1_000]) } },
       operate({ cluster, world }) {
@@ -37,11 +41,18 @@ export const backups: Feature = {
           ...(cluster.nodes.some(({ machines }) => machines['wallets']) ? [] : [PLACED_GROUP]),
         ];
         const hasBegun = roots.every((root) => bucket.keys(new RegExp(`^${root}/.*\\.snapshot$`)).length > 0);
-        if (hasBegun) copies.push({ atMs: world.nowMs, from: new Bucket(new Map(bucket.objects)) });
+        const isSplitting = world.nowMs - splitPhaseMs < SPLIT_UPLOAD_MS;
+        if (hasBegun)
+          copies.push({ atMs: world.nowMs, isSplitting, from: new Bucket(new Map(bucket.objects)) });
+      },
+      observe({ kind, timeMs }) {
+        if (kind === 'split-phase') splitPhaseMs = timeMs;
       },
       finish: () => void (bucket.isDown = false),
       async afterwards(ended) {
-        const copy = copies[Math.floor(Math.sqrt(random()) * copies.length)];
+        const inSplits = copies.filter(({ isSplitting }) => isSplitting);
+        const choices = inSplits.length > 0 && random() < 0.5 ? inSplits : copies;
+        const copy = choices[Math.floor(random() * choices.length)];
         if (!copy) return;
         try {
           await audit(await restore(copy.from, ended, random), ended);
