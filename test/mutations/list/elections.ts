@@ -23,7 +23,7 @@ export const ELECTIONS: readonly Mutation[] = [
   {
     name: 'a vote is sent before it is durable',
     point: 'C16',
-    focus: 'disks',
+    focus: 'votes',
     file: 'packages/decoraft/src/host/node/ready-loop.ts',
     find: '    this.#send(ready.messages);\n',
     replace:
