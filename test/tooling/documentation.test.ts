@@ -27,6 +27,16 @@ const toAnchor = (heading: string): string =>
     .replaceAll(/\s/g, '-');
 
 describe('the documentation', () => {
+  it('names a test for each guarantee', () => {
+    const page = new URL('../../docs/concepts/guarantees.md', import.meta.url);
+    const promises = readFileSync(page, 'utf8').split('## Fail-over')[0]!.match(/^- .*/gm)!;
+    const unguarded = promises.filter((line) => {
+      const [, path, title = ''] = /\[Test\]\((.+?)\)(?:: “(.+)”)?$/.exec(line) ?? [];
+      return !path || !readFileSync(new URL(path, page), 'utf8').includes(title);
+    });
+    expect(unguarded).toEqual([]);
+  });
+
   it('links only to existing files and headings', () => {
     const broken = documentedLinks().filter(({ anchor, path }) => {
       if (!existsSync(inRepository(path))) return true;
