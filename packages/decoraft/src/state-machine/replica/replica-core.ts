@@ -429,12 +429,14 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.commands.begin(entry, this.#time);
     const { kind } = proposal;
     const limit = kind === 'advance-time' || kind === 'deliver' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
+    // The entry that ends an import moves the log time, which its commands would not see.
+    const { isImporting } = this.features.ownership;
     yield* this.#runDue(limit, kind === 'advance-time');
     const applied = yield* proposal.kind === 'command'
       ? this.#runBatch(proposal, entry)
       : this.#applyProposal(proposal, entry);
     // Nothing may follow `viewAtEndOfEntry`.
-    if (this.#applied < entry.index && !this.features.ownership.isImporting) {
+    if (this.#applied < entry.index && !isImporting) {
       for (const feature of this.features.all)
         if (feature.runLast && feature.nextDueMs! <= this.#time) yield* feature.runLast(limit);
     }
