@@ -80,7 +80,7 @@ it('drains a node from the command line; it then relays calls and HTTP with the 
   const { client: user } = await cluster.connect({ token: backend }, [address]);
   const refusal = { code: 'PermissionDenied' };
   await expect(
-    new PlacementTableClient(user, PLACEMENT_NAME, PATIENT).setDraining('b', true),
+    new PlacementTableClient(user, PLACEMENT_NAME, PATIENT).drain('b', [], 0),
   ).rejects.toMatchObject(refusal);
   await expect(
     new PlacementServiceClient(user, PLACEMENT_NAME, PATIENT).createGroup('tenant-2'),

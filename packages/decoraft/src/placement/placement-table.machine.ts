@@ -62,9 +62,19 @@ export class PlacementTable extends StateMachine {
     if (group?.split) this.put({ ...group, split: { ...group.split, isDone: true } });
   }
 
-  @cmd setDraining(node: string, isDraining: boolean): void {
-    if (isDraining) this.draining.add(node);
-    else this.draining.delete(node);
+  /**
+   * Returns how many of the nodes `up` would remain without `node`, and drains it unless those are fewer than
+   * `replicas`. One command, so that two concurrent drains cannot both count on the other's node.
+   */
+  @cmd drain(node: string, up: readonly string[], replicas: number): number {
+    const remaining = up.filter((id) => id !== node && !this.draining.has(id)).length;
+    if (remaining >= replicas) this.draining.add(node);
+    this.changes += 1;
+    return remaining;
+  }
+
+  @cmd undrain(node: string): void {
+    this.draining.delete(node);
     this.changes += 1;
   }
 

@@ -40,9 +40,18 @@ export class PlacementTableClient extends MachineClient {
     return this.command('finishSplit', [name]);
   }
 
-  /** @see {@link PlacementTable.setDraining} */
-  setDraining(node: string, isDraining: boolean): Promise<void> {
-    return this.command('setDraining', [node, isDraining]);
+  /**
+   * Returns how many of the nodes `up` would remain without `node`, and drains it unless those are fewer than
+   * `replicas`. One command, so that two concurrent drains cannot both count on the other's node.
+   * @see {@link PlacementTable.drain}
+   */
+  drain(node: string, up: readonly string[], replicas: number): Promise<number> {
+    return this.command('drain', [node, up, replicas]);
+  }
+
+  /** @see {@link PlacementTable.undrain} */
+  undrain(node: string): Promise<void> {
+    return this.command('undrain', [node]);
   }
 
   /**

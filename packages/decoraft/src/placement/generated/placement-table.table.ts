@@ -7,7 +7,8 @@ machine PlacementTable
 cmd create(name: string): boolean
 cmd split(parent: string, index: number): string[]
 cmd finishSplit(name: string): void
-cmd setDraining(node: string, isDraining: boolean): void
+cmd drain(node: string, up: string[], replicas: number): number
+cmd undrain(node: string): void
 cmd assign(assignments: Assignment[], members: MemberAddress[]): void
 cmd settle(name: string, revision: number): void
 cmd claim(name: string, node: string, disk: number): Admission

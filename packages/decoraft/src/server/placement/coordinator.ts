@@ -98,7 +98,7 @@ export class Coordinator {
     // A later node with the same ID starts afresh.
     for (const id of view.table.draining) {
       if (!view.main.members.some((member) => member.id === id))
-        await (await view.connectToTable()).setDraining(id, false);
+        await (await view.connectToTable()).undrain(id);
     }
   }
 

@@ -186,20 +186,19 @@ export class NodePlacement implements PlacementHost {
 
   async setDraining(node: string, isDraining: boolean): Promise<void> {
     const table = await this.#view.connectToTable(CHANGE_TIMEOUT_MS);
-    const { draining } = await table.with({ consistency: 'linearizable' }).view();
     const ids = this.#view.main.members.map(({ id }) => id);
     if (!ids.includes(node))
       throw new DecoraftError(
         'NotFound',
         `no node has the id ${JSON.stringify(node)}; the nodes are ${ids.join(', ')}`,
       );
-    const { nodes } = await this.getOverview();
-    const remaining = nodes.filter(({ id, isUp }) => isUp && id !== node && !draining.includes(id)).length;
-    if (isDraining && remaining < this.#replicaCount) {
+    if (!isDraining) return table.undrain(node);
+    const up = (await this.getOverview()).nodes.flatMap(({ id, isUp }) => (isUp ? id : []));
+    const remaining = await table.drain(node, up, this.#replicaCount);
+    if (remaining < this.#replicaCount) {
       const message = `without ${node}, ${remaining} nodes would remain for ${this.#replicaCount} replicas of each group; add or start a node first`;
       throw new DecoraftError('InvalidArgument', message);
     }
-    await table.setDraining(node, isDraining);
   }
 
   reportLeaders(): Promise<readonly LeaderReport[]> {
