@@ -250,7 +250,7 @@ export abstract class StateMachine {
   /**
    * Called after the whole group was restored from a snapshot, with or without {@link restore}, and to
    * rebuild hidden state, such as `#` fields: after the constructor, and after a command with a checkpoint.
-   * Recompute `@derived` fields here. Must
+   * Recompute `@derived` fields here; only those that hold data were reset, so assign or clear the others. Must
    * be synchronous and must not notify events. Other fields are state: do not change them, unless replicas
    * that were not restored hold the same values. Fields added to the class after the snapshot was taken are
    * missing here.

@@ -40,6 +40,8 @@ export class Intake {
   readonly #state: object[] = [];
   /** The other originals. */
   #outside: Set<object> | undefined;
+  /** The memory of binary data outside of the state. */
+  #uncopied: Set<object> | undefined;
 
   constructor(owner?: Owner) {
     this.#owner = owner;
@@ -60,6 +62,8 @@ export class Intake {
     }
     if (isState || !isCopyableInstance(value)) this.#check(value, key);
     let copy = this.findCopy(value);
+    if (!isState && !copy && getKind(value) === 'binary') return this.#keep(value);
+    if (!isState && isAlteredByCopy(value)) this.refuse('an object that cannot be copied', key);
     if (isState && (!copy || this.#outside?.delete(value))) this.#state.push(value);
     else if (!copy) (this.#outside ??= new Set()).add(value);
     if (!copy) (this.#copies ??= new Map()).set(value, (copy = createCopy(value)));
@@ -80,6 +84,16 @@ export class Intake {
   finish(): void {
     for (const original of this.#state) this.#fill(original, true);
     for (const original of this.#outside ?? []) outsideOfState.add(this.#fill(original, false));
+    if (this.#uncopied && this.#state.some((original) => this.#uncopied!.has(getMemory(original))))
+      this.refuse('memory that a derived field shows too');
+  }
+
+  /** A copy would neither be a `Buffer`, nor share its memory with other views. */
+  #keep(binary: object): object {
+    (this.#uncopied ??= new Set()).add(getMemory(binary));
+    outsideOfState.add(binary);
+    this.bytes += getShallowBytes(binary);
+    return binary;
   }
 
   #check(value: unknown, key: unknown): unknown {
@@ -130,6 +144,16 @@ export class Intake {
     else if (Object.isSealed(original)) Object.seal(copy);
     else Object.preventExtensions(copy);
   }
+}
+
+const getMemory = (value: object): object => (ArrayBuffer.isView(value) ? value.buffer : value);
+
+/** Whether an object has a subclass or a getter, which only fields outside of the state keep. */
+export function isAlteredByCopy(value: object): boolean {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (Array.isArray(value)) return prototype !== Array.prototype;
+  if (ArrayBuffer.isView(value)) return prototype !== getMemoryClass(value)?.prototype;
+  return Object.keys(value).some((key) => !('value' in Object.getOwnPropertyDescriptor(value, key)!));
 }
 
 function isCopyableInstance(value: object): boolean {

@@ -3,13 +3,14 @@ import {
   concatBytes,
   DecoraftError,
   forbidContext,
+  getDataKind,
   getErrorMessageWithoutCode,
 } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import type { StateMachine } from '../api/machine.js';
 import { decodeState } from './decoder.js';
 import { encodeState } from './encoder.js';
-import { copyState, Intake, outsideOfState } from './intake.js';
+import { copyState, Intake, isAlteredByCopy, outsideOfState } from './intake.js';
 import { type DecodedState, decodeWhole, MachineDecoder } from './machine-decoder.js';
 import { findReachable } from './object-graph.js';
 import { type ChunkIterator, type MachineStateSource, StateSource, StreamSource } from './state-source.js';
@@ -70,11 +71,11 @@ export class PendingFields {
   }
 }
 
-/** Whether a value can be encoded. Derived fields may hold anything, so this must not throw. */
+/** Whether a value is decoded as it was. Derived fields may hold anything, so this must not throw. */
 function isData(value: unknown): boolean {
   try {
     encodeState(value, 'derived');
-    return true;
+    return ![...findReachable([value])].some(isAlteredByCopy);
   } catch {
     return false;
   }
@@ -201,18 +202,17 @@ export function adoptState(machine: AdoptingMachine, where: string): void {
     : copyState(given, where);
   restoreMachineState(machine, { kind: 'state', state });
   callRestoredHook(machine);
-  if (!fields) return;
-  const inside = findReachable(getFields(machine));
-  for (const object of findReachable(instance)) if (!inside.has(object)) outsideOfState.add(object);
 }
 
 /** Copies all fields as the undo log would, or returns false and changes nothing. */
 function tryCopyFields({ derived, instance, isTransactional }: AdoptingMachine): boolean {
+  // Only the undo log needs instances of classes to survive a copy.
+  if (!isTransactional && (instance.snapshot || derived.names.size > 0)) return false;
   const intake = new Intake();
   const copies: Fields = {};
   for (const [field, value] of Object.entries(instance))
     if (!isEvent(value))
-      copies[field] = intake.take(value, field, !(isTransactional && derived.names.has(field)));
+      copies[field] = intake.take(value, field, !instance.snapshot && !derived.names.has(field));
   intake.finish();
   if (intake.fault === undefined) Object.assign(instance, copies);
   return intake.fault === undefined;
@@ -223,13 +223,20 @@ function tryCopyFields({ derived, instance, isTransactional }: AdoptingMachine):
  *
  * @throws DecoraftError `Internal` if it throws or returns a promise.
  */
-export function callRestoredHook({ name, instance }: NamedMachine): void {
-  if (instance.restored)
-    assertNotPromise(
-      name,
-      'restored',
-      runHook(name, 'restored', () => forbidContext(`${name}.restored`, () => instance.restored?.())),
-    );
+export function callRestoredHook(machine: NamedMachine & { readonly isTransactional?: boolean }): void {
+  const { derived, instance, isTransactional, name } = machine;
+  const restored = () => forbidContext(`${name}.restored`, () => instance.restored?.());
+  if (instance.restored) assertNotPromise(name, 'restored', runHook(name, 'restored', restored));
+  if (isTransactional && derived.names.size > 0 && !instance.snapshot) markDerived(machine);
+}
+
+/** No intake has seen what a hook has built. A command must not move it into the state unchecked. */
+function markDerived(machine: NamedMachine): void {
+  const fields = machine.instance as unknown as Readonly<Fields>;
+  const objects = [...findReachable(Array.from(machine.derived.names, (field) => fields[field]))];
+  if (objects.every((object) => getDataKind(object) && !isAlteredByCopy(object))) return;
+  const inside = findReachable(getFields(machine));
+  for (const object of objects) if (!inside.has(object)) outsideOfState.add(object);
 }
 
 function runHook(name: string, hook: string, run: () => unknown): unknown {

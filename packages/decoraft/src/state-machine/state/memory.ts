@@ -1,9 +1,12 @@
 /** Estimates the memory that values keep, inside and outside of the heap. */
+import { isEvent } from '../api/event.js';
 import { getKind, isReference } from './object-graph.js';
 
 const SLOT_BYTES = 16;
 const OBJECT_BYTES = 48;
 const NATIVE_BYTES = 192;
+/** For all objects with hidden state together. High, so that few such entities stay awake. */
+const HIDDEN_BYTES = 256 * 1024;
 
 /** Returns the size of a value without its parts. A view keeps its whole buffer. */
 export function getShallowBytes(value: unknown): number {
@@ -19,13 +22,14 @@ export function getShallowBytes(value: unknown): number {
 /** Returns the size of everything that the properties of an object reach. Calls no getter. */
 export function measureBytes(root: object): number {
   const objects = new Set([root]);
-  let bytes = 0;
+  let [bytes, hiddenBytes] = [0, 0];
   const add = (value: unknown): void => {
     if (typeof value === 'object' && value !== null) objects.add(value);
     else bytes += getShallowBytes(value);
   };
   for (const object of objects) {
     bytes += getShallowBytes(object);
+    if (object !== root && getKind(object) === 'opaque' && !isEvent(object)) hiddenBytes = HIDDEN_BYTES;
     if (object instanceof Map) for (const key of object.keys()) add(key);
     if (object instanceof Map || object instanceof Set || Array.isArray(object)) object.forEach(add);
     else if (!ArrayBuffer.isView(object)) {
@@ -35,5 +39,5 @@ export function measureBytes(root: object): number {
       }
     }
   }
-  return bytes;
+  return bytes + hiddenBytes;
 }

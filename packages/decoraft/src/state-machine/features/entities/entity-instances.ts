@@ -32,11 +32,17 @@ export function createEntityInstances(
       const machine = store.wake(entity);
       store.prepareChange(entity);
       const verify = entity.hasHooks ? () => store.verify(entity) : undefined;
-      const execution = execute({ machine, name, observer, run, verify }, args, position);
-      const session =
-        machine.instance.sessionEnded && position.cause !== 'session-end' ? position.session : undefined;
-      store.commit(entity, { session, argumentBytes: args.length, isDestroyed: execution.isDestroyed });
-      return execution;
+      try {
+        const execution = execute({ machine, name, observer, run, verify }, args, position);
+        const session =
+          machine.instance.sessionEnded && position.cause !== 'session-end' ? position.session : undefined;
+        store.commit(entity, { session, argumentBytes: args.length, isDestroyed: execution.isDestroyed });
+        return execution;
+      } catch (thrown) {
+        // A rollback may have run the hooks on filled fields.
+        if (verify) entity.machine = undefined;
+        throw thrown;
+      }
     },
     *endSession(ended, limit, release) {
       const keys = store.listOfSession(ended.id, limit);

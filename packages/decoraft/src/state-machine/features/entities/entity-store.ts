@@ -193,9 +193,15 @@ export class EntityStore {
     }
   }
 
-  /** Must precede the {@link commit} of an entity with hooks. @throws Like {@link Entity.rehearseSleep}. */
+  /**
+   * Must precede the {@link commit} of an entity with hooks. It continues as the copy, like one that has slept.
+   *
+   * @throws Like {@link Entity.rehearseSleep}.
+   */
   verify(entity: Entity): void {
-    const { deletedFields, state } = entity.rehearseSleep(this.#options.machine.versions, this.machine);
+    const { copy, deletedFields, state } = entity.rehearseSleep(this.#options.machine.versions, this.machine);
+    entity.machine = this.#options.connect(copy, entity);
+    entity.footprint.grow(Infinity);
     // A copy, because a view would keep the encoder's whole buffer.
     entity.state = new Uint8Array(state);
     entity.header.deletedFields = deletedFields;

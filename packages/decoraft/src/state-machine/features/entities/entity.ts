@@ -106,11 +106,13 @@ export class Entity implements TimerStore {
    *
    * @throws What a hook throws. The entity is then asleep, with its earlier fields.
    */
-  rehearseSleep(versions: readonly MachineVersion[], active: MachineVersion): StoredFields {
+  rehearseSleep(
+    versions: readonly MachineVersion[],
+    active: MachineVersion,
+  ): StoredFields & { readonly copy: MachineVersion } {
     try {
       const fields = this.#encodeFields(this.machine!);
-      this.#createChain(versions, active, fields);
-      return fields;
+      return { ...fields, copy: this.#createChain(versions, active, fields)[0]! };
     } catch (thrown) {
       this.machine = undefined;
       throw thrown;
