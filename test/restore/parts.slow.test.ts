@@ -146,6 +146,13 @@ describe('a restore', () => {
     }
   });
 
+  it('that was killed keeps a node from starting empty, until it is repeated', async () => {
+    workspace.write('new/.123.partial/metadata', 'unfinished');
+    await expect(start(workspace.path('new'))).rejects.toThrow('holds an unfinished restore');
+    await restore(bucket);
+    expect(await countTransfers()).toBe(4);
+  });
+
   it('fills the root of a volume without replacing it', async () => {
     mkdirSync(workspace.path('new/lost+found'), { recursive: true });
     const { ino } = statSync(workspace.path('new'));

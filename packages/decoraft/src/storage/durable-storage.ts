@@ -25,7 +25,7 @@ import {
 } from './log/segment.js';
 import { SegmentWriter } from './log/segment-writer.js';
 import { type Metadata, METADATA_FILE, readMetadata, resolveLogOwner, writeMetadata } from './metadata.js';
-import { nodeDisk } from './node-disk.js';
+import { isUnfinished, nodeDisk } from './node-disk.js';
 import { prepareScratchFiles } from './scratch-files.js';
 import { recoverSnapshots, SnapshotFiles } from './snapshots/snapshot-store.js';
 import type { LogOwner, LogStoreWithStatistics, OpenOptions, Storage } from './storage.js';
@@ -198,9 +198,13 @@ async function createLog(
  * interrupted first start.
  */
 async function checkSegments({ directory, disk }: StorageLocation, hasMetadata: boolean): Promise<boolean> {
-  const sequences = (await disk.list(directory))
-    .map(parseSegmentName)
-    .filter((sequence) => sequence !== undefined);
+  const names = await disk.list(directory);
+  const unfinished = hasMetadata ? undefined : names.find(isUnfinished);
+  if (unfinished !== undefined) {
+    const message = `${directory} holds an unfinished restore; repeat it, or delete ${unfinished} to start empty`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+  const sequences = names.map(parseSegmentName).filter((sequence) => sequence !== undefined);
   if (hasMetadata) {
     if (sequences.length === 0) throw corrupted(segmentPath(directory, 1), 0, 'all segments are missing');
     return true;

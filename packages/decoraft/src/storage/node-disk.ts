@@ -10,7 +10,7 @@ import {
   readSync,
   write,
 } from 'node:fs';
-import { chmod, mkdir, open as openHandle, readdir, rename, rm, rmdir, stat, unlink } from 'node:fs/promises';
+import { chmod, mkdir, open as openHandle, readdir, rename, rm, stat, unlink } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { DecoraftError, systemRandom } from '../base/index.js';
 import { lockDirectory } from './directory-lock.js';
@@ -188,15 +188,21 @@ function rejectWrite(): Promise<never> {
   return Promise.reject(new DecoraftError('PermissionDenied', 'the directory was opened read-only'));
 }
 
+/** Whether {@link makeDirectory} is writing to this folder, or was killed then. */
+export const isUnfinished = (name: string): boolean => /^\.\d+\.partial$/.test(name);
+
 /** Whether an empty volume may hold this name. */
 export function isVolumeFile(name: string): boolean {
   return name === 'lost+found' || name.startsWith('.');
 }
 
+/** A node that refuses to start has taken its lock before. */
+const isLeftOver = (name: string): boolean => isVolumeFile(name) || name === 'lock';
+
 /** @throws DecoraftError `InvalidArgument` unless the directory is missing, or empty like a new volume. */
 export async function assertDirectoryIsUnused(directory: string): Promise<void> {
   const isFile = (await getPathKind(directory)) === 'file';
-  if (!isFile && (await namesIn(directory)).every(isVolumeFile)) return;
+  if (!isFile && (await namesIn(directory)).every(isLeftOver)) return;
   const message = `${directory} is ${isFile ? 'a file' : 'not empty'}; choose a directory that does not exist yet`;
   throw new DecoraftError('InvalidArgument', message);
 }
@@ -240,7 +246,8 @@ async function moveUp(directory: string, lastName: string): Promise<void> {
   for (const name of names) if (name !== lastName) await move(name);
   await nodeDisk.fsyncDirectory(dirname(directory));
   if (names.includes(lastName)) await move(lastName);
-  await rmdir(directory);
+  for (const name of (await readdir(dirname(directory))).filter(isUnfinished))
+    await rm(join(dirname(directory), name), { recursive: true });
 }
 
 /** Returns `undefined` if the path does not exist. @throws DecoraftError `PermissionDenied`, `DiskFailed`. */
