@@ -170,10 +170,14 @@ export class Uploader {
     const chain = this.#chain!;
     const [startedMs, { appliedIndex }] = [clock.monotonicMs(), source.read()];
     while (chain.index < appliedIndex) await this.#inTurn(limits.segments, () => this.#append(chain));
-    await this.#maybeAudit(chain);
-    if (this.#isRestorable) onComplete(startedMs);
-    if (this.#isSnapshotDue(chain))
-      this.#snapshotting ??= this.#uploadSnapshot(chain).finally(() => (this.#snapshotting = undefined));
+    try {
+      await this.#maybeAudit(chain);
+      if (this.#isRestorable) onComplete(startedMs);
+    } finally {
+      // The next snapshot replaces an object that the store refuses to return.
+      if (this.#isSnapshotDue(chain))
+        this.#snapshotting ??= this.#uploadSnapshot(chain).finally(() => (this.#snapshotting = undefined));
+    }
   }
 
   #hasGap(index: number): boolean {
