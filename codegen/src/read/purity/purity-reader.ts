@@ -11,7 +11,7 @@ import { type ClassChain, getMemberName, type PublicMember } from '../class-chai
 import { type LocateNode, locateNodeFrom } from '../positions.js';
 import { GlobalPaths } from './impure-apis.js';
 import { MutationFinder, Variables } from './mutations.js';
-import { SharingSearch } from './shared-constants.js';
+import { isCopiedRepeatedly, SharingSearch } from './shared-constants.js';
 import { Summarizer, type Summary } from './summarizer.js';
 import { DeclaredNames, findFieldUses, References, Symbols } from './symbols.js';
 import { getEnclosingCode, getPropertyName, hasOwnThis, isMemberOf, isType } from './syntax.js';
@@ -112,12 +112,13 @@ export class PurityReader {
       unchecked,
     };
     // The initial value of one constant may use another, which the uses of the first one cover.
-    return uses
+    const searched = uses
       .filter(({ kind, node }) => kind === 'variable' && getEnclosingCode(node) !== undefined)
-      .filter(
-        ({ node }) =>
-          !found.some(({ impurity }) => impurity.node === node) && new SharingSearch(node, options).isShared,
-      )
+      .filter(({ node }) => !found.some(({ impurity }) => impurity.node === node))
+      .map(({ node, visited }) => ({ node, visited, search: new SharingSearch(node, options) }));
+    const stored = searched.flatMap(({ node, search }) => (search.isStored ? node : []));
+    return searched
+      .filter(({ node, search }) => search.isShared || (search.isStored && isCopiedRepeatedly(node, stored)))
       .map(({ node, visited }) => ({ visited, impurity: { kind: 'shared', node } }));
   }
 

@@ -51,6 +51,8 @@ export interface SharingOptions {
 export class SharingSearch {
   /** Whether the machine changes, keeps or compares an object of the constant. */
   isShared = false;
+  /** Whether an object of the constant reaches a field. */
+  isStored = false;
   readonly #options: SharingOptions;
   readonly #seen = new Map<ts.Node, Set<string>>();
   /** `TEXTS[key]` may be an inherited function, whatever its type says. */
@@ -93,6 +95,7 @@ export class SharingSearch {
     else if (ts.isForOfStatement(parent) && ts.isVariableDeclarationList(parent.initializer))
       this.#followName(parent.initializer.declarations[0]!.name, enter(path), calls);
     else if (ts.isPropertyDeclaration(parent)) {
+      this.isStored = true;
       for (const code of parent.parent.members.filter(ts.isConstructorDeclaration))
         this.#followThis(code, undefined, [parent.name.getText(), ...path], calls);
     } else if (
@@ -179,6 +182,7 @@ export class SharingSearch {
       if (ELEMENT_METHODS.test(name.text)) this.#followStored(expression, write, [ANY, ...path], calls);
     } else if (node.kind === ts.SyntaxKind.ThisKeyword) {
       const code = ts.findAncestor(write, ts.isClassElement) ?? write;
+      this.isStored = true;
       this.isShared ||= this.#options.unchecked.has(code);
       this.#followThis(code, write, path, calls);
       for (const call of this.#findCallers(code, calls))
@@ -242,6 +246,23 @@ export class SharingSearch {
     this.#seen.set(node, seen.add(key));
     return true;
   }
+}
+
+/**
+ * Whether one command or constructor stores several shallow copies of a constant. They would share their parts
+ * for good, because the state keeps shared references.
+ *
+ * @param stored The uses of constants that reach a field, including `use`.
+ */
+export function isCopiedRepeatedly(use: ts.Node, stored: readonly ts.Node[]): boolean {
+  if (!ts.isSpreadAssignment(use.parent)) return false;
+  const member = ts.findAncestor(use, ts.isClassElement);
+  const runsBefore = (other: ts.Node): boolean => {
+    const otherMember = ts.findAncestor(other, ts.isClassElement);
+    if (otherMember === member) return member !== undefined && canRunAfter(other, use);
+    return other.pos < use.pos && [member, otherMember].every((one) => one && ts.isPropertyDeclaration(one));
+  };
+  return stored.some((other) => other.getText() === use.getText() && runsBefore(other));
 }
 
 /** Returns the path from a property, or from any part without `name`; `undefined` if that part is not shared. */
