@@ -47,6 +47,7 @@ it('the command line shows, retries and discards the messages of all parts', asy
     `message from boxes/${MOVES}\n    boxes.note("1") for the key ${MOVES}\n    CommandRejected: boxes.note: closed`,
   );
   expect(listed).toMatch(/1 waiting message.*"!3".*runs no machine late/s);
+  expect(await messages('--retry', 'main/999')).toContain('main/999 is not a dead letter');
   expect(await messages('--discard')).toContain('--discard needs an ID');
   expect(await messages('--discard', /(main--\d\/\d+).*\n.*"1"/.exec(listed)![1]!)).toBe(
     'Discarded 1 dead letter.',

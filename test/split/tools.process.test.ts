@@ -59,6 +59,7 @@ it('shows the dead letters of a part, and the age of a part that never uploaded'
   await expect.poll(() => decoraft('status'), POLL).toMatch(/need attention.*chat--2: 1 dead letter/s);
   const readAge = async () => JSON.parse((await decoraft('status --json')).slice(3)).backup.ageMs;
   await expect.poll(readAge, { ...POLL, interval: 500 }).toBeGreaterThan(3_000);
+  expect(await decoraft('status --group chat--2')).toMatch(/need attention.\n1 dead letter/);
   expect(await decoraft('messages')).toMatch(/^0: chat--2: 1 dead letter/);
   expect(await decoraft(`get rooms.list ${MOVES}`)).toBe('0: []');
   for (const line of ['status', 'members', 'transfer'])

@@ -22,20 +22,30 @@ export const statusCommand = defineClusterCommand({
     'responds and follows the same leader, and every placed group has a leader.',
   define: (command) => command.option('--all', 'List all placed groups, not only 20.'),
   run: withAdmin(async (admin, { options, report }) => {
-    const status = toStatus(await admin.survey());
+    const survey = await admin.survey();
+    const status = toStatus(survey);
+    const problems = listProblems(survey.view);
     const isPlacing = status.machines.some(({ name }) => name === PLACEMENT_NAME);
     const placement = isPlacing ? await admin.getPlacement().catch(ignoreRefusal) : undefined;
     const healthy = status.healthy && !placement?.groups.some(({ leader }) => !leader);
     const placed = placement ? ['', ...describePlacement(placement, options['all'] === true)] : [];
     const all = { ...status, backup: status.backup && includeGroups(status.backup, placement?.groups ?? []) };
     const ailing = placement?.groups.filter(({ leader, problems }) => !leader || problems.length > 0) ?? [];
-    report({ ...all, healthy, ...(placement && { placement }) }, [
-      ...describeStatus(all, ailing.length),
+    report({ ...all, healthy, problems, ...(placement && { placement }) }, [
+      ...describeStatus(all, ailing.length + Math.sign(problems.length)),
+      ...problems,
       ...placed,
     ]);
     return healthy ? EXIT.done : EXIT.failed;
   }),
 });
+
+function listProblems({ deadLetters, hasFailedEntities }: GroupInfo): readonly string[] {
+  return [
+    ...(deadLetters ? [`${formatNumber(deadLetters)} dead letter(s); run \`decoraft messages\`.`] : []),
+    ...(hasFailedEntities ? ['Entities cannot wake or migrate; the console names them.'] : []),
+  ];
+}
 
 /** A restore needs all groups, so the backup is as old as that of the oldest. */
 function includeGroups(backup: BackupState, groups: readonly GroupOverview[]): BackupState {
@@ -207,7 +217,7 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
   else if (leader) lines.push(`The group survives the failure of ${failureTolerance} more voter(s).`);
   if (healthy && backup?.problem) lines.push(`All members follow ${leader}, but the backup fails.`);
   else if (healthy && ailingGroups > 0)
-    lines.push(`All members follow ${leader}, but ${ailingGroups} placed group(s) need attention.`);
+    lines.push(`All members follow ${leader}, but ${ailingGroups} group(s) need attention.`);
   else if (healthy) lines.push(`Healthy: all members follow ${leader}.`);
   else if (leader) lines.push(`Degraded: not all members follow ${leader}. Start them, or read their logs.`);
   else lines.push('No leader: commands fail. Start or reconnect a majority of the voters.');

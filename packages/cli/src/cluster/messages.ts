@@ -7,6 +7,8 @@ import { listGroups, visit } from './groups.js';
 type Filter = Omit<MessageSelection, 'state'>;
 type State = MessageSelection['state'];
 
+const NOUNS = { failed: 'dead letter', waiting: 'waiting message' } as const;
+
 export const messagesCommand = defineClusterCommand({
   description:
     'Lists the messages and timers that have failed or wait, in all groups and their parts. With an ID ' +
@@ -32,6 +34,8 @@ export const messagesCommand = defineClusterCommand({
     const exitCode = await visit(invocation, groups, async (admin) => {
       count += await admin.resolveMessages(action, { ...filter, state });
     });
+    if (group !== undefined && count === 0)
+      throw new UsageError(`${positionals[0]} is not a ${NOUNS[state]}; list them again, because IDs change`);
     const done = action === 'retry' ? 'Retried' : 'Discarded';
     invocation.report({ action, count }, [`${done} ${describeCount(state, count)}.`]);
     return exitCode;
@@ -68,12 +72,12 @@ async function show(invocation: Invocation, groups: readonly string[], filter: F
     `${group}: ${describeCount(state, count)}${count > records.length ? `; the first ${records.length}` : ''}`,
     ...records.flatMap((record) => describeRecord(group, record)),
   ]);
-  invocation.report(lists, lines.length > 0 ? lines : ['Found no message that has failed or waits.']);
+  invocation.report(lists, lines.length > 0 ? lines : ['No message matches.']);
   return exitCode;
 }
 
 function describeCount(state: State, count: number): string {
-  return `${formatNumber(count)} ${state === 'failed' ? 'dead letter' : 'waiting message'}${count === 1 ? '' : 's'}`;
+  return `${formatNumber(count)} ${NOUNS[state]}${count === 1 ? '' : 's'}`;
 }
 
 function describeRecord(group: string, record: MessageRecord): readonly string[] {

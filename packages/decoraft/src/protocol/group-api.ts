@@ -347,6 +347,9 @@ export interface GroupInfo {
   /** Activated versions of the group's machines. */
   readonly machines: readonly { readonly name: string; readonly version: number }[];
   readonly areUpgradesHeld: boolean;
+  /** The number of messages and timers whose command has thrown. */
+  readonly deadLetters?: number;
+  readonly hasFailedEntities?: boolean;
   /** Whether a new version of a machine waits for members or for the end of a hold. */
   readonly hasPendingUpgrades: boolean;
   /** Operations that the server is waiting for. */

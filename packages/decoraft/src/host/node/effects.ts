@@ -53,11 +53,6 @@ export class EffectHandler {
       if (effect.kind === 'state-check-due')
         this.#parts.checker.due(effect, (view) => this.#parts.snapshots.adopt(view));
       if ('code' in effect && effect.kind !== 'migration-failed') this.#logFailure(effect);
-      if (effect.kind === 'messages-resolved' && this.#parts.node.isLeader) {
-        const { action, count, selection } = effect;
-        const done = action === 'retry' ? 'retried' : 'discarded';
-        this.#options.ports.logger.log('warn', `an operator has ${done} messages`, { count, ...selection });
-      }
       if (effect.kind === 'machine-agreed' || effect.kind === 'migration-failed')
         this.#reportVersionChange(effect);
       if (effect.kind === 'entities-purged') this.#parts.snapshots.requireCoverage(effect.index);
@@ -73,12 +68,7 @@ export class EffectHandler {
    * Logs the failure of a command without a caller. It is the same on every server, so only the leader logs
    * it.
    */
-  #logFailure({
-    code,
-    kind,
-    message,
-    ...details
-  }: DeliveryFailed | SessionEndFailed | EntityFailed): void {
+  #logFailure({ code, kind, message, ...details }: DeliveryFailed | SessionEndFailed | EntityFailed): void {
     if (this.#parts.node.isLeader)
       this.#failureLogger.log('warn', `${FAILURES[kind]}: ${code}: ${message}`, details);
   }

@@ -197,6 +197,8 @@ export class GroupService implements Service {
       members: listMembers(node.members, configuration),
       machines: node.replica.machines.activations.listed.map(({ name, version }) => ({ name, version })),
       areUpgradesHeld: node.replica.machines.activations.isHeld,
+      deadLetters: node.replica.messages.state.failed.count,
+      hasFailedEntities: node.replica.entities.describeFailed().length > 0,
       hasPendingUpgrades: this.#upgrades.waiting.length > 0,
       waiting: this.#host.ports.waits.list(),
       ...this.#duties.describe(node),

@@ -3,7 +3,6 @@ import {
   decodeTimestampedProposal,
   type Outcome,
   type Reply,
-  type ResolveMessagesProposal,
   type SessionId,
   type SubscriptionId,
   type TimestampedProposal,
@@ -39,7 +38,6 @@ export type Effect =
   | StateCheckDue
   | DivergenceFound
   | DeliveryFailed
-  | MessagesResolved
   | SessionEndFailed
   | MachineUpgraded
   | MigrationFailed
@@ -109,12 +107,6 @@ export interface DeliveryFailed {
   readonly key: string | undefined;
   readonly code: ErrorCode;
   readonly message: string;
-}
-
-/** An operator has retried or discarded messages. */
-interface MessagesResolved extends Omit<ResolveMessagesProposal, 'kind'> {
-  readonly kind: 'messages-resolved';
-  readonly count: number;
 }
 
 /** A machine's `sessionEnded()` has failed. No client awaits its result, so the leader logs the error. */

@@ -1,4 +1,9 @@
-import { createMemoryTable, type CreateScratchTable, type DecoraftError } from '../../../base/index.js';
+import {
+  createMemoryTable,
+  type CreateScratchTable,
+  type DecoraftError,
+  getErrorMessageWithoutCode,
+} from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import type { Instances } from '../../replica/machines/instances.js';
 import type { VersionedMachine } from '../../replica/machines/machine-versions.js';
@@ -102,7 +107,8 @@ export class EntityStores implements Feature {
     for (const store of this.stores.values()) store.close();
   }
 
-  #reportFailure(machine: string, key: string, { code, message }: DecoraftError): void {
+  #reportFailure(machine: string, key: string, error: DecoraftError): void {
+    const [code, message] = [error.code, getErrorMessageWithoutCode(error)];
     const { effects, visibleIndex: index } = this.#core;
     effects.addEffects([{ kind: 'entity-failed', index, machine, key, code, message }]);
   }

@@ -278,7 +278,6 @@ export class Messages implements Feature, Delivery {
     } else if (action === 'discard') {
       selected = state.mailboxes.extract(state.mailboxes.waiting.toArray(), isSelected);
     }
-    this.#core.effects.addEffects([{ kind: 'messages-resolved', action, selection, count: selected.length }]);
     return this.#core.codec.encode(selected.length);
   }
 
