@@ -30,7 +30,7 @@ export const statusCommand = defineClusterCommand({
     const healthy = status.healthy && !placement?.groups.some(({ leader }) => !leader);
     const placed = placement ? ['', ...describePlacement(placement, options['all'] === true)] : [];
     const all = { ...status, backup: status.backup && includeGroups(status.backup, placement?.groups ?? []) };
-    const ailing = placement?.groups.filter(({ leader, problems }) => !leader || problems.length > 0) ?? [];
+    const ailing = placement?.groups.filter((group) => !group.leader || group.problems.length > 0) ?? [];
     report({ ...all, healthy, problems, ...(placement && { placement }) }, [
       ...describeStatus(all, ailing.length + Math.sign(problems.length)),
       ...problems,

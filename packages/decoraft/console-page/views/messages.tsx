@@ -16,7 +16,7 @@ const STATES = {
 const ALL_STATES = Object.keys(STATES) as State[];
 
 const ACTIONS = {
-  retry: { verb: 'Retry', effect: 'Each runs once more. One that fails again returns to this list.' },
+  retry: { verb: 'Retry', effect: 'Each runs once more. A message that fails again returns to this list.' },
   discard: { verb: 'Discard', effect: 'They never run. The changes of their senders stay.' },
 } as const;
 

@@ -32,7 +32,7 @@ export interface EntityHeader {
   timers: readonly EntityTimer[];
   /** The sessions whose end calls `sessionEnded()`. */
   sessions: readonly SessionId[];
-  /** Those that have ended while the entity could not wake. Its migration calls `sessionEnded()`. */
+  /** Sessions that have ended while the entity could not wake. Its migration calls `sessionEnded()`. */
   endedSessions: readonly EndedSession[];
   /** Declared fields that a command has deleted. Other missing fields are newer than the record. */
   deletedFields: readonly string[];
