@@ -54,7 +54,7 @@ function createReplica(): Replica {
 }
 
 // Found by the property test: the commit visited every index of the new array.
-it('a command that writes the largest index of a new array ends', () => {
+it('a command that writes the largest index of a new array is refused at once', () => {
   const replica = createReplica();
   const propose = (proposal: Proposal) => {
     const index = replica.appliedIndex + 1;
@@ -72,7 +72,7 @@ it('a command that writes the largest index of a new array ends', () => {
     args,
   }));
   const { replies } = propose({ kind: 'command', origin: { session, sequence: 1, acknowledged: 0 }, calls });
-  expect(replies?.map(({ outcome }) => outcome.kind)).toEqual(Array(10).fill('value'));
+  expect(replies?.map(({ outcome }) => outcome.kind)).toEqual(Array(10).fill('error'));
 });
 
 const anyInteger = fc.oneof(fc.nat(12), fc.maxSafeNat());
