@@ -111,7 +111,7 @@ export class ClusterView {
   }
 
   async close(): Promise<void> {
-    this.#closing.abort();
+    this.#closing.abort(new DecoraftError('Cancelled', 'the node was closed'));
     for (const client of this.#leaders.values()) client.close();
     const cluster = await this.#cluster?.catch(() => undefined);
     await cluster?.close();
