@@ -216,7 +216,8 @@ let placedLifeCount = 0;
 
 export function createPlacedProbe(raft: RaftService | undefined): NodeProbe | undefined {
   const id = raft?.status?.id;
-  if (!raft || id === undefined || raft.isClosed) return undefined;
+  // A replica that is closing still votes and stores entries, until it has finished its backup.
+  if (!raft || id === undefined || (raft.isClosed && raft.groupStatus.phase !== 'closing')) return undefined;
   const life = placedLives.get(raft) ?? ++placedLifeCount;
   placedLives.set(raft, life);
   return { id, life, raft, machines: Object.fromEntries(raft.machines) };

@@ -103,7 +103,9 @@ export class HostileClient {
     const send = async (): Promise<void> => {
       // Never reads a stream, so its items pile up.
       const { body, status } = await api({ ...request, ended: ended.signal });
-      if (status === 500) throw new DecoraftError('Internal', `${request.path}: ${body as string}`);
+      const isDiskFault = /"title":"(?:DiskFailed|Corrupted)"/.test(body as string);
+      if (status === 500 && !isDiskFault)
+        throw new DecoraftError('Internal', `${request.path}: ${body as string}`);
     };
     process.schedule(0, 'http', () => this.#expectRefusal(send()));
     process.schedule(choose(this.#random, [0, 20, CALL.timeoutMs]), 'http-end', () => ended.abort());
