@@ -1,9 +1,10 @@
-import { DecoraftError, withTimeout } from '../../base/index.js';
+import { createRefusal, DecoraftError, withTimeout } from '../../base/index.js';
 import {
   type Consistency,
   countOutcomeBytes,
   decodeQuery,
   encodeResponse,
+  isChildGroup,
   MAX_PART_BYTES,
   type QueryRequest,
   type Reply,
@@ -93,6 +94,12 @@ export class QueryService {
   /** Resolves when the node is fresh enough; `undefined` if it already is. */
   waitUntilFresh(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> | undefined {
     assertSameCluster(node, request);
+    // Until its first snapshot, a new replica of a part looks like a whole group without entities.
+    if (!node.replica.split.isChild && isChildGroup(this.#host.group))
+      throw createRefusal(
+        'Unavailable',
+        `this node has not received the group ${this.#host.group} yet; retry`,
+      );
     node.replica.split.assertReady();
     switch (request.consistency) {
       case 'local':
