@@ -78,8 +78,8 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C41',
     focus: 'splits',
     file: `${SPLIT}/split.ts`,
-    find: "{ kind: 'hand-over', timeMs, topics: encodeTopics(topics) }",
-    replace: "{ kind: 'hand-over', timeMs, topics: encodeTopics([]) }",
+    find: 'encodeSubscriptions(moved)',
+    replace: 'encodeSubscriptions({ ...moved, topics: [] })',
   },
   {
     name: 'the parent accepts a subscription to a key that has moved',

@@ -23,8 +23,8 @@ export type CopyItem =
       readonly record: Uint8Array | null;
     }
   | { readonly kind: 'idempotency-key'; readonly kept: Kept }
-  /** The parent has stopped serving the slots, at this log time. See `encodeTopics`. */
-  | { readonly kind: 'hand-over'; readonly timeMs: number; readonly topics: Uint8Array };
+  /** The parent has stopped serving the slots, at this log time. See `encodeSubscriptions`. */
+  | { readonly kind: 'hand-over'; readonly timeMs: number; readonly subscriptions: Uint8Array };
 
 /** From the root to all its descendants. */
 export type RootItem =

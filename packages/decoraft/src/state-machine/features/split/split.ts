@@ -28,7 +28,7 @@ import {
   MAX_PART_BYTES,
 } from '../../../protocol/index.js';
 import { parseEventParameters, parseEventPrefix } from '../../replica/events/event-keys.js';
-import { decodeTopics, encodeTopics } from '../../replica/snapshot/replica-snapshot.js';
+import { decodeSubscriptions, encodeSubscriptions } from '../../replica/snapshot/replica-snapshot.js';
 import type { EntityStore } from '../entities/entity-store.js';
 import type { CopyItem } from './items.js';
 import type { MessageRouter } from './messages.js';
@@ -140,9 +140,9 @@ export class Splitter {
     } else {
       state.isImporting = false;
       this.#replica.advanceTime(item.timeMs);
-      subscriptions.restore({ topics: decodeTopics(item.topics), ended: [] });
+      subscriptions.restore(decodeSubscriptions(item.subscriptions));
       // A restore from a backup ends all sessions, but keeps the queues.
-      for (const { id, session } of Array.from(subscriptions.all()))
+      for (const { id, session } of [...subscriptions.all(), ...subscriptions.allEnded()])
         if (!sessions.get(session)) subscriptions.remove(id, session);
       for (const store of this.#replica.entities.stores.values())
         if (store.status.outdated > 0) store.beginMigration();
@@ -168,11 +168,11 @@ export class Splitter {
     this.#sendChanges(copy, Infinity, () => link.outgoingBytes < HAND_OVER_BYTES);
     if (copy.changed.size > 0) return;
     this.#messages.sendPending(child);
-    const { notices, topics } = subscriptions.extract((key) => {
+    const { notices, ...moved } = subscriptions.extract((key) => {
       if (!this.#replica.entities.stores.has(parseEventPrefix(key).machine)) return false;
       return hasSlot(child, getSlot(parseEventParameters(key)[0] as string));
     });
-    this.#split.send(child.group, { kind: 'hand-over', timeMs, topics: encodeTopics(topics) });
+    this.#split.send(child.group, { kind: 'hand-over', timeMs, subscriptions: encodeSubscriptions(moved) });
     this.#split.state.children.push(child);
     Object.assign(this.#split.state, {
       to: child.from,

@@ -161,16 +161,23 @@ export class Subscriptions {
     for (const one of ended) this.#noteEnded(one);
   }
 
-  /** Removes the topics whose keys are selected, with their subscriptions, and returns them. */
-  extract(isSelected: (key: string) => boolean): {
-    readonly topics: readonly TopicSnapshot[];
-    readonly notices: readonly DeliveryNotice[];
-  } {
+  /**
+   * Removes the topics whose keys are selected, with their subscriptions, and returns them. Also returns the
+   * ended subscriptions, whose clients may ask the new owner for the reason.
+   */
+  extract(
+    isSelected: (key: string) => boolean,
+  ): SubscriptionsSnapshot & { readonly notices: readonly DeliveryNotice[] } {
     const topics = this.#listTopics()
       .filter(({ key }) => isSelected(key))
       .map(toSnapshot);
     const all = topics.flatMap(({ subscriptions }) => subscriptions);
-    return { topics, notices: all.flatMap(({ id, session }) => this.remove(id, session)) };
+    // Builds may word an error differently, and the result becomes part of the state.
+    const ended = Array.from(this.#ended.values(), (one) => ({
+      ...one,
+      error: new DecoraftError(one.error.code, `subscription ${one.id} has ended; subscribe again`),
+    }));
+    return { topics, ended, notices: all.flatMap(({ id, session }) => this.remove(id, session)) };
   }
 
   /** In order of their first subscriptions, without those of sinks. */

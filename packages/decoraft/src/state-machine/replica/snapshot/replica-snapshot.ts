@@ -151,16 +151,15 @@ function readSubscriptions(reader: ByteReader, before: SubscriptionReadContext):
   return { topics, ended: readEndedSubscriptions(reader, before) };
 }
 
-/** For topics that move to another group: they may have more items than one MessagePack value. */
-export function encodeTopics(topics: readonly TopicSnapshot[]): Uint8Array {
+/** For subscriptions that move to another group: they may have more items than one MessagePack value. */
+export function encodeSubscriptions(subscriptions: SubscriptionsSnapshot): Uint8Array {
   const writer = new ByteWriter();
-  writeList(writer, topics, writeTopic);
+  writeSubscriptions(writer, subscriptions);
   return writer.finish();
 }
 
-export function decodeTopics(bytes: Uint8Array): readonly TopicSnapshot[] {
-  const reader = new ByteReader(bytes);
-  return readMany(reader, () => readTopic(reader, { index: Infinity, sessions: { has: () => true } }));
+export function decodeSubscriptions(bytes: Uint8Array): SubscriptionsSnapshot {
+  return readSubscriptions(new ByteReader(bytes), { index: Infinity, sessions: { has: () => true } });
 }
 
 function writeTopic(writer: ByteWriter, { events, key, subscriptions }: TopicSnapshot): void {
