@@ -67,7 +67,7 @@ export class TransferLoad {
 
   assertEqual(statements: readonly Statement[]): void {
     deepStrictEqual(
-      statements.map(({ version: _, ...rest }) => rest),
+      statements.map(({ version: _version, ...rest }) => rest),
       this.#expected,
     );
   }

@@ -11,8 +11,8 @@ rpc createGroup(name: string): boolean
 rpc startSplit(name: string): string[]
 rpc setDraining(node: string, isDraining: boolean): void
 type GroupOverview = { leader: string; diskBytes: number; commandsPerSecond: number; problems: string[];
-  backupAgeMs?: number; split?: SplitRecord; nodes: string[]; name: string; joining: string[];
-  leaving: string[] }
+  backupAgeMs?: number; joining: string[]; leaving: string[]; name: string; split?: SplitRecord;
+  nodes: string[] }
 type LeaderReport = { name: string; term: number; diskBytes: number; commandsPerSecond: number;
   problems: string[]; backupAgeMs?: number }
 type NodeLabel = { id: string; zone: string }
