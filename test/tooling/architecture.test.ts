@@ -27,10 +27,12 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   console: ['base', 'protocol', 'rpc', 'state-machine', 'client', 'host', 'service', 'dashboard'],
   files: ['base', 'storage', 'client', 'service'],
   http: ['base', 'protocol', 'rpc', 'client', 'service'],
-  replay: [...BELOW_HOST, 'archive', 'host', 'membership', 'placement'],
+  project: ['base', 'protocol', 'state-machine', 'service', 'dashboard'],
+  replay: [...BELOW_HOST, 'project', 'archive', 'host', 'membership', 'placement'],
   server: [
     ...BELOW_HOST,
     'archive',
+    'project',
     'replay',
     'client',
     'console',
@@ -142,7 +144,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   jose: ['rpc'],
   'node:tls': ['rpc'],
   // Hashes of files and uploads, encrypted backups, and the comparison of the monitor token.
-  'node:crypto': ['rpc', 'storage', 'archive', 'server', 'collections'],
+  'node:crypto': ['rpc', 'storage', 'archive', 'server', 'collections', 'codegen'],
   // Fastify reports the end of a handler there.
   'node:diagnostics_channel': ['collections'],
   'socket.io-adapter': ['collections'],
@@ -153,6 +155,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   aws4fetch: ['storage'],
   commander: ['cli'],
   '@opentelemetry/api': ['entries'],
+  esbuild: ['codegen'],
   'ts-morph': ['codegen'],
   valibot: ['base', 'codegen'],
   'node:http': ['rpc'],
@@ -160,21 +163,21 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:cluster': ['rpc'],
   'node:stream': ['rpc'],
   // `collections` reads uploads that a parser has written to disk.
-  'node:fs': ['storage', 'codegen', 'cli', 'collections'],
+  'node:fs': ['project', 'storage', 'codegen', 'cli', 'collections'],
   // `rpc` reads certificate files.
   'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.
   'node:zlib': ['storage', 'archive', 'host'],
   'node:v8': ['server'],
-  'node:vm': ['server'],
+  'node:vm': ['project', 'server'],
   'node:worker_threads': ['server'],
   'fs-native-extensions': ['storage'],
   'node:dns/promises': ['server'],
   'node:os': ['cli', 'storage', 'server'],
-  'node:path': ['storage', 'codegen', 'cli', 'entries'],
-  'node:url': ['storage', 'archive', 'replay', 'codegen', 'cli', 'entries'],
+  'node:path': ['project', 'storage', 'codegen', 'cli', 'entries'],
+  'node:url': ['project', 'storage', 'archive', 'replay', 'codegen', 'cli', 'entries'],
   'node:util': ['cli', 'storage'],
-  'node:module': ['storage', 'cli', 'entries'],
+  'node:module': ['project', 'codegen', 'storage', 'cli', 'entries'],
   // Runs `git show` to read released lock files, `npx` to fetch the CLI, and `flock`.
   'node:child_process': ['cli', 'entries', 'storage'],
 };

@@ -15,7 +15,9 @@
  */
 export * from './ids.js';
 export type * from './schema.js';
-export { getUnionOptions, isPlainObject } from './schema.js';
+export { getUnionOptions, isPlainObject, type Code, type Fingerprint, type Migration } from './schema.js';
+export { carryFields, findChangedParts, hashBehaviour } from './fingerprint.js';
+export { DRAFTS_DIRECTORY, hashSource, LOCK_FILE_NAME, type Sources, stripTrivia } from './project-files.js';
 export { checkArguments, checkValue, matchesSchema } from './check-arguments.js';
 export {
   argumentsHash,
@@ -154,7 +156,7 @@ export {
   toInputSchemas,
 } from './input-schemas.js';
 export {
-  describeMigration,
+  checkFields,
   type FieldChange,
   findFieldChanges,
   findStaleField,

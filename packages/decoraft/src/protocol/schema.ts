@@ -59,7 +59,7 @@ export interface OperationTable {
   readonly format: 1;
   /** Name of the class. */
   readonly machine: string;
-  /** Version of the machine's behavior: a positive integer, 1 by default. */
+  /** The version of the machine's state: 1 by default, and one more with each migration. */
   readonly version?: number;
   readonly operations: readonly Operation[];
   /** Types that schemas refer to by name. */
@@ -71,6 +71,39 @@ export interface OperationTable {
   readonly fields?: readonly string[];
   /** The types of these fields. Absent if `defineOperations` has received none. */
   readonly state?: StateTypes;
+  /** Identifies the code of the class. Absent if the generator has not read it. */
+  readonly code?: Code;
+  /** The encoded arguments of the constructor; `null` for one that is not data. Added at registration. */
+  readonly arguments?: readonly (string | null)[];
+}
+
+/** The code of a machine, as the generator has read it. */
+export interface Code {
+  /** Names its release or draft: a hash of its fingerprint, and of the types that logs and snapshots contain. */
+  readonly id: string;
+  /** The number that its release has, or will get. */
+  readonly release: number;
+  readonly fingerprint: Fingerprint;
+  /** Absent in version 1. */
+  readonly migration?: Migration;
+}
+
+/**
+ * A hash for each part of a class that can affect its state, with all code that the part reaches. The keys
+ * name the parts for people: `command buy`, `field seats`, `hooks`.
+ */
+export type Fingerprint = Readonly<Record<string, string>>;
+
+/** Converts the state of the preceding version. */
+export interface Migration {
+  /** The ID of the last code of that version. */
+  readonly from: string;
+  /** The code whose `migrate()` runs, if any: `self`, or an ID if the class has since lost the method. */
+  readonly by?: string;
+  /** The new names of fields, by their old ones. */
+  readonly renamed?: Readonly<Record<string, string>>;
+  /** The old fields whose values are not carried over. */
+  readonly dropped?: readonly string[];
 }
 
 /** The types of a machine's fields, as text in the notation of lock files. */

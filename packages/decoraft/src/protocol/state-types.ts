@@ -2,7 +2,8 @@
  * The types of a machine's fields. A group records them with its operation table, so that a later build can
  * tell whether the stored state fits its code, whether that state is in a snapshot or only in the log.
  */
-import { IDENTIFIER } from '../base/index.js';
+import { isDeeperThan } from '../base/index.js';
+import { checkValue } from './check-arguments.js';
 import { describeDifference, findSchemaDifferences } from './compatibility.js';
 import {
   getLiteralKind,
@@ -18,8 +19,6 @@ import { parseSchema } from './table-text.js';
 /** A field whose stored values may not have its new type. */
 export interface FieldChange {
   readonly field: string;
-  /** The type that the stored values have. */
-  readonly before: string;
   /** Names the field and the first difference: `visits: a number before, an array now`. */
   readonly message: string;
 }
@@ -41,7 +40,7 @@ export function findFieldChanges(older: StateTypes, newer: StateTypes): readonly
       { schema: parseSchema(newer.fields[field]!), types: newerTypes },
     );
     if (!difference) return [];
-    return [{ field, before, message: describeDifference({ ...difference, path: field + difference.path }) }];
+    return [{ field, message: describeDifference({ ...difference, path: field + difference.path }) }];
   });
 }
 
@@ -106,34 +105,23 @@ function parseTypes({ fields, types = {} }: StateTypes, opaque: Schema): NamedTy
   return Object.fromEntries(named);
 }
 
+/** The check is recursive, so it skips values that are deeper or cyclic. */
+const MAX_CHECKED_DEPTH = 100;
+
+const schemasByState = new WeakMap<StateTypes, { fields: ReadonlyMap<string, Schema>; types: NamedTypes }>();
+
 /**
- * Returns the members that convert the state of a class, as indented lines of code.
+ * Checks values against the types of their fields.
  *
- * @param version The version of the stored state.
- * @param hasPrevious Whether only `migrate()` is missing.
+ * @throws DecoraftError `InvalidArgument` with the path in the value and the expected type.
  */
-export function describeMigration(
-  name: string,
-  version: number,
-  changes: readonly FieldChange[],
-  hasPrevious = false,
-): string {
-  const keys = changes.map(({ field }) => (IDENTIFIER.test(field) ? field : JSON.stringify(field)));
-  const before = changes.map((change, at) => `${keys[at]}: ${change.before}`).join('; ');
-  const converted = keys.map(
-    (key) => `${key}: convert(state${IDENTIFIER.test(key) ? `.${key}` : `[${key}]`})`,
-  );
-  const previous = [
-    `static override readonly version = ${version + 1};`,
-    `override previous() { return new ${name}${version}(); }`,
-  ];
-  return [
-    hasPrevious
-      ? `add to ${name}:`
-      : `keep a copy of the old class and its types as ${name}${version}, and add to ${name}:`,
-    ...(hasPrevious ? [] : previous),
-    `override migrate(_from: number, state: { ${before} }) {`,
-    `  return { ...state, ${converted.join(', ')} };`,
-    '}',
-  ].join('\n      ');
+export function checkFields(state: StateTypes, values: Iterable<[string, unknown]>, where: string): void {
+  const schemas = schemasByState.get(state) ?? {
+    fields: new Map(Object.entries(state.fields).map(([field, type]) => [field, parseSchema(type)])),
+    types: parseTypes(state, UNKNOWN),
+  };
+  schemasByState.set(state, schemas);
+  for (const [field, value] of values)
+    if (!isDeeperThan(MAX_CHECKED_DEPTH, value))
+      checkValue(schemas.fields.get(field) ?? UNKNOWN, schemas.types, value, `${where}: ${field}`);
 }

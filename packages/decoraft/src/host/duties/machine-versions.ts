@@ -11,6 +11,7 @@ import {
   groupServiceName,
   type MachineDefinition,
   type MachineId,
+  machineId,
 } from '../../protocol/index.js';
 import { serviceId } from '../../rpc/index.js';
 import { getMemberIds } from '../common/members.js';
@@ -50,10 +51,9 @@ export interface ActivatedVersion {
 }
 
 /**
- * Plans which versions a group can switch to: for each machine the highest version that all members can run
- * with the same operation table, and that is newer than the activated one.
+ * Plans which versions a group can switch to: those that all members offer with the same operation table.
  *
- * @param own Versions of the leader, oldest first.
+ * @param own The versions that the leader offers.
  * @param others Versions of the other members; `undefined` for a member that did not respond.
  * @param failed Whether the migration to a version has failed before. It is not retried.
  */
@@ -65,19 +65,11 @@ export function planUpgrades(
 ): UpgradePlan {
   const machines: MachineDefinition[] = [];
   const waiting: PendingUpgrade[] = [];
-  for (const machine of new Set(own.map((offer) => offer.machine))) {
-    const current = activated(machine);
-    const newer = own
-      .filter((offer) => offer.machine === machine && isNew(offer, current) && !failed(offer))
-      .toReversed();
-    const [newest] = newer;
-    if (!newest) continue;
-    const missing = findMembersWithout(newest, others);
-    if (missing.length > 0) {
-      waiting.push({ machine: newest.activated.name, version: newest.version, members: missing });
-    }
-    const next = newer.find((offer) => findMembersWithout(offer, others).length === 0);
-    if (next) machines.push(next.activated);
+  for (const offer of own) {
+    if (!isNew(offer, activated(offer.machine)) || failed(offer)) continue;
+    const members = findMembersWithout(offer, others);
+    if (members.length === 0) machines.push(offer.activated);
+    else waiting.push({ machine: offer.activated.name, version: offer.version, members });
   }
   return { machines, waiting };
 }
@@ -145,7 +137,9 @@ export class MachineUpgradeCoordinator implements Duty {
 
   waits(node: RaftNode): readonly Wait[] {
     return this.#waiting.flatMap(({ machine, members, version }) => {
-      const subject = `version ${version} of machine ${machine}`;
+      const isMigration =
+        node.replica.machines.activations.of(machineId(machine))?.activated.version !== version;
+      const subject = `${isMigration ? `version ${version}` : 'this build'} of machine ${machine}`;
       if (members.length > 0) {
         return {
           what: `all members to run ${subject}`,
@@ -164,7 +158,8 @@ export class MachineUpgradeCoordinator implements Duty {
     if (!node.isLeader) return;
     this.#resetRetry();
     this.#waiting = [];
-    if (isNewGroup(node)) void this.#startRound(node);
+    // At once, so that the first commands after a restart run the new code. The first round may precede the replay.
+    void this.#startRound(node).then(() => (node.isLeader ? this.#startRound(node) : undefined));
   }
 
   /** Followers query the members as well, but only to report {@link waiting}. */

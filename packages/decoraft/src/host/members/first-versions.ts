@@ -6,6 +6,7 @@ import {
   GROUP_METHOD,
   type MachineDefinition,
 } from '../../protocol/index.js';
+import { toActivatedOperations } from '../../state-machine/index.js';
 import { getMemberIds } from '../common/members.js';
 import type { NodeView } from '../common/node-view.js';
 import { getElectionTimeoutMs } from '../common/settings.js';
@@ -40,14 +41,19 @@ export async function chooseFirstVersions(
   return own.flatMap(({ machine }) => {
     const all = builds.flatMap((build) => build.filter((other) => other.machine === machine));
     if (all.length < builds.length) return [];
-    // Within a version, builds only add to the table.
+    // Within a release, builds only add to the table.
     const [oldest] = all.toSorted(
-      (one, other) => one.version - other.version || one.table.length - other.table.length,
+      (one, other) =>
+        one.version - other.version ||
+        getRelease(one) - getRelease(other) ||
+        one.table.length - other.table.length,
     );
     upgrades.assertRunnable(oldest!);
     return oldest!;
   });
 }
+
+const getRelease = (definition: MachineDefinition): number => toActivatedOperations(definition).release;
 
 /** Retries for two election timeouts, because the member may still be starting its replica. */
 async function query(

@@ -16,7 +16,7 @@ import { callPeer } from '../peers/call-peer.js';
 export interface SupportedVersion {
   readonly machine: MachineId;
   readonly version: number;
-  /** Hash of the operation table. Servers with equal hashes validate calls alike. */
+  /** Hash of the operation table. Servers with equal hashes validate and run calls alike. */
   readonly table: string;
 }
 
@@ -38,10 +38,7 @@ export interface LocalSupportedVersion extends SupportedVersion {
 
 const texts = new WeakMap<OperationTable, { readonly text: string; readonly hash: string }>();
 
-/**
- * Returns the versions of these classes, by default of all that this server can run, the oldest of each
- * machine first.
- */
+/** Returns the versions of these classes, by default of the newest class of each machine. */
 export function getLocalSupportedVersions(
   { machines }: Replica,
   classes = machines.runnable(),
@@ -63,7 +60,7 @@ export function getDueVersions(
 ): readonly LocalSupportedVersion[] {
   const { machines } = replica;
   const others = [...machines.runnable()].filter((own) => {
-    if (!replica.features.ownership.mayActivate(own.id, own.version)) return false;
+    if (!replica.features.ownership.mayActivate(own)) return false;
     const activated = machines.activations.of(own.id)?.activated;
     if (!activated) return true;
     if (activated.version !== own.version) return own.version > activated.version;

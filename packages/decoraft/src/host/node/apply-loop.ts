@@ -1,7 +1,13 @@
 import { type Clock, createDeferred, type Deferred, unreachable } from '../../base/index.js';
 import type { MachineDefinition } from '../../protocol/index.js';
 import type { Configuration, Entry, Index, LogStore, Raft, SnapshotMetadata } from '../../raft/index.js';
-import type { Applied, DeliveryNotice, Effect } from '../../state-machine/index.js';
+import {
+  type Applied,
+  type DeliveryNotice,
+  describeUpgrade,
+  type Effect,
+  toActivatedOperations,
+} from '../../state-machine/index.js';
 import type { GroupState, YieldToEventLoop } from '../common/group-state.js';
 import type { EventDelivery } from './event-delivery.js';
 import type { LinearizableReads } from './linearizable-reads.js';
@@ -243,9 +249,10 @@ function findUpgrades(
   after: readonly MachineDefinition[],
   index: number,
 ): readonly Effect[] {
-  return after.flatMap(({ machine, name, table, version }): Effect[] => {
+  return after.flatMap((definition): Effect[] => {
+    const { machine, table, version } = definition;
     const old = before.find((other) => other.machine === machine);
     if (old?.version === version && old.table === table) return [];
-    return [{ kind: 'machine-agreed', index, machine: name, from: old?.version, to: version }];
+    return [describeUpgrade(old && toActivatedOperations(old), toActivatedOperations(definition), index)];
   });
 }

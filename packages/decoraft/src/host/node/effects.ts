@@ -78,14 +78,17 @@ export class EffectHandler {
     const { onVersion, ports } = this.#options;
     const { from, index, machine, to } = change;
     if (change.kind === 'migration-failed') {
-      const message = `machine ${machine} stays at version ${from}: migration to version ${to} failed`;
+      const step = from === to ? 'the switch to its new code' : `migration to version ${to}`;
+      const message = `machine ${machine} stays at version ${from}: ${step} failed`;
       ports.logger.log('error', `${message}: ${change.code}: ${change.message}`, { machine, index });
-    } else if (from !== undefined && from !== to) {
-      const message = `machine ${machine} switched from version ${from} to ${to} at index ${index}`;
+    } else if (change.hasNewBehaviour) {
+      const versions = from === to ? '' : `, and from version ${from} to ${to}`;
+      const message = `machine ${machine} switched to release ${change.release} at index ${index}${versions}`;
       ports.logger.log('info', message, { machine, index });
     }
-    // Later code may migrate differently, so a restart must not replay this migration.
-    if (from !== undefined && from !== to) this.#parts.snapshots.requireCoverage(index);
+    // After a snapshot, a restart needs only the code that is active.
+    if (change.kind === 'migration-failed' || change.hasNewBehaviour)
+      this.#parts.snapshots.requireCoverage(index);
     if (!isSystemMachine(machineId(machine))) onVersion(change);
   }
 

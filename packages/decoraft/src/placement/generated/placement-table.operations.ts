@@ -5,16 +5,41 @@ import { PlacementTable as Source } from '../placement-table.machine.js';
 import { TABLE } from './placement-table.table.js';
 
 export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    groups: 'Map<number, GroupPlacement>',
-    foundings: 'Map<string, Founding>',
-    draining: 'Set<string>',
-    changes: 'number',
+  state: {
+    fields: {
+      groups: 'Map<number, GroupPlacement>',
+      foundings: 'Map<string, Founding>',
+      draining: 'Set<string>',
+      changes: 'number',
+    },
+    types: {
+      Founding: '{ clusterId: string; seats: { id: string; address: string; disk: number }[] }',
+      GroupPlacement: '{ name: string; revision: number; nodes: string[]; joining: string[]; leaving: string[]; split?: SplitRecord }',
+      SplitRecord: '{ parent: string; from: number; to: number; index: number; isDone: boolean }',
+    },
   },
-  types: {
-    Founding: '{ clusterId: string; seats: { id: string; address: string; disk: number }[] }',
-    GroupPlacement: '{ name: string; revision: number; nodes: string[]; joining: string[]; leaving: string[]; split?: SplitRecord }',
-    SplitRecord: '{ parent: string; from: number; to: number; index: number; isDone: boolean }',
+  code: {
+    id: '83b21150fb86',
+    release: 1,
+    fingerprint: {
+      'command assign': 'd10ea9bbd051',
+      'command claim': '2b836570fccd',
+      'command create': '94053e415456',
+      'command drain': '458d85871d10',
+      'command finishSplit': 'b144f0a3dc7d',
+      'command settle': '647330f0dc0a',
+      'command split': '4da9bc743b1d',
+      'command undrain': '00ab438ece59',
+      'field changes': '731e8a229f21',
+      'field draining': '1820c4e8f66d',
+      'field foundings': '8dd1c3c9f35b',
+      'field groups': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../placement-table.machine.ts': '41401822',
+    '../splits.ts': '6649591b',
   },
 });
 export type PlacementTable = Source;

@@ -40,6 +40,7 @@ import {
 } from '../../protocol/index.js';
 import { nodeId } from '../../raft/index.js';
 import { decodeValue, encodeValue, type Method, serviceId } from '../../rpc/index.js';
+import { localProject } from '../../project/index.js';
 import { Configuration, Master } from '../../service/standard/index.js';
 import { EntityMemory, type NondeterministicCommand, Replica } from '../../state-machine/index.js';
 import { BackupService } from '../backup/backup.js';
@@ -196,6 +197,7 @@ function createState(
       getExternalHashes: () => state.group.getExternalHashes(),
       createScratchTable: () => (state.createScratchTable ?? createMemoryTable)(),
       entityMemory,
+      project: localProject,
       onLargeEntity: (entity) => logger.log('warn', LARGE_ENTITY, { ...entity }),
       onCommand: (call, position, outcome) =>
         history.add(replica.machines.activations.of(call.machine), call, position, outcome),

@@ -36,7 +36,7 @@ export interface RaftEvents {
    */
   nondeterminism: (differed: NondeterministicCommand) => void;
   /**
-   * The group has switched to another version of a machine or another operation table, or it keeps the
+   * The group has switched to another release of a machine or another operation table, or it keeps the
    * current version because `migrate` failed. Emitted on all nodes at the same index; a node that receives
    * the change in a snapshot reports the snapshot's index. A listener that is added later receives the latest
    * change of each machine that this process has applied.

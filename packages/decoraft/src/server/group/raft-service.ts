@@ -308,7 +308,15 @@ export class RaftService extends RaftEventEmitter {
     return this.replica.limits.current;
   }
 
-  /** Activated versions of the machines by name, as applied by this node. */
+  /** The numbers of the releases that the machines run, by name, as applied by this node. */
+  get releases(): Readonly<Record<string, number>> {
+    const { activations } = this.replica.machines;
+    return Object.fromEntries(
+      activations.listed.map(({ machine, name }) => [name, activations.of(machine)!.release]),
+    );
+  }
+
+  /** The versions of the machines' states by name, as applied by this node. */
   get versions(): Readonly<Record<string, number>> {
     const { listed } = this.replica.machines.activations;
     return Object.fromEntries(listed.map(({ name, version }) => [name, version]));

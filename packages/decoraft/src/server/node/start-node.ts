@@ -119,6 +119,8 @@ function offerReset(thrown: unknown, dataDir: string): unknown {
     return thrown;
   const reset = `In development, you can start over without the data: stop all nodes, and delete ${dataDir} and the data directories of the other nodes.`;
   const { data } = thrown as DecoraftError;
+  // The generator repairs that.
+  if ('stale' in Object(data)) return thrown;
   return new DecoraftError('SchemaMismatch', `${getErrorMessageWithoutCode(thrown)}\n    ${reset}`, { data });
 }
 

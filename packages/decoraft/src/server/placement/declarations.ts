@@ -13,6 +13,7 @@ import {
   isChildGroup,
 } from '../../protocol/index.js';
 import { decodeValue, encodeValue, serviceId } from '../../rpc/index.js';
+import { localProject } from '../../project/index.js';
 import { Replica, selectEntities, type StateMachine } from '../../state-machine/index.js';
 import { MIN_SEGMENT_BYTES } from '../../storage/index.js';
 import type { GroupDescription, ServedGroup } from '../group/node-groups.js';
@@ -100,7 +101,7 @@ export class Declarations {
     const group = this.describe(name);
     resolveSettings({ ...this.#main.settings, ...group.settings });
     checkGroupLimits(group.groupLimits ?? {});
-    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    const replica = new Replica({ encode: encodeValue, decode: decodeValue }, { project: localProject });
     for (const [machine, instance] of listMachines(group)) replica.register(machine, instance);
   }
 

@@ -46,7 +46,7 @@ export interface OperationOptions extends RoleOptions {
    */
   readonly was?: string;
   /**
-   * If true, the operation exists only to replay old logs. Clients do not have it, and new calls are rejected
+   * If true, the operation exists only for old logs, timers and messages. Clients do not have it, and new calls are rejected
    * with `Unimplemented` before anything is logged.
    */
   readonly retired?: boolean;
@@ -142,6 +142,19 @@ export const sub = memberDecorator<FieldTag, SubscriptionOptions>('sub');
  */
 export const derived = memberDecorator<FieldTag, DerivedOptions>('derived');
 
+/**
+ * Renames a field: it receives the data of the field that earlier releases call `was`. Only the generator reads
+ * the option, so it must be a literal. The decorator can be removed after the next release.
+ *
+ * @example
+ * ```ts
+ * @field({ was: 'price' }) private priceCents = 0;
+ * ```
+ */
+export function field(_options: { readonly was: string }): FieldTag {
+  return () => undefined;
+}
+
 /** A decorator that can be used bare (`@qry`) or called with options (`@qry({…})`). */
 export type OptionalCallDecorator<Decorator, Options> = Decorator & ((options?: Options) => Decorator);
 
@@ -218,6 +231,18 @@ export function getMemberTags(instance: object): readonly (readonly MemberTag[])
     classes.push([...ownTags(prototype), ...(metadata ? ownTags(metadata) : [])]);
   }
   return classes;
+}
+
+const renamedByClass = new WeakMap<object, readonly MemberTag[]>();
+
+/** Returns the name that identifies an operation of a class in all builds. */
+export function getFirstName(type: { readonly prototype: object }, member: string): string {
+  let renamed = renamedByClass.get(type);
+  if (!renamed) {
+    const tags = getMemberTags(Object.create(type.prototype) as object).flat();
+    renamedByClass.set(type, (renamed = tags.filter(({ was }) => was !== undefined)));
+  }
+  return renamed.find((tag) => tag.member === member)?.was ?? member;
 }
 
 /**

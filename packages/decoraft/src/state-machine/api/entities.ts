@@ -24,8 +24,7 @@ const optionsByTemplate = new WeakMap<StateMachine, Required<EntityOptions>>();
  * group. The first successful command creates an entity, and `this.destroy()` removes it. Idle entities sleep
  * on disk, which no command can notice.
  *
- * @param type A machine class whose constructor needs no arguments. It runs whenever an entity wakes, so a
- *   changed initial value needs a new `version`.
+ * @param type A machine class whose constructor needs no arguments. It runs whenever an entity wakes.
  * @throws DecoraftError `InvalidArgument` for an instance instead of a class, or an invalid option.
  * @example
  * ```ts

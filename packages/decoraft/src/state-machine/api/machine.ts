@@ -1,5 +1,6 @@
 import { DecoraftError, type Principal, type Random } from '../../base/index.js';
 import type { SessionId, TimerId } from '../../protocol/index.js';
+import { getFirstName } from './decorators.js';
 
 /** Types that {@link DeepMutable} does not descend into. */
 type Opaque =
@@ -38,10 +39,6 @@ export interface CommandContext {
   readonly ordinal: number;
   readonly term: number;
   /**
-   * The version of the machine that is active in the group at this entry, see {@link StateMachine.version}.
-   */
-  readonly version: number;
-  /**
    * The session of the client that sent the command; in `sessionEnded()`, the session that has ended.
    * `undefined` when a timer or message runs the command.
    */
@@ -67,7 +64,7 @@ export interface RequestedTimer {
   /** Whether the timer may use the reserve, see `StateMachine.scheduleReserved`. */
   readonly isReserved?: boolean;
   /** The receiver of a message, see `StateMachine.send`. By default, the machine itself. */
-  readonly to?: { readonly machine: string; readonly key: string | undefined };
+  readonly to?: { readonly machine: string; readonly key: string | undefined; readonly firstName: string };
 }
 
 /** The timers of one machine, used by its commands. */
@@ -122,24 +119,10 @@ export let setRunning: (machine: StateMachine, running: Running | undefined) => 
  */
 export abstract class StateMachine {
   /**
-   * The version of the class, a positive integer. Raise it whenever commands behave differently or the state
-   * has another shape. During a rolling upgrade, all replicas run the version that the group has activated.
-   * The group switches to a newer version at one log entry, the same on every replica, once every member
-   * supports it.
-   *
-   * For a small change, one class can serve both versions: `if (this.context.version >= 2)`, see
-   * {@link CommandContext.version}. For larger ones, keep the old class and return it from {@link previous}.
-   * New commands, events and optional parameters need no new version: they become available once every member
-   * has them.
+   * Names the fields of earlier releases whose data may be discarded, or their properties: `'orders.note'`. The
+   * generator reads it, so it must be a list of literals. It can be removed after the next release.
    */
-  static readonly version: number = 1;
-
-  /**
-   * The oldest version that this class serves by itself, without {@link previous}; 1 by default. Raise it
-   * when you remove code for older versions. A node whose log or snapshot still contains an older version
-   * then refuses to start and changes nothing.
-   */
-  static readonly oldestVersion: number = 1;
+  static readonly dropped: readonly string[] = [];
 
   /** The roles of all operations that declare none, including inherited ones: see `RoleOptions.roles`. */
   static readonly roles: readonly string[] | undefined = undefined;
@@ -152,8 +135,7 @@ export abstract class StateMachine {
    *
    * Stored values are then neither checked nor copied. Entities ignore the setting.
    *
-   * Not inherited by subclasses. The value is part of the behaviour of commands: to change it for a deployed
-   * machine, raise {@link version} and keep the old class in {@link previous}.
+   * Not inherited by subclasses.
    */
   static readonly transactional: boolean = true;
 
@@ -166,39 +148,26 @@ export abstract class StateMachine {
   static readonly commandsThatAddData: readonly string[] | undefined = undefined;
 
   /**
-   * Returns a new instance of the old class, as it was before this {@link version}. Keep the old class and
-   * its operation table in the code as long as a log or snapshot may be at its version. It runs all commands
-   * until the group activates the new version. The old class may have a `previous` itself.
+   * Converts the state when its shape or meaning has changed. Must be synchronous and deterministic. Releases
+   * keep the method, so it can be removed or replaced after the next one.
    *
+   * If it throws, or its result does not have the types of the fields, the old state stays as it is: a single
+   * machine keeps its old code, and an entity fails its calls. The next release tries again.
+   *
+   * @param old The fields of the previous version, or the result of its {@link snapshot}: an array of chunks if
+   *   that streams. You may change it. Its generated type names the version.
+   * @returns The fields that change. The others keep their values, and new ones get their initial values. If the
+   *   class has {@link restore}, the argument for that.
    * @example
    * ```ts
-   * static override readonly version = 2;
+   * import type { ShowState1, ShowState2 } from './generated/show.state.js';
    *
-   * override previous(): StateMachine {
-   *   return new LedgerVersion1();
-   * }
-   *
-   * override migrate(_from: number, state: { total: number }): { totals: Map<string, number> } {
-   *   return { totals: new Map([['all', state.total]]) };
+   * override migrate(old: ShowState1): Partial<ShowState2> {
+   *   return { prices: new Map([['standard', old.price]]) };
    * }
    * ```
    */
-  previous?(): StateMachine;
-
-  /**
-   * Converts the state of the {@link previous} class when the group switches to this version. Without it, the
-   * state is kept as it is.
-   *
-   * Must be synchronous, deterministic and depend only on its arguments. If it throws, the group keeps the
-   * old version on every replica, and every node logs an error.
-   *
-   * @param from The version of the previous class.
-   * @param state A plain object with the fields of the previous class, or the result of its {@link snapshot}:
-   *   an array of chunks if that streams. You may change it.
-   * @returns The argument for {@link restore} if the class has it, otherwise a plain object with the fields.
-   *   Missing fields keep their initial values. {@link restored} is called afterwards in either case.
-   */
-  migrate?(from: number, state: unknown): unknown;
+  migrate?(old: unknown): unknown;
 
   /**
    * Returns the state to store in snapshots, instead of the fields. It can be any data that fields may hold.
@@ -242,8 +211,7 @@ export abstract class StateMachine {
 
   /**
    * Replaces the machine's state by one that {@link snapshot} returned, whatever the current state is. The
-   * machine may keep `state`. For a streamed snapshot, `state` is an iterable of the chunks. For a snapshot
-   * taken before the class had these methods, it is a plain object with the fields. Must be synchronous.
+   * machine may keep `state`. For a streamed snapshot, `state` is an iterable of the chunks. Must be synchronous.
    */
   restore?(state: unknown): void;
 
@@ -252,8 +220,7 @@ export abstract class StateMachine {
    * rebuild hidden state, such as `#` fields: after the constructor, and after a command with a checkpoint.
    * Recompute `@derived` fields here; only those that hold data were reset, so assign or clear the others. Must
    * be synchronous and must not notify events. Other fields are state: do not change them, unless replicas
-   * that were not restored hold the same values. Fields added to the class after the snapshot was taken are
-   * missing here.
+   * that were not restored hold the same values.
    */
   restored?(): void;
 
@@ -335,8 +302,8 @@ export abstract class StateMachine {
    * The command's result is discarded. Like a message, it runs once, waits, or is kept as a dead letter: see
    * {@link send}. The later timers of this machine or entity wait with it.
    *
-   * If the method no longer exists or takes other arguments when the timer fires, the timer fails as if the
-   * command had thrown.
+   * A timer runs the code that is active when it fires. The generator refuses a later release in which the
+   * method does not accept these arguments.
    *
    * @param delayMs A finite number, at least 0. The timer is due at `context.time + delayMs`.
    * @param method The name of a public `@cmd` method of this class.
@@ -409,7 +376,7 @@ export abstract class StateMachine {
    * prevents that, it waits with the later messages for its receiver. If its command throws, it is kept as a
    * dead letter, which `decoraft messages` retries or discards.
    *
-   * @param _type The class of the receiver. Only gives the types.
+   * @param type The class of the receiver. Only gives the names and types of its commands.
    * @param machine The name under which the receiver is registered.
    * @param key The key of the receiver, if it is an entity.
    * @returns The commands of the receiver. They copy their arguments immediately, and throw `NotFound` for an
@@ -418,7 +385,7 @@ export abstract class StateMachine {
    * @throws DecoraftError `InvalidArgument` outside of a command.
    */
   protected send<Machine extends StateMachine>(
-    _type: abstract new (...args: never[]) => Machine,
+    type: abstract new (...args: never[]) => Machine,
     machine: string,
     key?: string,
   ): MessageSender<Machine> {
@@ -427,7 +394,8 @@ export abstract class StateMachine {
       (_target: object, method: string | symbol) =>
       (...args: unknown[]): void => {
         const { context, timers } = this.#getRunning('send');
-        timers.schedule(context.time, { delayMs: 0, method: String(method), args, to: { machine, key } });
+        const to = { machine, key, firstName: getFirstName(type, String(method)) };
+        timers.schedule(context.time, { delayMs: 0, method: String(method), args, to });
       };
     return new Proxy({}, { get }) as MessageSender<Machine>;
   }

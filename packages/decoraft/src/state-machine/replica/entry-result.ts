@@ -86,7 +86,7 @@ export interface StateCheckDue {
   readonly nodes: readonly string[];
 }
 
-/** An entity cannot wake or migrate. It keeps its record, and its calls fail until the next version. */
+/** An entity cannot wake or migrate. It keeps its record, and its calls fail until the next release. */
 export interface EntityFailed {
   readonly kind: 'entity-failed';
   readonly index: number;
@@ -130,6 +130,10 @@ export interface MachineUpgraded {
   /** The previous version; `undefined` for a new machine. */
   readonly from: number | undefined;
   readonly to: number;
+  /** The number of the release that runs from now on. */
+  readonly release: number;
+  /** False for a new machine, and if only names, types or queries have changed. */
+  readonly hasNewBehaviour: boolean;
 }
 
 /** Migrating the state of a machine has failed: the group keeps the current version. */

@@ -39,8 +39,9 @@ import {
 } from './entry-result.js';
 import { Subscriptions } from './events/subscriptions.js';
 import { MachineRegistry } from './machines/machine-registry.js';
-import type { MachineVersion, RunnableVersion } from './machines/machine-versions.js';
+import type { RunnableVersion } from './machines/machine-versions.js';
 import { Semantics } from './machines/semantics.js';
+import type { Project } from './machines/versioned-machine.js';
 import { Upgrades } from './machines/upgrades.js';
 import { Pausable, type Steps } from './pausable.js';
 import { type Feature, Features } from './seams.js';
@@ -51,6 +52,7 @@ import { MachineViews, ReplicaView } from './snapshot/replica-view.js';
 import { type ChunksBySection, decodeSections, type SectionData } from './snapshot/sections.js';
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { Timers } from './timers.js';
+import type { RegisteredMachine } from './machines/registration.js';
 
 /**
  * The number of due timers per machine that fire at one entry, and of items that ended sessions release
@@ -75,6 +77,7 @@ export interface CoreOptions extends CommandListeners {
    * has.
    */
   readonly getExternalHashes?: () => readonly MachineHash[];
+  readonly project?: Project;
 }
 
 const never = (): boolean => false;
@@ -116,8 +119,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   constructor(codec: ValueCodec, options = {} as Options) {
     const { effects, features, limits, live, sessions, timers, views } = this;
-    const connect = (version: MachineVersion): RunnableVersion => this.commands.connect(version);
-    const machines = new MachineRegistry({ features, views, connect });
+    const connect = (version: RegisteredMachine): RunnableVersion => this.commands.connect(version);
+    const machines = new MachineRegistry({ features, views, connect, project: options.project });
     const subscriptions = new Subscriptions(limits, machines.activations, features.sinks);
     const dispatcher = new MachineDispatcher(machines, codec);
     const common = { codec, dispatcher, effects, features, live, machines, subscriptions };

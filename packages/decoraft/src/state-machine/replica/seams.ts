@@ -8,11 +8,12 @@ import type { CommandExecution, CommandRun } from './calls/running-command.js';
 import type { Backlog, Delivery, Message } from './delivery.js';
 import type { EventSink } from './events/event-sink.js';
 import type { Instances } from './machines/instances.js';
-import type { ActivatedOperations, VersionedMachine } from './machines/machine-versions.js';
+import type { ActivatedOperations } from './machines/machine-versions.js';
 import type { RegisteredMachine } from './machines/registration.js';
 import type { Steps } from './pausable.js';
 import type { Session } from './sessions.js';
 import type { Section } from './snapshot/sections.js';
+import type { VersionedMachine } from './machines/versioned-machine.js';
 
 /**
  * Behaviour of a replica in addition to sessions, timers, subscriptions and commands. Hooks are synchronous.
@@ -111,8 +112,8 @@ export interface Ownership {
   /** Returns the messages that a neighbour has not confirmed; by default, those of all neighbours. */
   getOutgoing(neighbour?: string): Backlog;
   forward(neighbour: string, message: Message): void;
-  /** Whether the machines that this version may send messages to are active in the other groups. */
-  mayActivate(machine: MachineId, version: number): boolean;
+  /** Whether the machines that this class may send messages to are active in the other groups. */
+  mayActivate(own: RegisteredMachine): boolean;
 }
 
 const OWNS_EVERYTHING: Ownership = {

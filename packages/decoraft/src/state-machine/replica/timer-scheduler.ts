@@ -6,6 +6,7 @@ import {
   type MachineId,
   type Operation,
   type OperationId,
+  operationId,
   type TimerId,
 } from '../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.js';
@@ -137,19 +138,14 @@ export class MachineTimerScheduler implements TimerScheduler {
     };
     if (receiver.entityOptions) checkEntityKey(name, key);
     else if (key !== undefined) refuse(`${name} is a single machine; omit the key ${key}`);
-    const refuseForNow = (problem: string): never => this.#group.demand(() => refuse(problem));
     const table = this.#group.findActivated(machine) ?? receiver;
-    // The receiver may get the command with a version that is not active yet.
-    const { id } =
-      findOperation(receiver, 'cmd', method) ??
-      (to && !findOperation(table, 'qry', method) ? refuseForNow : refuse)(
-        `machine ${name} has no @cmd ${method}`,
-      );
+    // The ID comes from the code of the caller: the receiver may have another name in each build.
+    const id = to ? operationId(to.firstName) : findCommand(receiver, method)?.id;
+    const missing = (): never => refuse(`machine ${name} has no @cmd ${method}`);
+    // The receiver may get the command with a release that is not active yet.
     const operation =
-      table.operations.get(id) ??
-      refuseForNow(
-        `the group has not agreed on ${name}.${method}; raise the version of ${this.#machine.name}, because an existing command now calls it`,
-      );
+      table.operations.get(id ?? missing()) ?? findCommand(table, method) ?? this.#group.demand(missing);
+    if (operation.kind !== 'cmd') missing();
     const where = `${name}.${operation.name}`;
     const all = key === undefined ? args : [key, ...args];
     let encoded: Uint8Array;
@@ -161,14 +157,10 @@ export class MachineTimerScheduler implements TimerScheduler {
     }
     // Second, because only the codec limits the work for cycles and shared objects.
     checkArguments(operation, table.types, all, where);
-    return { machine, operation: id as OperationId, args: encoded };
+    return { machine, operation: operation.id as OperationId, args: encoded };
   }
 }
 
-function findOperation(
-  { operations }: CallTable,
-  kind: Operation['kind'],
-  name: string,
-): Operation | undefined {
-  return [...operations.values()].find((each) => each.kind === kind && each.name === name);
+function findCommand({ operations }: CallTable, name: string): Operation | undefined {
+  return [...operations.values()].find((each) => each.kind === 'cmd' && each.name === name);
 }

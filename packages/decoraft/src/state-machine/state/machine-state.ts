@@ -72,7 +72,7 @@ export class PendingFields {
 }
 
 /** Whether a value is decoded as it was. Derived fields may hold anything, so this must not throw. */
-function isData(value: unknown): boolean {
+export function isData(value: unknown): boolean {
   try {
     encodeState(value, 'derived');
     return ![...findReachable([value])].some(isAlteredByCopy);

@@ -5,14 +5,37 @@ import { MemberRegistry as Source } from '../member-registry.machine.js';
 import { TABLE } from './member-registry.table.js';
 
 export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    state: 'MembershipState',
-    lastIncarnation: 'number',
+  state: {
+    fields: {
+      state: 'MembershipState',
+      lastIncarnation: 'number',
+    },
+    types: {
+      GroupRecord: '{ name: string; members: string[]; leader?: string; createdVersion: number }',
+      MemberRecord: '{ id: string; address: string; metadata: Record<string, string>; isOnline: boolean; groups: string[]; incarnation: number; timeoutMs: number; joinedVersion: number; onlineVersion: number; sinceMs: number }',
+      MembershipState: '{ version: number; members: Map<string, MemberRecord>; groups: Map<string, GroupRecord> }',
+    },
   },
-  types: {
-    GroupRecord: '{ name: string; members: string[]; leader?: string; createdVersion: number }',
-    MemberRecord: '{ id: string; address: string; metadata: Record<string, string>; isOnline: boolean; groups: string[]; incarnation: number; timeoutMs: number; joinedVersion: number; onlineVersion: number; sinceMs: number }',
-    MembershipState: '{ version: number; members: Map<string, MemberRecord>; groups: Map<string, GroupRecord> }',
+  code: {
+    id: 'f0f9c66d993b',
+    release: 1,
+    fingerprint: {
+      'command createGroup': '92da141b76e1',
+      'command deleteGroup': '5f8869b0f525',
+      'command join': '11fa4d4a0b28',
+      'command joinGroup': 'f40477a488d4',
+      'command leave': '742333cf6624',
+      'command leaveGroup': '9f23adb6ee0f',
+      'command markOffline': '73e88d494153',
+      'command markOnline': '8a8481a5944d',
+      'field lastIncarnation': '731e8a229f21',
+      'field state': 'e8c91039ec2d',
+      hooks: '4a11b4451426',
+    },
+  },
+  sources: {
+    '../member-registry.machine.ts': 'd8a20b9f',
+    '../membership-state.ts': 'c881e963',
   },
 });
 export type MemberRegistry = Source;

@@ -4,5 +4,17 @@ import { defineOperations } from '../../../state-machine/index.js';
 import { Configuration as Source } from '../configuration.machine.js';
 import { TABLE } from './configuration.table.js';
 
-export const Configuration: typeof Source = defineOperations(Source, TABLE);
+export const Configuration: typeof Source = defineOperations(Source, TABLE, {
+  code: {
+    id: '7b31e14b0c92',
+    release: 1,
+    fingerprint: {
+      hooks: 'de08eab205a7',
+    },
+  },
+  takesArguments: true,
+  sources: {
+    '../configuration.machine.ts': '24be2a29',
+  },
+});
 export type Configuration = Source;

@@ -4,5 +4,17 @@ import { defineOperations } from '../../../state-machine/index.js';
 import { Master as Source } from '../master.machine.js';
 import { TABLE } from './master.table.js';
 
-export const Master: typeof Source = defineOperations(Source, TABLE);
+export const Master: typeof Source = defineOperations(Source, TABLE, {
+  code: {
+    id: 'fe945ef64760',
+    release: 1,
+    fingerprint: {
+      hooks: '4b8c81a397d3',
+    },
+  },
+  takesArguments: true,
+  sources: {
+    '../master.machine.ts': '92e379c7',
+  },
+});
 export type Master = Source;

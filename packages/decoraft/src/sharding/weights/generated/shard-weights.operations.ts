@@ -5,9 +5,27 @@ import { ShardWeights as Source } from '../shard-weights.machine.js';
 import { TABLE } from './shard-weights.table.js';
 
 export const ShardWeights: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    weights: 'Map<string, number>',
-    version: 'number',
+  state: {
+    fields: {
+      weights: 'Map<string, number>',
+      version: 'number',
+    },
+  },
+  code: {
+    id: '9b829c627ebf',
+    release: 1,
+    fingerprint: {
+      'command removeWeight': 'bb2cc842f05f',
+      'command setWeight': '592860cf1d05',
+      'command setWeights': 'f0e01fa622b2',
+      'field version': '731e8a229f21',
+      'field weights': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../../ring.ts': '9ab6d1e0',
+    '../shard-weights.machine.ts': 'cd1a91f2',
   },
 });
 export type ShardWeights = Source;

@@ -61,13 +61,13 @@ export function createEntityInstances(
       return { machine: store.machine.id, source, close: () => source.close() };
     },
     createDecoder: () => store.createDecoder(),
-    decode(_version, _table, stored) {
-      if (stored) store.checkRestored(stored);
+    decode(version, _table, stored) {
+      if (stored) store.checkRestored(stored, version);
       return () => store.install(stored !== undefined);
     },
     // Saving a full cache at once takes longer than an election timeout.
     prepareSwitch: (shouldPause) => store.sleepSome(shouldPause),
     beforeSwitch: () => store.sleepAll(),
-    versionChanged: () => store.beginMigration(),
+    behaviourChanged: (before) => store.beginMigration(before),
   };
 }

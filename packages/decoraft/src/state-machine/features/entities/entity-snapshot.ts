@@ -4,7 +4,6 @@
  */
 import { type CreateScratchTable, DecoraftError, isObject, NO_BYTES } from '../../../base/index.js';
 import { compareKeys } from '../../../protocol/index.js';
-import type { MachineVersion } from '../../replica/machines/machine-versions.js';
 import { PIECE_BYTES } from '../../state/state-source.js';
 import { decodeRecord } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
@@ -130,15 +129,12 @@ export class RestoredEntities {
     }
   }
 
-  /** @throws DecoraftError `SchemaMismatch` unless this build can wake all entities. */
-  assertRunnable({ instance, name, oldest }: MachineVersion): void {
+  /** @throws DecoraftError `SchemaMismatch` if the snapshot has a single machine instead. */
+  getOldestVersion(name: string): number {
     if (!this.#head) {
       const message = `the snapshot contains a single machine ${name}, but this build hosts entities under that name; give them another name`;
       throw new DecoraftError('SchemaMismatch', message);
     }
-    const version = Math.min(...this.counts.keys());
-    if (version >= oldest) return;
-    const message = `machine ${name} has entities at version ${version}, but this build only supports ${instance.constructor.name} from version ${oldest} on; keep the old class until all entities are migrated`;
-    throw new DecoraftError('SchemaMismatch', message);
+    return Math.min(...this.counts.keys());
   }
 }

@@ -11,7 +11,7 @@
  *
  * Replicas sleep and wake an entity at different times, so neither may fail on its own. A command fails if the
  * hooks of its class refuse the fields that it leaves. Other code may still refuse a record, after a switch that
- * has put all entities to sleep. The record then marks the entity as failed, until the next version.
+ * has put all entities to sleep. The record then marks the entity as failed, until the next release.
  *
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
@@ -22,11 +22,7 @@ import {
   NO_BYTES,
 } from '../../../base/index.js';
 import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
-import type {
-  MachineVersion,
-  RunnableVersion,
-  VersionedMachine,
-} from '../../replica/machines/machine-versions.js';
+import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
 import type { Steps } from '../../replica/pausable.js';
 import type { Ownership } from '../../replica/seams.js';
 import type { Timer } from '../../replica/timers.js';
@@ -37,6 +33,8 @@ import { EntityCache, type EntityMemory } from './entity-cache.js';
 import { EntityView, type Migration, RestoredEntities } from './entity-snapshot.js';
 import { decodeRecord, type EndedSession } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
+import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
 const LARGE_BYTES = 1_000_000;
@@ -58,14 +56,16 @@ export interface EntityStoreOptions {
   readonly cacheBytes: number;
   readonly memory: EntityMemory;
   readonly createTable: CreateScratchTable;
-  /** Called once per version for an entity that cannot wake. */
+  /** Called once per release for an entity that cannot wake. */
   readonly onFailed: (key: string, error: DecoraftError) => void;
   /** Calls `sessionEnded()` of an entity, which is to release everything at once. */
   readonly release: (key: string, session: EndedSession) => void;
   /** Returns the version that the group has activated. */
   readonly getVersion: () => number;
+  /** Returns `hashBehaviour` of the code that the group has activated. */
+  readonly getBehaviour: () => number;
   /** Connects the events and timers of a new instance. */
-  readonly connect: (machine: MachineVersion, entity: Entity) => RunnableVersion;
+  readonly connect: (machine: RegisteredMachine, entity: Entity) => RunnableVersion;
   /** Called for the first such entity, and for each that is twice as large as the last. */
   readonly onLarge: ((entity: LargeEntity) => void) | undefined;
 }
@@ -150,7 +150,7 @@ export class EntityStore {
     } catch (thrown) {
       if (entity.exists && !this.#hasFailed(entity)) {
         this.prepareChange(entity);
-        entity.header.failedVersion = this.#options.getVersion();
+        entity.header.failedBehaviour = this.#options.getBehaviour();
         this.#markChanged(entity);
         this.#options.onFailed(entity.key, thrown as DecoraftError);
       }
@@ -174,19 +174,19 @@ export class EntityStore {
     if (!entity.machine && entity.failure === undefined) this.#instantiate(entity);
     if (entity.machine && !this.#hasFailed(entity)) return entity.machine;
     const { failure = 'an earlier build has failed to', key } = entity;
-    const message = `cannot wake the entity ${JSON.stringify(key)}: ${failure}; deploy a new version of ${this.machine.name} that accepts its state`;
+    const message = `cannot wake the entity ${JSON.stringify(key)}: ${failure}; deploy a release of ${this.machine.name} that accepts its state`;
     throw new DecoraftError('Internal', message);
   }
 
-  #hasFailed({ header: { failedVersion } }: Entity): boolean {
-    return failedVersion !== 0 && failedVersion === this.#options.getVersion();
+  #hasFailed({ header: { failedBehaviour } }: Entity): boolean {
+    return failedBehaviour !== 0 && failedBehaviour === this.#options.getBehaviour();
   }
 
-  /** Returns the first keys of the entities that the active version cannot wake. */
+  /** Returns the first keys of the entities that the active code cannot wake. */
   listFailed(limit: number): readonly string[] {
-    const { getVersion, ownership } = this.#options;
+    const { getBehaviour, ownership } = this.#options;
     try {
-      return this.#rows.listFailed(getVersion(), limit).filter((key) => ownership.holds(key));
+      return this.#rows.listFailed(getBehaviour(), limit).filter((key) => ownership.holds(key));
     } catch {
       // Monitoring must continue after the table has failed or closed.
       return [];
@@ -199,7 +199,7 @@ export class EntityStore {
    * @throws Like {@link Entity.rehearseSleep}.
    */
   verify(entity: Entity): void {
-    const { copy, deletedFields, state } = entity.rehearseSleep(this.#options.machine.versions, this.machine);
+    const { copy, deletedFields, state } = entity.rehearseSleep(this.machine);
     entity.machine = this.#options.connect(copy, entity);
     entity.footprint.grow(Infinity);
     // A copy, because a view would keep the encoder's whole buffer.
@@ -224,7 +224,7 @@ export class EntityStore {
     }
     if (!entity.exists) this.#create(entity);
     if (!entity.hasHooks) entity.state = undefined;
-    header.failedVersion = 0;
+    header.failedBehaviour = 0;
     if (session !== undefined && !header.sessions.includes(session))
       header.sessions = [...header.sessions, session];
     entity.footprint.addArguments(argumentBytes);
@@ -370,9 +370,14 @@ export class EntityStore {
     return true;
   }
 
-  /** Migrates all entities at later entries, so that the old class can be removed one day. */
-  beginMigration(): void {
-    if (this.status.count > 0) this.#migration = { after: '', dueMs: 0 };
+  /**
+   * Migrates outdated entities at later entries, so that their release can be pruned one day.
+   *
+   * @param replaced `hashBehaviour` of the code that was active until now. The entities that it has failed to wake get another try.
+   */
+  beginMigration(replaced = 0): void {
+    if (this.status.outdated > 0 || this.#rows.listFailed(replaced, 1).length > 0)
+      this.#migration = { after: '', dueMs: 0 };
   }
 
   /** Does the next step of a migration, if it is due. An entity whose migration throws keeps its fields. */
@@ -415,10 +420,9 @@ export class EntityStore {
   }
 
   /** @throws DecoraftError `Corrupted`; `SchemaMismatch` unless this build can wake all decoded entities. */
-  checkRestored(decoder: MachineDecoder): void {
-    const [oldest] = this.#options.machine.versions;
-    decoder.end(`machine ${oldest.name}`);
-    this.#restored?.assertRunnable(oldest);
+  checkRestored(decoder: MachineDecoder, active: RegisteredMachine): void {
+    decoder.end(`machine ${active.name}`);
+    if (this.#restored) this.#options.machine.getSteps(this.#restored.getOldestVersion(active.name), active);
   }
 
   /** Replaces all entities: by the decoded ones, or by none. */
@@ -444,9 +448,9 @@ export class EntityStore {
   #instantiate(entity: Entity): void {
     const { connect, getVersion, machine } = this.#options;
     try {
-      entity.machine = connect(entity.instantiate(machine.versions, machine.active), entity);
+      entity.machine = connect(entity.instantiate(machine), entity);
       const isMigrated = entity.exists && entity.header.version !== getVersion();
-      if (isMigrated && entity.hasHooks) entity.rehearseSleep(machine.versions, machine.active);
+      if (isMigrated && entity.hasHooks) entity.rehearseSleep(machine.active);
     } catch (thrown) {
       entity.failure = getErrorMessageWithoutCode(thrown).slice(0, MAX_FAILURE_LENGTH);
     }
@@ -463,8 +467,8 @@ export class EntityStore {
   }
 
   #migrate(entity: Entity): void {
-    const { endedSessions, version } = entity.header;
-    if (version === this.#options.getVersion() && endedSessions.length === 0) return;
+    const { endedSessions, failedBehaviour, version } = entity.header;
+    if (version === this.#options.getVersion() && failedBehaviour === 0 && endedSessions.length === 0) return;
     try {
       this.wake(entity);
       this.prepareChange(entity);

@@ -2,31 +2,28 @@ import { assertInvariant, DecoraftError } from '../../../base/index.js';
 import type { MachineId, TimerId } from '../../../protocol/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
 import { type CommandCause, getAllowance } from '../../replica/delivery.js';
+import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
 import {
-  type MachineVersion,
+  listDeletedFields,
   migrateState,
-  type RunnableVersion,
-} from '../../replica/machines/machine-versions.js';
+  type MigrationStep,
+  type StoredFields,
+} from '../../replica/machines/migration.js';
+import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { Timer, TimerStore } from '../../replica/timers.js';
 import {
   adoptState,
   callRestoredHook,
-  decodeMachineState,
   encodeMachineState,
-  PendingFields,
   restoreMachineState,
 } from '../../state/machine-state.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';
 import { decodeRecord, encodeRecord, type EntityHeader } from './record.js';
 import { type Indexed, NOT_INDEXED } from './rows.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
 
 /** Each sleep encodes all of them. */
 const MAX_TIMERS = 1_000;
-
-/** The fields of an entity as its record contains them. */
-interface StoredFields extends Pick<EntityHeader, 'deletedFields' | 'version'> {
-  readonly state: Uint8Array;
-}
 
 /** One entity in the heap: its record, and its instance once a call has needed it. */
 export class Entity implements TimerStore {
@@ -62,7 +59,7 @@ export class Entity implements TimerStore {
       timers: NOT_INDEXED.timers,
       sessions: NOT_INDEXED.sessions,
       version: 0,
-      failedVersion: 0,
+      failedBehaviour: 0,
       nextTimer: 1 as TimerId,
       endedSessions: [],
       deletedFields: [],
@@ -89,16 +86,15 @@ export class Entity implements TimerStore {
   }
 
   /**
-   * Returns a new instance of `active` with the fields of the record, migrated if necessary.
+   * Returns a new instance of the active class with the fields of the record, migrated if necessary.
    *
-   * @param versions All classes of the machine, the oldest first.
    * @throws What a constructor or hook throws.
    */
-  instantiate(versions: readonly MachineVersion[], active: MachineVersion): MachineVersion {
+  instantiate(machine: VersionedMachine): RegisteredMachine {
     const { header, state } = this;
-    const chain = this.#createChain(versions, active, state && { ...header, state });
-    migrateState(chain);
-    return chain.at(-1)!;
+    const { active } = machine;
+    if (!state) return this.#create(active);
+    return this.#create(active, { ...header, state }, machine.getSteps(header.version, active));
   }
 
   /**
@@ -106,57 +102,36 @@ export class Entity implements TimerStore {
    *
    * @throws What a hook throws. The entity is then asleep, with its earlier fields.
    */
-  rehearseSleep(
-    versions: readonly MachineVersion[],
-    active: MachineVersion,
-  ): StoredFields & { readonly copy: MachineVersion } {
+  rehearseSleep(active: RegisteredMachine): StoredFields & { readonly copy: RegisteredMachine } {
     try {
       const fields = this.#encodeFields(this.machine!);
-      return { ...fields, copy: this.#createChain(versions, active, fields)[0]! };
+      return { ...fields, copy: this.#create(active, fields) };
     } catch (thrown) {
       this.machine = undefined;
       throw thrown;
     }
   }
 
-  #encodeFields({ derived, instance, name, pending, table, version }: MachineVersion): StoredFields {
+  #encodeFields(machine: RegisteredMachine): StoredFields {
+    const { derived, instance, name, pending } = machine;
     const state = encodeMachineState({ derived, instance, pending, name: `${name}['${this.key}']` });
-    const deletedFields = (table.fields ?? []).filter(
-      (field) => !Object.hasOwn(instance, field) && !pending.names.has(field),
-    );
-    return { state, deletedFields, version };
+    return { state, deletedFields: listDeletedFields(machine) };
   }
 
-  /** Creates an instance of each class from that of the fields to `active`. The first has the fields. */
-  #createChain(
-    versions: readonly MachineVersion[],
-    active: MachineVersion,
-    fields: StoredFields | undefined,
-  ): readonly MachineVersion[] {
+  #create(
+    active: RegisteredMachine,
+    fields?: StoredFields,
+    steps: readonly MigrationStep[] = [],
+  ): RegisteredMachine {
     const { key } = this;
-    const last = versions.indexOf(active);
-    const first = fields ? versions.findIndex(({ version }) => version >= fields.version) : last;
-    const chain: MachineVersion[] = [];
-    const Newest = versions.at(-1)!.instance.constructor as new () => StateMachine;
-    let instance = new Newest();
-    for (let at = versions.length - 1; at >= first; at--) {
-      setKey(instance, key);
-      // The pending fields of an older class depend on whether this replica has ever run it.
-      if (at <= last)
-        chain.unshift({
-          ...versions[at]!,
-          instance,
-          key,
-          onGrowth: this.footprint.grow,
-          ...(at < last && { pending: new PendingFields() }),
-        });
-      if (at > first) instance = instance.previous!();
-    }
-    for (const version of chain) adoptState(version, version.name);
-    if (fields) this.#restore(chain[0]!, fields);
+    const instance = new (active.instance.constructor as new () => StateMachine)();
+    const machine = { ...active, instance, key, onGrowth: this.footprint.grow };
+    setKey(instance, key);
+    adoptState(machine, machine.name);
+    if (fields) restoreMachineState(machine, migrateState(fields, steps, machine));
     // Also for a new entity, which must not differ from one that has slept.
-    callRestoredHook(chain[0]!);
-    return chain;
+    callRestoredHook(machine);
+    return machine;
   }
 
   assertBelowLimit(uncommitted: number, cause: CommandCause): void {
@@ -188,17 +163,5 @@ export class Entity implements TimerStore {
     const { timers } = this.header;
     this.header.timers = timers.filter((timer) => timer.id !== id);
     return this.header.timers.length < timers.length;
-  }
-
-  #restore(machine: MachineVersion, { deletedFields, state }: StoredFields): void {
-    const decoded = decodeMachineState(machine, state);
-    if (decoded.kind === 'state') {
-      const [stored, initial] = [decoded.state, machine.instance] as Record<string, unknown>[];
-      for (const field of machine.table.fields ?? []) {
-        if (!Object.hasOwn(stored!, field) && !deletedFields.includes(field))
-          stored![field] = initial![field];
-      }
-    }
-    restoreMachineState(machine, decoded);
   }
 }

@@ -6,7 +6,6 @@ import {
 } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import type { Instances } from '../../replica/machines/instances.js';
-import type { VersionedMachine } from '../../replica/machines/machine-versions.js';
 import type { Steps } from '../../replica/pausable.js';
 import type { CoreOptions, ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature } from '../../replica/seams.js';
@@ -14,6 +13,7 @@ import { EntityMemory } from './entity-cache.js';
 import { createEntityInstances } from './entity-instances.js';
 import { EntityStore, type LargeEntity } from './entity-store.js';
 import { ScratchGuard } from './scratch-guard.js';
+import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 
 export interface EntityStoresOptions {
   /** Creates the tables in which entities sleep; in memory by default. */
@@ -52,6 +52,7 @@ export class EntityStores implements Feature {
       createTable: this.#scratch.createTable,
       onFailed: (key, error) => this.#reportFailure(machine.active.name, key, error),
       getVersion: () => machines.activations.of(machine.id)?.activated.version ?? machine.active.version,
+      getBehaviour: () => machines.activations.of(machine.id)?.behaviour ?? 0,
       connect: (runnable, entity) => commands.connect(runnable, entity),
       release: (key, session) => commands.release(machine.active, session, Number.MAX_SAFE_INTEGER, key),
       onLarge: options.onLargeEntity,
@@ -93,7 +94,7 @@ export class EntityStores implements Feature {
       const keys = store.listFailed(MAX_NAMED_KEYS + 1).map((key) => JSON.stringify(key));
       if (keys.length === 0) return [];
       const list = keys.fill('and more', MAX_NAMED_KEYS).join(', ');
-      return `entities of ${store.machine.name} cannot wake or migrate: ${list}; the log has their errors, and a new version tries again`;
+      return `entities of ${store.machine.name} cannot wake or migrate: ${list}; the log has their errors, and the next release tries again`;
     });
   }
 

@@ -25,8 +25,8 @@ export interface EndedSession {
 export interface EntityHeader {
   /** The version of the machine that wrote the fields. */
   version: number;
-  /** The version that could not wake or migrate the entity; 0 if none. Only a later one tries again. */
-  failedVersion: number;
+  /** `hashBehaviour` of the code that could not wake or migrate the entity; 0 if none. Only other code tries again. */
+  failedBehaviour: number;
   nextTimer: TimerId;
   /** In order of their IDs. */
   timers: readonly EntityTimer[];
@@ -48,8 +48,12 @@ export interface EntityRecord {
 const FORMAT = 3;
 
 export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
-  const { deletedFields, endedSessions, failedVersion, nextTimer, sessions, timers, version } = header;
-  const writer = new ByteWriter(state.length + 40).u8(FORMAT).u32(version).u32(failedVersion).u53(nextTimer);
+  const { deletedFields, endedSessions, failedBehaviour, nextTimer, sessions, timers, version } = header;
+  const writer = new ByteWriter(state.length + 40)
+    .u8(FORMAT)
+    .u32(version)
+    .u32(failedBehaviour)
+    .u53(nextTimer);
   writer.u32(timers.length);
   for (const { args, dueMs, id, operation, principal } of timers)
     writeCaller(writer.u53(id).f64(dueMs).u32(operation).bytes(args), principal);
@@ -74,7 +78,7 @@ export function decodeRecord(bytes: Uint8Array): EntityRecord {
   };
   const header = {
     version: reader.u32(),
-    failedVersion: reader.u32(),
+    failedBehaviour: reader.u32(),
     nextTimer: reader.u53() as TimerId,
     timers: readList(() => readTimer(reader)),
     sessions: readList(() => reader.u53() as SessionId),

@@ -16,8 +16,8 @@ const NUMBERED_PREFIX_BYTES = 9;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** The parts of a header that have an index. */
-export type Indexed = Pick<EntityHeader, 'failedVersion' | 'sessions' | 'timers'>;
-export const NOT_INDEXED: Indexed = { failedVersion: 0, sessions: [], timers: [] };
+export type Indexed = Pick<EntityHeader, 'failedBehaviour' | 'sessions' | 'timers'>;
+export const NOT_INDEXED: Indexed = { failedBehaviour: 0, sessions: [], timers: [] };
 
 /** The records of entities and their indexes by due time, session and failure, all outside of the heap. */
 export class EntityRows {
@@ -73,8 +73,8 @@ export class EntityRows {
     return this.#list(prefix, prefix, limit).map(readKey);
   }
 
-  listFailed(version: number, limit: number): readonly string[] {
-    const prefix = toPrefix(FAILED, version);
+  listFailed(behaviour: number, limit: number): readonly string[] {
+    const prefix = toPrefix(FAILED, behaviour);
     return this.#list(prefix, prefix, limit).map(readKey);
   }
 
@@ -86,8 +86,13 @@ export class EntityRows {
       this.nextDueMs = Math.min(this.nextDueMs, toMs);
     }
     if (before.sessions !== after.sessions) this.#move(SESSION, key, before.sessions, after.sessions);
-    if (before.failedVersion !== after.failedVersion)
-      this.#move(FAILED, key, [before.failedVersion].filter(Boolean), [after.failedVersion].filter(Boolean));
+    if (before.failedBehaviour !== after.failedBehaviour)
+      this.#move(
+        FAILED,
+        key,
+        [before.failedBehaviour].filter(Boolean),
+        [after.failedBehaviour].filter(Boolean),
+      );
   }
 
   /** Writes to a new table from now on, because the file of a table never shrinks. Changes no row. */

@@ -6,7 +6,7 @@ import { createRefusal, DecoraftError } from '../../../base/index.js';
 import { bytesToKey, type KeyedCall, keyToBytes, ONCE, type Outcome } from '../../../protocol/index.js';
 import { cmd } from '../../api/decorators.js';
 import { StateMachine, type ValueCodec } from '../../api/machine.js';
-import { defineOperations } from '../../replica/machines/registration.js';
+import { defineOperations } from '../../replica/machines/definition.js';
 
 const MAX_AGE_MS = 24 * 3_600_000;
 /** A younger key is never removed to make room: its principal must wait instead. */

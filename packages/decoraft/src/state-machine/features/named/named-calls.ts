@@ -20,9 +20,9 @@ import { event } from '../../api/event.js';
 import { StateMachine } from '../../api/machine.js';
 import { decodeCall } from '../../replica/calls/decode-call.js';
 import type { BoundOperation } from '../../replica/calls/operation.js';
-import { defineOperations } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { CheckContext, FirstUse, SystemCalls } from '../../replica/seams.js';
+import { defineOperations } from '../../replica/machines/definition.js';
 
 /** Declares the operations and their roles. Has no state. */
 export class SubscriptionsMachine extends StateMachine {

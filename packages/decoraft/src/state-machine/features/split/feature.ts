@@ -1,4 +1,9 @@
-import type { MachineId, SessionId, SplitProposal } from '../../../protocol/index.js';
+import {
+  hashBehaviour,
+  type MachineId,
+  type SessionId,
+  type SplitProposal,
+} from '../../../protocol/index.js';
 import type { Message } from '../../replica/delivery.js';
 import type { EventSink } from '../../replica/events/event-sink.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
@@ -8,6 +13,7 @@ import { SplitExchange } from './exchange.js';
 import { SplitGroup } from './split-group.js';
 import { createSplitSection } from './split-section.js';
 import type { SplittableReplica } from './splittable-replica.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
 
 /** Attaches a split to the seams of a replica. See `split.ts` for the overview. */
 export class Split extends SplitGroup implements Feature, Ownership {
@@ -54,9 +60,9 @@ export class Split extends SplitGroup implements Feature, Ownership {
     this.#exchange.messages.forward(neighbour, message);
   }
 
-  mayActivate(machine: MachineId, version: number): boolean {
-    const { versions } = this.#exchange.root;
-    return !versions || this.isImporting || version <= (versions.get(machine) ?? 0);
+  mayActivate({ id, table, version }: RegisteredMachine): boolean {
+    const { behaviours } = this.#exchange.root;
+    return !behaviours || this.isImporting || behaviours.get(id) === hashBehaviour(version, table);
   }
 
   sessionOpened(session: Session): void {

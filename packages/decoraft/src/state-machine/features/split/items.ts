@@ -42,8 +42,8 @@ export interface Settings {
   readonly areUpgradesHeld: boolean;
   /** The machines that are not entities. They stay in the root, and receive messages there. */
   readonly singles: readonly MachineDefinition[];
-  /** The versions of all machines. No descendant activates a higher one, which may need newer {@link singles}. */
-  readonly versions: readonly (readonly [machine: MachineId, version: number])[];
+  /** See `hashBehaviour`. No descendant activates other code, which may need newer {@link singles}. */
+  readonly behaviours: readonly (readonly [machine: MachineId, hash: number])[];
   /** The prefixes of the events that named subscriptions take, and whether one of them refuses when full. */
   readonly events: readonly (readonly [prefix: string, refuses: boolean])[];
 }
@@ -53,8 +53,8 @@ export interface MessageItem {
   readonly kind: 'message';
   /** See `writeMessage`. */
   readonly bytes: Uint8Array;
-  /** The version of the machine in which the call is valid; -1 if it is not. */
-  readonly version: number;
+  /** The release of the machine in which the call is valid; -1 if it is not. */
+  readonly release: number;
 }
 
 /** From a descendant to the named subscriptions of the root. */

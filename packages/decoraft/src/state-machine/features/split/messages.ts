@@ -29,9 +29,9 @@ export class MessageRouter {
   forward(neighbour: string, message: Message, lane: Lane = 'messages'): void {
     const checked = this.#check(message);
     // A message that an upgrade has made invalid must fail at its receiver, and not block the queue.
-    const version = checked ? this.#replica.machines.findTable(message.machine)!.activated.version : -1;
+    const release = checked ? this.#replica.machines.findTable(message.machine)!.release : -1;
     const bytes = writeMessage(new ByteWriter(), { ...message, args: checked ?? message.args }).finish();
-    this.#split.send(neighbour, { kind: 'message', bytes, version }, lane);
+    this.#split.send(neighbour, { kind: 'message', bytes, release }, lane);
   }
 
   /** Sends the mailboxes of a new child with its state, so that no later message overtakes them. */
@@ -49,16 +49,16 @@ export class MessageRouter {
       this.#split.send(next, item, 'messages');
       return undefined;
     }
-    const waitsFor = this.#split.isImporting ? undefined : this.#findObstacle(message, item.version, from);
+    const waitsFor = this.#split.isImporting ? undefined : this.#findObstacle(message, item.release, from);
     if (waitsFor === undefined) this.#replica.messages.post(message);
     return waitsFor;
   }
 
-  #findObstacle(message: Message, version: number, from: string): string | undefined {
+  #findObstacle(message: Message, release: number, from: string): string | undefined {
     const { machines, messages } = this.#replica;
     const { args, machine } = message;
-    // Groups upgrade one by one. Within a version, tables only grow.
-    const mayBeOlder = (machines.activations.of(machine)?.activated.version ?? 0) <= version;
+    // Groups upgrade one by one. Within a release, tables only grow.
+    const mayBeOlder = (machines.activations.of(machine)?.release ?? 0) <= release;
     if (mayBeOlder && this.#check(message) !== args)
       return `the sender's build of the machine ${machines.findName(machine) ?? `with ID ${machine}`}`;
     return messages.capacity.isFullFor(from) ? 'its pending messages to run' : undefined;

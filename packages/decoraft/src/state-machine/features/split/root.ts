@@ -31,8 +31,8 @@ export class RootState implements EventSink {
   #events: ReadonlyMap<string, boolean> = new Map();
   /** In a descendant: see {@link Settings.singles}. */
   singles: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
-  /** In a descendant: see {@link Settings.versions}. */
-  versions: ReadonlyMap<MachineId, number> | undefined;
+  /** In a descendant: see {@link Settings.behaviours}. */
+  behaviours: ReadonlyMap<MachineId, number> | undefined;
 
   constructor(replica: SplittableReplica, split: SplitGroup) {
     this.#replica = replica;
@@ -48,7 +48,7 @@ export class RootState implements EventSink {
     const settings =
       this.#split.isChild && this.#split.state.settings.length > 0 ? this.#readSettings() : undefined;
     this.#events = new Map(settings?.events);
-    this.versions = settings && new Map(settings.versions);
+    this.behaviours = settings && new Map(settings.behaviours);
     this.singles = new Map(settings?.singles.map((one) => [one.machine, toActivatedOperations(one)]));
   }
 
@@ -63,7 +63,7 @@ export class RootState implements EventSink {
       singles: activations.all
         .filter(({ machine }) => !entities.stores.has(machine) && !isSystemMachine(machine))
         .map(({ machine, name, table, version }) => ({ machine, name, version, table })),
-      versions: activations.all.map(({ machine, version }) => [machine, version]),
+      behaviours: activations.all.map(({ machine }) => [machine, activations.of(machine)!.behaviour]),
       events: named?.listEvents() ?? [],
     } satisfies Settings);
     if (!areEqualBytes(settings, this.#split.state.settings))

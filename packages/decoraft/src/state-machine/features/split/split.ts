@@ -144,8 +144,7 @@ export class Splitter {
       // A restore from a backup ends all sessions, but keeps the queues.
       for (const { id, session } of [...subscriptions.all(), ...subscriptions.allEnded()])
         if (!sessions.get(session)) subscriptions.remove(id, session);
-      for (const store of this.#replica.entities.stores.values())
-        if (store.status.outdated > 0) store.beginMigration();
+      for (const store of this.#replica.entities.stores.values()) store.beginMigration();
     }
     return undefined;
   }

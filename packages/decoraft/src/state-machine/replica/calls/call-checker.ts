@@ -103,7 +103,8 @@ export class CallChecker {
 
   /** Returns the newest class that has an operation, so that new roles apply before the group has upgraded. */
   findClass(machine: MachineId, operation: number): RunnableVersion | undefined {
-    return this.#options.machines.find(machine)?.versions.findLast(({ roles }) => roles.has(operation));
+    const { active, newest } = this.#options.machines.find(machine) ?? {};
+    return [newest, active].find((each) => each?.roles.has(operation));
   }
 
   /** Authorises an existing subscription again. Throws like `checkAccess`. */

@@ -20,7 +20,7 @@ import type { NewEvent } from '../events/event-sink.js';
 import type { Subscriptions } from '../events/subscriptions.js';
 import type { Execute } from '../machines/instances.js';
 import type { MachineRegistry } from '../machines/machine-registry.js';
-import type { MachineVersion, RunnableVersion } from '../machines/machine-versions.js';
+import type { RunnableVersion } from '../machines/machine-versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Steps } from '../pausable.js';
 import type { Features } from '../seams.js';
@@ -108,7 +108,7 @@ export class CommandRunner {
    *
    * @param timers Holds the timers of the instance; by default, the group does.
    */
-  connect(version: MachineVersion, timers?: TimerStore): RunnableVersion {
+  connect(version: RegisteredMachine, timers?: TimerStore): RunnableVersion {
     this.bindEvents(version);
     return { ...version, timers: new MachineTimerScheduler(version, this.#scheduling, timers) };
   }
@@ -388,7 +388,7 @@ export class CommandRunner {
 
   /** Calls the method with its context. Neither rolls back nor publishes. */
   attempt(method: CommandMethod, args: Uint8Array, run: CommandRun): CommandExecution {
-    const running = new RunningCommand(run, this.#options.machines.activations);
+    const running = new RunningCommand(run);
     setRunning(run.machine.instance, (this.#running = running));
     try {
       const result = method.run(run.machine, args);

@@ -2,7 +2,6 @@ import { ANONYMOUS, DecoraftError, type Principal, seededRandom } from '../../..
 import type { SessionId } from '../../../protocol/index.js';
 import type { CommandContext, Running, TimerScheduler } from '../../api/machine.js';
 import type { CommandCause } from '../delivery.js';
-import type { ActivatedVersions } from '../machines/machine-versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 
 /** The position and identity of a running command. */
@@ -55,12 +54,10 @@ export class RunningCommand implements Running {
   readonly run: CommandRun;
   readonly notifications: Notification[] = [];
   isDestroyed = false;
-  readonly #activations: ActivatedVersions;
   #context: CommandContext | undefined;
 
-  constructor(run: CommandRun, activations: ActivatedVersions) {
+  constructor(run: CommandRun) {
     this.run = run;
-    this.#activations = activations;
   }
 
   get timers(): Running['timers'] {
@@ -83,13 +80,12 @@ export class RunningCommand implements Running {
   }
 
   #createContext(): CommandContext {
-    const { machine, position } = this.run;
+    const { position } = this.run;
     const { index, ordinal, session, term, time } = position;
-    const version = this.#activations.of(machine.id)!.activated.version;
     // A copy, because a command may store or change it.
     const { id, roles } = position.principal ?? ANONYMOUS;
     const principal = { id, roles: [...roles] };
     const seed = position.seed ?? index * 31 + term + ordinal * SEED_STRIDE;
-    return { index, ordinal, term, time, version, session, principal, random: seededRandom(seed) };
+    return { index, ordinal, term, time, session, principal, random: seededRandom(seed) };
   }
 }

@@ -65,6 +65,6 @@ export interface Instances {
   prepareSwitch?(shouldPause: () => boolean): boolean;
   /** Called before the machine changes its table, and perhaps its class. If it throws, the machine does not. */
   beforeSwitch(isOtherClass: boolean): void;
-  /** Called when the group has activated another version. */
-  versionChanged?(): void;
+  /** Called when the group has activated other code. @param before See `hashBehaviour`. */
+  behaviourChanged?(before: number): void;
 }

@@ -1,27 +1,20 @@
 import { DecoraftError } from '../../../base/index.js';
 import { isReservedMachine, isSystemMachine, type MachineId, machineId } from '../../../protocol/index.js';
+import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import type { Features } from '../seams.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
 import type { Receiver } from '../timer-scheduler.js';
 import { createInspector, type StateInspector } from './inspector.js';
 import type { Instances } from './instances.js';
-import {
-  type ActivatedOperations,
-  ActivatedVersions,
-  loadMachineVersions,
-  type MachineVersion,
-  type RunnableVersion,
-  VersionedMachine,
-} from './machine-versions.js';
-import { type RegisteredMachine, validateBuiltInMachine } from './registration.js';
+import { type ActivatedOperations, ActivatedVersions, type RunnableVersion } from './machine-versions.js';
+import { type RegisteredMachine, validateBuiltInMachine, validateMachine } from './registration.js';
 import { createSingleInstance } from './single-instance.js';
+import { VersionedMachine, type VersionedMachineOptions } from './versioned-machine.js';
 
-export interface MachineRegistryOptions {
+export interface MachineRegistryOptions extends VersionedMachineOptions {
   readonly features: Features;
   readonly views: MachineViews;
-  /** See `CommandRunner.connect`. */
-  readonly connect: (version: MachineVersion) => RunnableVersion;
 }
 
 /** Holds the machines of this build, and the versions that the group has activated. */
@@ -37,8 +30,8 @@ export class MachineRegistry {
 
   /** See `ReplicaCore.register`. */
   register(name: string, instance: StateMachine): void {
-    const versions = loadMachineVersions(name, instance);
-    const [{ id }] = versions;
+    const newest = validateMachine(name, instance, getEntityOptions(instance));
+    const { id } = newest;
     const other = isReservedMachine(id) ? undefined : this.#machines.get(id);
     if (other || isReservedMachine(id)) {
       const owner = other ? `machine ${other.name}` : 'a built-in machine';
@@ -48,7 +41,7 @@ export class MachineRegistry {
           : `machine ${name} has the same ID as ${owner}; rename one of them`;
       throw new DecoraftError('InvalidArgument', message);
     }
-    this.#add(versions);
+    this.#add(newest);
   }
 
   /**
@@ -58,11 +51,20 @@ export class MachineRegistry {
    * @throws DecoraftError `InvalidArgument` if its ID is not reserved, or if it has anything but queries.
    */
   registerBuiltIn(name: string, instance: StateMachine): void {
-    this.#add([{ ...validateBuiltInMachine(name, instance), oldest: 1 }]);
+    this.#add(validateBuiltInMachine(name, instance));
   }
 
   find(id: MachineId): VersionedMachine | undefined {
     return this.#machines.get(id);
+  }
+
+  /** See `VersionedMachine.select`. */
+  select(table: ActivatedOperations): RunnableVersion {
+    const { machine, name, version } = table.activated;
+    const selected = this.#machines.get(machine)?.select(table);
+    if (selected) return selected;
+    const message = `the log contains machine ${name} at version ${version}, but this build does not register it; start a build that does`;
+    throw new DecoraftError('SchemaMismatch', message);
   }
 
   /** The registered name of a machine; `undefined` if it is built in or not registered. */
@@ -89,7 +91,7 @@ export class MachineRegistry {
     if (machine?.name === name && !isSystemMachine(id) && this.activations.of(id)) return machine.active;
     throw new DecoraftError(
       'NotFound',
-      `send: the group runs no machine ${name}; check the name; if the machine is new, raise the version of the sender`,
+      `send: the group runs no machine ${name}; check the name, and that all nodes register it`,
     );
   }
 
@@ -105,9 +107,9 @@ export class MachineRegistry {
       if (!isSystemMachine(id) && !isReservedMachine(id)) yield newest;
   }
 
-  /** All versions that the group can activate with this build, the oldest of each machine first. */
+  /** The classes that this build offers to its group: the newest of each machine, also of system machines. */
   *runnable(): Iterable<RegisteredMachine> {
-    for (const { id, versions } of this.#machines.values()) if (!isReservedMachine(id)) yield* versions;
+    for (const { id, newest } of this.#machines.values()) if (!isReservedMachine(id)) yield newest;
   }
 
   /** The machines that have state, sorted by ID: the order is the same on every replica. */
@@ -115,9 +117,9 @@ export class MachineRegistry {
     return this.activations.all.map(({ machine }) => this.#machines.get(machine)!.active);
   }
 
-  #add([oldest, ...later]: readonly [MachineVersion, ...MachineVersion[]]): void {
-    const { connect, features, views } = this.#options;
-    const machine = new VersionedMachine([connect(oldest), ...later.map((version) => connect(version))]);
+  #add(newest: RegisteredMachine): void {
+    const { features, views } = this.#options;
+    const machine = new VersionedMachine(newest, this.#options);
     let instances: Instances | undefined;
     for (const feature of features.all) instances ??= feature.host?.(machine);
     this.#machines.set(machine.id, machine);

@@ -10,9 +10,7 @@ import {
   type Operation,
   operationId,
   type OperationTable,
-  parseTable,
   type Schema,
-  type StateTypes,
   toEntityTable,
 } from '../../../protocol/index.js';
 import { getMemberTags, getRoles, type MemberTag } from '../../api/decorators.js';
@@ -30,43 +28,7 @@ import {
   type NamedMachine,
 } from '../../state/machine-state.js';
 import { getPrivateFields } from '../../state/private-fields.js';
-
-type MachineClass = abstract new (...args: never[]) => StateMachine;
-
-const tables = new WeakMap<object, OperationTable>();
-
-/**
- * Registers the generated table of a machine class. Called by generated `operations.ts` files, not by users.
- *
- * @param table The table, or its generated text.
- * @param state The types of its fields.
- * @returns The class.
- */
-export function defineOperations<Class extends MachineClass>(
-  machine: Class,
-  table: OperationTable | string,
-  state?: StateTypes,
-): Class {
-  const parsed = typeof table === 'string' ? (parseTable(table) as OperationTable) : table;
-  tables.set(machine, state ? { ...parsed, state } : parsed);
-  return machine;
-}
-
-/** @throws DecoraftError `InvalidArgument` that names the missing import. */
-export function getOperations(machine: StateMachine): OperationTable {
-  const table = tables.get(machine.constructor);
-  if (table) return table;
-  if (typeof machine === 'function') {
-    const { name } = machine as MachineClass;
-    throw new DecoraftError('InvalidArgument', `${name} is a class, not an instance; write new ${name}()`);
-  }
-  const { name } = machine.constructor;
-  throw new DecoraftError(
-    'InvalidArgument',
-    `${name} has no operation table; run \`decoraft generate\` and import the class from the generated file: ` +
-      `import { ${name} } from './generated/operations.js'`,
-  );
-}
+import { getArguments, getOperations } from './definition.js';
 
 export function indexOperations(table: OperationTable): ReadonlyMap<number, Operation> {
   return new Map(table.operations.map((operation) => [operation.id, operation]));
@@ -80,31 +42,6 @@ export interface CallTable {
   readonly types: Readonly<Record<string, Schema>>;
 }
 
-/** The versions of a machine that one class serves. */
-export interface ClassVersions {
-  readonly version: number;
-  /** The oldest version that the class serves without `previous()`. */
-  readonly oldest: number;
-}
-
-/** @throws DecoraftError `InvalidArgument` for an invalid version. */
-export function getClassVersions(instance: StateMachine): ClassVersions {
-  const { name, oldestVersion, version } = instance.constructor as typeof StateMachine;
-  if (!isVersion(version)) {
-    throw new DecoraftError(
-      'InvalidArgument',
-      `${name}.version must be a positive integer, got ${String(version)}`,
-    );
-  }
-  if (isVersion(oldestVersion) && oldestVersion <= version) return { version, oldest: oldestVersion };
-  const message = `${name}.oldestVersion must be an integer from 1 to its version ${version}, got ${String(oldestVersion)}`;
-  throw new DecoraftError('InvalidArgument', message);
-}
-
-function isVersion(value: unknown): value is number {
-  return Number.isSafeInteger(value) && (value as number) > 0 && (value as number) <= 0xffff_ffff;
-}
-
 /** A validated machine, with everything needed to call it. */
 export interface RegisteredMachine extends Pick<NamedMachine, 'onGrowth'> {
   readonly id: MachineId;
@@ -113,7 +50,7 @@ export interface RegisteredMachine extends Pick<NamedMachine, 'onGrowth'> {
   /** Set for entities. {@link instance} is then only a template, unless {@link key} is set too. */
   readonly entityOptions: Required<EntityOptions> | undefined;
   readonly key: string | undefined;
-  /** See `StateMachine.version`. */
+  /** See `OperationTable.version`. */
   readonly version: number;
   /** The generated operation table, with the names of the state fields. */
   readonly table: OperationTable;
@@ -173,14 +110,18 @@ export function validateMachine(
     throw mistake(className, stale, message);
   }
   const operations = indexOperations(table);
-  const { version } = getClassVersions(instance);
+  const encoded = isReservedMachine(machineId(name)) ? [] : getArguments(instance).encoded;
   return {
     ...named,
     id: machineId(name),
     entityOptions,
     key: undefined,
-    version,
-    table: instance.snapshot ? table : { ...table, fields: getStateFields(named) },
+    version: table.version ?? 1,
+    table: {
+      ...table,
+      ...(!instance.snapshot && { fields: getStateFields(named) }),
+      ...(encoded.length > 0 && { arguments: encoded }),
+    },
     operations,
     types: table.types,
     initial,
@@ -299,14 +240,7 @@ function isAsync(method: object): boolean {
   return ['AsyncFunction', 'AsyncGeneratorFunction', 'GeneratorFunction'].includes(method.constructor.name);
 }
 
-type Hook =
-  | 'snapshot'
-  | 'restore'
-  | 'restored'
-  | 'sessionEnded'
-  | 'previous'
-  | 'migrate'
-  | 'shallowCollections';
+type Hook = 'snapshot' | 'restore' | 'restored' | 'sessionEnded' | 'migrate' | 'shallowCollections';
 
 /** The allowed kinds of function for each hook, by constructor name. */
 const HOOK_FUNCTION_KINDS: Readonly<Record<Hook, readonly string[]>> = {
@@ -314,7 +248,6 @@ const HOOK_FUNCTION_KINDS: Readonly<Record<Hook, readonly string[]>> = {
   restore: ['Function'],
   restored: ['Function'],
   sessionEnded: ['Function'],
-  previous: ['Function'],
   migrate: ['Function'],
   shallowCollections: ['Function', 'GeneratorFunction'],
 };
@@ -324,7 +257,6 @@ const WRONG_KIND_MESSAGE = {
   restore: 'is async or a generator: it must be synchronous, and read chunks with for … of',
   restored: 'is async: it must be synchronous',
   sessionEnded: 'is async: it must be synchronous',
-  previous: 'is async: it must be synchronous',
   migrate: 'is async: it must be synchronous',
   shallowCollections: 'is async: it must be synchronous',
 } as const;
@@ -335,7 +267,6 @@ const HOOK_OCCASION = {
   restore: 'when it restores a snapshot',
   restored: 'after it has restored a snapshot',
   sessionEnded: 'when a session ends',
-  previous: 'to load older versions',
   migrate: 'when the version changes',
   shallowCollections: 'when it takes a snapshot',
 } as const;
@@ -366,13 +297,6 @@ function checkHooks(className: string, tags: ReadonlyMap<string, MemberTag>, ins
     throw mistake(className, 'snapshot', 'needs a matching restore() method');
   if (instance.restore && !instance.snapshot)
     throw mistake(className, 'restore', 'needs a matching snapshot() method');
-  if (instance.migrate && !instance.previous) {
-    throw mistake(
-      className,
-      'migrate',
-      'needs a previous() method that returns the machine whose state it converts',
-    );
-  }
 }
 
 /**

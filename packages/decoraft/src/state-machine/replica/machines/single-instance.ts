@@ -54,6 +54,6 @@ function assertNoFieldsLost(
   throw new DecoraftError(
     'SchemaMismatch',
     `the state of machine ${runnable.name} contains the field ${field}, which its class used to only declare: ` +
-      `keep \`declare\` in front of ${name}.${field}, or raise the version of ${name} and keep the old class in previous()`,
+      `keep \`declare\` in front of ${name}.${field}, or release the change with \`npx decoraft release\``,
   );
 }

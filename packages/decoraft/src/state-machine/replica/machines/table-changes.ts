@@ -17,8 +17,25 @@ import {
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import { decodeCall } from '../calls/decode-call.js';
+import type { MachineUpgraded } from '../entry-result.js';
 import type { ActivatedOperations, ActivatedVersions } from './machine-versions.js';
 import type { CallTable, RegisteredMachine } from './registration.js';
+
+export function describeUpgrade(
+  before: ActivatedOperations | undefined,
+  after: ActivatedOperations,
+  index: number,
+): MachineUpgraded {
+  return {
+    kind: 'machine-agreed',
+    index,
+    machine: after.name,
+    from: before?.activated.version,
+    to: after.activated.version,
+    release: after.release,
+    hasNewBehaviour: before !== undefined && before.behaviour !== after.behaviour,
+  };
+}
 
 /**
  * Whether the activation of a class can wait for a call that needs it. A new field cannot: any command may
@@ -26,8 +43,7 @@ import type { CallTable, RegisteredMachine } from './registration.js';
  * contracts with it.
  */
 export function canWaitForUse(activated: ActivatedOperations, own: RegisteredMachine): boolean {
-  if (activated.activated.version !== own.version || activated.fields?.join() !== own.table.fields?.join())
-    return false;
+  if (activated.fields?.join() !== own.table.fields?.join()) return false;
   return [...activated.operations.values()].every((before) => {
     const operation = own.operations.get(before.id);
     if (!operation || before.kind === 'qry') return true;
@@ -125,6 +141,6 @@ export function findEventMismatch(
     if (!difference) return undefined;
     reason = describeDifference(difference);
   }
-  const message = `${after.name}.${event.name} has changed in version ${after.activated.version}: ${reason}`;
-  return new DecoraftError('SchemaMismatch', `${message}; subscribe again with a client of that version`);
+  const message = `${after.name}.${event.name} has changed: ${reason}`;
+  return new DecoraftError('SchemaMismatch', `${message}; subscribe again with a newly generated client`);
 }

@@ -9,9 +9,9 @@ import type { ApplyEffects, MachineUpgraded, MigrationFailed } from '../entry-re
 import type { Subscriptions } from '../events/subscriptions.js';
 import type { Features } from '../seams.js';
 import type { MachineRegistry } from './machine-registry.js';
-import { selectRunnableVersion, toActivatedOperations } from './machine-versions.js';
+import { toActivatedOperations } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
-import { canWaitForUse } from './table-changes.js';
+import { canWaitForUse, describeUpgrade } from './table-changes.js';
 
 export interface UpgradesOptions {
   readonly machines: MachineRegistry;
@@ -33,8 +33,7 @@ export class Upgrades {
 
   /** Returns the first entry of a group, which activates the newest version of every machine. */
   createFirstProposal(): UpgradeMachinesProposal {
-    const newest = new Map(Array.from(this.#machines.runnable(), (own) => [own.id, own]));
-    const machines = Array.from(newest.values(), ({ id, name, table, version }) => ({
+    const machines = Array.from(this.#machines.runnable(), ({ id, name, table, version }) => ({
       machine: id,
       name,
       version,
@@ -50,15 +49,12 @@ export class Upgrades {
   canWaitForUse(own: RegisteredMachine): boolean {
     if (this.#options.features.ownership.hasNeighbours) return false;
     const activated = this.#machines.activations.of(own.id);
-    return !activated || canWaitForUse(activated, own);
+    return !activated || (this.#machines.find(own.id)?.active === own && canWaitForUse(activated, own));
   }
 
   /** @throws DecoraftError `SchemaMismatch` if this build cannot run the machine. */
   assertRunnable(definition: MachineDefinition): void {
-    selectRunnableVersion(
-      this.#machines.find(definition.machine)?.versions,
-      toActivatedOperations(definition),
-    );
+    this.#machines.select(toActivatedOperations(definition));
   }
 
   /**
@@ -101,8 +97,9 @@ export class Upgrades {
     const { machine: id, name, version: to } = definition;
     const [machine, instances] = [this.#machines.find(id)!, this.#machines.getInstances(id)];
     const table = toActivatedOperations(definition);
-    const runnable = selectRunnableVersion(machine.versions, table);
-    const from = activations.of(id)?.activated.version;
+    const runnable = machine.select(table);
+    const before = activations.of(id);
+    const from = before?.activated.version;
     try {
       instances.beforeSwitch(runnable !== machine.active);
       // Instances with keys migrate one by one, later.
@@ -113,7 +110,7 @@ export class Upgrades {
       return { kind: 'migration-failed', index, machine: name, from: from ?? to, to, code, message };
     }
     activations.activate(table);
-    if (from !== to) instances.versionChanged?.();
-    return { kind: 'machine-agreed', index, machine: name, from, to };
+    if (before && before.behaviour !== table.behaviour) instances.behaviourChanged?.(before.behaviour);
+    return describeUpgrade(before, table, index);
   }
 }

@@ -1,7 +1,7 @@
 import { DecoraftError } from '../../../base/index.js';
 import type { MachineDefinition } from '../../../protocol/index.js';
 import type { MachineRegistry } from '../machines/machine-registry.js';
-import { selectRunnableVersion, toActivatedOperations } from '../machines/machine-versions.js';
+import { toActivatedOperations } from '../machines/machine-versions.js';
 import type { MachineView } from './replica-view.js';
 import type { ReplicaSnapshot } from './snapshot-stream.js';
 
@@ -73,7 +73,7 @@ export function decodeMachines(
 function selectVersion(machines: MachineRegistry, definition: MachineDefinition) {
   try {
     const table = toActivatedOperations(definition);
-    return { table, version: selectRunnableVersion(machines.find(definition.machine)?.versions, table) };
+    return { table, version: machines.select(table) };
   } catch (cause) {
     if (cause instanceof DecoraftError) throw cause;
     throw new DecoraftError('Corrupted', `the snapshot has an invalid table of machine ${definition.name}`, {

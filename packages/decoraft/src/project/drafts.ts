@@ -1,0 +1,80 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import { compileFunction } from 'node:vm';
+import {
+  CALL_METADATA,
+  captureContext,
+  contextVariable,
+  CURRENT_MEMBER,
+  DecoraftError,
+  IS_LEADER,
+  NEXT_STEP,
+  vectorClock,
+} from '../base/index.js';
+import { createDashboard } from '../dashboard/index.js';
+import { canonicalKey, DRAFTS_DIRECTORY, LOCK_FILE_NAME } from '../protocol/index.js';
+import { defineService, rpc, RpcService } from '../service/index.js';
+import {
+  type ClassDefinition,
+  cmd,
+  defineOperations,
+  dependOnKey,
+  derived,
+  event,
+  field,
+  invalidateKey,
+  type MachineClass,
+  qry,
+  type Release,
+  StateMachine,
+  sub,
+} from '../state-machine/index.js';
+import { findNearest, toPath } from './paths.js';
+
+/** The exports of `decoraft`. Under tsx or a bundler, `require` would load a second copy. */
+export const DECORAFT = {
+  CALL_METADATA,
+  canonicalKey,
+  captureContext,
+  cmd,
+  contextVariable,
+  createDashboard,
+  CURRENT_MEMBER,
+  DecoraftError,
+  defineOperations,
+  defineService,
+  dependOnKey,
+  derived,
+  event,
+  field,
+  invalidateKey,
+  IS_LEADER,
+  NEXT_STEP,
+  qry,
+  rpc,
+  RpcService,
+  StateMachine,
+  sub,
+  vectorClock,
+};
+
+const classesByPath = new Map<string, MachineClass>();
+
+/** See `Project.findDraft`. */
+export function findDraft({ origin }: ClassDefinition, id: string): MachineClass | undefined {
+  // The ID comes from a log or a backup, which must not choose any other file.
+  if (origin === undefined || !/^[\da-f]+$/.test(id)) return undefined;
+  const lock = findNearest(dirname(toPath(origin)), LOCK_FILE_NAME);
+  const path = lock && join(dirname(lock), DRAFTS_DIRECTORY, `${id}.cjs`);
+  if (path === undefined) return undefined;
+  if (!classesByPath.has(path) && existsSync(path)) classesByPath.set(path, load(path, toPath(origin)));
+  return classesByPath.get(path);
+}
+
+function load(filename: string, importer: string): MachineClass {
+  const module = {} as { exports: { default: Release } };
+  const require = (name: string): unknown => (name === 'decoraft' ? DECORAFT : createRequire(importer)(name));
+  compileFunction(readFileSync(filename, 'utf8'), ['module', 'require'], { filename })(module, require);
+  return module.exports.default.load();
+}

@@ -1,0 +1,24 @@
+/** The files of a project that both the generator and a node read. */
+import { stableHash } from '../base/index.js';
+
+export const LOCK_FILE_NAME = 'decoraft.lock.json';
+
+/** Next to the lock. Holds `ID.cjs` and `ID.txt` for each draft: code that was generated, but perhaps never released. */
+export const DRAFTS_DIRECTORY = '.decoraft/drafts';
+
+/**
+ * The origins of a fingerprint: {@link hashSource} of each file by its path, which is relative to the generated
+ * file and starts with a dot, and the version of each installed package by its name.
+ */
+export type Sources = Readonly<Record<string, string>>;
+
+const STRING_OR_TRIVIA = /((["'])(?:\\.|(?!\2)[^\\\n])*\2|`(?:\\.|[^\\`])*`|\\.)|\/\/.*|\/\*[^]*?\*\/|\s+/g;
+
+/** Removes comments and white space. A node has no compiler, so this is an approximation. */
+export function stripTrivia(text: string): string {
+  return text.replaceAll('\r\n', '\n').replaceAll(STRING_OR_TRIVIA, '$1');
+}
+
+export function hashSource(text: string): string {
+  return stableHash(stripTrivia(text)).toString(16).padStart(8, '0');
+}

@@ -1,0 +1,137 @@
+/** Connects a class with the facts that the generator has read from its source. */
+import { DecoraftError } from '../../../base/index.js';
+import {
+  bytesToKey,
+  type Code,
+  keyToBytes,
+  type OperationTable,
+  parseTable,
+  type Sources,
+  type StateTypes,
+} from '../../../protocol/index.js';
+import { getEntityOptions } from '../../api/entities.js';
+import type { StateMachine } from '../../api/machine.js';
+import { decodeState } from '../../state/decoder.js';
+import { encodeState } from '../../state/encoder.js';
+import { isData } from '../../state/machine-state.js';
+
+export type MachineClass = abstract new (...args: never[]) => StateMachine;
+
+/** Code that `decoraft release` has kept: the default export of a file in `releases/`. */
+export interface Release {
+  /** See `Code.id`. */
+  readonly id: string;
+  /** Returns the class as it was released. Runs its modules at the first call. */
+  load(): new (...args: never[]) => StateMachine;
+}
+
+/** The facts about a machine that its clients do not need. */
+export interface MachineFacts {
+  readonly state?: StateTypes;
+  readonly code?: Code;
+  /** Whether the constructor has parameters. */
+  readonly takesArguments?: boolean;
+  /** The oldest first. */
+  readonly releases?: readonly Release[];
+  readonly sources?: Sources;
+}
+
+export interface ClassDefinition extends Omit<MachineFacts, 'code' | 'state'> {
+  readonly table: OperationTable;
+  /** The path or URL of the generated file as it runs, if the class has {@link sources}. */
+  readonly origin: string | undefined;
+}
+
+interface Arguments {
+  readonly values: readonly unknown[];
+  /** See `OperationTable.arguments`. */
+  readonly encoded: NonNullable<OperationTable['arguments']>;
+}
+
+const definitions = new WeakMap<object, ClassDefinition>();
+const argumentsByInstance = new WeakMap<object, Arguments>();
+
+/**
+ * Registers the generated table of a machine class. Called by generated `operations.ts` files, not by users.
+ *
+ * @param table The table, or its generated text.
+ * @returns The class. If it takes arguments, a proxy that notes them.
+ */
+export function defineOperations<Class extends MachineClass>(
+  machine: Class,
+  table: OperationTable | string,
+  { code, state, ...facts }: MachineFacts = {},
+): Class {
+  const parsed = typeof table === 'string' ? (parseTable(table) as OperationTable) : table;
+  definitions.set(machine.prototype as object, {
+    ...facts,
+    table: { ...parsed, ...(state && { state }), ...(code && { code }) },
+    origin: facts.sources && findCallerFile(),
+  });
+  if (!facts.takesArguments) return machine;
+  const proxy: Class = new Proxy(machine, {
+    construct: (type, values, subclass) => construct(type, values, subclass === proxy ? type : subclass),
+  });
+  return proxy;
+}
+
+/** Generated files cannot name themselves: `import.meta` is a syntax error in CommonJS. */
+function findCallerFile(): string | undefined {
+  const original: unknown = Reflect.get(Error, 'prepareStackTrace');
+  const trace: { stack?: readonly { getScriptNameOrSourceURL?(): string | null }[] } = {};
+  Reflect.set(Error, 'prepareStackTrace', (_error: Error, frames: unknown) => frames);
+  try {
+    Error.captureStackTrace(trace, defineOperations);
+    return trace.stack?.[0]?.getScriptNameOrSourceURL?.() ?? undefined;
+  } finally {
+    Reflect.set(Error, 'prepareStackTrace', original);
+  }
+}
+
+/** @throws DecoraftError `InvalidArgument` that names the missing import. */
+export function getDefinition({ name, prototype }: Pick<Function, 'name' | 'prototype'>): ClassDefinition {
+  const definition = definitions.get(prototype as object);
+  if (definition) return definition;
+  throw createImportError(name, 'has no operation table; run `decoraft generate` and');
+}
+
+/** Throws like {@link getDefinition}. */
+export function getOperations(machine: StateMachine): OperationTable {
+  if (typeof machine !== 'function') return getDefinition(machine.constructor).table;
+  const { name } = machine as MachineClass;
+  throw new DecoraftError('InvalidArgument', `${name} is a class, not an instance; write new ${name}()`);
+}
+
+/** @throws DecoraftError `InvalidArgument` if the instance may have received arguments that were not noted. */
+export function getArguments(machine: StateMachine): Arguments {
+  const noted = argumentsByInstance.get(machine);
+  if (noted || getEntityOptions(machine) || !getDefinition(machine.constructor).takesArguments)
+    return noted ?? { values: [], encoded: [] };
+  throw createImportError(machine.constructor.name, 'takes arguments, which its group must record;');
+}
+
+/** Creates an instance with recorded arguments. Takes those that are not data from `current`. */
+export function constructAsRecorded(
+  type: MachineClass,
+  recorded: Arguments['encoded'],
+  current: StateMachine,
+): StateMachine {
+  const { values } = getArguments(current);
+  return construct(
+    type,
+    recorded.map((text, at) => (text === null ? values[at] : decodeState(keyToBytes(text)))),
+  );
+}
+
+function construct(type: MachineClass, values: readonly unknown[], subclass: Function = type): StateMachine {
+  // First, because the constructor may change them.
+  const encoded = values.map((value) => (isData(value) ? bytesToKey(encodeState(value, 'argument')) : null));
+  const instance = Reflect.construct(type, values, subclass) as StateMachine;
+  argumentsByInstance.set(instance, { values, encoded });
+  return instance;
+}
+
+function createImportError(name: string, problem: string): DecoraftError {
+  const remedy = `import the class from the generated file: import { ${name} } from './generated/operations.js'`;
+  return new DecoraftError('InvalidArgument', `${name} ${problem} ${remedy}`);
+}

@@ -1,0 +1,142 @@
+/**
+ * Converts a state from one version to the next. Depends only on the state and on code that the activated table
+ * names, so it fails on all replicas or on none.
+ */
+import { DecoraftError, forbidContext, getErrorMessageWithoutCode } from '../../../base/index.js';
+import {
+  carryFields,
+  checkFields,
+  findFieldChanges,
+  isPlainObject,
+  type Migration,
+} from '../../../protocol/index.js';
+import { setKey } from '../../api/machine.js';
+import { decodeState } from '../../state/decoder.js';
+import { copyState } from '../../state/intake.js';
+import { type DecodedState, decodeWhole } from '../../state/machine-decoder.js';
+import { assertNotPromise } from '../../state/machine-state.js';
+import { constructAsRecorded, getArguments, type MachineClass } from './definition.js';
+import { listFields } from './machine-versions.js';
+import type { RegisteredMachine } from './registration.js';
+
+type Fields = Record<string, unknown>;
+
+/** A migration with its classes. */
+export interface MigrationStep extends Migration {
+  readonly before: RegisteredMachine;
+  readonly after: RegisteredMachine;
+  /** The class with `migrate()`, if any. */
+  readonly converter: RegisteredMachine | undefined;
+  /** The fields whose old values may not have their new types. */
+  readonly retyped: ReadonlySet<string>;
+}
+
+/** The encoded state of a machine or entity. */
+export interface StoredFields {
+  readonly state: Uint8Array;
+  /** Fields that a command has deleted. Other missing fields are newer than the state. */
+  readonly deletedFields: readonly string[];
+}
+
+export function createStep(step: Omit<MigrationStep, 'retyped'>): MigrationStep {
+  const [older, newer] = [step.before.table.state, step.after.table.state];
+  const changes =
+    older && newer ? findFieldChanges({ ...older, fields: carryFields(older.fields, step) }, newer) : [];
+  return { ...step, retyped: new Set(changes.map(({ field }) => field)) };
+}
+
+export function listDeletedFields({ instance, pending, table }: RegisteredMachine): readonly string[] {
+  return (table.fields ?? []).filter((field) => !Object.hasOwn(instance, field) && !pending.names.has(field));
+}
+
+/**
+ * Decodes a state for `target`. Fields that it lacks get their initial values.
+ *
+ * @param steps From the version of the state to that of `target`.
+ * @throws DecoraftError `Internal` if `migrate()` throws; `InvalidArgument` if its result does not fit.
+ */
+export function migrateState(
+  stored: StoredFields,
+  steps: readonly MigrationStep[],
+  target: RegisteredMachine,
+): DecodedState {
+  const decoded = decodeWhole(stored.state, `machine ${target.name}`);
+  let state = decoded.kind === 'stream' ? decoded.chunks : decoded.state;
+  for (const step of steps) {
+    addInitialFields(state, step.before, stored.deletedFields);
+    state = runStep(state, step, target.key);
+  }
+  addInitialFields(state, target, stored.deletedFields);
+  return { kind: 'state', state };
+}
+
+function addInitialFields(
+  state: unknown,
+  { initial, table }: RegisteredMachine,
+  deleted: readonly string[],
+): void {
+  let values: Fields | undefined;
+  for (const field of table.fields ?? [])
+    if (!Object.hasOwn(state as Fields, field) && !deleted.includes(field))
+      (state as Fields)[field] = (values ??= decodeState(initial) as Fields)[field];
+}
+
+function runStep(old: unknown, step: MigrationStep, key: string | undefined): unknown {
+  const { after, before, converter } = step;
+  if (!converter) return before.table.fields ? carryFields(old as Fields, step) : old;
+  const where = `${after.name}.migrate() from version ${before.version}`;
+  const result = callMigrate(converter, old, key, where);
+  const merged = after.table.fields
+    ? mergeResult(before.table.fields ? (old as Fields) : {}, result, step, where)
+    : result;
+  return copyState(merged, where);
+}
+
+function callMigrate(
+  { instance, name }: RegisteredMachine,
+  old: unknown,
+  key: string | undefined,
+  where: string,
+): unknown {
+  let result: unknown;
+  try {
+    // An instance of its own, because the registered one may hold a state on some replicas.
+    const self = constructAsRecorded(
+      instance.constructor as MachineClass,
+      getArguments(instance).encoded,
+      instance,
+    );
+    if (key !== undefined) setKey(self, key);
+    result = forbidContext(where, () => self.migrate!(old));
+  } catch (cause) {
+    throw new DecoraftError('Internal', `${where} threw: ${getErrorMessageWithoutCode(cause)}`, { cause });
+  }
+  assertNotPromise(name, 'migrate', result);
+  if (result === undefined)
+    throw new DecoraftError('InvalidArgument', `${where} returned nothing; return the new state`);
+  return result;
+}
+
+/** Returns the fields that are carried over, with those of the result in their place. */
+function mergeResult(old: Fields, result: unknown, step: MigrationStep, where: string): Fields {
+  const refuse = (problem: string) => new DecoraftError('InvalidArgument', `${where} ${problem}`);
+  const { table } = step.after;
+  if (!isPlainObject(result)) throw refuse('must return a plain object with the fields that change');
+  const [fields, names, changed] = [carryFields(old, step), listFields(table), new Set(step.retyped)];
+  for (const [field, value] of Object.entries(result)) {
+    if (!names.includes(field)) {
+      // `...old` also copies the fields that the migration renames or drops.
+      if (Object.hasOwn(old, field) && Object.is(old[field], value)) continue;
+      throw refuse(`returned ${field}, which is not a field of ${table.machine}`);
+    }
+    if (!Object.is(fields[field], value)) changed.add(field);
+    fields[field] = value;
+  }
+  if (table.state)
+    checkFields(
+      table.state,
+      Object.entries(fields).filter(([field]) => changed.has(field)),
+      where,
+    );
+  return fields;
+}

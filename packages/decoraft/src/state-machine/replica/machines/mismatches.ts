@@ -1,0 +1,113 @@
+/** The reasons for which a node refuses its data. Each error says what to do, and nothing has changed by then. */
+import { DecoraftError } from '../../../base/index.js';
+import {
+  argumentsText,
+  carryFields,
+  describeDifference,
+  describeOperation,
+  findArgumentDifferences,
+  findChangedParts,
+  findFieldChanges,
+  type Operation,
+  type OperationTable,
+  SEMANTICS_MACHINE,
+} from '../../../protocol/index.js';
+import { type ActivatedOperations, listFields } from './machine-versions.js';
+import type { MigrationStep } from './migration.js';
+import type { RegisteredMachine } from './registration.js';
+
+/** Whether code gives the results that a group has recorded. Needs no instance, unlike {@link findMismatch}. */
+export function hasBehaviour(own: OperationTable, { activated, code }: ActivatedOperations): boolean {
+  const isSameVersion = (own.version ?? 1) === activated.version;
+  return isSameVersion && findChangedParts(code?.fingerprint, own.code?.fingerprint).length === 0;
+}
+
+/** Describes a field or a logged operation that does not fit a class; `undefined` if all do. */
+export function findMismatch(own: RegisteredMachine, table: ActivatedOperations): string | undefined {
+  const lost = findLostData(table, [], own);
+  if (lost !== undefined) return lost;
+  for (const operation of table.operations.values()) {
+    const lack = findMissingMember(own, table, operation);
+    if (lack !== undefined) return `with @${operation.kind} ${describeOperation(operation)}, ${lack}`;
+  }
+  return undefined;
+}
+
+/** Describes the stored values that `steps` would not bring into a class. `migrate()` is checked when it runs. */
+export function findLostData(
+  table: ActivatedOperations,
+  steps: readonly MigrationStep[],
+  { table: own }: RegisteredMachine,
+): string | undefined {
+  const isConverted = steps.some(({ converter }) => converter);
+  if (!table.fields !== !own.fields && table.code && !isConverted)
+    return `${table.fields ? 'without' : 'with'} its own snapshot(), unlike ${own.machine} in this build`;
+  const carry = (fields: Readonly<Record<string, string>>) => steps.reduce(carryFields<string>, fields);
+  const names = Object.keys(carry(Object.fromEntries(listFields(table).map((field) => [field, '']))));
+  const gone = own.fields && names.find((field) => !listFields(own).includes(field));
+  if (gone !== undefined) return `with the field ${gone}, which ${own.machine} does not have in this build`;
+  if (isConverted || !table.state || !own.state) return undefined;
+  const changes = findFieldChanges({ ...table.state, fields: carry(table.state.fields) }, own.state);
+  const list = changes.map(({ message }) => message).join('; ');
+  return list === '' ? undefined : `with data that does not fit ${own.machine} in this build: ${list}`;
+}
+
+/** Describes why a class cannot run a logged operation; `undefined` if it can. Queries are never logged. */
+function findMissingMember(
+  runnable: RegisteredMachine,
+  table: ActivatedOperations,
+  operation: Operation,
+): string | undefined {
+  if (operation.kind === 'qry') return undefined;
+  const own = runnable.operations.get(operation.id);
+  const name = runnable.table.machine;
+  if (!own) return `which ${name} does not have in this build`;
+  if (own.kind !== operation.kind) return `which is a @${own.kind} in this build`;
+  if (argumentsText(operation, table.types) === argumentsText(own, runnable.types)) return undefined;
+  const [difference] = findArgumentDifferences(
+    { operation, types: table.types },
+    { operation: own, types: runnable.types },
+    {
+      older: 'in the log',
+      newer: 'in this build',
+    },
+  );
+  return difference && `which takes other arguments in this build: ${describeDifference(difference)}`;
+}
+
+/** Returns the error of a build in which no class can run a table. `data.changed` lists the changed parts. */
+export function createMissingCodeError(table: ActivatedOperations, newest: RegisteredMachine): DecoraftError {
+  const { version } = table.activated;
+  if (newest.id === SEMANTICS_MACHINE) {
+    const message = `the group runs version ${version} of Decoraft's semantics, but this release has version ${newest.version}`;
+    return new DecoraftError(
+      'SchemaMismatch',
+      `${message}; start this node with the release of Decoraft that the group last ran`,
+    );
+  }
+  const changed = findChangedParts(table.code?.fingerprint, newest.table.code?.fingerprint);
+  const { machine } = newest.table;
+  const problems = [
+    version === newest.version
+      ? findMismatch(newest, table)
+      : `while this build has ${machine} at version ${newest.version}`,
+    changed.length > 0 &&
+      `with other code than ${machine} has in this build (changed: ${changed.join(', ')})`,
+  ];
+  return createMismatch(table, problems.filter(Boolean).join(', and '), { changed });
+}
+
+export function createMismatch(
+  { activated, code }: ActivatedOperations,
+  problem: string,
+  data?: object,
+): DecoraftError {
+  const found = `the log contains machine ${activated.name} at version ${activated.version} ${problem}`;
+  const remedy = `start the build that the group last ran${code ? `, or ${describeRecovery(code.id)}` : ''}`;
+  return new DecoraftError('SchemaMismatch', `${found}; ${remedy}`, { data: { ...data, code: code?.id } });
+}
+
+/** Returns the advice for a build that lacks the code with this ID. */
+export function describeRecovery(id: string): string {
+  return `run \`npx decoraft release --from ${id}\` in the project and deploy again`;
+}

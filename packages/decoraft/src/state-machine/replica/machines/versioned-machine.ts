@@ -1,0 +1,185 @@
+/**
+ * # Releases at run time
+ *
+ * A build has the newest class of a machine, and the classes of its releases. The group records the fingerprint
+ * of the code that is active, and each replica runs a class that has it. Numbers play no part in that choice, so
+ * releases may be skipped, repeated, or made on two branches. A class is loaded when it is first needed.
+ */
+import { DecoraftError } from '../../../base/index.js';
+import type { MachineId, OperationTable } from '../../../protocol/index.js';
+import {
+  callRestoredHook,
+  decodeMachineState,
+  encodeMachineState,
+  restoreMachineState,
+} from '../../state/machine-state.js';
+import { type ClassDefinition, constructAsRecorded, getDefinition, type MachineClass } from './definition.js';
+import { type ActivatedOperations, getPendingFields, type RunnableVersion } from './machine-versions.js';
+import { createStep, listDeletedFields, migrateState, type MigrationStep } from './migration.js';
+import {
+  createMismatch,
+  createMissingCodeError,
+  describeRecovery,
+  findLostData,
+  findMismatch,
+  hasBehaviour,
+} from './mismatches.js';
+import { type RegisteredMachine, validateMachine } from './registration.js';
+
+/** The port to the project in which a node may run. */
+export interface Project {
+  /** @throws DecoraftError `SchemaMismatch` if a source of the class has changed since the generator read it. */
+  assertGenerated(definition: ClassDefinition): void;
+  /** Returns the code with this ID, if the generator has seen it in the project of a class. */
+  findDraft(definition: ClassDefinition, id: string): MachineClass | undefined;
+}
+
+export interface VersionedMachineOptions {
+  /** See `CommandRunner.connect`. */
+  readonly connect: (machine: RegisteredMachine) => RunnableVersion;
+  readonly project: Project | undefined;
+}
+
+/** A registered machine with all its classes, one of which is active. */
+export class VersionedMachine {
+  readonly id: MachineId;
+  readonly name: string;
+  /** The class that was registered. */
+  readonly newest: RunnableVersion;
+  readonly #options: VersionedMachineOptions;
+  readonly #definition: ClassDefinition;
+  readonly #loaded: RunnableVersion[];
+  /** The step that leads to each class. */
+  readonly #steps = new Map<RegisteredMachine, MigrationStep>();
+  #active: RunnableVersion;
+
+  constructor(newest: RegisteredMachine, options: VersionedMachineOptions) {
+    this.#options = options;
+    this.#definition = getDefinition(newest.instance.constructor);
+    options.project?.assertGenerated(this.#definition);
+    this.id = newest.id;
+    this.name = newest.name;
+    this.#active = this.newest = options.connect(newest);
+    this.#loaded = [this.newest];
+  }
+
+  /** The class that holds the group's state; the newest until the group has activated one. */
+  get active(): RunnableVersion {
+    return this.#active;
+  }
+
+  /**
+   * Returns the class that runs a table. A node without one must stop, or it would rewrite history.
+   *
+   * @throws DecoraftError `SchemaMismatch`, also if the later switch to the newest class would lose data.
+   */
+  select(table: ActivatedOperations): RunnableVersion {
+    for (const type of this.#listCandidates(table)) {
+      if (!hasBehaviour(getDefinition(type).table, table)) continue;
+      const runnable = this.#instantiate(type, table);
+      if (findMismatch(runnable, table) !== undefined) continue;
+      const lost = findLostData(table, this.getSteps(runnable.version, this.newest), this.newest);
+      if (lost !== undefined) throw createMismatch(table, lost);
+      return runnable;
+    }
+    throw createMissingCodeError(table, this.newest);
+  }
+
+  /** @throws DecoraftError `SchemaMismatch` if this build lacks the code of a step. */
+  getSteps(fromVersion: number, target: RegisteredMachine): readonly MigrationStep[] {
+    const steps: MigrationStep[] = [];
+    for (let after = target; after.version > fromVersion; after = steps[0]!.before)
+      steps.unshift(this.#steps.get(after) ?? this.#loadStep(after));
+    return steps;
+  }
+
+  /**
+   * Activates a class without changing its state.
+   *
+   * @param table Fields of the class that are not in it become pending, the others part of the state.
+   */
+  become(runnable: RunnableVersion, table: ActivatedOperations | undefined): void {
+    updatePendingFields(runnable, table);
+    this.#active = runnable;
+  }
+
+  /**
+   * Activates a class, and passes the state to it.
+   *
+   * @throws DecoraftError Like {@link migrateState} and the hooks of the class; the active one is unchanged then.
+   */
+  switchTo(runnable: RunnableVersion, table: ActivatedOperations): void {
+    const before = this.#active;
+    if (before === runnable) return this.become(runnable, table);
+    const stored = { state: encodeMachineState(before), deletedFields: listDeletedFields(before) };
+    updatePendingFields(runnable, table);
+    restoreMachineState(runnable, migrateState(stored, this.getSteps(before.version, runnable), runnable));
+    callRestoredHook(runnable);
+    this.#active = runnable;
+    freeState(before);
+  }
+
+  /** The newest first, because classes with equal behaviour may differ in their queries. */
+  *#listCandidates({ activated, code }: ActivatedOperations): Iterable<MachineClass> {
+    if (activated.version > this.newest.version) return;
+    yield this.newest.instance.constructor as MachineClass;
+    const recorded = code && this.#findClass(code.id);
+    if (recorded) yield recorded;
+    // A release with additions can run it too.
+    for (const release of this.#definition.releases?.toReversed() ?? []) yield release.load();
+  }
+
+  #findClass(id: string): MachineClass | undefined {
+    const release = this.#definition.releases?.findLast((each) => each.id === id);
+    return release?.load() ?? this.#options.project?.findDraft(this.#definition, id);
+  }
+
+  #instantiate(
+    type: MachineClass,
+    { arguments: recorded = [] }: Pick<OperationTable, 'arguments'>,
+  ): RunnableVersion {
+    const known = this.#loaded.find(
+      ({ instance, table }) =>
+        Object.getPrototypeOf(instance) === type.prototype &&
+        JSON.stringify(table.arguments ?? []) === JSON.stringify(recorded),
+    );
+    if (known) return known;
+    const instance = constructAsRecorded(type, recorded, this.newest.instance);
+    const runnable = this.#options.connect(validateMachine(this.name, instance, this.newest.entityOptions));
+    this.#loaded.push(runnable);
+    return runnable;
+  }
+
+  #loadStep(after: RegisteredMachine): MigrationStep {
+    const load = (id: string | undefined): RegisteredMachine => {
+      const type = id === undefined ? undefined : this.#findClass(id);
+      if (type) return this.#instantiate(type, after.table);
+      const problem = `machine ${this.name} has data from before version ${after.version}, but this build lacks the release that migrates it`;
+      throw new DecoraftError('SchemaMismatch', `${problem}; ${describeRecovery(id ?? 'REF')}`, {
+        data: { code: id },
+      });
+    };
+    const migration = after.table.code?.migration;
+    const before = load(migration?.from);
+    const by = migration?.by;
+    const converter = by === undefined ? undefined : by === 'self' ? after : load(by);
+    const step = createStep({ ...migration!, before, after, converter });
+    this.#steps.set(after, step);
+    return step;
+  }
+}
+
+function updatePendingFields(runnable: RunnableVersion, table: ActivatedOperations | undefined): void {
+  const { initial, instance, pending } = runnable;
+  // A command may have changed them.
+  pending.reset(instance);
+  pending.replace(getPendingFields(runnable, table), initial);
+}
+
+function freeState(machine: RegisteredMachine): void {
+  try {
+    restoreMachineState(machine, decodeMachineState(machine, machine.initial));
+  } catch {
+    // Its `restore()` failed, but this class is not used any more.
+  }
+}
