@@ -1,11 +1,10 @@
 import { compareText } from 'decoraft/internal/base';
+import { isAbsolute } from 'node:path';
 import { dirname, resolve } from 'node:path/posix';
 import type { SourceFile } from 'ts-morph';
 import { checkClasses } from './check/class-checks.js';
-import type { ImportExtension } from './emit/imports.js';
 import { emitOpenApi, type ServedClass } from './emit/openapi.js';
-import type { CurrentClass } from './lock/lock.js';
-import { currentClasses, planLock } from './lock/update.js';
+import { type Evolution, planEvolution } from './evolution.js';
 import type { ClassModel, NamedClass } from './model.js';
 import { type Finding, sortProblems } from './problem.js';
 import {
@@ -22,6 +21,7 @@ import {
   UserProject,
 } from './project.js';
 import { ClassReader } from './read/class-reader.js';
+import { readSource } from './read/fingerprint/modules.js';
 import { readSyntaxErrors } from './read/positions.js';
 import { emitClass, forOtherPackage, planFiles, readGeneratedFiles } from './write-files.js';
 
@@ -57,6 +57,7 @@ export function createGenerator(options: GenerateOptions): Generator {
 /** The sources that share compiler options. */
 interface OpenProject {
   readonly project: UserProject;
+  readonly tsconfig: string | undefined;
   readonly cache: GeneratorCache;
   /** Absolute, sorted. */
   readonly sources: readonly string[];
@@ -76,25 +77,21 @@ function openProjects(
         project: new UserProject(tsconfig),
         cache: new GeneratorCache(),
       };
-      return [key, { project, cache, sources }];
+      return [key, { project, tsconfig, cache, sources }];
     }),
   );
 }
 
 function generateFrom(opened: readonly OpenProject[], options: GenerateOptions): GenerateResult {
-  const { classes, getDirectory, findings, inputs, reads, sources } = readAll(opened, options);
-  const { lockPath } = options;
-  // The lock is only compared with classes that have no errors.
-  const hasNoErrors = sortProblems(findings).every(({ severity }) => severity === 'warning');
-  const lock = hasNoErrors && lockPath !== undefined ? planLock(lockPath, classes, sources) : undefined;
-  const conflicts =
-    lock?.findings.filter(({ code }) => !options.resetsLock || code !== 'field-changed') ?? [];
-  const { problems, warnings } = splitBySeverity([...findings, ...conflicts]);
+  const all = readAll(opened, options);
+  const { classes, getDirectory, inputs, reads, sources } = all;
+  const { builds, problems, warnings, ...evolution } = readEvolution(all, opened, options);
   const found = {
     problems,
     warnings,
     classes: classes.map(({ kind, name = '', sourcePath }) => ({ kind, name, sourcePath })),
     inputs,
+    builds,
   };
   if (problems.length > 0) return { ...found, files: [], orphans: [] };
   const { hasLinks = true } = options;
@@ -103,9 +100,11 @@ function generateFrom(opened: readonly OpenProject[], options: GenerateOptions):
     read.classes.filter(isNamed).flatMap((model) => {
       const directory = getDirectory(model);
       const importExtension = getImportExtension(directory);
-      return read.cache.getFiles(model, importExtension, () => {
+      const build = builds.find((each) => each.model === model);
+      const key = JSON.stringify([importExtension, build?.code, build?.releases.map(({ path }) => path)]);
+      return read.cache.getFiles(model, key, () => {
         const hasSameAliases = sharesAliases(model.sourcePath, directory);
-        return emitClass(hasSameAliases ? model : forOtherPackage(model), directory, {
+        return emitClass(hasSameAliases ? model : forOtherPackage(model), build, directory, {
           hasLinks,
           importExtension,
         });
@@ -114,8 +113,32 @@ function generateFrom(opened: readonly OpenProject[], options: GenerateOptions):
   );
   const directories = new Set(classes.map(getDirectory));
   const existing = readGeneratedFiles(findGeneratedPaths(options, directories));
-  const planned = planFiles(files, directories, { existing, sources }, getImportExtension);
-  return { ...found, ...planned, files: [...planned.files, ...(lock?.files ?? [])].toSorted(byPath) };
+  const planned = planFiles(
+    [...files, ...evolution.files],
+    directories,
+    { existing, sources },
+    getImportExtension,
+  );
+  return { ...found, ...planned };
+}
+
+/** The lock and the releases are only compared with classes that have no errors. */
+function readEvolution(
+  { classes, findings, getDirectory, sources }: ReadAll,
+  opened: readonly OpenProject[],
+  options: GenerateOptions,
+): CurrentClasses {
+  const own = splitBySeverity(findings);
+  if (own.problems.length > 0) return { ...own, classes: [], builds: [], files: [], sources };
+  const getTsconfig = ({ sourcePath }: ClassModel) =>
+    opened.find((each) => each.sources.includes(sourcePath))?.tsconfig;
+  const evolution = planEvolution(classes.filter(isNamed), {
+    ...options,
+    sources,
+    getDirectory,
+    getTsconfig,
+  });
+  return { ...evolution, ...splitBySeverity([...findings, ...evolution.findings]), sources };
 }
 
 /**
@@ -134,9 +157,8 @@ export function generateOpenApi(options: GenerateOptions, served?: readonly Serv
   };
 }
 
-export interface CurrentClasses extends Pick<GenerateResult, 'problems' | 'warnings'> {
-  /** Empty if there are problems. */
-  readonly classes: readonly CurrentClass[];
+export interface CurrentClasses
+  extends Pick<GenerateResult, 'problems' | 'warnings'>, Omit<Evolution, 'findings'> {
   /** Absolute paths of the files that were searched for classes. */
   readonly sources: ReadonlySet<string>;
 }
@@ -149,14 +171,7 @@ export interface CurrentClasses extends Pick<GenerateResult, 'problems' | 'warni
  */
 export function readCurrentClasses(options: GenerateOptions & { readonly lockPath: string }): CurrentClasses {
   const opened = [...openProjects(options, new Map()).values()];
-  const { classes, findings, sources } = readAll(opened, options);
-  const { problems, warnings } = splitBySeverity(findings);
-  return {
-    problems,
-    warnings,
-    classes: problems.length > 0 ? [] : currentClasses(options.lockPath, classes),
-    sources,
-  };
+  return readEvolution(readAll(opened, options), opened, { ...options, resetsLock: true });
 }
 
 interface ReadAll {
@@ -186,7 +201,15 @@ function readAll(opened: readonly OpenProject[], options: GenerateOptions): Read
       ...checkClasses(classes, getDirectory),
       ...(isEmpty ? [createNoMachineFinding(options)] : []),
     ],
-    inputs: [...new Set(reads.flatMap((read) => read.inputs))].toSorted(compareText),
+    inputs: [
+      ...new Set([
+        ...reads.flatMap((read) => read.inputs),
+        ...classes
+          .flatMap(listSources)
+          .map(([source]) => source)
+          .filter(isAbsolute),
+      ]),
+    ].toSorted(compareText),
     sources: new Set(opened.flatMap((project) => project.sources)),
     getDirectory,
   };
@@ -223,10 +246,6 @@ function splitBySeverity(findings: readonly Finding[]): Pick<GenerateResult, 'pr
   };
 }
 
-function byPath(left: GeneratedFile, right: GeneratedFile): number {
-  return compareText(left.path, right.path);
-}
-
 /** Keeps the order of classes within a file. */
 function bySource(left: ClassModel, right: ClassModel): number {
   return compareText(left.sourcePath, right.sourcePath);
@@ -260,10 +279,7 @@ interface CachedClasses {
  */
 export class GeneratorCache {
   readonly #classes = new Map<string, CachedClasses>();
-  readonly #emitted = new WeakMap<
-    ClassModel,
-    { importExtension: ImportExtension; files: readonly GeneratedFile[] }
-  >();
+  readonly #emitted = new WeakMap<ClassModel, { key: string; files: readonly GeneratedFile[] }>();
 
   startRun(sources: readonly SourceFile[], inputs: readonly SourceFile[]): RunCache {
     const userFiles = new Set(inputs);
@@ -290,21 +306,21 @@ export class GeneratorCache {
     read: () => readonly ClassModel[],
   ): readonly ClassModel[] {
     const known = this.#classes.get(source.getFilePath());
-    if (known && areEqual(known.texts, texts)) return known.classes;
+    if (known && areEqual(known.texts, texts) && known.classes.every(hasCurrentSources)) return known.classes;
     const classes = read();
     this.#classes.set(source.getFilePath(), { texts, classes });
     return classes;
   }
 
-  /** Returns the generated files of a class; calls `emit` again only for another extension. */
+  /** Returns the generated files of a class; calls `emit` again only for another key. */
   getFiles(
     model: NamedClass,
-    importExtension: ImportExtension,
+    key: string,
     emit: (model: NamedClass) => readonly GeneratedFile[],
   ): readonly GeneratedFile[] {
     const known = this.#emitted.get(model);
-    const files = known?.importExtension === importExtension ? known.files : emit(model);
-    this.#emitted.set(model, { importExtension, files });
+    const files = known?.key === key ? known.files : emit(model);
+    this.#emitted.set(model, { key, files });
     return files;
   }
 }
@@ -323,6 +339,15 @@ function getImportClosure(source: SourceFile, userFiles: ReadonlySet<SourceFile>
     for (const next of file.getReferencedSourceFiles()) if (userFiles.has(next)) found.add(next);
   }
   return found;
+}
+
+const listSources = (model: ClassModel) =>
+  model.kind === 'machine' ? Object.entries(model.code.sources) : [];
+
+/** A fingerprint also covers libraries. */
+function hasCurrentSources(model: ClassModel): boolean {
+  if (model.kind === 'machine' && model.code.faults.length > 0) return false;
+  return listSources(model).every(([source, hash]) => readSource(source, model.sourcePath) === hash);
 }
 
 function areEqual(left: ReadonlyMap<string, string>, right: ReadonlyMap<string, string>): boolean {

@@ -12,13 +12,16 @@
  * - `read/`: syntax tree → model. `read/purity/` finds code that differs between replicas.
  * - `check/`: model → problems (`problem.ts`). `emit/`: model → text.
  * - `lock/`: `decoraft.lock.json`, and how classes changed since it was written.
+ * - `read/fingerprint/` hashes the code that can affect a state, and `releases/` keeps that code, with the help of
+ *   `bundler.ts`. `evolution.ts` compares the classes with the lock and the releases.
  * - `write-files.ts`: output files, stale files, files without a source.
  */
 export type { ServedClass } from './emit/openapi.js';
 export { createGenerator, generate, generateOpenApi, type Generator } from './generate.js';
 export { compareWith, type Comparison } from './lock/compare.js';
-export { LockSyntaxError } from './lock/lock-text.js';
-export { findLockPath, LOCK_FILE_NAME } from './lock/lock.js';
+export { LockSyntaxError, readLock } from './lock/lock-text.js';
+export { LOCK_FILE_NAME } from 'decoraft/internal/protocol';
+export { findLockPath, isLockedMachine, type LockedMachine, matchClasses } from './lock/lock.js';
 export { type Change, type Rule, RULES, type Verdict, VERDICTS } from './lock/rules.js';
 export { type Position, type Problem, PROBLEM_CODES, type ProblemCode } from './problem.js';
 export {
@@ -29,4 +32,15 @@ export {
   type GenerateResult,
   type OpenApiResult,
 } from './project.js';
+export {
+  addRelease,
+  freeze,
+  keepDrafts,
+  listPrunable,
+  listUnreleased,
+  planRelease,
+} from './releases/keep.js';
+export { listChanges } from './releases/losses.js';
+export type { Build } from './releases/plan.js';
+export { type KeptCode, readDraft, type ReleaseFile } from './releases/release-file.js';
 export { type StaleFile, staleFiles, writeFiles, type Written } from './write-files.js';

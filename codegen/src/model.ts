@@ -1,4 +1,5 @@
 import { stableHash } from 'decoraft/internal/base';
+import type { Fingerprint, Sources } from 'decoraft/internal/protocol';
 import type { Position } from './problem.js';
 import type { Definitions, TypeModel } from './type-model.js';
 
@@ -48,7 +49,8 @@ export interface MachineModel extends DecoratedClass {
   readonly state: StateModel;
   /** Its calls of `this.schedule(…)`. */
   readonly schedules: readonly ScheduleModel[];
-  readonly version: VersionModel;
+  readonly evolution: EvolutionModel;
+  readonly code: CodeModel;
   /** Code that may differ between replicas; each place once. */
   readonly impurities: readonly ImpurityModel[];
   /** Changes of state that are reachable from queries. */
@@ -57,34 +59,45 @@ export interface MachineModel extends DecoratedClass {
   readonly allowances: readonly AllowanceModel[];
 }
 
-/** The version of a machine's state, and how earlier state is migrated. */
-export interface VersionModel {
-  /** `static readonly version`; 1 if absent. */
-  readonly declared: DeclaredVersion;
-  /** The oldest version that the class supports itself: `static readonly oldestVersion`; 1 if absent. */
-  readonly oldest: number;
-  readonly previous: PreviousModel | undefined;
-  readonly migrate: HookModel | undefined;
+/** The statements of a class about the state of its earlier releases. */
+export interface EvolutionModel {
+  /** The names of fields by their former names, from `@field({ was })`. */
+  readonly renamed: Readonly<Record<string, string>>;
+  /** See `StateMachine.dropped`. */
+  readonly dropped: readonly string[];
+  readonly migrate: MigrateModel | undefined;
+  /** Options that are not literals, and static members that set a version. */
+  readonly faults: readonly {
+    readonly kind: 'unreadable' | 'version';
+    readonly text: string;
+    readonly position: Position;
+  }[];
 }
 
-export type DeclaredVersion =
-  | { readonly kind: 'given'; readonly version: number }
-  | { readonly kind: 'unreadable'; readonly text: string; readonly position: Position };
-
-/** `previous()`, which returns the machine of the preceding version. */
-export interface PreviousModel extends HookModel {
-  /** The class that it returns, if known from the source. */
-  readonly machine: OlderMachine | undefined;
+export interface MigrateModel extends HookModel {
+  /** The version that its generated types convert; `undefined` if it has other types. */
+  readonly from: number | undefined;
+  /** Absolute path of its file, and its offsets there. */
+  readonly range: { readonly path: string; readonly start: number; readonly end: number };
 }
 
-interface OlderMachine {
-  readonly name: string;
-  readonly declared: DeclaredVersion;
-  /**
-   * Absolute path of its file. `undefined` if only declarations exist: a package brings its own operation
-   * tables.
-   */
-  readonly sourcePath: string | undefined;
+/** The code that a machine reaches. */
+export interface CodeModel {
+  /** Without the migration, which also depends on the releases. */
+  readonly fingerprint: Fingerprint;
+  /** The hash of `migrate()`, and the names of all properties that it uses. */
+  readonly migrate: { readonly hash: string; readonly names: ReadonlySet<string> };
+  /** A hash of the code that a release runs without an effect on the state: queries and `input` schemas. */
+  readonly queries: string;
+  /** The commands of its timers and messages, as `Class.firstName`; `Class.*` if the name is computed. */
+  readonly defers: readonly string[];
+  readonly takesArguments: boolean;
+  /** Like `Sources`, with absolute paths. */
+  readonly sources: Sources;
+  /** The packages that the fingerprint covers. A release contains these, and imports all others. */
+  readonly packages: ReadonlySet<string>;
+  /** Imports that the fingerprint should cover, but cannot. */
+  readonly faults: readonly string[];
 }
 
 export interface ServiceModel extends DecoratedClass {
@@ -122,6 +135,8 @@ export interface LiteralModel {
 export interface StateModel {
   /** Hooks that the class defines or inherits. */
   readonly hooks: ReadonlyMap<HookName, HookModel>;
+  /** The result of its own `snapshot()`; for a generator, an array of the chunks. */
+  readonly snapshot: TypeModel | undefined;
   /** Named types used by its fields. */
   readonly definitions: Definitions;
   /** All instance fields except events: own ones, then inherited ones. */

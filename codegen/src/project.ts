@@ -2,9 +2,11 @@ import { compareText } from 'decoraft/internal/base';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path/posix';
 import { Project, type ProjectOptions, type SourceFile, ts } from 'ts-morph';
+import { RELEASE } from './bundler.js';
 import { type ImportExtension, INDEX_FILE_NAMES } from './emit/imports.js';
 import { GENERATED_MARK } from './emit/source-text.js';
 import type { Problem } from './problem.js';
+import type { Build } from './releases/plan.js';
 
 /**
  * Required for every project: without `strictNullChecks` types lose `undefined`, and only declarations are
@@ -63,7 +65,12 @@ export class UserProject {
 
   /** Reloads files from disk. Only changed files are parsed again. */
   refresh(): void {
-    for (const file of this.inputs()) file.refreshFromFileSystemSync();
+    // Fingerprints also cover the sources of linked packages, which count as libraries.
+    const linked = [...this.#libraries].filter(
+      (path) => !path.includes('/node_modules/') && !/\.d\.[cm]?ts$/.test(path),
+    );
+    const files = [...this.inputs(), ...linked.flatMap((path) => this.project.getSourceFile(path) ?? [])];
+    for (const file of files) file.refreshFromFileSystemSync();
   }
 }
 
@@ -91,7 +98,7 @@ export interface GenerateOptions {
    */
   readonly lockPath?: string;
   /**
-   * Whether the lock accepts types of fields that stored data does not fit, instead of reporting
+   * Whether to ignore data that unreleased code may have stored, instead of reporting problems such as
    * `field-changed`. Nodes still refuse such data. Default: false.
    */
   readonly resetsLock?: boolean;
@@ -124,6 +131,8 @@ export interface GenerateResult {
   readonly classes: readonly GeneratedClass[];
   /** Absolute paths of the user's files that were read, without libraries: the files to watch. */
   readonly inputs: readonly string[];
+  /** Each machine with its releases; empty if the classes themselves have problems. */
+  readonly builds: readonly Build[];
 }
 
 export interface OpenApiResult {
@@ -305,7 +314,7 @@ function getKey(path: string, { options, errors }: ts.ParsedCommandLine): string
   return JSON.stringify([location, errors.map(({ messageText }) => messageText), read]);
 }
 
-function findNearest(file: string, name: string): string | undefined {
+export function findNearest(file: string, name: string): string | undefined {
   return directoriesAbove(file)
     .map((directory) => `${directory}/${name}`)
     .find((path) => existsSync(path));
@@ -329,7 +338,9 @@ export function findSources({ patterns: given = [], cwd }: GenerateOptions): rea
     ...patterns.map((pattern) => within(root, pattern)),
     ...excluded.map((name) => `!${root}/**/${name}/**`),
   ];
-  return glob(globs).filter((path) => !/\.d\.[cm]?ts$/.test(path) && !isGenerated(path));
+  return glob(globs).filter(
+    (path) => !/\.d\.[cm]?ts$/.test(path) && !RELEASE.test(path) && !isGenerated(path),
+  );
 }
 
 /**
@@ -340,7 +351,7 @@ export function findGeneratedPaths(
   { cwd, outDirectory }: GenerateOptions,
   directories: ReadonlySet<string>,
 ): readonly string[] {
-  const names = ['*.{client,operations,table}.{ts,mts,cts}', ...INDEX_FILE_NAMES];
+  const names = ['*.{client,operations,state,table}.{ts,mts,cts}', ...INDEX_FILE_NAMES];
   const elsewhere = [...directories].filter((directory) => !`${directory}/`.startsWith(`${cwd}/`));
   const globs = [cwd, ...elsewhere]
     .map(escapeGlob)

@@ -13,11 +13,12 @@ import {
   tableFileName,
 } from './emit/imports.js';
 import { readHeader } from './emit/source-text.js';
-import { emitOperations, emitOperationsIndex, emitTable } from './emit/operations.js';
+import { emitTable } from './emit/operations.js';
+import { emitOperations, emitOperationsIndex } from './emit/registration.js';
 import { emitServiceClient } from './emit/service-client.js';
-import { createStateTypes } from './lock/state-types.js';
 import type { NamedClass } from './model.js';
 import type { GeneratedFile, GenerateResult } from './project.js';
+import type { Build } from './releases/plan.js';
 import { type Definition, findUnwritableParts, getInlineObstacle } from './type-model.js';
 
 /**
@@ -45,6 +46,7 @@ export function planFiles(
 /** Emits the three files of a class: its client, its table, and its registration. */
 export function emitClass(
   model: NamedClass,
+  build: Build | undefined,
   directory: string,
   { importExtension, ...options }: ClientOptions & { readonly importExtension: ImportExtension },
 ): readonly GeneratedFile[] {
@@ -55,10 +57,10 @@ export function emitClass(
     model.kind === 'service' ? emitServiceClient(model, client, options) : emitClient(model, client, options);
   return [
     { path: client.path, text },
-    { path: table, text: emitTable(model, table) },
+    { path: table, text: emitTable(model, table, build?.version) },
     {
       path: operations.path,
-      text: emitOperations(model, operations, model.kind === 'machine' ? createStateTypes(model) : undefined),
+      text: emitOperations(model, operations, build),
     },
   ];
 }
@@ -126,7 +128,7 @@ export interface ExistingFile {
   /** Absolute path. */
   readonly path: string;
   readonly directory: string;
-  readonly kind: 'client' | 'table' | 'operations' | 'index';
+  readonly kind: 'client' | 'state' | 'table' | 'operations' | 'index';
   /** Absolute path of the source that it was generated from; not meaningful for an index. */
   readonly sourcePath: string;
 }
@@ -152,8 +154,8 @@ function readText(path: string): string {
 
 function getKind(path: string): ExistingFile['kind'] {
   if (INDEX_FILE_NAMES.includes(posix.basename(path))) return 'index';
-  const [, kind] = /\.(client|table)\.[cm]?ts$/.exec(path) ?? [];
-  return kind === 'client' || kind === 'table' ? kind : 'operations';
+  const [, kind] = /\.(client|state|table)\.[cm]?ts$/.exec(path) ?? [];
+  return kind === 'client' || kind === 'state' || kind === 'table' ? kind : 'operations';
 }
 
 /** The inputs and outputs of a run, used to find orphans. */

@@ -1,5 +1,4 @@
 import { compareText, stableHash } from 'decoraft/internal/base';
-import { basename } from 'node:path/posix';
 import { clientFileName } from '../emit/imports.js';
 import {
   type AllowanceModel,
@@ -33,11 +32,7 @@ export function checkClasses(
   classes: readonly ClassModel[],
   getDirectory: (model: ClassModel) => string,
 ): readonly Finding[] {
-  return [
-    ...applyAllowances(classes.flatMap(checkClass), classes),
-    ...checkFileNames(classes, getDirectory),
-    ...checkOlderClasses(classes),
-  ];
+  return [...applyAllowances(classes.flatMap(checkClass), classes), ...checkFileNames(classes, getDirectory)];
 }
 
 function checkClass(model: ClassModel): readonly Finding[] {
@@ -182,26 +177,6 @@ function checkIds({ kind, name, members }: ClassModel): readonly Finding[] {
         subject: `${name ?? ''}.${member.name}`,
         message: `has the same ID as ${holder.name}: ${id}, ${why}`,
         remedy: 'Rename the newer one.',
-      },
-    ];
-  });
-}
-
-/** A class returned by `previous()` needs an operation table, or the node does not start. */
-function checkOlderClasses(classes: readonly ClassModel[]): readonly Finding[] {
-  const read = new Set(classes.map(({ sourcePath }) => sourcePath));
-  return classes.flatMap((model): readonly Finding[] => {
-    const previous = model.kind === 'machine' ? model.version.previous : undefined;
-    const { name = '', sourcePath } = previous?.machine ?? {};
-    if (!previous || sourcePath === undefined || read.has(sourcePath)) return [];
-    const fileName = basename(sourcePath);
-    return [
-      {
-        code: 'previous-not-read',
-        position: previous.position,
-        subject: `${model.name ?? ''}.previous`,
-        message: `returns ${name} of ${fileName}, which this run does not read, so it gets no operation table`,
-        remedy: `Rename the file to \`${fileName.replace(/\.([cm]?ts)$/, '.machine.$1')}\`, or generate its table in a separate run.`,
       },
     ];
   });

@@ -69,7 +69,7 @@ function getMachineReason(name: string): string | undefined {
   if (CLIENT_MEMBERS.has(name)) return 'every generated client has a member with this name';
   if (name === 'then') return '`await` would treat the client as a promise';
   if (SNAPSHOT_HOOKS.has(name)) return 'it is a hook for snapshots';
-  if (name === 'previous' || name === 'migrate') return 'it is a hook for migrations';
+  if (name === 'migrate') return 'it is a hook for migrations';
   if (name === 'sessionEnded') return 'it is a hook for ended sessions';
   if (MACHINE_MEMBERS.has(name)) return 'every machine has a member with this name';
   return OBJECT_MEMBERS.has(name) ? 'every object has a member with this name' : undefined;

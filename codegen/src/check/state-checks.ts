@@ -173,13 +173,13 @@ const STATE_FAULTS: Readonly<Record<StateFault, FaultMessage>> = {
   },
 };
 
-/** Checks renamed operations, versions and migrations, as far as a lock is not needed. */
+/** Checks renames and migrations, as far as the lock and the releases are not needed. */
 export function checkEvolution(machine: MachineModel): readonly Finding[] {
   return [
     ...machine.members.flatMap((member) => checkOptions(machine, member)),
-    ...checkVersion(machine),
-    ...checkMigrationForms(machine),
-    ...checkPrevious(machine),
+    ...checkAnnotations(machine),
+    ...checkMigrationForm(machine),
+    ...checkImports(machine),
   ];
 }
 
@@ -208,64 +208,46 @@ function createUnreadableOption(subject: string, { position }: DecoratorModel, t
   };
 }
 
-function checkVersion({ name = '', version }: MachineModel): readonly Finding[] {
-  const { declared } = version;
-  if (declared.kind === 'given') return [];
+function checkAnnotations({ evolution, name: subject = '' }: MachineModel): readonly Finding[] {
+  return evolution.faults.map(({ kind, position, text }) =>
+    kind === 'version'
+      ? {
+          code: 'version-declared',
+          position,
+          subject,
+          message: 'declares a version, but the generator counts them',
+          remedy: 'Remove it, and run `npx decoraft release` before each deployment.',
+        }
+      : {
+          code: 'option-unreadable',
+          position,
+          subject,
+          message: `has an option that the generator cannot read: ${text}`,
+          remedy:
+            "Write literals: `@field({ was: 'name' })` or `static override readonly dropped = ['name']`.",
+        },
+  );
+}
+
+function checkMigrationForm({ evolution: { migrate }, name = '' }: MachineModel): readonly Finding[] {
+  if (!migrate || !(migrate.isAsync || migrate.isGenerator)) return [];
   return [
     {
-      code: 'version-unreadable',
-      position: declared.position,
-      subject: `${name}.version`,
-      message: `is not a version that the generator can read: \`${declared.text}\``,
-      remedy: 'Write an integer of 1 or more: `static override readonly version = 2;`.',
+      code: 'migration-form',
+      position: migrate.position,
+      subject: `${name}.migrate`,
+      message: 'must finish before it returns: every replica runs it at the same log entry',
+      remedy: 'Compute the result synchronously, from the arguments only.',
     },
   ];
 }
 
-function checkMigrationForms({ name = '', version }: MachineModel): readonly Finding[] {
-  const { migrate, previous } = version;
-  return Object.entries({ migrate, previous }).flatMap(([hook, model]): readonly Finding[] => {
-    if (!model || !(model.isAsync || model.isGenerator)) return [];
-    return [
-      {
-        code: 'migration-form',
-        position: model.position,
-        subject: `${name}.${hook}`,
-        message: 'must finish before it returns: every replica runs it at the same log entry',
-        remedy: 'Compute the result synchronously, from the arguments only.',
-      },
-    ];
-  });
-}
-
-function checkPrevious({ name = '', version }: MachineModel): readonly Finding[] {
-  const { declared, migrate, previous } = version;
-  const finding = (
-    hook: string,
-    { position }: HookModel,
-    message: Pick<Finding, 'code' | 'message' | 'remedy'>,
-  ) => [{ position, subject: `${name}.${hook}`, ...message }];
-  if (migrate && !previous) {
-    return finding('migrate', migrate, {
-      code: 'migrate-without-previous',
-      message: 'is defined without previous(), so the old state cannot be read',
-      remedy:
-        'Keep the class of the preceding version, and return it: `override previous() { return new Users1(); }`.',
-    });
-  }
-  if (!previous || declared.kind === 'unreadable') return [];
-  if (declared.version === 1) {
-    return finding('previous', previous, {
-      code: 'previous-without-version',
-      message: 'returns the preceding version, but this is version 1',
-      remedy: 'Declare the version: `static override readonly version = 2;`.',
-    });
-  }
-  const before = previous.machine;
-  if (before?.declared.kind !== 'given' || before.declared.version < declared.version) return [];
-  return finding('previous', previous, {
-    code: 'previous-not-older',
-    message: `returns ${before.name} of version ${before.declared.version}, but this is version ${declared.version}`,
-    remedy: 'Raise the version of this class, or return the class that it replaced.',
-  });
+function checkImports({ code, name = '', position }: MachineModel): readonly Finding[] {
+  return code.faults.map((fault) => ({
+    code: 'import-unreadable',
+    position,
+    subject: name,
+    message: `reaches code that no release could keep: ${fault}`,
+    remedy: 'Install or build that package. If it has native code, call it from a service instead.',
+  }));
 }

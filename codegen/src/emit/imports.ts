@@ -150,6 +150,8 @@ export const clientFileName = ({ name, sourcePath }: Named): string =>
   `${kebabCase(name)}.client${getExtension(sourcePath)}`;
 export const tableFileName = ({ name, sourcePath }: Named): string =>
   `${kebabCase(name)}.table${getExtension(sourcePath)}`;
+export const stateFileName = ({ name, sourcePath }: Named): string =>
+  `${kebabCase(name)}.state${getExtension(sourcePath)}`;
 export const operationsFileName = ({ name, sourcePath }: Named): string =>
   `${kebabCase(name)}.operations${getExtension(sourcePath)}`;
 
@@ -162,6 +164,6 @@ export function indexFileName(tables: readonly string[]): string {
 export const INDEX_FILE_NAMES: readonly string[] = ['operations.ts', 'operations.mts', 'operations.cts'];
 
 /** Generated files have the module kind of their source: `.mts`, `.cts` or `.ts`. */
-function getExtension(path: string): string {
+export function getExtension(path: string): string {
   return /\.[cm]ts$/.exec(path)?.[0] ?? '.ts';
 }

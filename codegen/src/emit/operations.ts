@@ -7,7 +7,6 @@ import {
   type Schema,
   type ServiceMethod,
   type ServiceTable,
-  type StateTypes,
 } from 'decoraft/internal/protocol';
 import {
   getOperationId,
@@ -19,16 +18,20 @@ import {
   type ParameterModel,
 } from '../model.js';
 import { type Definitions, getTypeName, type TypeModel } from '../type-model.js';
-import { getImportSpecifier, Imports, type OutputFile, relativePath, tableFileName } from './imports.js';
-import { emitLiteral, header, propertyName, quote, WIDTH, wrapLines } from './source-text.js';
+import { relativePath } from './imports.js';
+import { emitLiteral, header, propertyName, WIDTH } from './source-text.js';
 
 /** Creates the table against which nodes check calls to a machine. */
-export function createOperationTable(machine: NamedMachine): OperationTable {
+export function createOperationTable(machine: NamedMachine, version = 1): OperationTable {
   const schemas = new Schemas(machine.definitions);
   const operations = machine.members.map((member) => createOperation(member, schemas));
-  const { declared } = machine.version;
-  const version = declared.kind === 'given' && declared.version > 1 ? { version: declared.version } : {};
-  return { format: 1, machine: machine.name, ...version, operations, types: schemas.types() };
+  return {
+    format: 1,
+    machine: machine.name,
+    ...(version > 1 && { version }),
+    operations,
+    types: schemas.types(),
+  };
 }
 
 /** Creates the table against which nodes check calls to a service. */
@@ -215,16 +218,20 @@ export const TABLE_NAME = 'TABLE';
  *
  * @param path The file to write, absolute.
  */
-export function emitTable(model: NamedClass, path: string): string {
-  const table = model.kind === 'service' ? createServiceTable(model) : createOperationTable(model);
-  const text = formatTable(table).flatMap(wrap).join('\n');
+export function emitTable(model: NamedClass, path: string, version?: number): string {
   return [
     ...header(relativePath(path, model.sourcePath)),
     '',
     `/** The operations of \`${model.name}\` and their types, for its client and for nodes. */`,
-    `export const ${TABLE_NAME} = \`\n${text.replaceAll(/[`\\]|\$\{/g, String.raw`\$&`)}\n\`;`,
+    `export const ${TABLE_NAME} = ${emitTableLiteral(model, version)};`,
     '',
   ].join('\n');
+}
+
+export function emitTableLiteral(model: NamedClass, version: number | undefined): string {
+  const table = model.kind === 'service' ? createServiceTable(model) : createOperationTable(model, version);
+  const text = formatTable(table).flatMap(wrap).join('\n');
+  return `\`\n${text.replaceAll(/[`\\]|\$\{/g, String.raw`\$&`)}\n\``;
 }
 
 /** Breaks a statement after `|`, `,` and `;` into lines of at most 110 columns where possible. */
@@ -235,55 +242,6 @@ function wrap(statement: string): readonly string[] {
     else lines[lines.length - 1] += part;
   }
   return lines;
-}
-
-/**
- * Emits the file that assigns a table to its class and exports the class. Code that imports the class from
- * this file cannot forget the table.
- *
- * @param state The types of a machine's fields. They are not in its table, which clients load.
- */
-export function emitOperations(model: NamedClass, file: OutputFile, state: StateTypes | undefined): string {
-  const { name, exportedName = name, kind, runtime, sourcePath } = model;
-  const imports = new Imports(file, [name]);
-  const define =
-    kind === 'service'
-      ? imports.value(runtime.service, 'defineService')
-      : imports.value(runtime.machine, 'defineOperations');
-  const source = imports.value(imports.getSpecifier(sourcePath), exportedName, 'Source');
-  const table = imports.value(imports.getSpecifier(tableFileName(model)), TABLE_NAME);
-  // A machine sends every error to its caller, a service only the declared ones.
-  const declaring = kind === 'service' ? model.members.filter(({ errors }) => errors.length > 0) : [];
-  const codes = declaring.length > 0 ? `, ${emitErrorCodes(declaring)}` : '';
-  const start = `export const ${name}: typeof ${source} = ${define}(${source}, ${table}`;
-  return wrapLines([
-    ...header(relativePath(file.path, sourcePath)),
-    ...imports.emit(),
-    '',
-    ...(state ? [`${start}, {`, ...emitStateTypes(state), '});'] : [`${start}${codes});`]),
-    `export type ${name} = ${source};`,
-    '',
-  ]);
-}
-
-function emitStateTypes(state: StateTypes): readonly string[] {
-  return Object.entries(state).flatMap(([key, types]: [string, StateTypes['fields']]) => [
-    `  ${key}: {`,
-    ...Object.entries(types).map(([name, type]) => `    ${propertyName(name)}: ${quote(type)},`),
-    '  },',
-  ]);
-}
-
-/**
- * Emits the file from which a node imports the machines and services of a directory.
- *
- * @param fileNames The files of {@link emitOperations} in the same directory.
- */
-export function emitOperationsIndex(fileNames: readonly string[], file: OutputFile): string {
-  const lines = fileNames
-    .toSorted(compareText)
-    .map((name) => `export * from ${quote(getImportSpecifier(file, name))};`);
-  return wrapLines([...header('./*.operations.ts'), ...lines, '']);
 }
 
 /** Emits an object with the error codes that each method declares. */

@@ -3,21 +3,24 @@ import {
   describeDifference,
   findArgumentDifferences,
   findResultDifferences,
-  findSchemaDifferences,
   schemaText,
 } from 'decoraft/internal/protocol';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path/posix';
-import { readCurrentClasses } from '../generate.js';
+import { type CurrentClasses, readCurrentClasses } from '../generate.js';
 import { DEFAULT_PATTERNS, type GenerateOptions, type GenerateResult } from '../project.js';
+import { findLosses } from '../releases/checks.js';
+import { listChanges } from '../releases/losses.js';
+import { type Build, listSteps } from '../releases/plan.js';
 import { readLock, signatureText, typeText } from './lock-text.js';
 import {
-  findClassForVersion,
-  type CurrentClass,
+  hasOwnSnapshot,
+  isLockedMachine,
   isSameShape,
   type Lock,
   type LockedClass,
   type LockedField,
+  type LockedMachine,
   type LockedOperation,
   matchClasses,
   type TypedOperation,
@@ -37,9 +40,6 @@ export interface Comparison extends Pick<GenerateResult, 'problems' | 'warnings'
  * Compares the classes in the sources with an earlier lock. The lock on disk is not used for the comparison,
  * so a stale one hides nothing. Files named by either lock are read in addition to those that match the
  * default patterns.
- *
- * Detects changes of signatures and types only. A command that computes something else needs a new version,
- * too, but its signature does not show that.
  *
  * @param text The earlier lock.
  * @throws LockSyntaxError if `text` is not a valid lock.
@@ -61,7 +61,7 @@ export function compareWith(
     patterns: patterns.length > 0 ? patterns : [...DEFAULT_PATTERNS, ...new Set(files)],
   });
   const { classes, problems, sources, warnings } = read;
-  const changes = problems.length > 0 ? [] : compareWithLock(lock, classes, isSourceGone(lockPath, sources));
+  const changes = problems.length > 0 ? [] : compareWithLock(lock, read, isSourceGone(lockPath, sources));
   return { problems, warnings, changes, classCount: classes.length };
 }
 
@@ -82,11 +82,15 @@ function readLockOnDisk(path: string): Lock {
  */
 function compareWithLock(
   lock: Lock,
-  now: readonly CurrentClass[],
+  { builds, classes }: CurrentClasses,
   isGone: (source: string) => boolean,
 ): readonly Change[] {
-  const changes = matchClasses(lock.classes, now, isGone).flatMap(({ before, now: current }) => {
-    if (before && current) return compareClass(before, current, now);
+  const senders = lock.classes.filter(isLockedMachine);
+  const changes = matchClasses(lock.classes, classes, isGone).flatMap(({ before, now: current }) => {
+    const build = builds.find((each) => each === current);
+    if (isLockedMachine(before) && build)
+      return [...compareNames(before, build), ...compareMachine(before, build, senders)];
+    if (before && current) return [...compareNames(before, current), ...compareOperations(before, current)];
     if (current) return [changeBy(`${current.kind}-added`, current.name, {})];
     return before ? [changeBy(`${before.kind}-removed`, before.name, {})] : [];
   });
@@ -98,60 +102,53 @@ function compareWithLock(
   );
 }
 
-function compareClass(
-  before: LockedClass,
-  current: CurrentClass,
-  all: readonly CurrentClass[],
+function compareNames(before: LockedClass, { kind, name }: LockedClass): readonly Change[] {
+  return name === before.name
+    ? []
+    : [changeBy(`${kind}-renamed`, name, { before: before.name, after: name })];
+}
+
+function compareMachine(
+  before: LockedMachine,
+  build: Build,
+  senders: readonly LockedMachine[],
 ): readonly Change[] {
-  const { kind, name } = current;
-  const renamed =
-    name === before.name ? [] : [changeBy(`${kind}-renamed`, name, { before: before.name, after: name })];
-  const versions = { before: `version ${before.version}`, after: `version ${current.version}` };
-  if (current.version < before.version) {
-    return [...renamed, changeBy('version-lowered', name, versions)];
-  }
-  const raised = current.version > before.version ? [changeBy('version-raised', name, versions)] : [];
-  const runningClass = findClassForVersion(current, before.version, all);
-  if (runningClass === current)
-    return [...renamed, ...raised, ...compareAtVersion(before, current, versions)];
+  const { name, releases, version } = build;
+  const versions = { before: `version ${before.version}`, after: `version ${version}` };
+  if (version < before.version) return [changeBy('version-lowered', name, versions)];
+  const changed = listChanges(before, build);
+  const isKept =
+    releases.some((release) => listChanges(before, release).length === 0) &&
+    listSteps(before.version, build) !== undefined;
+  const code = changeBy(isKept ? 'code-changed' : 'code-not-kept', name, { details: changed });
+  const losses = findLosses(before, build, senders).map((loss) =>
+    changeBy(loss.code, `${name}.${loss.name}`, { details: [loss.detail] }),
+  );
   return [
-    ...renamed,
-    ...raised,
-    ...compareOperations(before, current).map(toSupersededChange),
-    ...(current.migrates || isStateCompatible(before, current)
-      ? []
-      : [changeBy('migrate-missing', name, {})]),
-    // Clients call the new class; the old one only has to run log entries.
-    ...(runningClass
-      ? compareAtVersion(before, runningClass, versions).filter(({ verdict }) => verdict === 'breaks the log')
-      : []),
+    ...(changed.length > 0 ? [{ ...code, remedy: code.remedy?.replace('REF', before.code.id) }] : []),
+    ...compareOperations(before, build),
+    ...losses,
+    ...(version > before.version
+      ? describeMigrations(before, build)
+      : compareFields(before, build).filter(
+          ({ subject }) => !losses.some((loss) => `${loss.subject}.`.startsWith(`${subject}.`)),
+        )),
   ];
 }
 
-/** Compares two versions if the same class serves both logs and clients. */
-function compareAtVersion(
-  before: LockedClass,
-  current: CurrentClass,
-  versions: { readonly before: string; readonly after: string },
-): readonly Change[] {
-  // A class with previous() leaves older versions to that class; `oldestVersion` counts only without it.
-  const isSupported = current.previous !== undefined || current.oldest <= before.version;
+function describeMigrations(before: LockedMachine, build: Build): readonly Change[] {
+  const steps = listSteps(before.version, build) ?? [];
+  // A field that `migrate()` reads has moved.
+  const discarded = steps.flatMap(({ by, dropped = [] }) =>
+    dropped.filter((field) => !by || build.model.evolution.dropped.includes(field)),
+  );
   return [
-    ...(isSupported ? [] : [changeBy('version-unserved', current.name, versions)]),
-    ...compareOperations(before, current),
-    ...(current.kind === 'machine' ? compareState(before, current) : []),
+    changeBy('version-raised', build.name, {
+      before: `version ${before.version}`,
+      after: `version ${build.version}`,
+    }),
+    ...discarded.map((field) => changeBy('field-discarded', `${build.name}.${field}`, {})),
   ];
-}
-
-/** If another class runs the log, a change that would break the log only breaks older clients. */
-function toSupersededChange(change: Change): Change {
-  if (change.verdict !== 'breaks the log') return change;
-  const { after, before, details, subject } = change;
-  return changeBy('operation-superseded', subject, {
-    ...(before === undefined ? {} : { before }),
-    ...(after === undefined ? {} : { after }),
-    details,
-  });
 }
 
 function compareOperations(before: LockedClass, now: LockedClass): readonly Change[] {
@@ -310,56 +307,19 @@ function describeOperation(operation: LockedOperation): string {
   return `${decorator}${options.length > 0 ? `({ ${options.join(', ')} })` : ''} ${signatureText(operation)}`;
 }
 
-/** Compares the state of a class whose version did not change. */
-function compareState(before: LockedClass, now: CurrentClass): readonly Change[] {
-  if (before.state.isOwn) return now.state.isOwn ? [] : [changeBy('snapshot-gone', now.name, {})];
-  if (now.state.isOwn) return [changeBy('snapshot-own', now.name, {})];
-  const fields = new Map(now.state.fields.map((field) => [field.name, field]));
-  const known = new Set(before.state.fields.map(({ name }) => name));
-  const kept = before.state.fields.flatMap((was) => {
-    const is = fields.get(was.name);
-    return is ? compareField(before, was, now, is) : [createRemovedChange(now, was)];
+/** Compares the fields of a class whose version did not change. */
+function compareFields(before: LockedClass, now: LockedClass): readonly Change[] {
+  const getText = ({ schema }: LockedField, { types }: LockedClass) =>
+    schemaText(schema, withOpaqueTypes([schema], types));
+  if (hasOwnSnapshot(before) !== hasOwnSnapshot(now)) return [];
+  return now.fields.flatMap((field) => {
+    const was = before.fields.find(({ name }) => name === field.name);
+    const [subject, after] = [`${now.name}.${field.name}`, describeField(field)];
+    if (!was) return changeBy('field-added', subject, { after });
+    return getText(was, before) === getText(field, now)
+      ? []
+      : changeBy('field-widened', subject, { before: describeField(was), after });
   });
-  const added = now.state.fields.filter(({ name }) => !known.has(name));
-  return [
-    ...kept,
-    ...added.map((field) => {
-      const rule = now.declared.has(field.name) ? 'field-declared' : 'field-added';
-      return changeBy(rule, `${now.name}.${field.name}`, { after: describeField(field) });
-    }),
-  ];
-}
-
-/** Whether `now` can load a state of `before`, with initial values for new fields. */
-function isStateCompatible(before: LockedClass, now: CurrentClass): boolean {
-  return compareState(before, now).every(({ rule }) => rule !== 'field-changed' && rule !== 'snapshot-gone');
-}
-
-function createRemovedChange(now: CurrentClass, was: LockedField): Change {
-  const details = now.derived.has(was.name)
-    ? ['it is now a @derived field, which is not part of the state']
-    : [];
-  return changeBy('field-removed', `${now.name}.${was.name}`, { before: describeField(was), details });
-}
-
-function compareField(
-  before: LockedClass,
-  was: LockedField,
-  now: CurrentClass,
-  is: LockedField,
-): readonly Change[] {
-  const older = { schema: was.schema, types: withOpaqueTypes([was.schema], before.types) };
-  const newer = { schema: is.schema, types: withOpaqueTypes([is.schema], now.types) };
-  if (schemaText(older.schema, older.types) === schemaText(newer.schema, newer.types)) return [];
-  const details = findSchemaDifferences(older, newer).map(describeDifference);
-  const rule = details.length > 0 ? 'field-changed' : 'field-widened';
-  return [
-    changeBy(rule, `${now.name}.${is.name}`, {
-      before: describeField(was),
-      after: describeField(is),
-      details,
-    }),
-  ];
 }
 
 function describeField({ name, schema }: LockedField): string {

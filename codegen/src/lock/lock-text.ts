@@ -10,10 +10,10 @@ import {
   type Signature,
 } from 'decoraft/internal/protocol';
 import * as v from 'valibot';
-import type { Lock, LockedClass, LockedField, LockedOperation, SupersededEntry } from './lock.js';
+import type { Lock, LockedClass, LockedField, LockedOperation } from './lock.js';
 
 /** Incremented when the format of the file changes. */
-const LOCK_FORMAT = 1;
+const LOCK_FORMAT = 2;
 
 const NOTE =
   'Written by `decoraft generate`. Commit it: `decoraft check` compares it with the released version.';
@@ -34,28 +34,18 @@ export function lockText(lock: Lock): string {
   return `${bracketed('{', blocks, '}', 0)}\n`;
 }
 
-function classText({ history, kind, name, operations, source, state, types, version }: LockedClass): string {
+function classText({ code, fields, kind, name, operations, source, types, version }: LockedClass): string {
   const isMachine = kind === 'machine';
   const lines = [
     `${JSON.stringify(kind)}: ${JSON.stringify(name)}`,
     `"source": ${JSON.stringify(source)}`,
     ...(isMachine ? [`"version": ${version}`] : []),
     `"operations": ${operationsText(operations, 3)}`,
-    ...(isMachine ? [`"state": ${state.isOwn ? '"own"' : fieldsText(state.fields, 3)}`] : []),
+    ...(isMachine ? [`"state": ${fieldsText(fields, 3)}`] : []),
     ...typesText(types, 3),
-    ...(history.length > 0 ? [`"history": ${bracketed('[', history.map(supersededText), ']', 3)}`] : []),
+    ...(code ? [`"code": ${JSON.stringify(code, undefined, 2).replaceAll('\n', '\n      ')}`] : []),
   ];
   return bracketed('{', lines, '}', 2);
-}
-
-function supersededText({ fields, operations, types, until }: SupersededEntry): string {
-  const lines = [
-    `"until": ${until}`,
-    ...(operations.length > 0 ? [`"operations": ${operationsText(operations, 5)}`] : []),
-    ...(fields.length > 0 ? [`"state": ${fieldsText(fields, 5)}`] : []),
-    ...typesText(types, 5),
-  ];
-  return bracketed('{', lines, '}', 4);
 }
 
 function operationsText(operations: readonly LockedOperation[], depth: number): string {
@@ -195,21 +185,30 @@ const OPERATION = v.pipe(
   })),
 );
 
-const SUPERSEDED = v.pipe(
-  v.object({
-    until: COUNT,
-    operations: v.optional(v.array(OPERATION), []),
-    state: v.optional(NAMED_TYPES, {}),
-    types: v.optional(TYPES, {}),
-  }),
-  v.transform(({ state, ...entry }): SupersededEntry => ({ ...entry, fields: state })),
-);
+const ID = v.pipe(v.string(), v.hexadecimal());
+const TEXTS = v.record(v.string(), v.string());
+
+const CODE = v.object({
+  id: ID,
+  release: COUNT,
+  fingerprint: TEXTS,
+  migration: v.exactOptional(
+    v.object({
+      from: ID,
+      by: v.exactOptional(v.string()),
+      renamed: v.exactOptional(TEXTS),
+      dropped: v.exactOptional(v.array(v.string())),
+    }),
+  ),
+  queries: v.string(),
+  defers: v.array(v.string()),
+  releases: v.exactOptional(v.string()),
+});
 
 const CLASS_ENTRIES = {
   source: v.string(),
   operations: v.array(OPERATION),
   types: v.optional(TYPES, {}),
-  history: v.optional(v.array(SUPERSEDED), []),
 };
 
 const MACHINE = v.pipe(
@@ -217,13 +216,14 @@ const MACHINE = v.pipe(
     machine: v.string(),
     ...CLASS_ENTRIES,
     version: COUNT,
-    state: v.union([v.literal('own'), NAMED_TYPES]),
+    state: NAMED_TYPES,
+    code: CODE,
   }),
   v.transform(({ machine, state, ...entries }): LockedClass => ({
     kind: 'machine',
     name: machine,
     ...entries,
-    state: state === 'own' ? { isOwn: true, fields: [] } : { isOwn: false, fields: state },
+    fields: state,
   })),
 );
 
@@ -234,7 +234,7 @@ const SERVICE = v.pipe(
     name: service,
     ...entries,
     version: 1,
-    state: { isOwn: false, fields: [] },
+    fields: [],
   })),
 );
 

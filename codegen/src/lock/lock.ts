@@ -1,5 +1,7 @@
 import { compareText } from 'decoraft/internal/base';
 import {
+  type Code,
+  LOCK_FILE_NAME,
   type Operation,
   operationText,
   type Schema,
@@ -9,6 +11,7 @@ import {
 } from 'decoraft/internal/protocol';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path/posix';
+import type { CodeModel, NamedClass } from '../model.js';
 import type { Position } from '../problem.js';
 
 /**
@@ -29,12 +32,23 @@ export interface LockedClass {
   readonly version: number;
   /** In source order. */
   readonly operations: readonly LockedOperation[];
-  readonly state: LockedState;
+  /** For a class with its own `snapshot()`, only {@link OWN_SNAPSHOT}. */
+  readonly fields: readonly LockedField[];
   /** Named types that the schemas refer to. */
   readonly types: Readonly<Record<string, Schema>>;
-  /** Operations and fields replaced by later versions, oldest first. */
-  readonly history: readonly SupersededEntry[];
+  /** Absent for a service. */
+  readonly code?: LockedCode;
 }
+
+export interface LockedCode extends Code, Pick<CodeModel, 'defers' | 'queries'> {
+  /** The directory of the releases, relative to the lock, once it exists. Stays when the class is renamed. */
+  readonly releases?: string;
+}
+
+export type LockedMachine = LockedClass & { readonly code: LockedCode };
+
+export const isLockedMachine = (locked: LockedClass | undefined): locked is LockedMachine =>
+  locked?.code !== undefined;
 
 export interface LockedOperation {
   readonly id: number;
@@ -50,11 +64,9 @@ export interface LockedOperation {
   readonly names: readonly string[];
 }
 
-interface LockedState {
-  /** Whether the class defines snapshot() and restore(); then `fields` is empty. */
-  readonly isOwn: boolean;
-  readonly fields: readonly LockedField[];
-}
+export const OWN_SNAPSHOT = 'snapshot()';
+
+export const hasOwnSnapshot = ({ fields }: LockedClass): boolean => fields[0]?.name === OWN_SNAPSHOT;
 
 export interface LockedField {
   readonly name: string;
@@ -62,32 +74,14 @@ export interface LockedField {
   readonly schema: Schema;
 }
 
-/** Operations and fields that were valid up to a version, inclusive. */
-export interface SupersededEntry {
-  readonly until: number;
-  readonly operations: readonly LockedOperation[];
-  readonly fields: readonly LockedField[];
-  readonly types: Readonly<Record<string, Schema>>;
-}
-
 /** A class as its source defines it now. */
 export interface CurrentClass extends LockedClass {
-  /** The oldest version that it supports without `previous()`. */
-  readonly oldest: number;
-  /** The name of the class returned by `previous()`; empty if its type does not name a class. */
-  readonly previous: string | undefined;
-  readonly migrates: boolean;
-  /** Fields declared with `declare`, which do not exist before they are assigned. */
-  readonly declared: ReadonlySet<string>;
-  /** Fields decorated with @derived. */
-  readonly derived: ReadonlySet<string>;
-  readonly position: Position;
+  readonly model: NamedClass;
   /** Positions of its operations and fields, by name. */
   readonly positions: ReadonlyMap<string, Position>;
 }
 
 export const NO_LOCK: Lock = { classes: [] };
-export const LOCK_FILE_NAME = 'decoraft.lock.json';
 
 /**
  * Returns the path of the lock for a directory: next to the nearest `package.json` or `tsconfig.json` in it
@@ -158,44 +152,13 @@ function hasSameMembers(was: LockedClass, current: CurrentClass): boolean {
 }
 
 /** Equal for classes with the same operations and fields, whatever their names. */
-function getKey({ operations, state }: LockedClass): string {
+function getKey({ fields, operations }: LockedClass): string {
   const ids = operations.map(({ id }) => String(id)).toSorted(compareText);
-  return JSON.stringify([ids, state.fields.map(({ name }) => name)]);
-}
-
-/**
- * Returns the class that runs log entries of an older version: the class itself, or one reached through
- * `previous()`. `undefined` if the chain leads to a class that this run did not read.
- */
-export function findClassForVersion(
-  current: CurrentClass,
-  version: number,
-  all: readonly CurrentClass[],
-): CurrentClass | undefined {
-  let found = current;
-  for (
-    let steps = 0;
-    found.version > version && found.previous !== undefined && steps < all.length;
-    steps++
-  ) {
-    const { previous } = found;
-    const next = all.find(({ kind, name }) => kind === 'machine' && name === previous);
-    if (!next) return undefined;
-    if (next.version < version) return found;
-    found = next;
-  }
-  return found;
+  return JSON.stringify([ids, fields.map(({ name }) => name)]);
 }
 
 /** An operation with the named types that it refers to. */
 export type TypedOperation = LockedOperation & { readonly types: Readonly<Record<string, Schema>> };
-
-/**
- * Whether two operations have the same name, kind, parameters and result, and both or neither are retired.
- */
-export function isSameOperation(left: TypedOperation, right: TypedOperation): boolean {
-  return left.name === right.name && left.isRetired === right.isRetired && isSameShape(left, right);
-}
 
 /** Whether two operations have the same kind, parameters and result, whatever their names. */
 export function isSameShape(left: TypedOperation, right: TypedOperation): boolean {
@@ -242,7 +205,7 @@ function createOpaqueSchema(name: string): Schema {
   return { kind: 'literal', value: `the type ${name}` };
 }
 
-function findReferencedNames(schemas: readonly Schema[], types: Types): ReadonlySet<string> {
+export function findReferencedNames(schemas: readonly Schema[], types: Types): ReadonlySet<string> {
   const names = new Set<string>();
   const pending = [...schemas];
   for (const schema of pending) {
@@ -256,7 +219,7 @@ function findReferencedNames(schemas: readonly Schema[], types: Types): Readonly
   return names;
 }
 
-function getParts(schema: Schema): readonly Schema[] {
+export function getParts(schema: Schema): readonly Schema[] {
   switch (schema.kind) {
     case 'array':
     case 'set':

@@ -1,5 +1,5 @@
 /** Effects of a change, from harmless to severe. */
-export const VERDICTS = ['safe', 'breaks clients', 'breaks the log'] as const;
+export const VERDICTS = ['safe', 'breaks clients', 'drops data', 'breaks the log'] as const;
 
 export type Verdict = (typeof VERDICTS)[number];
 
@@ -15,8 +15,7 @@ const safe = (why: string): RuleEntry => ({ verdict: 'safe', why });
 const clients = (why: string, remedy: string): RuleEntry => ({ verdict: 'breaks clients', why, remedy });
 const log = (why: string, remedy: string): RuleEntry => ({ verdict: 'breaks the log', why, remedy });
 
-const RAISE = 'raise `version` and keep the old class in `previous()`';
-const ADD_NEW_COMMAND = `Add a new command and mark this one \`@cmd({ retired: true })\`; or ${RAISE}.`;
+const ADD_NEW_COMMAND = 'Add a new command, and keep this one until no client calls it.';
 
 export const RULES = {
   'machine-added': safe('no client or log refers to it yet'),
@@ -33,9 +32,9 @@ export const RULES = {
   'arguments-widened': safe('existing calls and log entries still match'),
   'result-narrowed': safe('clients accept all results'),
   'field-added': safe('it starts with its initial value at one log entry, once every member has it'),
-  'field-declared': safe('it does not exist until a command assigns it, whatever the snapshot contains'),
   'field-widened': safe('existing snapshots still match'),
-  'version-raised': safe('a group switches to it at one log entry, once every member supports it'),
+  'code-changed': safe('a release runs the old entries, and the group switches at one entry'),
+  'version-raised': safe('the group migrates its state, once every member has the new build'),
 
   'parameter-renamed': clients(
     'HTTP clients pass arguments by name',
@@ -58,12 +57,8 @@ export const RULES = {
     'Keep the old result, and return the new one from another operation.',
   ),
   'event-value': clients(
-    'existing listeners do not understand the new value, and undelivered events still have the old one',
+    'existing listeners do not understand the new value',
     'Add a new event, and mark this one `@sub({ retired: true })` when it has no listeners.',
-  ),
-  'operation-superseded': clients(
-    'the class in previous() runs old log entries, but calls of existing clients do not match the new version',
-    'Keep the old operation next to the new one until no client calls it.',
   ),
   'method-removed': clients('clients call it', 'Keep it until no client calls it.'),
   'method-arguments': clients(
@@ -72,68 +67,67 @@ export const RULES = {
   ),
   'method-kind': clients('existing clients expect other streams', 'Add a new method.'),
   'service-removed': clients('clients call it', 'Keep it until no client calls it.'),
+  'command-removed': clients('clients call it', 'Keep it until no client calls it.'),
+  'event-removed': clients(
+    'clients subscribe to it',
+    'Mark it `@sub({ retired: true })`: existing subscriptions continue, and new ones are rejected.',
+  ),
+  'renamed-without-was': clients(
+    'clients identify it by the ID of its first name',
+    'Add the first name to its decorator: `{ was: … }`.',
+  ),
+  'id-changed': clients(
+    'clients identify it by the ID of its first name',
+    'Restore the previous value of `was`.',
+  ),
+  'kind-changed': clients(
+    'clients call it as the previous kind',
+    'Use another name for the new operation, and retire this one.',
+  ),
+  'parameter-required': clients('existing clients do not send it', 'Make it optional: `name?: Type`.'),
+  'parameters-reordered': clients(
+    'existing clients send the arguments in the previous order',
+    ADD_NEW_COMMAND,
+  ),
+  'command-arguments': clients('existing clients send arguments that it no longer accepts', ADD_NEW_COMMAND),
+  'event-parameters': clients(
+    'existing subscriptions have the previous parameters',
+    'Add a new event, and mark this one `@sub({ retired: true })`.',
+  ),
+
+  'field-discarded': {
+    verdict: 'drops data',
+    why: 'the class names it in `dropped`',
+    remedy: 'If that is intended, pass `--allow drops`.',
+  },
 
   'machine-removed': log(
     'logs and snapshots contain machines of this class',
     'Keep the class until no group hosts it.',
   ),
-  'command-removed': log(
-    'log entries and timers call it',
-    'Mark it `@cmd({ retired: true })`: it is replayed, and new calls are rejected.',
+  'code-not-kept': log(
+    'no release has the code that has accepted the old entries',
+    'Run `npx decoraft release --from REF`.',
   ),
-  'event-removed': log(
-    'logs and snapshots contain subscriptions to it',
-    'Mark it `@sub({ retired: true })`: existing subscriptions continue, and new ones are rejected.',
-  ),
-  'renamed-without-was': log(
-    'logs identify it by the ID of its first name',
-    'Add the first name to its decorator: `{ was: … }`.',
-  ),
-  'id-changed': log('logs identify it by the ID of its first name', 'Restore the previous value of `was`.'),
-  'kind-changed': log(
-    'logs contain it as the previous kind',
-    'Use another name for the new operation, and retire this one.',
-  ),
-  'parameter-required': log(
-    'old log entries do not have it',
-    `Make it optional: \`name?: Type\`. ${ADD_NEW_COMMAND}`,
-  ),
-  'parameters-reordered': log(
-    'arguments are identified by position, and old log entries have the previous order',
-    ADD_NEW_COMMAND,
-  ),
-  'command-arguments': log('old log entries have arguments that it no longer accepts', ADD_NEW_COMMAND),
-  'event-parameters': log(
-    'subscriptions in logs and snapshots have the previous parameters',
-    `Add a new event and mark this one \`@sub({ retired: true })\`; or ${RAISE}.`,
-  ),
-  'field-removed': log(
-    "the group's state contains it, so a build without it refuses to start",
-    `Keep it unused; or ${RAISE}.`,
+  'field-dropped': log(
+    'its stored data would be lost',
+    'Rename it with `@field({ was })`, read it in `migrate()`, or name it in `dropped`.',
   ),
   'field-changed': log(
-    'snapshots contain the previous type',
-    `Widen its type and accept both; or ${RAISE}, with a \`migrate()\`.`,
+    'stored values have the previous type',
+    'Accept both types, or convert the values in `migrate()`.',
   ),
-  'snapshot-own': log(
-    'members with the previous build cannot read or compare the result of snapshot()',
-    `Keep the plain fields; or ${RAISE}.`,
+  'deferred-command-changed': log(
+    'pending timers or messages call it as it was',
+    'Keep it with `@cmd({ retired: true })`, and give the new command another name.',
   ),
-  'snapshot-gone': log(
-    'snapshots contain the result of snapshot(), and no code reads it',
-    `Keep snapshot() and restore(); or ${RAISE}, with a \`migrate()\`.`,
-  ),
-  'migrate-missing': log(
-    'the state of the earlier version does not match the new fields',
-    'Write `migrate(from, state)`, which returns the new fields.',
+  'event-changed': log(
+    'undelivered events have the previous type',
+    'Accept both types; or keep it with `@sub({ retired: true })`, and add a new event.',
   ),
   'version-lowered': log(
-    'a group that agreed on the later version cannot go back',
-    'Restore the version. To undo a version, publish the old behaviour as the next one.',
-  ),
-  'version-unserved': log(
-    'no class runs groups that still use the older version',
-    'Keep the old class in `previous()`, or support its version with `oldestVersion`, until no group uses it.',
+    'a group that has migrated its state cannot go back',
+    'Restore the releases with `npx decoraft release --from REF`, and migrate back.',
   ),
 } as const satisfies Readonly<Record<string, RuleEntry>>;
 

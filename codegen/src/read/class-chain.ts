@@ -126,7 +126,6 @@ export function getMemberName(node: ClassMemberTypes): string {
 /** Hooks that Decoraft calls. They are never operations. */
 const HOOKS: ReadonlySet<string> = new Set([
   'migrate',
-  'previous',
   'restore',
   'restored',
   'sessionEnded',

@@ -9,10 +9,12 @@ import {
   readBaseFault,
 } from './class-chain.js';
 import { DecoraftImports } from './decoraft-imports.js';
+import { NO_EVOLUTION, readEvolution } from './evolution-reader.js';
+import { FingerprintReader, NO_CODE } from './fingerprint/fingerprint-reader.js';
 import { MemberReader } from './member-reader.js';
 import { type Locate, locateFrom } from './positions.js';
 import { PURE, PurityReader } from './purity/purity-reader.js';
-import { FIRST_VERSION, NO_STATE, readSchedules, readVersion, StateReader } from './state-reader.js';
+import { NO_STATE, readSchedules, StateReader } from './state-reader.js';
 import { Library, Origins } from './type-names.js';
 import { TypeReader } from './type-reader.js';
 
@@ -24,6 +26,7 @@ export class ClassReader {
   readonly #members: MemberReader;
   readonly #state: StateReader;
   readonly #purity: PurityReader;
+  readonly #fingerprints: FingerprintReader;
   readonly #locate: Locate;
 
   /** @param cwd Directory that positions are relative to. */
@@ -34,6 +37,7 @@ export class ClassReader {
     this.#members = new MemberReader(this.#imports, this.#locate);
     this.#state = new StateReader(this.#imports, this.#library, this.#members, this.#locate);
     this.#purity = new PurityReader(project, cwd);
+    this.#fingerprints = new FingerprintReader(project);
   }
 
   /**
@@ -94,7 +98,8 @@ export class ClassReader {
       ...model,
       state,
       schedules: chain.base ? readSchedules(chain, this.#locate) : [],
-      version: readVersion(chain.classes, (node) => this.#findBase(node), this.#locate),
+      evolution: readEvolution(chain, this.#imports, this.#locate),
+      code: chain.base ? this.#fingerprints.read(chain, { ...model, state }) : NO_CODE,
       ...(chain.base ? this.#purity.read(declaration, chain, publicMembers, derived) : PURE),
     };
   }
@@ -132,7 +137,8 @@ export class ClassReader {
             ...model,
             state: NO_STATE,
             schedules: [],
-            version: FIRST_VERSION,
+            evolution: NO_EVOLUTION,
+            code: NO_CODE,
             ...PURE,
           },
         ];

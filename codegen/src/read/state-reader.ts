@@ -12,26 +12,21 @@ import {
   type Symbol as TypeScriptSymbol,
 } from 'ts-morph';
 import type {
-  DeclaredVersion,
   DecoratorName,
   FieldModel,
   HookModel,
   HookName,
   LiteralModel,
-  PreviousModel,
   ScheduleModel,
   ServiceModel,
   StateFaultModel,
   StateModel,
   StrayDerivedModel,
-  VersionModel,
 } from '../model.js';
 import { createUnion, type TypeModel, UNDEFINED } from '../type-model.js';
 import {
-  type BaseName,
   type ClassChain,
   type ClassNode,
-  getClassChain,
   getMemberName,
   isDeclaredEvent,
   type PublicMemberReader,
@@ -43,6 +38,7 @@ import type { TypeContext } from './type-reader.js';
 
 export const NO_STATE: StateModel = {
   hooks: new Map(),
+  snapshot: undefined,
   definitions: new Map(),
   fields: [],
   strayDerived: [],
@@ -84,6 +80,7 @@ export class StateReader {
     return {
       definitions: types.definitions,
       hooks: this.#readHooks(members),
+      snapshot: readSnapshotType(findMethod(members, 'snapshot'), types),
       fields: [...fields.values()],
       strayDerived: members.flatMap((node) => this.#readStray(node)),
     };
@@ -321,100 +318,32 @@ function getTypeText(type: Type): string {
   return type.getText(undefined, ts.TypeFormatFlags.None);
 }
 
-export const FIRST_VERSION: VersionModel = {
-  declared: { kind: 'given', version: 1 },
-  oldest: 1,
-  previous: undefined,
-  migrate: undefined,
-};
-
-/** Reads the version of a machine. As at run time, the nearest definition in the class chain counts. */
-export function readVersion(
-  classes: readonly ClassNode[],
-  getBase: (node: Node) => BaseName | undefined,
-  locate: Locate,
-): VersionModel {
-  const members = classes.flatMap((declaration) => declaration.getMembers());
-  const migrate = findMethod(members, 'migrate');
-  const previous = findMethod(members, 'previous');
-  return {
-    declared: readDeclaredVersion(members, locate),
-    oldest: readOldestVersion(members),
-    migrate: migrate && readHook(migrate, locate),
-    previous: previous && readPrevious(previous, getBase, locate),
-  };
-}
-
-function readDeclaredVersion(members: readonly ClassMemberTypes[], locate: Locate): DeclaredVersion {
-  const declared = findStatic(members, 'version');
-  if (!declared) return { kind: 'given', version: 1 };
-  const number = findNumber(declared);
-  if (number !== undefined && Number.isSafeInteger(number) && number > 0) {
-    return { kind: 'given', version: number };
-  }
-  const [text = ''] = declared.getText().split('\n');
-  return { kind: 'unreadable', text, position: locate(declared) };
-}
-
-function readOldestVersion(members: readonly ClassMemberTypes[]): number {
-  const declared = findStatic(members, 'oldestVersion');
-  return (declared && findNumber(declared)) ?? 1;
-}
-
-function findStatic(members: readonly ClassMemberTypes[], name: string): ClassMemberTypes | undefined {
-  return members.find((node) => Node.isStaticable(node) && node.isStatic() && getMemberName(node) === name);
-}
-
-function findNumber(node: ClassMemberTypes): number | undefined {
-  const value = Node.isPropertyDeclaration(node) ? node.getInitializer() : undefined;
-  return value && Node.isNumericLiteral(value) ? value.getLiteralValue() : undefined;
-}
-
-function findMethod(members: readonly ClassMemberTypes[], name: string): MethodDeclaration | undefined {
+/** As at run time, the nearest definition in the class chain counts. */
+export function findMethod(
+  members: readonly ClassMemberTypes[],
+  name: string,
+): MethodDeclaration | undefined {
   const found = members.filter(Node.isMethodDeclaration);
   return found.find((node) => !node.isStatic() && !node.isAbstract() && getMemberName(node) === name);
 }
 
-function readHook(node: MethodDeclaration, locate: Locate): HookModel {
+function readSnapshotType(node: MethodDeclaration | undefined, types: TypeContext): TypeModel | undefined {
+  if (!node) return undefined;
+  const declared = node.getReturnType();
+  const [chunk] = node.isGenerator() ? declared.getTypeArguments() : [];
+  if (chunk) return { kind: 'array', element: types.read(chunk, undefined), isReadonly: false };
+  const returned =
+    declared.isUnknown() && node.getStatements().findLast(Node.isReturnStatement)?.getExpression();
+  return types.read(returned ? returned.getType() : declared, undefined);
+}
+
+export function readHook(node: MethodDeclaration, locate: Locate): HookModel {
   const isPromise = node.getReturnType().getSymbol()?.getName() === 'Promise';
   return {
     position: locate(node.getNameNode()),
     isAsync: node.isAsync() || isPromise,
     isGenerator: node.isGenerator(),
   };
-}
-
-function readPrevious(
-  node: MethodDeclaration,
-  getBase: (node: Node) => BaseName | undefined,
-  locate: Locate,
-): PreviousModel {
-  const declaration = findReturnedClass(node);
-  if (!declaration) return { ...readHook(node, locate), machine: undefined };
-  const { classes } = getClassChain(declaration, getBase);
-  const members = classes.flatMap((each) => each.getMembers());
-  const name = declaration.getName() ?? '';
-  const file = declaration.getSourceFile();
-  const sourcePath = file.isDeclarationFile() ? undefined : file.getFilePath();
-  return {
-    ...readHook(node, locate),
-    machine: { name, declared: readDeclaredVersion(members, locate), sourcePath },
-  };
-}
-
-/**
- * Returns the class that a method instantiates, `Users1` for `return new Users1()`, whatever return type it
- * declares.
- */
-function findReturnedClass(node: MethodDeclaration): ClassDeclaration | undefined {
-  const created = node
-    .getStatements()
-    .filter(Node.isReturnStatement)
-    .map((statement) => statement.getExpression())
-    .find(Node.isNewExpression);
-  const type = created?.getType() ?? node.getReturnType();
-  const found = type.getSymbol()?.getDeclarations().find(Node.isClassDeclaration);
-  return found?.isAbstract() === false ? found : undefined;
 }
 
 /** Visits all nodes below `root` with the same `this`. Skips functions with their own. */

@@ -37,7 +37,7 @@ export interface PurityModel {
 export const PURE: PurityModel = { impurities: [], effects: [], allowances: [] };
 
 /** Hooks that Decoraft calls. */
-const HOOKS = ['sessionEnded', 'restored', 'previous', 'migrate', 'snapshot', 'restore'];
+const HOOKS = ['sessionEnded', 'restored', 'migrate', 'snapshot', 'restore'];
 
 /**
  * Finds impure code that the operations and hooks of a machine reach, as far as names and types show which

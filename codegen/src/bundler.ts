@@ -1,0 +1,108 @@
+/** The only file that calls esbuild. Its output never enters a fingerprint. */
+import type { BuildFailure, BuildOptions, Metafile } from 'esbuild';
+import { createRequire } from 'node:module';
+import { dirname, resolve } from 'node:path/posix';
+
+/** On demand: most runs of the generator bundle nothing. */
+const loadEsbuild = () => createRequire(import.meta.url)('esbuild') as typeof import('esbuild');
+
+/** The import of a layer in Decoraft's own machines. */
+export const LAYER = /^(?:\.\.\/)+([\w-]+\/index\.js)$/;
+/** A machine may import generated files, but its release must not contain the earlier ones. */
+export const RELEASE = /\.release(?:\.[cm]?[jt]s)?$/;
+const RELEASES = ['', '.js', '.mjs', '.cjs', '.ts', '.mts', '.cts'].map(
+  (extension) => `*.release${extension}`,
+);
+
+/** `@scope/name/file.js` → `@scope/name`. */
+export const getPackageName = (specifier: string): string => /^(?:@[^/]*\/)?[^/]*/.exec(specifier)![0];
+
+/** Whether an import leads to Decoraft, whose own rules have a version of their own. */
+export function isDecoraft(specifier: string, isBuiltIn: boolean): boolean {
+  return getPackageName(specifier) === 'decoraft' || (isBuiltIn && LAYER.test(specifier));
+}
+
+/** Returns the absolute paths of all files that an import loads, and the names of their packages. */
+export function listModuleFiles(specifier: string, directory: string) {
+  const { inputs } = build(`export * as all from ${JSON.stringify(specifier)};`, directory, {}).metafile;
+  const imports = Object.values(inputs).flatMap((input) => input.imports);
+  return {
+    paths: [
+      ...new Set(imports.filter(({ external }) => !external).map(({ path }) => resolve(directory, path))),
+    ],
+    packages: imports.flatMap(({ original }) => (original ? getPackageName(original) : [])),
+  };
+}
+
+export interface BundleOptions {
+  readonly sourcePath: string;
+  readonly exportedName: string;
+  readonly tsconfig: string | undefined;
+  /** The packages to include. */
+  readonly packages: ReadonlySet<string>;
+  readonly isBuiltIn: boolean;
+}
+
+/** An ES module whose only export is a class. */
+export interface Bundle {
+  readonly text: string;
+  /** The modules that CommonJS code in it requires. */
+  readonly required: readonly string[];
+}
+
+/** @throws Error With the first problem of the bundler. */
+export function bundleClass({
+  exportedName,
+  isBuiltIn,
+  packages,
+  sourcePath,
+  tsconfig,
+}: BundleOptions): Bundle {
+  const entry = `export { ${exportedName} as default } from ${JSON.stringify(sourcePath)};`;
+  const run = (options: BuildOptions) =>
+    build(entry, dirname(sourcePath), { ...options, ...(tsconfig && { tsconfig }) });
+  const layers = isBuiltIn ? ['../*/index.js'] : [];
+  const own = run({ packages: 'external', external: layers });
+  const names = listImports(own.metafile)
+    .map(({ path }) => getPackageName(path))
+    .filter((name) => !name.startsWith('.'));
+  const external = names.filter((name) => !packages.has(name));
+  const { metafile, text } =
+    external.length === names.length ? own : run({ external: [...layers, ...external] });
+  const required = listImports(metafile).filter(({ kind }) => kind === 'require-call');
+  return { text, required: [...new Set(required.map(({ path }) => path))] };
+}
+
+export function toCommonJs(typeScript: string): string {
+  return loadEsbuild().transformSync(typeScript, { loader: 'ts', format: 'cjs', target: 'es2022' }).code;
+}
+
+const listImports = ({ outputs }: Metafile) => Object.values(outputs).flatMap(({ imports }) => imports);
+
+function build(contents: string, directory: string, options: BuildOptions) {
+  try {
+    const { metafile, outputFiles } = loadEsbuild().buildSync({
+      ...options,
+      stdin: { contents, resolveDir: directory },
+      absWorkingDir: directory,
+      external: ['decoraft', ...RELEASES, ...(options.external ?? [])],
+      bundle: true,
+      platform: 'node',
+      // Without the condition `module`, which Node.js does not know.
+      conditions: [],
+      format: 'esm',
+      target: 'es2022',
+      // A replica cannot wait for a release.
+      supported: { 'top-level-await': false },
+      metafile: true,
+      write: false,
+      logLevel: 'silent',
+    });
+    return { metafile, text: outputFiles[0]!.text };
+  } catch (cause) {
+    const [first] = (cause as Partial<BuildFailure>).errors ?? [];
+    if (!first) throw cause;
+    const { file = '<stdin>', line } = first.location ?? {};
+    throw new Error(file === '<stdin>' ? first.text : `${file}:${line}: ${first.text}`, { cause });
+  }
+}

@@ -1,0 +1,35 @@
+import { describeSchema, type Notation, type Schema } from 'decoraft/internal/protocol';
+import { getReferencedTypes, hasOwnSnapshot, type LockedClass } from '../lock/lock.js';
+import { type Build, findRelease } from '../releases/plan.js';
+import { relativePath } from './imports.js';
+import { header, quote, wrapLines } from './source-text.js';
+
+/** Emits the types for `migrate()`: the state of each version that has a release, and the current one. */
+export function emitStateTypes(build: Build, path: string): string {
+  const versions: LockedClass[] = [];
+  for (let at: LockedClass | undefined = build; at; at = findRelease(build, at.code?.migration?.from))
+    versions.unshift(at);
+  return wrapLines([
+    ...header(relativePath(path, build.model.sourcePath)),
+    ...versions.flatMap((locked) => emitVersion(locked, `${build.name}State${locked.version}`)),
+    '',
+  ]);
+}
+
+function emitVersion(locked: LockedClass, name: string): readonly string[] {
+  const types = getReferencedTypes([], locked.fields, locked.types);
+  const names = Object.keys(types);
+  const reference = (type: string): string => {
+    if (!names.includes(type)) return /^(?:\w+Array|ArrayBuffer)$/.test(type) ? type : 'any';
+    return `${name}_${/^\w+$/.test(type) ? type : names.indexOf(type)}`;
+  };
+  const notation: Notation = { quote, reference, rest: (item) => item };
+  const state: Schema = hasOwnSnapshot(locked)
+    ? locked.fields[0]!.schema
+    : { kind: 'object', properties: locked.fields.map((field) => ({ ...field, optional: false })) };
+  return [
+    '',
+    `export type ${name} = ${describeSchema(state, notation)};`,
+    ...names.map((type) => `type ${reference(type)} = ${describeSchema(types[type]!, notation)};`),
+  ];
+}

@@ -1,0 +1,85 @@
+/** Compares the classes of a run with their past: the lock and the releases. */
+import { getErrorMessage } from 'decoraft/internal/base';
+import { existsSync } from 'node:fs';
+import { dirname } from 'node:path/posix';
+import { getImportSpecifier, stateFileName } from './emit/imports.js';
+import { emitStateTypes } from './emit/state.js';
+import { lockText } from './lock/lock-text.js';
+import { type CurrentClass, isLockedMachine } from './lock/lock.js';
+import { matchWithLock, toCurrentClass } from './lock/update.js';
+import type { NamedClass } from './model.js';
+import type { Finding } from './problem.js';
+import { type GeneratedFile, type GenerateOptions, readImportExtensions } from './project.js';
+import { checkBuild, checkMigrationTypes } from './releases/checks.js';
+import { type Build, planBuild } from './releases/plan.js';
+
+export interface EvolutionOptions extends GenerateOptions {
+  /** Absolute paths of the files that were searched for classes. */
+  readonly sources: ReadonlySet<string>;
+  readonly getDirectory: (model: NamedClass) => string;
+  readonly getTsconfig: (model: NamedClass) => string | undefined;
+}
+
+export interface Evolution {
+  /** The services and the {@link builds}. */
+  readonly classes: readonly CurrentClass[];
+  readonly builds: readonly Build[];
+  /** The lock, the types of the states, and the drafts that have become releases. */
+  readonly files: readonly GeneratedFile[];
+  readonly findings: readonly Finding[];
+}
+
+export function planEvolution(models: readonly NamedClass[], options: EvolutionOptions): Evolution {
+  const { cwd, getTsconfig, lockPath, resetsLock = false, sources } = options;
+  const root = lockPath === undefined ? cwd : dirname(lockPath);
+  const matched = matchWithLock(
+    lockPath,
+    models.map((model) => toCurrentClass(model, root)),
+    sources,
+  );
+  const findings = [...matched.findings];
+  const builds = matched.pairs.flatMap(({ before, now: { model, ...now } }) => {
+    if (model.kind === 'service') return [];
+    try {
+      const previous = isLockedMachine(before) ? before : undefined;
+      return [planBuild({ ...now, model }, { root, previous, resetsLock, tsconfig: getTsconfig(model) })];
+    } catch (thrown) {
+      findings.push({
+        code: 'release-edited',
+        position: model.position,
+        subject: model.name,
+        message: getErrorMessage(thrown),
+        remedy: 'Restore the file from git, and exclude the releases from tools that change code.',
+      });
+      return [];
+    }
+  });
+  const senders = [
+    ...matched.unread,
+    ...builds.flatMap(({ draft, releases }) => [draft, ...releases]),
+  ].filter(isLockedMachine);
+  const files: GeneratedFile[] = builds.flatMap(({ releases }) =>
+    releases.filter(({ path }) => !existsSync(path)),
+  );
+  const getImportExtension = readImportExtensions(options);
+  for (const build of builds.filter(
+    ({ draft, model, releases }) => draft || releases.length > 0 || model.evolution.migrate,
+  )) {
+    const path = `${options.getDirectory(build.model)}/${stateFileName(build.model)}`;
+    const types = { path, text: emitStateTypes(build, path) };
+    const specifier = getImportSpecifier(
+      { path: build.model.sourcePath, importExtension: getImportExtension(dirname(path)) },
+      path,
+    );
+    const losses = checkBuild(build, senders, specifier);
+    findings.push(...(losses.length > 0 ? losses : checkMigrationTypes(build, types)));
+    if (build.releases.length > 0) files.push(types);
+  }
+  const classes = [
+    ...builds,
+    ...matched.pairs.map(({ now }) => now).filter(({ kind }) => kind === 'service'),
+  ];
+  if (lockPath !== undefined)
+    files.push({ path: lockPath, text: lockText({ classes: [...matched.unread, ...classes] }) });
+  return { classes, builds, files, findings };
+}

@@ -1,0 +1,126 @@
+/** Finds the code that a name stands for. */
+import { isBuiltin } from 'node:module';
+import { ts } from 'ts-morph';
+import { getPackageName, isDecoraft } from '../../bundler.js';
+
+export type Binding =
+  /** A global, or an export of Decoraft or Node.js. Only the name counts. */
+  | { readonly kind: 'global' | 'decoraft'; readonly name: string }
+  /** An export of a module without sources. */
+  | { readonly kind: 'opaque'; readonly name: string; readonly specifier: string; readonly importer: string }
+  | { readonly kind: 'source'; readonly symbol: ts.Symbol; readonly declarations: readonly ts.Node[] };
+
+/** Receives the imports and exports between a name and its declaration. */
+export interface Route {
+  readonly files: Set<ts.SourceFile>;
+  readonly packages: Set<string>;
+}
+
+export class Bindings {
+  readonly checker: ts.TypeChecker;
+  readonly #isBuiltIn: boolean;
+
+  /** @param isBuiltIn Whether the machine is part of Decoraft, and imports its layers by path. */
+  constructor(checker: ts.TypeChecker, isBuiltIn: boolean) {
+    this.checker = checker;
+    this.#isBuiltIn = isBuiltIn;
+  }
+
+  /** Resolves a name, or an export of a namespace import. Returns `undefined` for other expressions. */
+  resolve(node: ts.Node, route?: Route): Binding | undefined {
+    if (ts.isIdentifier(node)) return this.follow(this.checker.getSymbolAtLocation(node), node.text, route);
+    if (!ts.isPropertyAccessExpression(node) || !ts.isIdentifier(node.expression)) return undefined;
+    const owner = this.resolve(node.expression, route)!;
+    if (owner.kind === 'source')
+      return owner.declarations.some(ts.isSourceFile) ? this.resolve(node.name, route) : undefined;
+    return owner.name === '*' ? { ...owner, name: node.name.text } : undefined;
+  }
+
+  follow(first: ts.Symbol | undefined, name: string, route?: Route): Binding {
+    let binding: Binding = { kind: 'global', name };
+    const seen = new Set<ts.Symbol>();
+    for (
+      let symbol = first;
+      symbol && !seen.has(symbol);
+      symbol = this.checker.getImmediateAliasedSymbol(symbol)
+    ) {
+      seen.add(symbol);
+      const declarations = (symbol.declarations ?? []).filter(isSource);
+      if (declarations.length === 0) break;
+      if (!(symbol.flags & ts.SymbolFlags.Alias)) return { kind: 'source', symbol, declarations };
+      const imported = readImport(declarations[0]!);
+      if (imported) binding = this.resolveImport(imported.module, imported.name, route);
+      if (binding.kind === 'decoraft') break;
+    }
+    return binding;
+  }
+
+  /** Returns the binding that applies unless the module has sources. */
+  resolveImport(module: ts.StringLiteralLike, name: string, route?: Route): Binding {
+    const [specifier, importer] = [module.text, module.getSourceFile()];
+    if (isDecoraft(specifier, this.#isBuiltIn)) return { kind: 'decoraft', name };
+    if (isBuiltin(specifier)) return { kind: 'global', name: `${specifier.replace('node:', '')}.${name}` };
+    route?.packages.add(getPackageName(specifier));
+    route?.files.add(importer);
+    // `export *` leaves no symbol on the way.
+    const files = new Set([this.findModule(module)]);
+    for (const file of files) {
+      if (file) route?.files.add(file);
+      for (const { exportClause, moduleSpecifier: next } of file?.statements.filter(ts.isExportDeclaration) ??
+        []) {
+        if (exportClause || !next || !ts.isStringLiteral(next)) continue;
+        route?.packages.add(getPackageName(next.text));
+        files.add(this.findModule(next));
+      }
+    }
+    return { kind: 'opaque', name, specifier, importer: importer.fileName };
+  }
+
+  findModule(specifier: ts.Expression): ts.SourceFile | undefined {
+    return this.checker.getSymbolAtLocation(specifier)?.declarations?.filter(isSource).find(ts.isSourceFile);
+  }
+}
+
+/** Whether a declaration is TypeScript that leaves something at run time. */
+export function isSource(node: ts.Node): boolean {
+  const { fileName, isDeclarationFile } = node.getSourceFile();
+  return !isDeclarationFile && /\.[cm]?tsx?$/.test(fileName) && !ts.findAncestor(node, isErased);
+}
+
+/** Whether the compiler removes a node. */
+export function isErased(node: ts.Node): boolean {
+  if (ts.isTypeNode(node)) return !ts.isExpressionWithTypeArguments(node);
+  if (ts.isHeritageClause(node)) return node.token === ts.SyntaxKind.ImplementsKeyword;
+  if (ts.isFunctionLike(node)) return !(node as ts.FunctionLikeDeclaration).body;
+  if (ts.isParameter(node)) return ts.isIdentifier(node.name) && node.name.text === 'this';
+  if (
+    ts.isInterfaceDeclaration(node) ||
+    ts.isTypeAliasDeclaration(node) ||
+    ts.isTypeParameterDeclaration(node)
+  )
+    return true;
+  return (
+    hasModifier(node, ts.SyntaxKind.DeclareKeyword) ||
+    (ts.isPropertyDeclaration(node) && hasModifier(node, ts.SyntaxKind.AbstractKeyword))
+  );
+}
+
+export function hasModifier(node: ts.Node, kind: ts.SyntaxKind): boolean {
+  return ts.canHaveModifiers(node) && node.modifiers?.some((modifier) => modifier.kind === kind) === true;
+}
+
+function readImport(
+  alias: ts.Node,
+): { readonly module: ts.StringLiteralLike; readonly name: string } | undefined {
+  const statement = ts.findAncestor(
+    alias,
+    (node) => ts.isImportDeclaration(node) || ts.isExportDeclaration(node),
+  );
+  const module =
+    ts.isImportEqualsDeclaration(alias) && ts.isExternalModuleReference(alias.moduleReference)
+      ? alias.moduleReference.expression
+      : statement?.moduleSpecifier;
+  if (!module || !ts.isStringLiteralLike(module)) return undefined;
+  if (ts.isImportOrExportSpecifier(alias)) return { module, name: (alias.propertyName ?? alias.name).text };
+  return { module, name: ts.isImportClause(alias) ? 'default' : '*' };
+}

@@ -1,0 +1,189 @@
+/**
+ * # Fingerprints
+ *
+ * Hashes each part of a machine that can affect its state, with all code that the part reaches. A change that
+ * went unnoticed would rewrite history, and a needless one only costs a release. So in doubt, code counts as
+ * reached: all of a helper class, all files of a package, all statements with effects in a file.
+ *
+ * - `unit.ts` hashes one declaration, as `syntax.ts` spells it, and lists those that it refers to.
+ * - `bindings.ts` follows imports, `members.ts` follows `this`, and `modules.ts` hashes code without sources.
+ */
+import { hashSource } from 'decoraft/internal/protocol';
+import { isAbsolute } from 'node:path';
+import { type Project, ts } from 'ts-morph';
+import { digest } from '../../digest.js';
+import { GENERATED_MARK } from '../../emit/source-text.js';
+import { type CodeModel, getFirstName, type MachineModel } from '../../model.js';
+import type { ClassChain } from '../class-chain.js';
+import { Bindings } from './bindings.js';
+import { getName, isStatic, Members } from './members.js';
+import { OpaqueModules } from './modules.js';
+import { hasEffects } from './syntax.js';
+import { findOption, Unit, type UnitContext } from './unit.js';
+
+export const NO_CODE: CodeModel = {
+  fingerprint: {},
+  migrate: { hash: '', names: new Set() },
+  queries: '',
+  defers: [],
+  takesArguments: false,
+  sources: {},
+  packages: new Set(),
+  faults: [],
+};
+
+const HOOKS = ['snapshot', 'restore', 'restored', 'sessionEnded'];
+
+/** Packages that only queries use are neither hashed nor kept. */
+const NO_MODULES = { read: () => ({ hash: '', sources: {}, packages: [], fault: undefined }) };
+
+type Machine = Pick<MachineModel, 'members' | 'name' | 'runtime' | 'state'>;
+
+/** Some code, with all units that it reaches. */
+interface Closure {
+  readonly hash: string;
+  readonly units: readonly Unit[];
+}
+
+export class FingerprintReader {
+  readonly #project: Project;
+  readonly #modules = new OpaqueModules();
+
+  constructor(project: Project) {
+    this.#project = project;
+  }
+
+  read({ classes }: ClassChain, machine: Machine): CodeModel {
+    const members = new Members(
+      classes.map(({ compilerNode }) => compilerNode),
+      machine,
+    );
+    const bindings = new Bindings(
+      this.#project.getTypeChecker().compilerObject,
+      isAbsolute(machine.runtime.machine),
+    );
+    const graph = new Graph({ bindings, members, modules: this.#modules });
+    const parts = listParts(machine, members, graph);
+    const migrate = graph.close(members.find('migrate'));
+    const units = [...new Set([...parts.values(), migrate].flatMap((closure) => closure.units))];
+    const modules = units.flatMap((unit) => unit.modules);
+    const files = new Set([
+      ...members.classes.map((node) => node.getSourceFile()),
+      ...units.flatMap((unit) => [...unit.files]),
+    ]);
+    const sources = [...files]
+      .filter(({ text }) => !text.startsWith(GENERATED_MARK))
+      .map(({ fileName, text }) => [fileName, hashSource(text)]);
+    return {
+      fingerprint: Object.fromEntries(
+        [...parts.keys()].toSorted().map((name) => [name, parts.get(name)!.hash]),
+      ),
+      migrate: { hash: migrate.hash, names: new Set(migrate.units.flatMap(({ names }) => [...names])) },
+      queries: hashQueries(machine, members, new Graph({ bindings, members, modules: NO_MODULES })),
+      defers: [...new Set(units.flatMap(({ defers }) => defers))].toSorted(),
+      takesArguments: (members.all.find(ts.isConstructorDeclaration)?.parameters.length ?? 0) > 0,
+      sources: Object.fromEntries([
+        ...sources,
+        ...modules.flatMap((module) => Object.entries(module.sources)),
+      ]),
+      packages: new Set([
+        ...[...units, ...modules].flatMap(({ packages }) => [...packages]),
+        ...graph.bases.packages,
+      ]),
+      faults: [...new Set(modules.flatMap(({ fault }) => fault ?? []))],
+    };
+  }
+}
+
+/** A part that an earlier fingerprint lacks is an addition, so all that acts on its own is in `hooks`. */
+function listParts(
+  { members: operations, state }: Machine,
+  members: Members,
+  graph: Graph,
+): ReadonlyMap<string, Closure> {
+  const commands = operations.filter(({ decorators }) => decorators[0]?.name === 'cmd');
+  const fields = state.fields.filter(({ isDerived }) => !isDerived).map(({ name }) => name);
+  // These initial values depend on their order, and may change other fields.
+  const initializers = members.all.filter(
+    (node) => ts.isPropertyDeclaration(node) && !isStatic(node) && usesThis(node),
+  );
+  const transactional = members.find('transactional').filter(({ parent }) => parent === members.classes[0]);
+  const decorators = members.classes.flatMap((node) => ts.getDecorators(node) ?? []);
+  const hooks = [...HOOKS, ''].map((name) => members.find(name));
+  return new Map([
+    ...commands.map(
+      (command) => [`command ${getFirstName(command)}`, graph.close(members.find(command.name))] as const,
+    ),
+    ...fields.map((name) => [`field ${name}`, graph.close(members.find(name))] as const),
+    ['hooks', graph.close(...hooks, initializers, transactional, decorators, graph.listMixins())],
+  ]);
+}
+
+function usesThis(node: ts.Node): boolean {
+  return node.kind === ts.SyntaxKind.ThisKeyword || ts.forEachChild(node, usesThis) === true;
+}
+
+function hashQueries({ members: operations }: Machine, members: Members, graph: Graph): string {
+  const names = operations
+    .filter(({ decorators }) => decorators[0]?.name === 'qry')
+    .map(({ name }) => name)
+    .toSorted();
+  const inputs = members.all.flatMap((node) => findOption(node, 'input'));
+  return digest(names, graph.close(...names.map((name) => members.find(name)), inputs).hash);
+}
+
+/** The units of one machine, and the references between them. */
+class Graph {
+  /** The imports that lead to the base classes. */
+  readonly bases = { files: new Set<ts.SourceFile>(), packages: new Set<string>() };
+  readonly #context: UnitContext;
+  readonly #units = new Map<ts.Node, Unit>();
+
+  constructor(context: UnitContext) {
+    this.#context = context;
+  }
+
+  /** Returns the `extends` expressions that do more than name a class with sources. */
+  listMixins(): readonly ts.Node[] {
+    const { bindings, members } = this.#context;
+    const clauses = members.classes
+      .filter((node) => !node.getSourceFile().isDeclarationFile)
+      .flatMap(({ heritageClauses = [] }) => heritageClauses);
+    return clauses
+      .filter(({ token }) => token === ts.SyntaxKind.ExtendsKeyword)
+      .flatMap(({ types }) => types)
+      .filter(({ expression }) => {
+        const base = bindings.resolve(expression, this.bases);
+        return base?.kind === 'source' ? !members.isClass(base.declarations[0]!) : base?.kind !== 'decoraft';
+      });
+  }
+
+  /** Numbers the units in the order in which they are reached, so that their names and files do not matter. */
+  close(...roots: readonly (readonly ts.Node[])[]): Closure {
+    const numbers = new Map<ts.Node, number>();
+    const reach = (node: ts.Node): number => numbers.get(node) ?? numbers.set(node, numbers.size).size - 1;
+    const rows: unknown[] = roots.map((nodes) => nodes.map(reach));
+    const units: Unit[] = [];
+    for (const node of numbers.keys()) {
+      const unit = this.#getUnit(node);
+      units.push(unit);
+      rows.push(unit.hash, unit.references.map(reach));
+      for (const file of unit.files) file.statements.filter(hasEffects).forEach(reach);
+      if (units.length === numbers.size)
+        rows.push(this.#listLeaked(units).map((member) => [getName(member), reach(member)]));
+    }
+    return { hash: digest(rows), units };
+  }
+
+  #listLeaked(units: readonly Unit[]): readonly ts.ClassElement[] {
+    if (!units.some(({ leaksMachine }) => leaksMachine)) return [];
+    return this.#context.members.listReachable((name) =>
+      units.some(({ names }) => names.has(name) || names.has('*')),
+    );
+  }
+
+  #getUnit(node: ts.Node): Unit {
+    if (!this.#units.has(node)) this.#units.set(node, new Unit(node, this.#context));
+    return this.#units.get(node)!;
+  }
+}

@@ -1,0 +1,59 @@
+/** Modules without TypeScript sources: packages, JavaScript and JSON. A fingerprint covers all their files. */
+import { hashSource, type Sources, stripTrivia } from 'decoraft/internal/protocol';
+import { existsSync, readFileSync } from 'node:fs';
+import { isAbsolute } from 'node:path';
+import { dirname } from 'node:path/posix';
+import { getPackageName, listModuleFiles } from '../../bundler.js';
+import { digest } from '../../digest.js';
+import { findNearest } from '../../project.js';
+import { getErrorMessage } from 'decoraft/internal/base';
+
+export interface OpaqueModule {
+  readonly hash: string;
+  /** See `CodeModel`. */
+  readonly sources: Sources;
+  readonly packages: readonly string[];
+  readonly fault: string | undefined;
+}
+
+const INSTALLED = '/node_modules/';
+
+export class OpaqueModules {
+  readonly #known = new Map<string, OpaqueModule>();
+
+  /** @param importer An absolute path. */
+  read(specifier: string, importer: string): OpaqueModule {
+    const key = `${dirname(importer)} ${specifier}`;
+    if (!this.#known.has(key)) this.#known.set(key, readModule(specifier, importer));
+    return this.#known.get(key)!;
+  }
+}
+
+function readModule(specifier: string, importer: string): OpaqueModule {
+  try {
+    const { packages, paths } = listModuleFiles(specifier, dirname(importer));
+    const own = paths.filter((path) => !path.includes(INSTALLED));
+    const names = own.length === 0 ? [getPackageName(specifier)] : own;
+    const hashes = paths.map((path) => {
+      const text = readFileSync(path, 'utf8');
+      // Minified code has single lines, of which `stripTrivia` could mistake the rest for a comment.
+      return digest(path.includes(INSTALLED) ? text : stripTrivia(text));
+    });
+    return {
+      // Without paths and duplicates, which depend on the package manager.
+      hash: digest([...new Set(hashes)].toSorted()),
+      sources: Object.fromEntries(names.map((name) => [name, readSource(name, importer)])),
+      packages,
+      fault: undefined,
+    };
+  } catch (thrown) {
+    return { hash: '', sources: {}, packages: [], fault: getErrorMessage(thrown) };
+  }
+}
+
+/** Returns the current value for a key of `CodeModel.sources`; empty if the file or package is gone. */
+export function readSource(source: string, importer: string): string {
+  if (isAbsolute(source)) return existsSync(source) ? hashSource(readFileSync(source, 'utf8')) : '';
+  const manifest = findNearest(importer, `node_modules/${source}/package.json`);
+  return (manifest && (JSON.parse(readFileSync(manifest, 'utf8')) as { version?: string }).version) ?? '';
+}

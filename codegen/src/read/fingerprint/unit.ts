@@ -1,0 +1,262 @@
+import { ts } from 'ts-morph';
+import { digest } from '../../digest.js';
+import type { Binding, Bindings, Route } from './bindings.js';
+import { isStatic, type Members } from './members.js';
+import type { OpaqueModule, OpaqueModules } from './modules.js';
+import { findTopLevel, getLabel, getPropertyName, isIgnored, unwrap } from './syntax.js';
+
+export interface UnitContext {
+  readonly bindings: Bindings;
+  readonly members: Members;
+  readonly modules: Pick<OpaqueModules, 'read'>;
+}
+
+/**
+ * One member of a machine, or one declaration or statement at the top level of a file. Its hash has neither
+ * types nor the names of variables and methods: locals have numbers, and other units are {@link references}.
+ */
+export class Unit implements Route {
+  readonly hash: string;
+  /** In order of their use. */
+  readonly references: ts.Node[] = [];
+  readonly modules: OpaqueModule[] = [];
+  readonly files = new Set<ts.SourceFile>();
+  readonly packages = new Set<string>();
+  /** Its strings and names of properties. `*` if it computes the name of a member of the machine. */
+  readonly names = new Set<string>();
+  /** See `CodeModel.defers`. */
+  readonly defers: string[] = [];
+  /** Whether it passes the machine or its class on, so that any member may be used. */
+  leaksMachine = false;
+  readonly #root: ts.Node;
+  readonly #context: UnitContext;
+  readonly #tokens: (string | number)[] = [];
+  readonly #locals: ts.Node[] = [];
+
+  constructor(root: ts.Node, context: UnitContext) {
+    this.#root = root;
+    this.#context = context;
+    this.files.add(root.getSourceFile());
+    this.#write(root);
+    this.hash = digest(this.#tokens);
+  }
+
+  readonly #write = (wrapped: ts.Node): void => {
+    const node = unwrap(wrapped);
+    if (isIgnored(node) || this.#writeForMachine(node)) return;
+    const { bindings } = this.#context;
+    const name = getPropertyName(node);
+    if (name !== undefined) return this.#writeName(name);
+    if (ts.isImportDeclaration(node)) return this.#writeImport(node.moduleSpecifier as ts.StringLiteral);
+    if (ts.isShorthandPropertyAssignment(node)) return this.#writeShorthand(node);
+    const binding = bindings.resolve(node, this);
+    if (binding) return this.#writeBinding(binding);
+    if (ts.isStringLiteralLike(node)) this.names.add(node.text);
+    this.#tokens.push(getLabel(node));
+    if (isShorthandBinding(node)) this.#writeName(node.name.getText());
+    if (isRequired(node)) this.#writeBinding(bindings.resolveImport(node, '*', this));
+    ts.forEachChild(node, this.#write);
+    this.#tokens.push(')');
+  };
+
+  #writeName(name: string): void {
+    this.names.add(name);
+    this.#tokens.push(`.${name}`);
+  }
+
+  /** Writes `{ a }` as `{ a: a }`. */
+  #writeShorthand(node: ts.ShorthandPropertyAssignment): void {
+    const { bindings } = this.#context;
+    this.#tokens.push('PropertyAssignment');
+    this.#writeName(node.name.text);
+    this.#writeBinding(
+      bindings.follow(bindings.checker.getShorthandAssignmentValueSymbol(node), node.name.text, this),
+    );
+    if (node.objectAssignmentInitializer) this.#write(node.objectAssignmentInitializer);
+    this.#tokens.push(')');
+  }
+
+  /** Writes an import that exists only for its effects. */
+  #writeImport(specifier: ts.StringLiteral): void {
+    const { bindings } = this.#context;
+    const binding = bindings.resolveImport(specifier, '*', this);
+    const file = bindings.findModule(specifier);
+    if (file) this.#refer(file.statements.filter(ts.isVariableStatement));
+    else this.#writeBinding(binding);
+  }
+
+  #writeBinding(binding: Binding): void {
+    if (binding.kind === 'source') return this.#writeDeclared(binding.symbol, binding.declarations);
+    this.#tokens.push(`${binding.kind} ${binding.name}`);
+    if (binding.kind !== 'opaque') return;
+    const module = this.#context.modules.read(binding.specifier, binding.importer);
+    this.modules.push(module);
+    this.#tokens.push(binding.specifier.startsWith('.') ? '' : binding.specifier, module.hash);
+  }
+
+  #writeDeclared(symbol: ts.Symbol, declarations: readonly ts.Node[]): void {
+    const first = declarations[0]!;
+    if (ts.isSourceFile(first)) return this.#writeNamespace(symbol, first);
+    if (this.#context.members.isClass(first))
+      return this.#leak(`class ${this.#context.members.classes.indexOf(first as never)}`);
+    // Members of enums and namespaces are variables inside, and properties outside.
+    const isProperty = ts.isEnumMember(first) || ts.findAncestor(first, ts.isModuleBlock) !== undefined;
+    const top = findTopLevel(first);
+    // One unit may declare several names, which other units must tell apart.
+    if (isProperty || (ts.isBindingElement(first) && ts.walkUpBindingElementsAndPatterns(first) === top))
+      this.#writeName(symbol.name);
+    if (ts.findAncestor(first, (node) => node === this.#root))
+      return void this.#tokens.push(this.#number(first));
+    if (first !== top) this.#writeName(symbol.name);
+    this.#refer(declarations.map(findTopLevel));
+  }
+
+  #writeNamespace(module: ts.Symbol, file: ts.SourceFile): void {
+    const { bindings } = this.#context;
+    const isNew = !this.#locals.includes(file);
+    this.#tokens.push(this.#number(file));
+    for (const exported of isNew ? bindings.checker.getExportsOfModule(module) : []) {
+      const binding = bindings.follow(exported, exported.name, this);
+      // Types have no binding.
+      if (binding.kind === 'global') continue;
+      this.#writeName(exported.name);
+      this.#writeBinding(binding);
+    }
+  }
+
+  #number(declaration: ts.Node): number {
+    if (!this.#locals.includes(declaration)) this.#locals.push(declaration);
+    return this.#locals.indexOf(declaration);
+  }
+
+  #refer(nodes: readonly ts.Node[]): void {
+    this.references.push(...nodes);
+    this.#tokens.push(`units ${nodes.length}`);
+  }
+
+  #leak(token: string): void {
+    this.leaksMachine = true;
+    this.#tokens.push(token);
+  }
+
+  /** Writes a node that has a meaning for Decoraft, or returns false. */
+  #writeForMachine(node: ts.Node): boolean {
+    const { bindings, members } = this.#context;
+    if (ts.isDecorator(node)) {
+      const { expression } = node;
+      return (
+        bindings.resolve(ts.isCallExpression(expression) ? expression.expression : expression)?.kind ===
+        'decoraft'
+      );
+    }
+    const isOwnName =
+      node.parent === this.#root &&
+      members.isClass(node.parent.parent) &&
+      getPropertyName(node) !== undefined;
+    if (isOwnName) return true;
+    if (ts.isPropertyAccessExpression(node))
+      return this.#writeMember(node) || this.#writeMessage(unwrap(node.expression), node.name);
+    if (ts.isCallExpression(node)) return this.#writeMessage(node) || this.#writeTimer(node);
+    if (ts.isElementAccessExpression(node) && members.isThis(unwrap(node.expression))) this.names.add('*');
+    if (!members.isThis(node) || node.kind === ts.SyntaxKind.SuperKeyword) return false;
+    this.#leak('this');
+    return true;
+  }
+
+  /** Writes `this.member`, `super.member` or `Machine.member`. */
+  #writeMember({ expression, name: { text: name } }: ts.PropertyAccessExpression): boolean {
+    const { bindings, members } = this.#context;
+    const owner = unwrap(expression);
+    const binding = bindings.resolve(owner);
+    const height =
+      binding?.kind === 'source' ? members.classes.indexOf(binding.declarations[0] as never) : -1;
+    if (height < 0 && !members.isThis(owner)) return false;
+    const found = members.find(name);
+    this.#tokens.push(height < 0 ? getLabel(owner) : `class ${height}`);
+    if (name === 'constructor' || name === 'prototype') this.#leak(name);
+    // The name of a method or constant does not matter, but that of a field or event does.
+    if (found.length === 0 || found.some((node) => ts.isPropertyDeclaration(node) && !isStatic(node)))
+      this.#tokens.push(`.${members.firstNames.get(name) ?? name}`);
+    this.#refer(found);
+    return true;
+  }
+
+  /** Writes `this.send(Receiver, …).command`, without the code of the receiver. */
+  #writeMessage(call: ts.Node, command?: ts.MemberName): boolean {
+    if (!this.#isOwnCall(call, 'send')) return false;
+    const { checker } = this.#context.bindings;
+    const [receiver, ...address] = call.arguments;
+    const symbol = receiver && checker.getTypeAtLocation(receiver).getSymbol();
+    const type = symbol && checker.getDeclaredTypeOfSymbol(symbol);
+    const name = command ? ((type && findFirstName(type, command.text)) ?? command.text) : '*';
+    this.defers.push(`${symbol?.name ?? ''}.${name}`);
+    this.#tokens.push(`send ${name} ${address.length}`);
+    address.forEach(this.#write);
+    return true;
+  }
+
+  /** Writes `this.schedule(delayMs, 'command', …)` with the first name of the command. */
+  #writeTimer(call: ts.Node): boolean {
+    if (!this.#isOwnCall(call, 'schedule') && !this.#isOwnCall(call, 'scheduleReserved')) return false;
+    const { className, firstNames } = this.#context.members;
+    const [, method] = call.arguments;
+    const name = method && ts.isStringLiteralLike(method) ? firstNames.get(method.text) : undefined;
+    this.defers.push(`${className}.${name ?? '*'}`);
+    if (name === undefined) return false;
+    this.#tokens.push(`timer ${name} ${call.arguments.length}`);
+    [call.expression, ...call.arguments.toSpliced(1, 1)].forEach(this.#write);
+    return true;
+  }
+
+  #isOwnCall(node: ts.Node, name: string): node is ts.CallExpression {
+    if (!ts.isCallExpression(node) || !ts.isPropertyAccessExpression(node.expression)) return false;
+    const { members } = this.#context;
+    return (
+      node.expression.name.text === name &&
+      members.isThis(unwrap(node.expression.expression)) &&
+      members.find(name).length === 0
+    );
+  }
+}
+
+/** Whether a node is the `a` of `const { a } = …`. */
+function isShorthandBinding(node: ts.Node): node is ts.BindingElement {
+  return (
+    ts.isBindingElement(node) &&
+    ts.isObjectBindingPattern(node.parent) &&
+    !node.propertyName &&
+    !node.dotDotDotToken
+  );
+}
+
+function isRequired(node: ts.Node): node is ts.StringLiteralLike {
+  const { parent } = node;
+  return (
+    ts.isStringLiteralLike(node) &&
+    ts.isCallExpression(parent) &&
+    ts.isIdentifier(parent.expression) &&
+    parent.expression.text === 'require'
+  );
+}
+
+/** Returns the values of an option in the decorators of a member. */
+export function findOption(member: ts.Node, name: string): readonly ts.ObjectLiteralElementLike[] {
+  return ((ts.canHaveDecorators(member) && ts.getDecorators(member)) || [])
+    .flatMap(({ expression }) =>
+      ts.isCallExpression(expression) ? expression.arguments.filter(ts.isObjectLiteralExpression) : [],
+    )
+    .flatMap(({ properties }) =>
+      properties.filter((property) => property.name && getPropertyName(property.name) === name),
+    );
+}
+
+/** An override inherits the option. */
+function findFirstName(machine: ts.Type, command: string): string | undefined {
+  const was = machine
+    .getProperty(command)
+    ?.declarations?.flatMap((node) => findOption(node, 'was'))
+    .find(ts.isPropertyAssignment);
+  if (was && ts.isStringLiteralLike(was.initializer)) return was.initializer.text;
+  const [base] = machine.getBaseTypes() ?? [];
+  return base && findFirstName(base, command);
+}

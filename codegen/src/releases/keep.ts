@@ -1,0 +1,126 @@
+/** Writes and deletes releases and drafts. The generator must run again after a change of the releases. */
+import { getErrorMessage } from 'decoraft/internal/base';
+import { DRAFTS_DIRECTORY } from 'decoraft/internal/protocol';
+import { existsSync, readdirSync, rmSync, statSync, utimesSync } from 'node:fs';
+import { isAbsolute } from 'node:path';
+import { dirname } from 'node:path/posix';
+import { bundleClass, toCommonJs } from '../bundler.js';
+import { emitRelease } from '../emit/release.js';
+import type { LockedMachine } from '../lock/lock.js';
+import { writeFiles } from '../write-files.js';
+import { listChanges } from './losses.js';
+import { type Build, findRelease } from './plan.js';
+import {
+  createKeptCode,
+  getDraftPath,
+  getNextNumber,
+  type KeptCode,
+  readReleases,
+  type ReleaseFile,
+  toReleaseFile,
+} from './release-file.js';
+
+/** A node needs only the drafts since its last snapshot, and takes one at each switch. */
+const MAX_DRAFTS = 1_000;
+
+/** Bundles a class. Its generated files must be on disk. @throws Error If the bundler fails. */
+export function freeze(build: Build): KeptCode {
+  const { code, exportedName = build.name, runtime, sourcePath } = build.model;
+  try {
+    const bundle = bundleClass({
+      sourcePath,
+      exportedName,
+      tsconfig: build.tsconfig,
+      packages: code.packages,
+      isBuiltIn: isAbsolute(runtime.machine),
+    });
+    return createKeptCode(build, emitRelease(build, bundle));
+  } catch (cause) {
+    throw new Error(
+      `cannot keep the code of ${build.name}: ${getErrorMessage(cause)}; move what the class uses to a module without that problem`,
+      { cause },
+    );
+  }
+}
+
+/**
+ * Keeps the code of each machine on this computer, so that a node can follow the next edit without a release.
+ *
+ * @returns A warning for each machine that the bundler refuses.
+ */
+export function keepDrafts(builds: readonly Build[]): readonly string[] {
+  const warnings = builds.flatMap((build) => {
+    const [path, now] = [getDraftPath(build.root, build.code.id), new Date()];
+    try {
+      if (existsSync(`${path}.txt`)) utimesSync(`${path}.txt`, now, now);
+      else writeDraft(path, freeze(build));
+      return [];
+    } catch (thrown) {
+      return [getErrorMessage(thrown)];
+    }
+  });
+  if (warnings.length < builds.length)
+    removeOldDrafts(`${builds[0]!.root}/${DRAFTS_DIRECTORY}`, MAX_DRAFTS + builds.length);
+  return warnings;
+}
+
+function writeDraft(path: string, { text }: KeptCode): void {
+  const files = [
+    { path: `${dirname(path)}/.gitignore`, text: '*\n' },
+    { path: `${path}.cjs`, text: `/* eslint-disable */\n${toCommonJs(text)}` },
+    { path: `${path}.txt`, text },
+  ];
+  writeFiles({ files, orphans: [] });
+}
+
+function removeOldDrafts(directory: string, limit: number): void {
+  const paths = readdirSync(directory)
+    .filter((name) => name.endsWith('.txt'))
+    .map((name) => `${directory}/${name}`);
+  if (paths.length <= limit) return;
+  const drafts = paths.map((path) => ({ path, usedMs: statSync(path).mtimeMs }));
+  for (const { path } of drafts.toSorted((one, other) => other.usedMs - one.usedMs).slice(limit))
+    for (const file of [path, path.replace(/txt$/, 'cjs')]) rmSync(file, { force: true });
+}
+
+/** Returns the parts that have changed since the last release; `undefined` if there is no release. */
+export function listUnreleased(build: Build): readonly string[] | undefined {
+  const last = build.releases.at(-1);
+  return last && listChanges(last, build);
+}
+
+/** Returns the next release of a machine, or its last one with new queries; `undefined` if that is up to date. */
+export function planRelease(build: Build): ReleaseFile | undefined {
+  const last = build.releases.at(-1)?.code;
+  if (last?.id === build.code.id && last.queries === build.code.queries) return undefined;
+  return toReleaseFile(freeze(build), build.directory, build.code.release);
+}
+
+/** Adds earlier code to the releases in a directory. Returns `undefined` if they have it already. */
+export function addRelease(kept: KeptCode, directory: string): ReleaseFile | undefined {
+  const releases = readReleases(directory);
+  if (findRelease({ releases }, kept.code.id)) return undefined;
+  // Its own number keeps it before the releases that have followed it.
+  const isTaken = releases.some(({ number }) => number === kept.code.release);
+  const number = Math.min(kept.code.release - (isTaken ? 1 : 0), getNextNumber(releases));
+  const release = toReleaseFile(kept, directory, number);
+  writeFiles({ files: [release], orphans: [] });
+  return release;
+}
+
+/** Returns the releases that no data needs if it has reached `oldest`. Those of migrations always stay. */
+export function listPrunable(build: Build, oldest: LockedMachine): readonly ReleaseFile[] {
+  const first = build.releases.findLastIndex(
+    (release) => release.number <= oldest.code.release && listChanges(oldest, release).length === 0,
+  );
+  const kept = new Set(build.releases.slice(Math.max(0, first)));
+  // An entity whose migration has failed keeps its old version for any length of time.
+  for (const {
+    code: { migration },
+  } of kept)
+    for (const id of [migration?.from, migration?.by]) {
+      const needed = findRelease(build, id);
+      if (needed) kept.add(needed);
+    }
+  return build.releases.filter((release) => !kept.has(release));
+}

@@ -1,0 +1,172 @@
+/** Finds all that older code may have left behind, and that a class would lose: fields, calls and events. */
+import {
+  carryFields,
+  describeDifference,
+  findArgumentDifferences,
+  findChangedParts,
+  findFieldChanges,
+  findResultDifferences,
+  type Migration,
+  type Schema,
+} from 'decoraft/internal/protocol';
+import {
+  getParts,
+  hasOwnSnapshot,
+  type LockedClass,
+  type LockedMachine,
+  type LockedOperation,
+  OWN_SNAPSHOT,
+} from '../lock/lock.js';
+import { toStateTypes } from '../lock/state-types.js';
+
+export interface Loss {
+  readonly code: 'field-changed' | 'field-dropped' | 'deferred-command-changed' | 'event-changed';
+  /** An operation, a field, or the path of a property: `orders.note`. */
+  readonly name: string;
+  readonly detail: string;
+}
+
+type Step = Pick<Migration, 'dropped' | 'renamed'>;
+
+/** Returns the stored values that would not arrive in `now` without a `migrate()`. */
+export function findStateLosses(
+  older: LockedClass,
+  now: LockedClass,
+  steps: readonly Step[] = [],
+): readonly Loss[] {
+  if (hasOwnSnapshot(older) !== hasOwnSnapshot(now))
+    return [
+      {
+        code: 'field-changed',
+        name: OWN_SNAPSHOT,
+        detail: `${OWN_SNAPSHOT} was ${hasOwnSnapshot(now) ? 'added' : 'removed'}`,
+      },
+    ];
+  const schemas = steps.reduce(
+    carryFields<Schema>,
+    Object.fromEntries(older.fields.map(({ name, schema }) => [name, schema])),
+  );
+  const fields = Object.entries(schemas).map(([name, schema]) => ({ name, schema }));
+  const changes = findFieldChanges(toStateTypes(fields, older.types), toStateTypes(now.fields, now.types));
+  const gone = fields.flatMap(({ name, schema }) => {
+    const own = now.fields.find((field) => field.name === name);
+    if (!own) return [name];
+    return changes.some(({ field }) => field === name)
+      ? []
+      : findLostProperties([schema], older, [own.schema], now).map((path) => name + path);
+  });
+  return [
+    ...changes.map(({ field, message }): Loss => ({ code: 'field-changed', name: field, detail: message })),
+    ...gone
+      .filter((name) => !steps.some(({ dropped }) => dropped?.includes(name)))
+      .map((name): Loss => ({ code: 'field-dropped', name, detail: `${name} no longer exists` })),
+  ];
+}
+
+/** Returns the paths of the properties that only the older types declare, without the steps into collections. */
+function findLostProperties(
+  from: readonly Schema[],
+  older: LockedClass,
+  to: readonly Schema[],
+  now: LockedClass,
+  seen = new Set<Schema>(),
+): readonly string[] {
+  const targets = flatten(to, now);
+  const kept = targets.flatMap(getProperties);
+  const sources = flatten(from, older).filter((schema) => !seen.has(schema));
+  for (const schema of sources) seen.add(schema);
+  const isOpen =
+    targets.some(({ kind }) => kind === 'unknown') ||
+    (kept.length === 0 && targets.some(({ kind }) => kind === 'record'));
+  const paths = (isOpen ? [] : sources.flatMap(getProperties)).flatMap(({ name, schema }) => {
+    const same = kept.filter((property) => property.name === name).map((property) => property.schema);
+    return (same.length === 0 ? [''] : findLostProperties([schema], older, same, now, seen)).map(
+      (path) => `.${name}${path}`,
+    );
+  });
+  return [...new Set(paths)];
+}
+
+const getProperties = (schema: Schema) => (schema.kind === 'object' ? schema.properties : []);
+
+/** Adds the options of unions, the elements of collections, and the targets of references. */
+function flatten(schemas: readonly Schema[], { types }: LockedClass): readonly Schema[] {
+  const all = new Set(schemas);
+  for (const schema of all) {
+    if (schema.kind === 'reference' && Object.hasOwn(types, schema.name)) all.add(types[schema.name]!);
+    if (schema.kind !== 'object') for (const part of getParts(schema)) all.add(part);
+  }
+  return [...all];
+}
+
+/** Returns the pending timers and messages that `now` would refuse, or misread. */
+export function findCallLosses(
+  older: LockedClass,
+  now: LockedClass,
+  isDeferred: (firstName: string) => boolean,
+): readonly Loss[] {
+  return older.operations
+    .filter(({ kind, name, names }) => kind === 'cmd' && isDeferred(names[0] ?? name))
+    .flatMap((was) => {
+      const detail = findCallChange(was, older, now);
+      return detail === undefined ? [] : [{ code: 'deferred-command-changed', name: was.name, detail }];
+    });
+}
+
+/** Returns the undelivered events that the consumers of `now` could not read. */
+export function findEventLosses(older: LockedClass, now: LockedClass): readonly Loss[] {
+  return older.operations
+    .filter(({ isRetired, kind }) => kind === 'sub' && !isRetired)
+    .flatMap((was) => {
+      const toEvent = ({ result }: LockedOperation, { types }: LockedClass) =>
+        ({ operation: { kind: 'sub', result }, types }) as const;
+      const own = findOperation(was, now);
+      const [difference] = own ? findResultDifferences(toEvent(was, older), toEvent(own, now)) : [];
+      const detail = difference ? describeDifference(difference) : findCallChange(was, older, now);
+      return detail === undefined ? [] : [{ code: 'event-changed', name: was.name, detail }];
+    });
+}
+
+function findCallChange(was: LockedOperation, older: LockedClass, now: LockedClass): string | undefined {
+  const own = findOperation(was, now);
+  if (!own) return 'it no longer exists';
+  const [difference] = findArgumentDifferences(
+    { operation: was, types: older.types },
+    { operation: own, types: now.types },
+  );
+  if (difference) return describeDifference(difference);
+  for (const [at, { name, schema }] of was.parameters.entries()) {
+    const position = own.parameters.findIndex((parameter) => parameter.name === name);
+    if (position >= 0 && position !== at) return `the parameter ${name} has moved`;
+    const [lost] = findLostProperties(
+      [schema],
+      older,
+      [(own.parameters[at] ?? own.rest)?.schema ?? schema],
+      now,
+    );
+    if (lost !== undefined) return `${name}${lost} no longer exists`;
+  }
+  return undefined;
+}
+
+function findOperation(
+  { id, kind }: LockedOperation,
+  { operations }: LockedClass,
+): LockedOperation | undefined {
+  return operations.find((each) => each.id === id && each.kind === kind);
+}
+
+/** Returns the parts of `older` whose entries `now` cannot run. Without any, the edit needs no release. */
+export function listChanges(older: LockedMachine, now: LockedMachine): readonly string[] {
+  const signatures = older.operations
+    .filter((was) => was.kind !== 'qry' && findCallChange(was, older, now) !== undefined)
+    .map(({ kind, name, names }) => `${kind === 'cmd' ? 'command' : 'event'} ${names[0] ?? name}`);
+  const migration = older.version === now.version ? [] : ['migration'];
+  return [
+    ...new Set([
+      ...findChangedParts(older.code.fingerprint, now.code.fingerprint),
+      ...signatures,
+      ...migration,
+    ]),
+  ];
+}

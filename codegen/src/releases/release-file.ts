@@ -1,0 +1,89 @@
+/**
+ * A release is one TypeScript file that depends on no other file of the project. It starts with the entry that
+ * the lock had for its class. A draft is the same text, outside of version control.
+ */
+import { compareText, getErrorMessage } from 'decoraft/internal/base';
+import { DRAFTS_DIRECTORY } from 'decoraft/internal/protocol';
+import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { digest } from '../digest.js';
+import { getExtension } from '../emit/imports.js';
+import { lockText, readLock } from '../lock/lock-text.js';
+import type { LockedMachine } from '../lock/lock.js';
+
+/** The code of a release or draft. */
+export interface KeptCode extends LockedMachine {
+  readonly text: string;
+}
+
+export interface ReleaseFile extends KeptCode {
+  /** Absolute. */
+  readonly path: string;
+  /** From the name of the file. Two branches may have given the same. */
+  readonly number: number;
+}
+
+const FILE_NAME = /^(\d+)-[\da-f]+\.release\.[cm]?ts$/;
+const HEAD =
+  '// Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.';
+const CHECKSUM = /^\/\/ Checksum: (\w+)$/m;
+const ENTRY = '//| ';
+
+export function createKeptCode(locked: LockedMachine, module: string): KeptCode {
+  const entry = lockText({ classes: [locked] })
+    .trimEnd()
+    .replaceAll(/^/gm, ENTRY);
+  const rest = `\n// @ts-nocheck\n/* eslint-disable */\n${entry}\n\n${module}`;
+  return { ...locked, text: `${HEAD}\n// Checksum: ${getChecksum(rest)}${rest}` };
+}
+
+/** Notices a search and replace, but not a formatter. */
+function getChecksum(text: string): string {
+  return digest(text.replaceAll(/[\s"'(),;\\]/g, ''));
+}
+
+/** @throws Error If the file was edited. */
+function readKeptCode(path: string): KeptCode {
+  const text = readFileSync(path, 'utf8').replaceAll('\r\n', '\n');
+  const [, checksum, ...rest] = text.split(CHECKSUM);
+  try {
+    if (checksum !== getChecksum(rest.join(''))) throw new Error('was edited after its release');
+    const entry = text.slice(text.indexOf(ENTRY), text.indexOf('\n\n')).replaceAll(/^\/\/\| /gm, '');
+    return { ...(readLock(entry).classes[0] as LockedMachine), text };
+  } catch (cause) {
+    throw new Error(`${path} ${getErrorMessage(cause)}`, { cause });
+  }
+}
+
+/** Returns the releases in a directory, the oldest first. Throws like {@link readKeptCode}. */
+export function readReleases(directory: string): readonly ReleaseFile[] {
+  const releases = (existsSync(directory) ? readdirSync(directory) : []).flatMap((name) => {
+    const [path, number] = [`${directory}/${name}`, FILE_NAME.exec(name)?.[1]];
+    return number ? [{ ...readKeptCode(path), path, number: Number(number) }] : [];
+  });
+  return sortReleases(releases);
+}
+
+export function sortReleases(releases: readonly ReleaseFile[]): readonly ReleaseFile[] {
+  return releases.toSorted(
+    (one, other) =>
+      one.version - other.version || one.number - other.number || compareText(one.path, other.path),
+  );
+}
+
+export function getNextNumber(releases: readonly ReleaseFile[]): number {
+  return Math.max(0, ...releases.map(({ number }) => number)) + 1;
+}
+
+export function toReleaseFile(kept: KeptCode, directory: string, number: number): ReleaseFile {
+  const name = `${String(number).padStart(4, '0')}-${kept.code.id}.release${getExtension(kept.source)}`;
+  return { ...kept, number, path: `${directory}/${name}` };
+}
+
+/** Returns the path of a draft without its extension. @param root The directory of the lock. */
+export const getDraftPath = (root: string, id: string): string => `${root}/${DRAFTS_DIRECTORY}/${id}`;
+
+/** @param root The directory of the lock. */
+export function readDraft(root: string, id: string): KeptCode | undefined {
+  const path = `${getDraftPath(root, id)}.txt`;
+  return existsSync(path) ? readKeptCode(path) : undefined;
+}
