@@ -15,7 +15,7 @@ const sourcesByDirectory = {
 
 for (const [directory, sources] of Object.entries(sourcesByDirectory)) {
   const globs = sources.map((source) => `${source}/**/*.{machine,service}.ts`);
-  const args = [cli, 'generate', ...globs, ...process.argv.slice(2)];
+  const args = [cli, 'generate', '--no-drafts', ...globs, ...process.argv.slice(2)];
   const { status } = spawnSync(process.execPath, args, { cwd: new URL(directory, root), stdio: 'inherit' });
   if (status !== 0) process.exitCode = status ?? 1;
 }

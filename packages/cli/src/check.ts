@@ -1,5 +1,4 @@
-import { Option } from 'commander';
-import { getErrorMessage } from 'decoraft/internal/base';
+import { InvalidArgumentError } from 'commander';
 import {
   type Change,
   compareWith,
@@ -10,9 +9,9 @@ import {
   type Verdict,
   VERDICTS,
 } from '@decoraft/codegen';
-import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { findCommit, git } from './git.js';
 import { reportProblems } from './report.js';
 import {
   type CliCommand,
@@ -23,9 +22,11 @@ import {
   UsageError,
 } from './command.js';
 
+const ALLOWED = { clients: 'breaks clients', drops: 'drops data' } as const;
+
 interface CheckOptions {
   readonly against: string;
-  readonly allow?: 'clients';
+  readonly allow?: readonly (keyof typeof ALLOWED)[];
   readonly json?: true;
   readonly tsconfig?: string;
 }
@@ -36,7 +37,7 @@ export const checkCommand: CliCommand<CheckOptions> = {
     command
       .description(
         'Compares the current classes with the decoraft.lock.json of a release, and classifies each ' +
-          'change: safe, breaks existing clients, or breaks the log, so that old entries or snapshots can ' +
+          'change: safe, breaks existing clients, drops data, or breaks the log, so that old entries or snapshots can ' +
           'no longer be replayed. Writes nothing.\n\n' +
           'Exits with 0 if all changes are safe, 1 if a change breaks something or the classes have ' +
           'problems, 2 for invalid arguments or if the release has no lock. docs/reference/changes.md ' +
@@ -47,20 +48,25 @@ export const checkCommand: CliCommand<CheckOptions> = {
         '--against <ref>',
         'The release: a branch, tag or commit of git that contains the lock, or a lock file.',
       )
-      .addOption(
-        new Option(
-          '--allow <what>',
-          'Accept changes that break only clients, as in a major release.',
-        ).choices(['clients']),
+      .option(
+        '--allow <what>',
+        'Accept `clients`: changes that break only clients; `drops`: data that a class names in `dropped`; or `clients,drops`.',
+        parseAllowed,
       )
       .option('--json', 'Print the changes as JSON.')
       .addOption(createTsconfigOption(terminal)),
   run,
 };
 
+function parseAllowed(text: string): readonly string[] {
+  const names = text.split(',');
+  if (names.every((name) => Object.hasOwn(ALLOWED, name))) return names;
+  throw new InvalidArgumentError('Allowed choices are clients, drops.');
+}
+
 async function run(
   patterns: readonly string[],
-  { against, allow, json, tsconfig }: CheckOptions,
+  { against, allow = [], json, tsconfig }: CheckOptions,
   terminal: Terminal,
 ): Promise<ExitCode> {
   const lockPath = findLockPath(terminal.cwd);
@@ -76,7 +82,7 @@ async function run(
     ? [JSON.stringify({ against, changes: comparison.changes }, undefined, 2)]
     : describeChanges(comparison, against);
   for (const line of lines) terminal.print(line);
-  const allowed: readonly Verdict[] = allow === 'clients' ? ['safe', 'breaks clients'] : ['safe'];
+  const allowed: readonly Verdict[] = ['safe', ...allow.map((name) => ALLOWED[name])];
   const breaks = comparison.changes.filter(({ verdict }) => !allowed.includes(verdict));
   return breaks.length > 0 ? EXIT.failed : EXIT.done;
 }
@@ -104,8 +110,9 @@ export function describeChanges({ changes, classCount }: Comparison, against: st
   return [...sections, createSummary(changes, classCount, against)];
 }
 
-function describeSafe({ after, before, rule, subject }: Change): readonly string[] {
-  return [`  ${subject}  ${rule}`, ...formatSides(before, after)];
+function describeSafe({ after, before, details, rule, subject }: Change): readonly string[] {
+  const parts = rule === 'code-changed' ? `: ${details.join(', ')}` : '';
+  return [`  ${subject}  ${rule}${parts}`, ...formatSides(before, after)];
 }
 
 function describeBreaking({ after, before, details, remedy, rule, subject, why }: Change): readonly string[] {
@@ -136,6 +143,7 @@ function createSummary(changes: readonly Change[], classCount: number, against: 
 const PLURAL: Readonly<Record<Verdict, string>> = {
   safe: 'safe',
   'breaks clients': 'break clients',
+  'drops data': 'drop data',
   'breaks the log': 'break the log',
 };
 
@@ -148,39 +156,30 @@ const PLURAL: Readonly<Record<Verdict, string>> = {
  */
 export function readReleasedLock(
   against: string,
-  { cwd, directory }: { readonly cwd: string; readonly directory: string },
+  {
+    cwd,
+    directory,
+    option = '--against',
+  }: { readonly cwd: string; readonly directory: string; readonly option?: string },
 ): string {
   const path = resolve(cwd, against);
   if (existsSync(path) && statSync(path).isFile()) return readFileSync(path, 'utf8');
-  return readLockFromGit(against, directory);
+  return readLockFromGit(against, directory, option);
 }
 
-function readLockFromGit(reference: string, directory: string): string {
+function readLockFromGit(reference: string, directory: string, option: string): string {
   if (reference === '' || reference.startsWith('-')) {
-    throw new UsageError(`--against ${reference}: must be a file, or a branch, tag or commit of git`);
+    throw new UsageError(`${option} ${reference}: must be a file, or a branch, tag or commit of git`);
   }
-  const commit = git(directory, [
-    'rev-parse',
-    '--verify',
-    '--quiet',
-    '--end-of-options',
-    `${reference}^{commit}`,
-  ]);
+  const commit = findCommit(directory, reference);
   if (commit === undefined) {
-    throw new UsageError(`--against ${reference}: neither a file nor a git revision`);
+    throw new UsageError(`${option} ${reference}: neither a file nor a git revision`);
   }
-  const lock = git(directory, ['show', `${commit.trim()}:./${LOCK_FILE_NAME}`]);
+  const lock = git(directory, ['show', `${commit}:./${LOCK_FILE_NAME}`]);
   if (lock === undefined) {
     throw new UsageError(
-      `--against ${reference}: has no ${LOCK_FILE_NAME}; run \`decoraft generate\` and commit the file first`,
+      `${option} ${reference}: has no ${LOCK_FILE_NAME}; run \`decoraft generate\` and commit the file first`,
     );
   }
   return lock;
-}
-
-/** Returns the output of git, or `undefined` if git fails. */
-function git(cwd: string, args: readonly string[]): string | undefined {
-  const { error, status, stdout } = spawnSync('git', args, { cwd, encoding: 'utf8', maxBuffer: 1 << 28 });
-  if (error) throw new UsageError(`--against needs git: ${getErrorMessage(error)}`, { cause: error });
-  return status === 0 ? stdout : undefined;
 }

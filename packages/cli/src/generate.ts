@@ -7,7 +7,9 @@ import {
   generate,
   generateOpenApi,
   type GenerateOptions,
+  type GenerateResult,
   type Generator,
+  keepDrafts,
   type ServedClass,
   staleFiles,
   writeFiles,
@@ -32,16 +34,20 @@ import {
   UsageError,
 } from './command.js';
 
-const GLOBS_HELP = `Default: ${DEFAULT_PATTERNS.join(', ')}, except in node_modules, dist and generated.`;
+export const GLOBS_HELP = `Default: ${DEFAULT_PATTERNS.join(', ')}, except in node_modules, dist and generated.`;
 
-interface GenerateFlags {
+export interface SourceFlags {
   readonly out?: string;
+  readonly links: boolean;
+  readonly tsconfig?: string;
+}
+
+interface GenerateFlags extends SourceFlags {
   readonly check?: true;
   readonly watch?: true;
-  readonly links: boolean;
   readonly lock: boolean;
+  readonly drafts: boolean;
   readonly resetLock?: true;
-  readonly tsconfig?: string;
   readonly openapi?: string | true;
   readonly serve?: readonly string[];
 }
@@ -73,10 +79,14 @@ export const generateCommand: CliCommand<GenerateFlags> = {
         '--no-lock',
         'Do not update decoraft.lock.json, which records the ids and types of all classes.',
       )
+      .option(
+        '--no-drafts',
+        'Keep no copy of the code in .decoraft/drafts. Local nodes then need a release for each edit.',
+      )
       .addOption(
         new Option(
           '--reset-lock',
-          'Accept types of fields that stored data does not fit. Nodes refuse such data: delete it.',
+          'Ignore the data that unreleased code may have stored. Nodes refuse such data: delete it.',
         ).conflicts(['check', 'watch']),
       )
       .addOption(
@@ -97,27 +107,41 @@ export const generateCommand: CliCommand<GenerateFlags> = {
 
 async function run(patterns: readonly string[], flags: GenerateFlags, terminal: Terminal): Promise<ExitCode> {
   const { cwd } = terminal;
-  const { links, lock, out, resetLock = false, tsconfig } = flags;
+  const { lock, resetLock: resetsLock = false } = flags;
   const options = {
-    cwd,
-    patterns,
-    hasLinks: links,
-    resetsLock: resetLock,
+    ...toGenerateOptions(patterns, flags, terminal),
+    resetsLock,
     ...(lock && { lockPath: findLockPath(cwd) }),
-    ...(out !== undefined && { outDirectory: out }),
-    ...(tsconfig !== undefined && { tsconfig }),
   };
   if (flags.openapi) return writeOpenApi(options, flags, terminal);
   if (flags.serve) throw new UsageError('--serve only applies to --openapi');
-  if (!flags.watch) return flags.check ? check(options, terminal) : write(options, terminal);
-  await generateOnChange(createGenerator(options), cwd, terminal);
+  if (flags.check) return check(options, terminal);
+  const keepsDrafts = lock && flags.drafts;
+  if (!flags.watch) return write(generate(options), terminal, keepsDrafts);
+  await generateOnChange(createGenerator(options), cwd, terminal, keepsDrafts);
   return EXIT.done;
 }
 
-function write(options: GenerateOptions, terminal: Terminal): ExitCode {
-  const result = generate(options);
+export function toGenerateOptions(
+  patterns: readonly string[],
+  { links, out, tsconfig }: SourceFlags,
+  { cwd }: Terminal,
+): GenerateOptions {
+  return {
+    cwd,
+    patterns,
+    hasLinks: links,
+    ...(out !== undefined && { outDirectory: out }),
+    ...(tsconfig !== undefined && { tsconfig }),
+  };
+}
+
+export function write(result: GenerateResult, terminal: Terminal, keepsDrafts: boolean): ExitCode {
   if (reportProblems(result, terminal)) return EXIT.failed;
-  reportWritten(result, writeFiles(result), terminal);
+  const written = writeFiles(result);
+  for (const warning of keepsDrafts ? keepDrafts(result.builds) : [])
+    terminal.printError(`warning: ${warning}`);
+  reportWritten(result, written, terminal);
   return EXIT.done;
 }
 
@@ -260,6 +284,7 @@ export async function generateOnChange(
   generator: Generator,
   root: string,
   terminal: Terminal,
+  keepsDrafts = false,
 ): Promise<void> {
   let timer: Timer | undefined;
   const watcher = new TreeWatcher({
@@ -274,7 +299,7 @@ export async function generateOnChange(
       const result = generator.generate();
       watcher.ignore(result.files.map(({ path }) => path));
       watcher.watchFiles(result.inputs);
-      if (!reportProblems(result, terminal)) reportWritten(result, writeFiles(result), terminal);
+      write(result, terminal, keepsDrafts);
     } catch (error) {
       // Keep watching: the next change may fix the error.
       terminal.printError(`generate: ${getErrorMessage(error)}`);

@@ -74,6 +74,10 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Generate typed clients and operation tables from machine classes.',
     load: async () => (await import('./generate.js')).generateCommand,
   },
+  release: {
+    summary: 'Keep the code that is about to be deployed, so that later builds can run its entries.',
+    load: async () => (await import('./release/release.js')).releaseCommand,
+  },
   check: {
     summary: 'Classify changes since a release: safe, breaks clients, or breaks the log.',
     load: async () => (await import('./check.js')).checkCommand,

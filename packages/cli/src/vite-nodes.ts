@@ -1,5 +1,5 @@
 /** Runs nodes inside a dev server, and restarts them with new code and the same state. */
-import { getErrorMessage, sleep, systemClock } from 'decoraft/internal/base';
+import { getErrorMessage } from 'decoraft/internal/base';
 import type { DecoraftNode, NodeOptions } from 'decoraft/server';
 
 /** The parts of vite's dev server that load server code. */
@@ -12,9 +12,6 @@ export interface ModuleServer {
   };
   ssrLoadModule(path: string): Promise<Record<string, unknown>>;
 }
-
-const SNAPSHOT_ATTEMPTS = 100;
-const SNAPSHOT_RETRY_MS = 50;
 
 export class DevNodes {
   readonly #server: ModuleServer;
@@ -79,26 +76,7 @@ export class DevNodes {
     throw new Error(`a node did not start: ${getErrorMessage(cause)}\n    ${remedy}`, { cause });
   }
 
-  /**
-   * Repeats until all replicas have snapshots of the same commands, so that the new code continues equally on
-   * all.
-   */
-  async #takeSnapshots(group: string): Promise<void> {
-    const replicas = this.#nodes.flatMap(({ groups }) => groups.get(group) ?? []);
-    for (let attempt = 0; attempt < SNAPSHOT_ATTEMPTS; attempt++) {
-      if (new Set(replicas.map(({ appliedIndex }) => appliedIndex)).size === 1) {
-        const indexes = await Promise.all(replicas.map((raft) => raft.takeSnapshot()));
-        // The leader first appends a state check.
-        if (Math.max(...indexes) - Math.min(...indexes) <= 1) return;
-      }
-      await sleep(systemClock, SNAPSHOT_RETRY_MS);
-    }
-  }
-
   async #stop(): Promise<void> {
-    // Without snapshots, the new code would run the old commands again, with other results.
-    const names = new Set(this.#nodes.flatMap(({ groups }) => [...groups.keys()]));
-    await Promise.allSettled([...names].map((name) => this.#takeSnapshots(name)));
     const replicas = this.#nodes.flatMap(({ groups }) => [...groups.values()]);
     await Promise.allSettled(replicas.map((raft) => raft.close({ handOver: false })));
     await Promise.allSettled(this.#nodes.map((node) => node.close()));

@@ -1,0 +1,164 @@
+import {
+  addRelease,
+  type Build,
+  createGenerator,
+  findLockPath,
+  type GenerateResult,
+  type Generator,
+  isLockedMachine,
+  type KeptCode,
+  listPrunable,
+  listUnreleased,
+  type LockedMachine,
+  matchClasses,
+  planRelease,
+  readLock,
+  staleFiles,
+  writeFiles,
+} from '@decoraft/codegen';
+import { Option } from 'commander';
+import { dirname, relative } from 'node:path';
+import { readReleasedLock } from '../check.js';
+import {
+  type CliCommand,
+  createTsconfigOption,
+  EXIT,
+  type ExitCode,
+  parseText,
+  type Terminal,
+} from '../command.js';
+import { GLOBS_HELP, type SourceFlags, toGenerateOptions, write } from '../generate.js';
+import { reportProblems, reportStale } from '../report.js';
+import { EarlierCode } from './earlier-code.js';
+
+interface ReleaseFlags extends SourceFlags {
+  readonly check?: true;
+  readonly from?: string;
+  readonly prune?: string;
+}
+
+/** `decoraft release`: keeps the code that is about to be deployed. */
+export const releaseCommand: CliCommand<ReleaseFlags> = {
+  define: (command, terminal) =>
+    command
+      .description(
+        'Generates, and keeps the code of each changed machine as a numbered file in releases/, next to its ' +
+          'source. Commit these files: later builds run old log entries with them.\n\n' +
+          'Exits with 0 on success, 1 for problems or a missing release, 2 for invalid arguments.',
+      )
+      .argument('[globs...]', GLOBS_HELP)
+      .addOption(
+        new Option(
+          '--check',
+          'Write nothing; exit with 1 if a machine needs a release, or generated files are stale.',
+        ).conflicts(['from', 'prune']),
+      )
+      .option(
+        '--from <source>',
+        'First keep code that was deployed without a release: the ID that a node prints, a revision of git, or the directory of that project.',
+        parseText,
+      )
+      .addOption(
+        new Option(
+          '--prune <ref>',
+          'Only delete the releases before those of this revision of git, or lock file: the oldest build that a node or backup may still need.',
+        ).conflicts('from'),
+      )
+      .option('--out <dir>', 'As for `generate`.')
+      .option('--no-links', 'As for `generate`.')
+      .addOption(createTsconfigOption(terminal)),
+  run,
+};
+
+async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: Terminal): Promise<ExitCode> {
+  const options = { ...toGenerateOptions(patterns, flags, terminal), lockPath: findLockPath(terminal.cwd) };
+  const generator = createGenerator(options);
+  const result = generator.generate();
+  if (flags.check) return check(result, terminal);
+  if (flags.prune !== undefined) {
+    if (reportProblems(result, terminal)) return EXIT.failed;
+    const lock = readReleasedLock(flags.prune, {
+      cwd: terminal.cwd,
+      directory: dirname(options.lockPath),
+      option: '--prune',
+    });
+    prune(result.builds, readLock(lock).classes.filter(isLockedMachine), terminal);
+    return write(generator.generate(), terminal, true);
+  }
+  // Before the problems are reported: the earlier code may solve them.
+  if (result.builds.length > 0) {
+    const earlier = new EarlierCode(options);
+    const found = flags.from === undefined ? earlier.findAdditions(result.builds) : earlier.find(flags.from);
+    for (const kept of found) keepEarlier(kept, result.builds, terminal);
+  }
+  return release(generator, terminal);
+}
+
+function release(generator: Generator, terminal: Terminal): ExitCode {
+  const result = generator.generate();
+  if (result.problems.length > 0) return write(result, terminal, false);
+  // Machines may import generated files.
+  writeFiles(result);
+  const planned = result.builds.map((build) => ({ build, file: planRelease(build) }));
+  writeFiles({ files: planned.flatMap(({ file }) => file ?? []), orphans: [] });
+  const exitCode = write(generator.generate(), { ...terminal, print: () => undefined }, true);
+  for (const { build, file } of planned) {
+    const subject = `${build.name}: release ${build.code.release}`;
+    terminal.print(
+      file
+        ? `${subject} ${describeRelease(build)}: ${relative(terminal.cwd, file.path)}`
+        : `${subject} is up to date.`,
+    );
+  }
+  if (planned.some(({ file }) => file))
+    terminal.print('Commit the releases with the generated files, and deploy.');
+  return exitCode;
+}
+
+function describeRelease(build: Build): string {
+  const changed = listUnreleased(build);
+  if (!changed) return 'is the first';
+  if (build.releases.at(-1)!.code.id === build.code.id) return 'now has the current queries';
+  return changed.length > 0 ? `changes ${changed.join(', ')}` : 'changes no behaviour';
+}
+
+function check(result: GenerateResult, terminal: Terminal): ExitCode {
+  if (reportProblems(result, terminal) || reportStale(result, staleFiles(result), terminal))
+    return EXIT.failed;
+  const unreleased = result.builds.filter((build) => listUnreleased(build)?.length !== 0);
+  for (const build of unreleased) {
+    const changed = listUnreleased(build)?.join(', ');
+    terminal.printError(
+      `${build.name} has ${changed ? `unreleased changes (${changed})` : 'no release'}: run \`npx decoraft release\`.`,
+    );
+  }
+  return unreleased.length > 0 ? EXIT.failed : EXIT.done;
+}
+
+function keepEarlier(kept: KeptCode, builds: readonly Build[], { cwd, print, printError }: Terminal): void {
+  const build = findBuild(kept, builds);
+  if (!build)
+    return printError(
+      `warning: ${kept.name} was not kept, because no current class takes its place; give the class that name for this run`,
+    );
+  const file = addRelease(kept, build.directory);
+  if (file) print(`${build.name}: kept earlier code: ${relative(cwd, file.path)}`);
+}
+
+function prune(builds: readonly Build[], oldest: readonly LockedMachine[], { cwd, print }: Terminal): void {
+  const orphans = oldest.flatMap((locked) => {
+    const build = findBuild(locked, builds);
+    return build ? listPrunable(build, locked).map(({ path }) => path) : [];
+  });
+  writeFiles({ files: [], orphans });
+  for (const path of orphans) print(`removed ${relative(cwd, path)}`);
+  if (orphans.length === 0) print('No release is old enough.');
+}
+
+/** The class may have been renamed or moved since. */
+function findBuild(locked: LockedMachine, builds: readonly Build[]): Build | undefined {
+  const { now } = matchClasses([locked], builds, () => true).find(({ before }) => before)!;
+  return builds.find((build) =>
+    now ? build === now : build.releases.some(({ name }) => name === locked.name),
+  );
+}
