@@ -4,12 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Customers as Source } from '../records.machine.js';
 import { TABLE } from './customers.table.js';
 
-export const Customers: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    byId: 'Map<string, Customer>',
-  },
-  types: {
-    Customer: '{ id: string; email: string; balance: number; address: { street: string; city: string; zip: string } }',
-  },
-});
+export const Customers: typeof Source = defineOperations(Source, TABLE);
 export type Customers = Source;

@@ -4,10 +4,5 @@ import { defineOperations } from 'decoraft';
 import { LinedNote as Source } from '../records.machine.js';
 import { TABLE } from './lined-note.table.js';
 
-export const LinedNote: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    lines: 'string[]',
-    views: 'number',
-  },
-});
+export const LinedNote: typeof Source = defineOperations(Source, TABLE);
 export type LinedNote = Source;

@@ -4,10 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Note as Source } from '../records.machine.js';
 import { TABLE } from './note.table.js';
 
-export const Note: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    text: 'string',
-    views: 'number',
-  },
-});
+export const Note: typeof Source = defineOperations(Source, TABLE);
 export type Note = Source;

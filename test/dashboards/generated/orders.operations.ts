@@ -4,12 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Orders as Source } from '../orders.machine.js';
 import { TABLE } from './orders.table.js';
 
-export const Orders: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    open: 'Map<string, Order>',
-  },
-  types: {
-    Order: '{ id: string; placedAtMs: number }',
-  },
-});
+export const Orders: typeof Source = defineOperations(Source, TABLE);
 export type Orders = Source;

@@ -4,11 +4,5 @@ import { defineOperations } from 'decoraft';
 import { CentWallet as Source } from '../wallet.machine.js';
 import { TABLE } from './cent-wallet.table.js';
 
-export const CentWallet: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    cents: 'number',
-    sent: 'number',
-    received: 'number',
-  },
-});
+export const CentWallet: typeof Source = defineOperations(Source, TABLE);
 export type CentWallet = Source;

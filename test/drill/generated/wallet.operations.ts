@@ -4,11 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Wallet as Source } from '../wallet.machine.js';
 import { TABLE } from './wallet.table.js';
 
-export const Wallet: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    balance: 'number',
-    sent: 'number',
-    received: 'number',
-  },
-});
+export const Wallet: typeof Source = defineOperations(Source, TABLE);
 export type Wallet = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Account as Source } from '../account.machine.js';
 import { TABLE } from './account.table.js';
 
-export const Account: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    balance: 'number',
-  },
-});
+export const Account: typeof Source = defineOperations(Source, TABLE);
 export type Account = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Canvas as Source } from '../canvas.machine.js';
 import { TABLE } from './canvas.table.js';
 
-export const Canvas: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    layers: '(string | Uint8Array | number[])[]',
-  },
-});
+export const Canvas: typeof Source = defineOperations(Source, TABLE);
 export type Canvas = Source;

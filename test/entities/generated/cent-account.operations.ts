@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { CentAccount as Source } from '../account.machine.js';
 import { TABLE } from './cent-account.table.js';
 
-export const CentAccount: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    cents: 'number',
-  },
-});
+export const CentAccount: typeof Source = defineOperations(Source, TABLE);
 export type CentAccount = Source;

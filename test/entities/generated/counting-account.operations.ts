@@ -4,10 +4,5 @@ import { defineOperations } from 'decoraft';
 import { CountingAccount as Source } from '../account.machine.js';
 import { TABLE } from './counting-account.table.js';
 
-export const CountingAccount: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    deposits: 'number',
-    balance: 'number',
-  },
-});
+export const CountingAccount: typeof Source = defineOperations(Source, TABLE);
 export type CountingAccount = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { LargeCanvas as Source } from '../canvas.machine.js';
 import { TABLE } from './large-canvas.table.js';
 
-export const LargeCanvas: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    layers: '(string | Uint8Array | number[])[]',
-  },
-});
+export const LargeCanvas: typeof Source = defineOperations(Source, TABLE);
 export type LargeCanvas = Source;

@@ -4,11 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Room as Source } from '../room.machine.js';
 import { TABLE } from './room.table.js';
 
-export const Room: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    messages: 'string[]',
-    present: 'Set<number>',
-    reminder: 'number | undefined',
-  },
-});
+export const Room: typeof Source = defineOperations(Source, TABLE);
 export type Room = Source;

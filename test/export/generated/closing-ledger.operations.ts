@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { ClosingLedger as Source } from '../ledger.machine.js';
 import { TABLE } from './closing-ledger.table.js';
 
-export const ClosingLedger: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    count: 'number',
-  },
-});
+export const ClosingLedger: typeof Source = defineOperations(Source, TABLE);
 export type ClosingLedger = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { HastyLedger as Source } from '../ledger.machine.js';
 import { TABLE } from './hasty-ledger.table.js';
 
-export const HastyLedger: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    count: 'number',
-  },
-});
+export const HastyLedger: typeof Source = defineOperations(Source, TABLE);
 export type HastyLedger = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Ledger as Source } from '../ledger.machine.js';
 import { TABLE } from './ledger.table.js';
 
-export const Ledger: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    count: 'number',
-  },
-});
+export const Ledger: typeof Source = defineOperations(Source, TABLE);
 export type Ledger = Source;

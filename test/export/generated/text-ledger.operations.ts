@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { TextLedger as Source } from '../ledger.machine.js';
 import { TABLE } from './text-ledger.table.js';
 
-export const TextLedger: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    count: 'number',
-  },
-});
+export const TextLedger: typeof Source = defineOperations(Source, TABLE);
 export type TextLedger = Source;

@@ -4,11 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Box as Source } from '../post.machine.js';
 import { TABLE } from './box.table.js';
 
-export const Box: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    notes: 'string[]',
-    count: 'number',
-    isClosed: 'boolean',
-  },
-});
+export const Box: typeof Source = defineOperations(Source, TABLE);
 export type Box = Source;

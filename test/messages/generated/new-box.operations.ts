@@ -4,11 +4,5 @@ import { defineOperations } from 'decoraft';
 import { NewBox as Source } from '../post.machine.js';
 import { TABLE } from './new-box.table.js';
 
-export const NewBox: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    notes: 'string[]',
-    count: 'number',
-    isClosed: 'boolean',
-  },
-});
+export const NewBox: typeof Source = defineOperations(Source, TABLE);
 export type NewBox = Source;

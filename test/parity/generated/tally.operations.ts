@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Tally as Source } from '../tally.machine.js';
 import { TABLE } from './tally.table.js';
 
-export const Tally: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    counts: 'Map<string, number>',
-  },
-});
+export const Tally: typeof Source = defineOperations(Source, TABLE);
 export type Tally = Source;

@@ -4,10 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Accounts as Source } from '../accounts.machine.js';
 import { TABLE } from './accounts.table.js';
 
-export const Accounts: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    accounts: "{ name: string; emails: string[]; plan?: 'free' | 'paid' }[]",
-    notes: 'string[]',
-  },
-});
+export const Accounts: typeof Source = defineOperations(Source, TABLE);
 export type Accounts = Source;

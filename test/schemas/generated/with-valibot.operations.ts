@@ -4,12 +4,5 @@ import { defineOperations } from 'decoraft';
 import { WithValibot as Source } from '../valibot.machine.js';
 import { TABLE } from './with-valibot.table.js';
 
-export const WithValibot: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    users: 'User[]',
-  },
-  types: {
-    User: "{ id: string; name: string; nickname?: string; manager?: string | null; role: 'admin' | 'user'; born: Date; tags: string[]; scores: Record<string, number>; place: [number, number]; seen: Map<string, Set<number>>; point: { x: number }; both: { a: string; b: number } }",
-  },
-});
+export const WithValibot: typeof Source = defineOperations(Source, TABLE);
 export type WithValibot = Source;

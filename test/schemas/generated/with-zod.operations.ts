@@ -4,16 +4,5 @@ import { defineOperations } from 'decoraft';
 import { WithZod as Source } from '../zod.machine.js';
 import { TABLE } from './with-zod.table.js';
 
-export const WithZod: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    users: "Map<string, { id: string; name: string; nickname?: string; manager: string | null; role: 'admin' | 'user'; level: Level; born: Date; tags: string[]; scores: Record<string, number>; limits: { day?: bigint; week?: bigint }; place: [number, number]; seen: Map<string, Set<number>>; contact: string | { phone: string }; extra: JSONType; none: {} }>",
-    categories: 'Category[]',
-    route: '{ x: number }[] | undefined',
-  },
-  types: {
-    Category: '{ name: string; children: Category[] }',
-    JSONType: 'string | number | boolean | null | JSONType[] | Record<string, JSONType>',
-    Level: '1 | 2',
-  },
-});
+export const WithZod: typeof Source = defineOperations(Source, TABLE);
 export type WithZod = Source;

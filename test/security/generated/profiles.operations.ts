@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Profiles as Source } from '../profiles.machine.js';
 import { TABLE } from './profiles.table.js';
 
-export const Profiles: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    byUser: 'Record<string, { name: string; pets?: { name: string }[]; credits: number }>',
-  },
-});
+export const Profiles: typeof Source = defineOperations(Source, TABLE);
 export type Profiles = Source;

@@ -4,12 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Vault as Source } from '../vault.machine.js';
 import { TABLE } from './vault.table.js';
 
-export const Vault: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    writes: '{ text: string; by: Principal }[]',
-  },
-  types: {
-    Principal: '{ id: string; roles: string[] }',
-  },
-});
+export const Vault: typeof Source = defineOperations(Source, TABLE);
 export type Vault = Source;

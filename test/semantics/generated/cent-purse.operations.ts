@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { CentPurse as Source } from '../recorded.machine.js';
 import { TABLE } from './cent-purse.table.js';
 
-export const CentPurse: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    sum: 'number',
-  },
-});
+export const CentPurse: typeof Source = defineOperations(Source, TABLE);
 export type CentPurse = Source;

@@ -4,13 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Journal as Source } from '../recorded.machine.js';
 import { TABLE } from './journal.table.js';
 
-export const Journal: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    lines: 'string[]',
-    ticks: 'Map<number, number>',
-    held: 'Map<number, number>',
-    limits: 'number[]',
-    values: 'unknown[]',
-  },
-});
+export const Journal: typeof Source = defineOperations(Source, TABLE);
 export type Journal = Source;

@@ -4,13 +4,5 @@ import { defineOperations } from 'decoraft';
 import { LoudJournal as Source } from '../recorded.machine.js';
 import { TABLE } from './loud-journal.table.js';
 
-export const LoudJournal: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    lines: 'string[]',
-    ticks: 'Map<number, number>',
-    held: 'Map<number, number>',
-    limits: 'number[]',
-    values: 'unknown[]',
-  },
-});
+export const LoudJournal: typeof Source = defineOperations(Source, TABLE);
 export type LoudJournal = Source;

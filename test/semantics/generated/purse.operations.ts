@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Purse as Source } from '../recorded.machine.js';
 import { TABLE } from './purse.table.js';
 
-export const Purse: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    sum: 'number',
-  },
-});
+export const Purse: typeof Source = defineOperations(Source, TABLE);
 export type Purse = Source;

@@ -4,15 +4,5 @@ import { defineOperations } from 'decoraft';
 import { OpaqueShelf as Source } from '../shelf.machine.js';
 import { TABLE } from './opaque-shelf.table.js';
 
-export const OpaqueShelf: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    texts: 'Map<string, string>',
-    tags: 'Set<string>',
-    lines: 'string[]',
-    notes: 'Record<string, { text: string }>',
-    current: '{ text: string } | undefined',
-    lease: 'number | undefined',
-    count: 'number',
-  },
-});
+export const OpaqueShelf: typeof Source = defineOperations(Source, TABLE);
 export type OpaqueShelf = Source;

@@ -4,15 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Shelf as Source } from '../shelf.machine.js';
 import { TABLE } from './shelf.table.js';
 
-export const Shelf: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    texts: 'Map<string, string>',
-    tags: 'Set<string>',
-    lines: 'string[]',
-    notes: 'Record<string, { text: string }>',
-    current: '{ text: string } | undefined',
-    lease: 'number | undefined',
-    count: 'number',
-  },
-});
+export const Shelf: typeof Source = defineOperations(Source, TABLE);
 export type Shelf = Source;

@@ -4,15 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Board as Source } from '../board.machine.js';
 import { TABLE } from './board.table.js';
 
-export const Board: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    cards: 'Card[]',
-    visitors: 'Map<number, Visitor>',
-  },
-  types: {
-    Card: '{ id: string; title: string; column: Column }',
-    Column: "'Doing' | 'Done' | 'To do'",
-    Visitor: '{ id: string; name: string }',
-  },
-});
+export const Board: typeof Source = defineOperations(Source, TABLE);
 export type Board = Source;

@@ -4,13 +4,5 @@ import { defineOperations } from 'decoraft';
 import { ChatRoom as Source } from '../chat-room.machine.js';
 import { TABLE } from './chat-room.table.js';
 
-export const ChatRoom: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    messages: 'Message[]',
-    people: 'Map<number, string>',
-  },
-  types: {
-    Message: '{ id: number; author: string; text: string; time: number }',
-  },
-});
+export const ChatRoom: typeof Source = defineOperations(Source, TABLE);
 export type ChatRoom = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Counter as Source } from '../counter.machine.js';
 import { TABLE } from './counter.table.js';
 
-export const Counter: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    value: 'number',
-  },
-});
+export const Counter: typeof Source = defineOperations(Source, TABLE);
 export type Counter = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { KeyValue as Source } from '../key-value.machine.js';
 import { TABLE } from './key-value.table.js';
 
-export const KeyValue: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    entries: 'Map<string, string>',
-  },
-});
+export const KeyValue: typeof Source = defineOperations(Source, TABLE);
 export type KeyValue = Source;

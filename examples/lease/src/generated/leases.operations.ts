@@ -4,13 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Leases as Source } from '../leases.machine.js';
 import { TABLE } from './leases.table.js';
 
-export const Leases: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    held: 'Map<string, Held>',
-    lastFence: 'number',
-  },
-  types: {
-    Held: '{ timer: number; holder: string; fence: number }',
-  },
-});
+export const Leases: typeof Source = defineOperations(Source, TABLE);
 export type Leases = Source;

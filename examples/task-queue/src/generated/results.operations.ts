@@ -4,13 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Results as Source } from '../results.machine.js';
 import { TABLE } from './results.table.js';
 
-export const Results: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    begun: 'Map<number, number>',
-    done: 'Map<number, Result>',
-  },
-  types: {
-    Result: '{ worker: string; receipt: number }',
-  },
-});
+export const Results: typeof Source = defineOperations(Source, TABLE);
 export type Results = Source;

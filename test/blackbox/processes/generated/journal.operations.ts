@@ -4,15 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Journal as Source } from '../journal.machine.js';
 import { TABLE } from './journal.table.js';
 
-export const Journal: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    entries: 'Map<string, Entry>',
-    witnesses: 'Map<string, Witness>',
-    lastIndex: 'number',
-  },
-  types: {
-    Entry: '{ version: number; sum: number; text: string }',
-    Witness: '{ client: string; last: number; skipped: number[]; twice: number[]; late: number[] }',
-  },
-});
+export const Journal: typeof Source = defineOperations(Source, TABLE);
 export type Journal = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Seats as Source } from '../seats.machine.js';
 import { TABLE } from './seats.table.js';
 
-export const Seats: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    taken: 'Map<number, { by: string; since: Date }>',
-  },
-});
+export const Seats: typeof Source = defineOperations(Source, TABLE);
 export type Seats = Source;

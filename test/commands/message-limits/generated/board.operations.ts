@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Board as Source } from '../board.machine.js';
 import { TABLE } from './board.table.js';
 
-export const Board: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    text: 'string',
-  },
-});
+export const Board: typeof Source = defineOperations(Source, TABLE);
 export type Board = Source;

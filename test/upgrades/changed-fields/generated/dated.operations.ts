@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Dated as Source } from '../visits.machine.js';
 import { TABLE } from './dated.table.js';
 
-export const Dated: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    visits: 'Map<string, { count: number; time: number }>',
-  },
-});
+export const Dated: typeof Source = defineOperations(Source, TABLE);
 export type Dated = Source;

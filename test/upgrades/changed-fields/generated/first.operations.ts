@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { First as Source } from '../visits.machine.js';
 import { TABLE } from './first.table.js';
 
-export const First: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    visits: 'Map<string, { count: number }>',
-  },
-});
+export const First: typeof Source = defineOperations(Source, TABLE);
 export type First = Source;

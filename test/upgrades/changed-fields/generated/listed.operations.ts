@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Listed as Source } from '../visits.machine.js';
 import { TABLE } from './listed.table.js';
 
-export const Listed: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    visits: 'Map<string, { count: number[] }>',
-  },
-});
+export const Listed: typeof Source = defineOperations(Source, TABLE);
 export type Listed = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Migrated as Source } from '../visits.machine.js';
 import { TABLE } from './migrated.table.js';
 
-export const Migrated: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    visits: 'Map<string, { count: number[] }>',
-  },
-});
+export const Migrated: typeof Source = defineOperations(Source, TABLE);
 export type Migrated = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { OnlyWider as Source } from '../visits.machine.js';
 import { TABLE } from './only-wider.table.js';
 
-export const OnlyWider: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    visits: 'Map<string, { count: number | string }>',
-  },
-});
+export const OnlyWider: typeof Source = defineOperations(Source, TABLE);
 export type OnlyWider = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { WiderWithCommand as Source } from '../visits.machine.js';
 import { TABLE } from './wider-with-command.table.js';
 
-export const WiderWithCommand: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    visits: 'Map<string, { count: number | string }>',
-  },
-});
+export const WiderWithCommand: typeof Source = defineOperations(Source, TABLE);
 export type WiderWithCommand = Source;

@@ -4,10 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Wider as Source } from '../visits.machine.js';
 import { TABLE } from './wider.table.js';
 
-export const Wider: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    total: 'number',
-    visits: 'Map<string, { count: number | string; note?: string }>',
-  },
-});
+export const Wider: typeof Source = defineOperations(Source, TABLE);
 export type Wider = Source;

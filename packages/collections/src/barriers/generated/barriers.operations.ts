@@ -5,17 +5,39 @@ import { Barriers as Source } from '../barriers.machine.js';
 import { TABLE } from './barriers.table.js';
 
 export const Barriers: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    waiters: 'Waiters',
-    barriers: 'Map<string, NamedBarrier>',
-    lastGeneration: 'number',
+  state: {
+    fields: {
+      waiters: 'Waiters',
+      barriers: 'Map<string, NamedBarrier>',
+      lastGeneration: 'number',
+    },
+    types: {
+      NamedBarrier: '{ generation: number; parties: number; waiting: Map<string, Party>; opened: Map<number, OpenGeneration> }',
+      OpenGeneration: '{ inside: Map<string, Party>; leaving: Party[] }',
+      Party: '{ waiter: number; requestId: number; isStaying: boolean }',
+      Waiter: '{ session: number; requests: Map<number, string> }',
+      Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+    },
   },
-  types: {
-    NamedBarrier: '{ generation: number; parties: number; waiting: Map<string, Party>; opened: Map<number, OpenGeneration> }',
-    OpenGeneration: '{ inside: Map<string, Party>; leaving: Party[] }',
-    Party: '{ waiter: number; requestId: number; isStaying: boolean }',
-    Waiter: '{ session: number; requests: Map<number, string> }',
-    Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+  code: {
+    id: '2c82f147299a',
+    release: 1,
+    fingerprint: {
+      'command enter': '58f1b6ea1d38',
+      'command leave': '5504e45d9ca9',
+      'command register': '9abcf0342130',
+      'command unregister': '66fe1e4e1ec0',
+      'command withdraw': '87dc8c3ecae1',
+      'field barriers': '8dd1c3c9f35b',
+      'field lastGeneration': '731e8a229f21',
+      'field waiters': '401f1a4ea17b',
+      hooks: '6466c558d6ac',
+    },
+  },
+  sources: {
+    '../../support/checks.ts': '8f87f340',
+    '../../support/wait-line.ts': 'be049659',
+    '../barriers.machine.ts': 'dd49caf5',
   },
 });
 export type Barriers = Source;

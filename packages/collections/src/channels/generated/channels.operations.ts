@@ -4,5 +4,17 @@ import { defineOperations } from 'decoraft';
 import { Channels as Source } from '../channels.machine.js';
 import { TABLE } from './channels.table.js';
 
-export const Channels: typeof Source = defineOperations(Source, TABLE);
+export const Channels: typeof Source = defineOperations(Source, TABLE, {
+  code: {
+    id: '4576267a832f',
+    release: 1,
+    fingerprint: {
+      'command publish': '6a9a6857f64d',
+      hooks: '4a11b4451426',
+    },
+  },
+  sources: {
+    '../channels.machine.ts': '5a5e5578',
+  },
+});
 export type Channels = Source;

@@ -5,8 +5,25 @@ import { Counter as Source } from '../counter.machine.js';
 import { TABLE } from './counter.table.js';
 
 export const Counter: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    count: 'number',
+  state: {
+    fields: {
+      count: 'number',
+    },
+  },
+  code: {
+    id: '6ea2070e6ba1',
+    release: 1,
+    fingerprint: {
+      'command compareAndSet': '6bbdba5c2a85',
+      'command decrement': '3cd45a762506',
+      'command increment': '540a3c954c7a',
+      'command reset': '981d0ecae67b',
+      'field count': '731e8a229f21',
+      hooks: '4a11b4451426',
+    },
+  },
+  sources: {
+    '../counter.machine.ts': '2cb9bdb0',
   },
 });
 export type Counter = Source;

@@ -5,17 +5,42 @@ import { CronJobs as Source } from '../cron-jobs.machine.js';
 import { TABLE } from './cron-jobs.table.js';
 
 export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    jobs: 'Map<string, Job>',
-    lastToken: 'number',
-    totals: 'Map<string, CronTotals>',
+  state: {
+    fields: {
+      jobs: 'Map<string, Job>',
+      lastToken: 'number',
+      totals: 'Map<string, CronTotals>',
+    },
+    types: {
+      CronAttempt: '{ dueMs: number; attempt: number; token: number; startedAtMs: number }',
+      CronRecord: "{ dueMs: number; attempt: number; startedAtMs: number; endedAtMs: number; outcome: 'succeeded' | 'failed' | 'interrupted' | 'skipped'; error?: string }",
+      CronSchedule: '{ pattern: string; timeZone: string }',
+      CronTotals: '{ succeeded: number; failed: number; interrupted: number; skipped: number }',
+      Job: '{ schedule: CronSchedule; nextDueMs: number | undefined; lastDueMs: number; triggeredAtMs: number | undefined; isPaused: boolean; running: CronAttempt | undefined; owner: number | undefined; history: CronRecord[] }',
+    },
   },
-  types: {
-    CronAttempt: '{ dueMs: number; attempt: number; token: number; startedAtMs: number }',
-    CronRecord: "{ dueMs: number; attempt: number; startedAtMs: number; endedAtMs: number; outcome: 'succeeded' | 'failed' | 'interrupted' | 'skipped'; error?: string }",
-    CronSchedule: '{ pattern: string; timeZone: string }',
-    CronTotals: '{ succeeded: number; failed: number; interrupted: number; skipped: number }',
-    Job: '{ schedule: CronSchedule; nextDueMs: number | undefined; lastDueMs: number; triggeredAtMs: number | undefined; isPaused: boolean; running: CronAttempt | undefined; owner: number | undefined; history: CronRecord[] }',
+  code: {
+    id: 'b409603227a5',
+    release: 1,
+    fingerprint: {
+      'command advance': '6e6277ac5bcc',
+      'command define': 'dc7b440f3012',
+      'command finish': '46ac5c846a07',
+      'command readScheduleStart': 'dd43953b0074',
+      'command release': '754f95fdb80c',
+      'command remove': 'bde8d0084037',
+      'command setPaused': 'c47b9de26de1',
+      'command trigger': 'a39a941c8af1',
+      'field jobs': '8dd1c3c9f35b',
+      'field lastToken': '731e8a229f21',
+      'field totals': '8dd1c3c9f35b',
+      hooks: '1e1f3ec91017',
+    },
+  },
+  sources: {
+    '../../support/checks.ts': '8f87f340',
+    '../../support/data.ts': 'f1ca5441',
+    '../cron-jobs.machine.ts': 'f2670609',
   },
 });
 export type CronJobs = Source;

@@ -5,16 +5,35 @@ import { Elections as Source } from '../elections.machine.js';
 import { TABLE } from './elections.table.js';
 
 export const Elections: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    queues: 'PermitQueues',
+  state: {
+    fields: {
+      queues: 'PermitQueues',
+    },
+    types: {
+      PermitClaim: '{ waiter: number; requestId: number; permits: number; value?: string }',
+      PermitHolder: '{ token: number; sinceMs: number; waiter: number; requestId: number; permits: number; value?: string }',
+      PermitQueue: '{ permits: number; used: number; holders: Map<string, PermitHolder>; waiting: Map<string, PermitClaim> }',
+      PermitQueues: '{ lastToken: number; waiters: Waiters; byName: Map<string, PermitQueue> }',
+      Waiter: '{ session: number; requests: Map<number, string> }',
+      Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+    },
   },
-  types: {
-    PermitClaim: '{ waiter: number; requestId: number; permits: number; value?: string }',
-    PermitHolder: '{ token: number; sinceMs: number; waiter: number; requestId: number; permits: number; value?: string }',
-    PermitQueue: '{ permits: number; used: number; holders: Map<string, PermitHolder>; waiting: Map<string, PermitClaim> }',
-    PermitQueues: '{ lastToken: number; waiters: Waiters; byName: Map<string, PermitQueue> }',
-    Waiter: '{ session: number; requests: Map<number, string> }',
-    Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+  code: {
+    id: 'be0cf8535871',
+    release: 1,
+    fingerprint: {
+      'command campaign': 'b651acd02bd4',
+      'command proclaim': '963ea797fb4e',
+      'command register': '6b61d644a126',
+      'command resign': 'a49215013f3f',
+      'command unregister': '512db41c105d',
+      'field queues': '07aa0ebac1e7',
+      hooks: '7ef183c605bb',
+    },
+  },
+  sources: {
+    '../../support/wait-line.ts': 'be049659',
+    '../elections.machine.ts': 'aa8630c9',
   },
 });
 export type Elections = Source;

@@ -5,17 +5,38 @@ import { Locks as Source } from '../locks.machine.js';
 import { TABLE } from './locks.table.js';
 
 export const Locks: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    waiters: 'Waiters',
-    requests: 'Map<string, LockRequest>',
-    lines: 'Map<string, Set<string>>',
-    lastToken: 'number',
+  state: {
+    fields: {
+      waiters: 'Waiters',
+      requests: 'Map<string, LockRequest>',
+      lines: 'Map<string, Set<string>>',
+      lastToken: 'number',
+    },
+    types: {
+      LockHolder: '{ token: number; session: number; sinceMs: number }',
+      LockRequest: '{ waiter: number; requestId: number; session: number; names: string[]; holder: LockHolder | undefined }',
+      Waiter: '{ session: number; requests: Map<number, string> }',
+      Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+    },
   },
-  types: {
-    LockHolder: '{ token: number; session: number; sinceMs: number }',
-    LockRequest: '{ waiter: number; requestId: number; session: number; names: string[]; holder: LockHolder | undefined }',
-    Waiter: '{ session: number; requests: Map<number, string> }',
-    Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+  code: {
+    id: '9c1bab264fd3',
+    release: 1,
+    fingerprint: {
+      'command acquire': '1794798847ca',
+      'command register': '9abcf0342130',
+      'command release': 'eb13c1911d52',
+      'command unregister': 'c0f955e08e5c',
+      'field lastToken': '731e8a229f21',
+      'field lines': '8dd1c3c9f35b',
+      'field requests': '8dd1c3c9f35b',
+      'field waiters': '401f1a4ea17b',
+      hooks: '5c6f9a4419a2',
+    },
+  },
+  sources: {
+    '../../support/wait-line.ts': 'be049659',
+    '../locks.machine.ts': '9efcd0c2',
   },
 });
 export type Locks = Source;

@@ -5,21 +5,56 @@ import { ReplicatedMap as Source } from '../replicated-map.machine.js';
 import { TABLE } from './replicated-map.table.js';
 
 export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    stored: 'Map<string, StoredEntry>',
-    cleared: 'Map<string, StoredEntry>',
-    nowMs: 'number',
-    pausedUntilMs: 'number',
-    expiryTimer: '{ dueMs: number; timer: number } | undefined',
-    version: 'number',
-    watches: 'Map<number, PrefixWatch>',
-    lastWatch: 'number',
+  state: {
+    fields: {
+      stored: 'Map<string, StoredEntry>',
+      cleared: 'Map<string, StoredEntry>',
+      nowMs: 'number',
+      pausedUntilMs: 'number',
+      expiryTimer: '{ dueMs: number; timer: number } | undefined',
+      version: 'number',
+      watches: 'Map<number, PrefixWatch>',
+      lastWatch: 'number',
+    },
+    types: {
+      Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
+      PrefixWatch: '{ prefix: string; session: number }',
+      StoredEntry: '{ value: Data; version: number; expiry: StoredExpiry | undefined; owner: number | undefined }',
+      StoredExpiry: '{ ttlMs: number; expiresAtMs: number }',
+    },
   },
-  types: {
-    Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
-    PrefixWatch: '{ prefix: string; session: number }',
-    StoredEntry: '{ value: Data; version: number; expiry: StoredExpiry | undefined; owner: number | undefined }',
-    StoredExpiry: '{ ttlMs: number; expiresAtMs: number }',
+  code: {
+    id: '2e47323500d8',
+    release: 1,
+    fingerprint: {
+      'command clear': '026802662564',
+      'command compareAndSet': '40c412a30374',
+      'command delete': 'd1d6040d07ff',
+      'command deleteIfVersion': '267cccaa78c9',
+      'command expire': '067353ceb77a',
+      'command set': '2c56e4a5e62a',
+      'command setIfVersion': '8c6967760489',
+      'command touch': '949fa0d78761',
+      'command unwatch': '9f17b14e7fbe',
+      'command watch': '6479ba5d5dd6',
+      'field cleared': '8dd1c3c9f35b',
+      'field expiryTimer': '4f23d948787b',
+      'field lastWatch': '731e8a229f21',
+      'field nowMs': '731e8a229f21',
+      'field pausedUntilMs': '731e8a229f21',
+      'field stored': '8dd1c3c9f35b',
+      'field version': '731e8a229f21',
+      'field watches': '8dd1c3c9f35b',
+      hooks: '394dcadc8517',
+    },
+  },
+  sources: {
+    '../../support/checks.ts': '8f87f340',
+    '../../support/entry-ends.ts': 'ac4b205b',
+    '../../support/removal.ts': '93e7118f',
+    '../../support/sorted-keys.ts': '2290adbc',
+    '../map-index.ts': '5fb654b8',
+    '../replicated-map.machine.ts': '7e5b54d8',
   },
 });
 export type ReplicatedMap = Source;

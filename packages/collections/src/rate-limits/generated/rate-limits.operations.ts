@@ -5,11 +5,32 @@ import { RateLimits as Source } from '../rate-limits.machine.js';
 import { TABLE } from './rate-limits.table.js';
 
 export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    usages: 'Map<string, Usage>',
+  state: {
+    fields: {
+      usages: 'Map<string, Usage>',
+    },
+    types: {
+      Usage: '{ slots: { freeAtMs: number; count: number }[]; debt: number | bigint; updatedAtMs: number; blockedUntilMs: number; expiresAtMs: number }',
+    },
   },
-  types: {
-    Usage: '{ slots: { freeAtMs: number; count: number }[]; debt: number | bigint; updatedAtMs: number; blockedUntilMs: number; expiresAtMs: number }',
+  code: {
+    id: '338d00a5c9f2',
+    release: 1,
+    fingerprint: {
+      'command block': '09e6b2d1c6a5',
+      'command countFree': 'f95805c16932',
+      'command reset': '33134fd1cf2d',
+      'command take': '2636c8752d92',
+      'field usages': '8dd1c3c9f35b',
+      hooks: '59a7cae3ec8b',
+    },
+  },
+  sources: {
+    '../../support/checks.ts': '8f87f340',
+    '../../support/entry-ends.ts': 'ac4b205b',
+    '../../support/removal.ts': '93e7118f',
+    '../../support/sorted-keys.ts': '2290adbc',
+    '../rate-limits.machine.ts': '7a3e3022',
   },
 });
 export type RateLimits = Source;

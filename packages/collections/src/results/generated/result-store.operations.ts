@@ -5,17 +5,50 @@ import { ResultStore as Source } from '../result-store.machine.js';
 import { TABLE } from './result-store.table.js';
 
 export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    entries: 'Map<string, StoredEntry>',
-    bytes: 'number',
-    mayEvict: 'boolean',
-    lastToken: 'number',
-    nowMs: 'number',
-    expiryTimer: '{ dueMs: number; timer: number } | undefined',
+  state: {
+    fields: {
+      entries: 'Map<string, StoredEntry>',
+      bytes: 'number',
+      mayEvict: 'boolean',
+      lastToken: 'number',
+      nowMs: 'number',
+      expiryTimer: '{ dueMs: number; timer: number } | undefined',
+    },
+    types: {
+      Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
+      StoredEntry: '{ expiresAtMs: number; bytes: number; fingerprint: string; token: number; lease?: { untilMs: number; attempt: number }; value?: Data | undefined }',
+    },
   },
-  types: {
-    Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
-    StoredEntry: '{ expiresAtMs: number; bytes: number; fingerprint: string; token: number; lease?: { untilMs: number; attempt: number }; value?: Data | undefined }',
+  code: {
+    id: '6bf53c1af564',
+    release: 1,
+    fingerprint: {
+      'command abandon': 'bace00911757',
+      'command claim': 'd203a15211a8',
+      'command clear': '72d6d8af0f05',
+      'command complete': '46dee7716026',
+      'command delete': '7a2c5db47bd2',
+      'command expire': '2a236c1b72f5',
+      'command extend': 'c495132e26f4',
+      'command set': '26741414114f',
+      'field bytes': '731e8a229f21',
+      'field entries': '8dd1c3c9f35b',
+      'field expiryTimer': '4f23d948787b',
+      'field lastToken': '731e8a229f21',
+      'field mayEvict': '3b34e40bf88e',
+      'field nowMs': '731e8a229f21',
+      hooks: '569f3d78111a',
+    },
+  },
+  sources: {
+    '../../support/checks.ts': '8f87f340',
+    '../../support/copy-with.ts': '48ac5481',
+    '../../support/count-bytes.ts': '7ad42941',
+    '../../support/entry-ends.ts': 'ac4b205b',
+    '../../support/removal.ts': '93e7118f',
+    '../../support/sorted-keys.ts': '2290adbc',
+    '../result-store.machine.ts': '8f423908',
+    '../store-scopes.ts': 'cc0ad0c7',
   },
 });
 export type ResultStore = Source;

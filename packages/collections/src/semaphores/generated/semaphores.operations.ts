@@ -5,16 +5,37 @@ import { Semaphores as Source } from '../semaphores.machine.js';
 import { TABLE } from './semaphores.table.js';
 
 export const Semaphores: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    queues: 'PermitQueues',
+  state: {
+    fields: {
+      queues: 'PermitQueues',
+    },
+    types: {
+      PermitClaim: '{ waiter: number; requestId: number; permits: number; value?: string }',
+      PermitHolder: '{ token: number; sinceMs: number; waiter: number; requestId: number; permits: number; value?: string }',
+      PermitQueue: '{ permits: number; used: number; holders: Map<string, PermitHolder>; waiting: Map<string, PermitClaim> }',
+      PermitQueues: '{ lastToken: number; waiters: Waiters; byName: Map<string, PermitQueue> }',
+      Waiter: '{ session: number; requests: Map<number, string> }',
+      Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+    },
   },
-  types: {
-    PermitClaim: '{ waiter: number; requestId: number; permits: number; value?: string }',
-    PermitHolder: '{ token: number; sinceMs: number; waiter: number; requestId: number; permits: number; value?: string }',
-    PermitQueue: '{ permits: number; used: number; holders: Map<string, PermitHolder>; waiting: Map<string, PermitClaim> }',
-    PermitQueues: '{ lastToken: number; waiters: Waiters; byName: Map<string, PermitQueue> }',
-    Waiter: '{ session: number; requests: Map<number, string> }',
-    Waiters: '{ lastId: number; byId: Map<number, Waiter>; bySession: Map<number, Set<number>> }',
+  code: {
+    id: '17d75fdcab5c',
+    release: 1,
+    fingerprint: {
+      'command acquire': '032e7ed35047',
+      'command register': '6b61d644a126',
+      'command release': '7aee0d86fc9f',
+      'command remove': '59423e9960fa',
+      'command setPermits': '4a686c2f24ff',
+      'command unregister': '988d38b3aaf2',
+      'field queues': '07aa0ebac1e7',
+      hooks: '78dcdece6877',
+    },
+  },
+  sources: {
+    '../../support/checks.ts': '8f87f340',
+    '../../support/wait-line.ts': 'be049659',
+    '../semaphores.machine.ts': '93ec4f74',
   },
 });
 export type Semaphores = Source;

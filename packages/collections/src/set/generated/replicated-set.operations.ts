@@ -5,12 +5,32 @@ import { ReplicatedSet as Source } from '../replicated-set.machine.js';
 import { TABLE } from './replicated-set.table.js';
 
 export const ReplicatedSet: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    byKey: 'Map<string, Data>',
-    cleared: 'Map<string, Data>',
+  state: {
+    fields: {
+      byKey: 'Map<string, Data>',
+      cleared: 'Map<string, Data>',
+    },
+    types: {
+      Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
+    },
   },
-  types: {
-    Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
+  code: {
+    id: 'd6352161788a',
+    release: 1,
+    fingerprint: {
+      'command add': 'ab2092ab7c75',
+      'command clear': 'f53d3da8235f',
+      'command delete': '5efec0878394',
+      'command finishClear': 'd8b267fa4ba1',
+      'field byKey': '8dd1c3c9f35b',
+      'field cleared': '8dd1c3c9f35b',
+      hooks: 'c02a0de58fd0',
+    },
+  },
+  sources: {
+    '../../support/removal.ts': '93e7118f',
+    '../../support/sorted-keys.ts': '2290adbc',
+    '../replicated-set.machine.ts': '42eea1d4',
   },
 });
 export type ReplicatedSet = Source;

@@ -5,12 +5,31 @@ import { Value as Source } from '../value.machine.js';
 import { TABLE } from './value.table.js';
 
 export const Value: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    value: 'Data | undefined',
-    version: 'number',
+  state: {
+    fields: {
+      value: 'Data | undefined',
+      version: 'number',
+    },
+    types: {
+      Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
+    },
   },
-  types: {
-    Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
+  code: {
+    id: '8eb4f54d85a4',
+    release: 1,
+    fingerprint: {
+      'command clear': '93ffb8d42990',
+      'command compareAndSet': 'b481939cb6b3',
+      'command set': '634e578ef635',
+      'command setIfVersion': 'c3d4f66c9c7b',
+      'field value': 'd25968d3a0f7',
+      'field version': '731e8a229f21',
+      hooks: '4a11b4451426',
+    },
+  },
+  sources: {
+    '../../support/checks.ts': '8f87f340',
+    '../value.machine.ts': 'cdd908b7',
   },
 });
 export type Value = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Till as Source } from '../till.machine.js';
 import { TABLE } from './till.table.js';
 
-export const Till: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    sum: 'number',
-  },
-});
+export const Till: typeof Source = defineOperations(Source, TABLE);
 export type Till = Source;

@@ -4,9 +4,5 @@ import { defineOperations } from 'decoraft';
 import { Shop as Source } from '../shop.machine.js';
 import { TABLE } from './shop.table.js';
 
-export const Shop: typeof Source = defineOperations(Source, TABLE, {
-  fields: {
-    calls: 'number',
-  },
-});
+export const Shop: typeof Source = defineOperations(Source, TABLE);
 export type Shop = Source;
