@@ -217,8 +217,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     if (this.#started?.index !== index) {
       this.#assertNext(index);
       const { time, principal, proposal } = decodeEntry(entry);
-      if (proposal.kind === 'agree-machines' && !this.upgrades.prepare(proposal, shouldPause))
-        return undefined;
+      if (proposal.kind === 'agree-machines') this.upgrades.assertApplicable(proposal);
       this.#principal = principal;
       this.advanceTime(time);
       this.#started = { index, work: new Pausable(this.#run(entry, proposal)) };

@@ -65,6 +65,12 @@ export class PendingFields {
     this.#initial = encodeState(Object.fromEntries(names.map((name) => [name, fields[name]])), 'initial');
   }
 
+  copy(): PendingFields {
+    const copy = new PendingFields();
+    [copy.#names, copy.#initial] = [this.#names, this.#initial];
+    return copy;
+  }
+
   /** Resets the fields to their initial values. */
   reset(instance: StateMachine): void {
     if (this.#names.size > 0) Object.assign(instance, decodeState(this.#initial));

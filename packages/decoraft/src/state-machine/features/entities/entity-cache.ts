@@ -46,10 +46,6 @@ export class EntityCache {
     return this.#entities.get(key);
   }
 
-  values(): Iterable<Entity> {
-    return this.#entities.values();
-  }
-
   add(entity: Entity): void {
     this.#entities.set(entity.key, entity);
     this.#memory.caches.add(this);
@@ -63,7 +59,7 @@ export class EntityCache {
   }
 
   clear(): void {
-    for (const entity of this.values()) this.delete(entity);
+    for (const entity of this.#entities.values()) this.delete(entity);
   }
 
   /** Must be called after an entity in the cache may have grown. */

@@ -65,9 +65,7 @@ export function createEntityInstances(
       if (stored) store.checkRestored(stored, version);
       return () => store.install(stored !== undefined);
     },
-    // Saving a full cache at once takes longer than an election timeout.
-    prepareSwitch: (shouldPause) => store.sleepSome(shouldPause),
-    beforeSwitch: () => store.sleepAll(),
+    beforeSwitch: () => store.noteSwitch(),
     behaviourChanged: (before) => store.beginMigration(before),
   };
 }

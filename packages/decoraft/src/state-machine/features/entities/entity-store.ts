@@ -10,8 +10,8 @@
  * - `entity-snapshot.ts`: snapshots copy the rows, and encode only changed entities.
  *
  * Replicas sleep and wake an entity at different times, so neither may fail on its own. A command fails if the
- * hooks of its class refuse the fields that it leaves. Other code may still refuse a record, after a switch that
- * has put all entities to sleep. The record then marks the entity as failed, until the next release.
+ * hooks of its class refuse the fields that it leaves. Other code may still refuse a record, when it wakes the
+ * entity after a switch. The record then marks the entity as failed, until the next release.
  *
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
@@ -92,6 +92,7 @@ export class EntityStore {
   /** The entities of a snapshot that is being read. */
   #restored: RestoredEntities | undefined;
   #largeBytes = LARGE_BYTES;
+  #switchCount = 0;
 
   constructor(options: EntityStoreOptions) {
     this.#options = options;
@@ -129,12 +130,17 @@ export class EntityStore {
     const cached = this.#cache.get(key as string);
     this.#countQuery();
     this.#cache.trim(cached);
-    if (cached) {
+    if (cached?.switchCount === this.#switchCount) {
       cached.isUsed = true;
       return cached;
     }
+    if (cached) {
+      this.#save(cached);
+      this.#cache.delete(cached);
+    }
     checkEntityKey(this.machine.name, key);
     const entity = new Entity(key, this.#rows.get(key));
+    entity.switchCount = this.#switchCount;
     if (entity.exists) this.#cache.add(entity);
     return entity;
   }
@@ -351,23 +357,9 @@ export class EntityStore {
     this.#markChanged(entity);
   }
 
-  /**
-   * Must be called before the group activates other fields or another version: a record must not depend on
-   * when it is encoded.
-   */
-  sleepAll(): void {
-    for (const entity of this.#cache.values()) this.#save(entity);
-    this.#cache.clear();
-  }
-
-  /** Does the work of {@link sleepAll} in advance, in steps. Returns false after a pause. */
-  sleepSome(shouldPause: () => boolean): boolean {
-    for (const entity of this.#cache.values()) {
-      if (!this.#trySave(entity)) continue;
-      this.#cache.delete(entity);
-      if (shouldPause()) return false;
-    }
-    return true;
+  /** Must be called when the group activates another table. Awake entities go to sleep at their next use. */
+  noteSwitch(): void {
+    this.#switchCount += 1;
   }
 
   /**

@@ -44,6 +44,8 @@ export class Entity implements TimerStore {
   isChanged = false;
   /** Whether it was called since the cache last looked at it. */
   isUsed = true;
+  /** The number of tables that its store had switched to when it was loaded. A later one needs a new instance. */
+  switchCount = 0;
   readonly footprint = new Footprint();
   /** The memory that the cache has counted for it. */
   bytes = 0;
@@ -125,7 +127,9 @@ export class Entity implements TimerStore {
   ): RegisteredMachine {
     const { key } = this;
     const instance = new (active.instance.constructor as new () => StateMachine)();
-    const machine = { ...active, instance, key, onGrowth: this.footprint.grow };
+    // A record must not depend on whether it is encoded before or after a switch.
+    const pending = active.pending.copy();
+    const machine = { ...active, instance, key, pending, onGrowth: this.footprint.grow };
     setKey(instance, key);
     adoptState(machine, machine.name);
     if (fields) restoreMachineState(machine, migrateState(fields, steps, machine));

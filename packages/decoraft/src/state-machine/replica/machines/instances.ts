@@ -61,8 +61,6 @@ export interface Instances {
   /** Called when the whole replica is restored. */
   restored?(): void;
 
-  /** Does the work of {@link beforeSwitch} in advance, invisibly. Returns false after a pause. */
-  prepareSwitch?(shouldPause: () => boolean): boolean;
   /** Called before the machine changes its table, and perhaps its class. If it throws, the machine does not. */
   beforeSwitch(isOtherClass: boolean): void;
   /** Called when the group has activated other code. @param before See `hashBehaviour`. */

@@ -58,16 +58,12 @@ export class Upgrades {
   }
 
   /**
-   * Must be called before the entry has any effect, until it returns true. Changes no replicated state.
+   * Must be called before the entry has any effect.
    *
    * @throws DecoraftError `SchemaMismatch` if this build cannot run the entry.
    */
-  prepare(proposal: UpgradeMachinesProposal, shouldPause: () => boolean): boolean {
-    const definitions = this.#getApplicable(proposal);
-    for (const definition of definitions) this.assertRunnable(definition);
-    return definitions.every(
-      ({ machine }) => this.#machines.getInstances(machine).prepareSwitch?.(shouldPause) ?? true,
-    );
+  assertApplicable(proposal: UpgradeMachinesProposal): void {
+    for (const definition of this.#getApplicable(proposal)) this.assertRunnable(definition);
   }
 
   /**
