@@ -107,14 +107,14 @@ describe('a new version', () => {
     expect(log.nextDueMs).toBe(0);
   });
 
-  it('puts the awake entities to sleep in steps, so that the node keeps responding', () => {
+  it('switches without a step for each awake entity, which migrates at its next use', () => {
     const log = fill(30);
     // The second replica has a cache of one entity; the third has 21 awake.
     log.join();
     const session = log.open();
     for (let at = 0; at < 21; at++) log.command(session, 'deposit', `${at}`, 1);
     log.activate();
-    expect(log.pauses).toBe(1 + 21);
+    expect(log.pauses).toBe(0);
     expect(log.query('getBalance', '7')).toBe(108);
     log.assertAgreement();
   });

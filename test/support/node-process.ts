@@ -85,8 +85,8 @@ export class NodeProcess {
     await gone;
   }
 
-  /** Suspends or resumes the process. */
-  signal(signal: 'SIGSTOP' | 'SIGCONT'): void {
+  /** Sends a signal that does not end the process. */
+  signal(signal: 'SIGSTOP' | 'SIGCONT' | 'SIGUSR2'): void {
     this.#process?.kill(signal);
   }
 }
