@@ -35,6 +35,7 @@ sizes of browser bundles. Writes JSON to bench/results/.
   --help  Show this help.
 
 npx tsx bench/code-path/main.ts counts the functions and files that one command runs.
+npx tsx bench/releases/main.ts measures the switch to a release, with few and with many entities.
 npx tsx bench/security/main.ts measures the cost of TLS.
 npx tsx bench/hostile/main.ts measures what honest clients lose while one token attacks.
 npx tsx bench/state/snapshots.ts and bench/state/entities.ts measure a million records or entities.
