@@ -5,7 +5,8 @@ import { Queues, RateLimits, ReplicatedMap, ReplicatedSet, ResultStore } from '@
 import { createFunctionService, entities, startNode } from 'decoraft/server';
 import { existsSync } from 'node:fs';
 import { getHeapStatistics } from 'node:v8';
-import { Customers, LinedNote, Note } from './generated/operations.js';
+import { Customers, Note } from './generated/operations.js';
+import { LinedNote } from './lined-note.js';
 
 process.env['NODE_ENV'] ??= 'production';
 process.env['DECORAFT_INSECURE'] ??= 'true';

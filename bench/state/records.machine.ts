@@ -48,18 +48,8 @@ export class Note extends StateMachine {
 }
 
 export class LinedNote extends StateMachine {
-  static override readonly version = 2;
-
   private lines: string[] = [];
   private views = 0;
-
-  override previous(): StateMachine {
-    return new Note();
-  }
-
-  override migrate(_from: number, { text, views }: { text: string; views: number }): object {
-    return { lines: text.split('\n'), views };
-  }
 
   @cmd write(text: string): void {
     this.lines = text.split('\n');

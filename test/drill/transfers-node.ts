@@ -1,6 +1,7 @@
 /** A node of `transfers.ts`. Takes the version of its build, then the arguments of a `NodeProcess`. */
 import { entities, startNode } from 'decoraft/server';
-import { CentWallet, Wallet } from './generated/operations.js';
+import { CentWallet } from './cent-wallet.js';
+import { Wallet } from './generated/operations.js';
 
 const [version, id = '', dataDir = '', peers = ''] = process.argv.slice(2);
 

@@ -14,7 +14,7 @@ import { parseArgs } from 'node:util';
 import { type Cluster, connect } from 'decoraft/client';
 import { ClusterAdmin, entities, type PlacementOverview, restoreBackup } from 'decoraft/server';
 import { freePeers, NodeProcess, until } from '../support/node-process.js';
-import { CentWallet } from './generated/operations.js';
+import { CentWallet } from './cent-wallet.js';
 import { audit, LIMIT_MS, readStatements, sum, TransferLoad } from './transfers-load.js';
 
 const { values } = parseArgs({ options: { transfers: { type: 'string', default: '1000000' } } });

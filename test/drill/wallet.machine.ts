@@ -29,19 +29,9 @@ export class Wallet extends StateMachine {
 }
 
 export class CentWallet extends StateMachine {
-  static override readonly version = 2;
-
   private cents = 100_000;
   private sent = 0;
   private received = 0;
-
-  override previous(): StateMachine {
-    return new Wallet();
-  }
-
-  override migrate(_from: number, { balance, received, sent }: Omit<Statement, 'version'>): unknown {
-    return { cents: 100 * balance, sent, received };
-  }
 
   @cmd transfer(to: string, amount: number): void {
     this.cents -= 100 * amount;

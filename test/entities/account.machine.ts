@@ -18,20 +18,9 @@ export class Account extends StateMachine {
   }
 }
 
-/** Keeps cents, and cannot migrate a balance of 13. */
+/** Keeps cents. `cent-account.ts` adds its migration. */
 export class CentAccount extends StateMachine {
-  static override readonly version = 2;
-
   private cents = 10_000;
-
-  override previous(): StateMachine {
-    return new Account();
-  }
-
-  override migrate(_from: number, { balance }: { balance: number }): { cents: number } {
-    if (balance === 13) throw new Error(`${this.key} is unlucky`);
-    return { cents: 100 * balance };
-  }
 
   @cmd transfer(to: string, amount: number): void {
     this.cents -= 100 * amount;

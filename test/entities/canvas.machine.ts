@@ -19,15 +19,9 @@ export class Canvas extends StateMachine {
 }
 
 export class LargeCanvas extends Canvas {
-  static override readonly version = 2;
-
   @derived protected preview: Uint8Array | undefined;
 
   override restored(): void {
     this.preview = new Uint8Array(SIZE);
-  }
-
-  override previous(): StateMachine {
-    return new Canvas();
   }
 }

@@ -4,7 +4,8 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { MachineLog, Refused } from '../../packages/collections/test/support/machine-log.js';
 import { scaled } from '../support/seeds.js';
-import { Account, CentAccount, Room } from './generated/operations.js';
+import { CentAccount } from './cent-account.js';
+import { Account, Room } from './generated/operations.js';
 
 /** Replicas take turns with a cache of one entity and one of all. */
 function createLog(type: new () => StateMachine, oldType = type): MachineLog {

@@ -2,8 +2,9 @@ import { entities } from 'decoraft/server';
 import { simulate } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { seeds } from '../support/seeds.js';
+import { CentAccount } from './cent-account.js';
 import { AccountClient } from './generated/account.client.js';
-import { Account, CentAccount, CountingAccount } from './generated/operations.js';
+import { Account, CountingAccount } from './generated/operations.js';
 
 const KEYS = Array.from({ length: 1_000 }, (_, at) => `account-${at}`);
 

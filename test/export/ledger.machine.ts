@@ -49,15 +49,9 @@ export class ClosingLedger extends Ledger {
 
 /** A later version whose event has another type. */
 export class TextLedger extends StateMachine {
-  static override readonly version = 2;
-
   private count = 0;
 
   @sub onBooked = event<() => string>();
-
-  override previous(): StateMachine {
-    return new Ledger();
-  }
 
   @cmd book(text: string): number {
     this.onBooked().notify(text);

@@ -14,7 +14,7 @@ import { Readable } from 'node:stream';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { ClosingLedgerClient } from './generated/closing-ledger.client.js';
 import { LedgerClient } from './generated/ledger.client.js';
-import { ClosingLedger, TextLedger } from './generated/operations.js';
+import { ClosingLedger } from './generated/operations.js';
 import { TextLedgerClient } from './generated/text-ledger.client.js';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import {
@@ -25,6 +25,7 @@ import {
   startLedgers,
   subscribeToBookings,
 } from './support.js';
+import { TextLedger } from './text-ledger.js';
 
 const IDS = ['a', 'b', 'c'];
 

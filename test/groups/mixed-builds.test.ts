@@ -1,6 +1,7 @@
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { CentAccount } from '../entities/cent-account.js';
 import { AccountClient } from '../entities/generated/account.client.js';
-import { Account, CentAccount, CountingAccount } from '../entities/generated/operations.js';
+import { Account, CountingAccount } from '../entities/generated/operations.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 const createOld = () => ({ changed: new Account(), extended: new Account() });

@@ -14,7 +14,8 @@ import { type Applied, Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect } from 'vitest';
 import { createCall } from '../split/group-log.js';
-import { Box, NewBox } from './generated/operations.js';
+import { Box } from './generated/operations.js';
+import { NewBox } from './new-box.js';
 
 function createReplica(cacheBytes: number): Replica {
   const replica = new Replica({ encode: encodeValue, decode: decodeValue });

@@ -58,19 +58,8 @@ export class Box extends StateMachine {
   }
 }
 
-/** Passes all notes to the machine `late`, and cannot migrate a box with the note `stuck`. */
+/** Passes all notes to the machine `late`. `new-box.ts` adds its migration. */
 export class NewBox extends Box {
-  static override readonly version = 2;
-
-  override previous(): StateMachine {
-    return new Box();
-  }
-
-  override migrate(_from: number, state: { notes: string[] }): object {
-    if (state.notes.includes('stuck')) throw new Error('cannot migrate');
-    return state;
-  }
-
   @cmd override note(text: string): void {
     this.notes.push(text);
     this.send(Box, 'late').note(text);

@@ -2,7 +2,8 @@ import { entities } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
 import { MOVES, SplitCluster, STAYS } from '../split/support.js';
 import { BoxClient } from './generated/box.client.js';
-import { Box, NewBox } from './generated/operations.js';
+import { Box } from './generated/operations.js';
+import { NewBox } from './new-box.js';
 
 let cluster: SplitCluster;
 

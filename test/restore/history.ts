@@ -4,8 +4,9 @@ import { dirname, join } from 'node:path';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Bucket } from '../backup/bucket.js';
+import { CentAccount } from '../entities/cent-account.js';
 import { AccountClient } from '../entities/generated/account.client.js';
-import { Account, CentAccount, Room } from '../entities/generated/operations.js';
+import { Account, Room } from '../entities/generated/operations.js';
 import { RoomClient } from '../entities/generated/room.client.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 

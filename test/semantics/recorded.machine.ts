@@ -24,8 +24,8 @@ export class Journal extends StateMachine {
 
   /** Fails after its changes if `text` is `wrong`. */
   @cmd write(text: string): number {
-    const { index, ordinal, principal, random, term, time, version } = this.context;
-    this.lines.push([text, principal.id, index, ordinal, term, time, version, random()].join(' '));
+    const { index, ordinal, principal, random, term, time } = this.context;
+    this.lines.push([text, principal.id, index, ordinal, term, time, random()].join(' '));
     this.onWritten().notify(text);
     this.schedule(0, 'tick');
     if (text === 'wrong') throw new Error('not written');
@@ -67,18 +67,6 @@ export class Journal extends StateMachine {
   }
 }
 
-export class LoudJournal extends Journal {
-  static override readonly version = 2;
-
-  override previous(): StateMachine {
-    return new Journal();
-  }
-
-  override migrate(_from: number, state: { lines: string[] }): unknown {
-    return { ...state, lines: state.lines.map((line) => line.toUpperCase()) };
-  }
-}
-
 /** An entity. Its keys are numbers. */
 export class Purse extends StateMachine {
   static override readonly roles = ['writer'];
@@ -112,17 +100,5 @@ export class Purse extends StateMachine {
 
   @qry getSum(): number {
     return this.sum;
-  }
-}
-
-export class CentPurse extends Purse {
-  static override readonly version = 2;
-
-  override previous(): StateMachine {
-    return new Purse();
-  }
-
-  override migrate(_from: number, { sum }: { sum: number }): { sum: number } {
-    return { sum: 100 * sum };
   }
 }

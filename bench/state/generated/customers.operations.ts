@@ -4,5 +4,28 @@ import { defineOperations } from 'decoraft';
 import { Customers as Source } from '../records.machine.js';
 import { TABLE } from './customers.table.js';
 
-export const Customers: typeof Source = defineOperations(Source, TABLE);
+export const Customers: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      byId: 'Map<string, Customer>',
+    },
+    types: {
+      Customer: '{ id: string; email: string; balance: number; address: { street: string; city: string; zip: string } }',
+    },
+  },
+  code: {
+    id: 'daf81507a63d',
+    release: 1,
+    fingerprint: {
+      'command credit': '2cba588d8b05',
+      'command put': '2b4c67125fa0',
+      'command remove': '1360edfaaa23',
+      'field byId': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../records.machine.ts': '5ab66787',
+  },
+});
 export type Customers = Source;

@@ -4,5 +4,26 @@ import { defineOperations } from 'decoraft';
 import { LinedNote as Source } from '../records.machine.js';
 import { TABLE } from './lined-note.table.js';
 
-export const LinedNote: typeof Source = defineOperations(Source, TABLE);
+export const LinedNote: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      lines: 'string[]',
+      views: 'number',
+    },
+  },
+  code: {
+    id: '7653556d7b5c',
+    release: 1,
+    fingerprint: {
+      'command view': 'e7a6d87e94e5',
+      'command write': 'f30247db1f87',
+      'field lines': '17b5f9153100',
+      'field views': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../records.machine.ts': '5ab66787',
+  },
+});
 export type LinedNote = Source;

@@ -3,7 +3,7 @@
 
 /** The operations of `LinedNote` and their types, for its client and for nodes. */
 export const TABLE = `
-machine LinedNote version 2
+machine LinedNote
 cmd write(text: string): void
 cmd view(): void
 qry getLength(): number

@@ -4,5 +4,26 @@ import { defineOperations } from 'decoraft';
 import { Note as Source } from '../records.machine.js';
 import { TABLE } from './note.table.js';
 
-export const Note: typeof Source = defineOperations(Source, TABLE);
+export const Note: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      text: 'string',
+      views: 'number',
+    },
+  },
+  code: {
+    id: 'b5cd2d20ff0d',
+    release: 1,
+    fingerprint: {
+      'command view': 'e7a6d87e94e5',
+      'command write': 'dbc9fa8e9cae',
+      'field text': 'b133ce779030',
+      'field views': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../records.machine.ts': '5ab66787',
+  },
+});
 export type Note = Source;

@@ -4,5 +4,27 @@ import { defineOperations } from 'decoraft';
 import { Orders as Source } from '../orders.machine.js';
 import { TABLE } from './orders.table.js';
 
-export const Orders: typeof Source = defineOperations(Source, TABLE);
+export const Orders: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      open: 'Map<string, Order>',
+    },
+    types: {
+      Order: '{ id: string; placedAtMs: number }',
+    },
+  },
+  code: {
+    id: '650fb4e6d190',
+    release: 1,
+    fingerprint: {
+      'command place': '4e302a723974',
+      'command ship': '757ef53e4b7d',
+      'field open': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../orders.machine.ts': 'e6c55c58',
+  },
+});
 export type Orders = Source;

@@ -4,5 +4,28 @@ import { defineOperations } from 'decoraft';
 import { CentWallet as Source } from '../wallet.machine.js';
 import { TABLE } from './cent-wallet.table.js';
 
-export const CentWallet: typeof Source = defineOperations(Source, TABLE);
+export const CentWallet: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      cents: 'number',
+      sent: 'number',
+      received: 'number',
+    },
+  },
+  code: {
+    id: '6808c986c470',
+    release: 1,
+    fingerprint: {
+      'command deposit': 'c6c066209aad',
+      'command transfer': '05fb3ec98ab6',
+      'field cents': '36b87621a83e',
+      'field received': '731e8a229f21',
+      'field sent': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../wallet.machine.ts': '8af838eb',
+  },
+});
 export type CentWallet = Source;

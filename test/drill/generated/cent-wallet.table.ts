@@ -3,7 +3,7 @@
 
 /** The operations of `CentWallet` and their types, for its client and for nodes. */
 export const TABLE = `
-machine CentWallet version 2
+machine CentWallet
 cmd transfer(to: string, amount: number): void
 cmd deposit(amount: number): void
 qry read(): Statement

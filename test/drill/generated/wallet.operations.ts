@@ -4,5 +4,28 @@ import { defineOperations } from 'decoraft';
 import { Wallet as Source } from '../wallet.machine.js';
 import { TABLE } from './wallet.table.js';
 
-export const Wallet: typeof Source = defineOperations(Source, TABLE);
+export const Wallet: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      balance: 'number',
+      sent: 'number',
+      received: 'number',
+    },
+  },
+  code: {
+    id: '5d10e4146139',
+    release: 1,
+    fingerprint: {
+      'command deposit': 'b122c5795c29',
+      'command transfer': '74cbcd814aef',
+      'field balance': 'bdfa6f10e979',
+      'field received': '731e8a229f21',
+      'field sent': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../wallet.machine.ts': '8af838eb',
+  },
+});
 export type Wallet = Source;

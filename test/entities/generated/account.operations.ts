@@ -4,5 +4,24 @@ import { defineOperations } from 'decoraft';
 import { Account as Source } from '../account.machine.js';
 import { TABLE } from './account.table.js';
 
-export const Account: typeof Source = defineOperations(Source, TABLE);
+export const Account: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      balance: 'number',
+    },
+  },
+  code: {
+    id: 'b612d33af006',
+    release: 1,
+    fingerprint: {
+      'command deposit': 'fea5364de95b',
+      'command transfer': 'e9fe2e7bba86',
+      'field balance': 'cf6901842a7b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../account.machine.ts': '9203dee4',
+  },
+});
 export type Account = Source;

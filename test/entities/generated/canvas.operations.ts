@@ -4,5 +4,23 @@ import { defineOperations } from 'decoraft';
 import { Canvas as Source } from '../canvas.machine.js';
 import { TABLE } from './canvas.table.js';
 
-export const Canvas: typeof Source = defineOperations(Source, TABLE);
+export const Canvas: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      layers: '(string | Uint8Array | number[])[]',
+    },
+  },
+  code: {
+    id: '22452ce5ec39',
+    release: 1,
+    fingerprint: {
+      'command add': '4164d011f950',
+      'field layers': '17b5f9153100',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../canvas.machine.ts': 'b88aac74',
+  },
+});
 export type Canvas = Source;

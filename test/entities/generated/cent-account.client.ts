@@ -5,7 +5,7 @@ import type { CentAccount } from '../account.machine.js';
 import { TABLE } from './cent-account.table.js';
 
 /**
- * Keeps cents, and cannot migrate a balance of 13.
+ * Keeps cents. `cent-account.ts` adds its migration.
  * @see {@link CentAccount}
  */
 export class CentAccountClient extends MachineClient {

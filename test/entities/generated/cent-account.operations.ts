@@ -4,5 +4,24 @@ import { defineOperations } from 'decoraft';
 import { CentAccount as Source } from '../account.machine.js';
 import { TABLE } from './cent-account.table.js';
 
-export const CentAccount: typeof Source = defineOperations(Source, TABLE);
+export const CentAccount: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      cents: 'number',
+    },
+  },
+  code: {
+    id: '6f680c0bb6fe',
+    release: 1,
+    fingerprint: {
+      'command deposit': 'f509205b7143',
+      'command transfer': 'c6b3b4ea48f7',
+      'field cents': '1c8a1c76667f',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../account.machine.ts': '9203dee4',
+  },
+});
 export type CentAccount = Source;

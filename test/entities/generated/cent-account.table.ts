@@ -3,7 +3,7 @@
 
 /** The operations of `CentAccount` and their types, for its client and for nodes. */
 export const TABLE = `
-machine CentAccount version 2
+machine CentAccount
 cmd transfer(to: string, amount: number): void
 cmd deposit(amount: number): void
 qry getBalance(): number

@@ -4,5 +4,26 @@ import { defineOperations } from 'decoraft';
 import { CountingAccount as Source } from '../account.machine.js';
 import { TABLE } from './counting-account.table.js';
 
-export const CountingAccount: typeof Source = defineOperations(Source, TABLE);
+export const CountingAccount: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      deposits: 'number',
+      balance: 'number',
+    },
+  },
+  code: {
+    id: '653ae44b5349',
+    release: 1,
+    fingerprint: {
+      'command deposit': 'f31edd34496b',
+      'command transfer': 'e9fe2e7bba86',
+      'field balance': 'cf6901842a7b',
+      'field deposits': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../account.machine.ts': '9203dee4',
+  },
+});
 export type CountingAccount = Source;

@@ -4,5 +4,23 @@ import { defineOperations } from 'decoraft';
 import { LargeCanvas as Source } from '../canvas.machine.js';
 import { TABLE } from './large-canvas.table.js';
 
-export const LargeCanvas: typeof Source = defineOperations(Source, TABLE);
+export const LargeCanvas: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      layers: '(string | Uint8Array | number[])[]',
+    },
+  },
+  code: {
+    id: '69310f7c86de',
+    release: 1,
+    fingerprint: {
+      'command add': '4164d011f950',
+      'field layers': '17b5f9153100',
+      hooks: 'ba56178ee4d1',
+    },
+  },
+  sources: {
+    '../canvas.machine.ts': 'b88aac74',
+  },
+});
 export type LargeCanvas = Source;

@@ -3,7 +3,7 @@
 
 /** The operations of `LargeCanvas` and their types, for its client and for nodes. */
 export const TABLE = `
-machine LargeCanvas version 2
+machine LargeCanvas
 cmd add(kind: string): void
 qry count(): number
 `;

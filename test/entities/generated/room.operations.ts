@@ -4,5 +4,33 @@ import { defineOperations } from 'decoraft';
 import { Room as Source } from '../room.machine.js';
 import { TABLE } from './room.table.js';
 
-export const Room: typeof Source = defineOperations(Source, TABLE);
+export const Room: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      messages: 'string[]',
+      present: 'Set<number>',
+      reminder: 'number | undefined',
+    },
+  },
+  code: {
+    id: '0c8eacde6854',
+    release: 1,
+    fingerprint: {
+      'command close': '8026160ceae0',
+      'command enter': '3e4794a6ef79',
+      'command forget': 'dd416445a0d9',
+      'command mail': '56074f0ceb4c',
+      'command post': '202895290f9a',
+      'command remind': '12106956c431',
+      'command tell': '9bacde141e30',
+      'field messages': '17b5f9153100',
+      'field present': '1820c4e8f66d',
+      'field reminder': '4f23d948787b',
+      hooks: 'fd39ba1d2f0d',
+    },
+  },
+  sources: {
+    '../room.machine.ts': '8878995f',
+  },
+});
 export type Room = Source;

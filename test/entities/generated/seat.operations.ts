@@ -4,5 +4,20 @@ import { defineOperations } from 'decoraft';
 import { Seat as Source } from '../seat.machine.js';
 import { TABLE } from './seat.table.js';
 
-export const Seat: typeof Source = defineOperations(Source, TABLE);
+export const Seat: typeof Source = defineOperations(Source, TABLE, {
+  code: {
+    id: 'dc6193cd3b4e',
+    release: 1,
+    fingerprint: {
+      'command clear': '3bca68700250',
+      'command note': 'd158e2dcc4b6',
+      'command remove': '3b83aa1afe57',
+      'field #notes': '17b5f9153100',
+      hooks: '18942b1937a9',
+    },
+  },
+  sources: {
+    '../seat.machine.ts': 'd6c50616',
+  },
+});
 export type Seat = Source;

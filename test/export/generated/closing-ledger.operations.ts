@@ -4,5 +4,26 @@ import { defineOperations } from 'decoraft';
 import { ClosingLedger as Source } from '../ledger.machine.js';
 import { TABLE } from './closing-ledger.table.js';
 
-export const ClosingLedger: typeof Source = defineOperations(Source, TABLE);
+export const ClosingLedger: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      count: 'number',
+    },
+  },
+  code: {
+    id: 'f83f4afb6330',
+    release: 1,
+    fingerprint: {
+      'command book': '1701a304c766',
+      'command bookLater': '747896fd8c0c',
+      'command close': '7fdaf0b6f510',
+      'command tag': '9a369d9d6af9',
+      'field count': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../ledger.machine.ts': 'b4d2912c',
+  },
+});
 export type ClosingLedger = Source;

@@ -4,5 +4,25 @@ import { defineOperations } from 'decoraft';
 import { HastyLedger as Source } from '../ledger.machine.js';
 import { TABLE } from './hasty-ledger.table.js';
 
-export const HastyLedger: typeof Source = defineOperations(Source, TABLE);
+export const HastyLedger: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      count: 'number',
+    },
+  },
+  code: {
+    id: '6d71af12b9a7',
+    release: 1,
+    fingerprint: {
+      'command book': '1701a304c766',
+      'command bookLater': '747896fd8c0c',
+      'command tag': '9a369d9d6af9',
+      'field count': '731e8a229f21',
+      hooks: '4a11b4451426',
+    },
+  },
+  sources: {
+    '../ledger.machine.ts': 'b4d2912c',
+  },
+});
 export type HastyLedger = Source;

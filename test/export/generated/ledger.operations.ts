@@ -4,5 +4,25 @@ import { defineOperations } from 'decoraft';
 import { Ledger as Source } from '../ledger.machine.js';
 import { TABLE } from './ledger.table.js';
 
-export const Ledger: typeof Source = defineOperations(Source, TABLE);
+export const Ledger: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      count: 'number',
+    },
+  },
+  code: {
+    id: '577310b01630',
+    release: 1,
+    fingerprint: {
+      'command book': '1701a304c766',
+      'command bookLater': '747896fd8c0c',
+      'command tag': '9a369d9d6af9',
+      'field count': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../ledger.machine.ts': 'b4d2912c',
+  },
+});
 export type Ledger = Source;

@@ -4,5 +4,23 @@ import { defineOperations } from 'decoraft';
 import { TextLedger as Source } from '../ledger.machine.js';
 import { TABLE } from './text-ledger.table.js';
 
-export const TextLedger: typeof Source = defineOperations(Source, TABLE);
+export const TextLedger: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      count: 'number',
+    },
+  },
+  code: {
+    id: '1e2f8c627bd1',
+    release: 1,
+    fingerprint: {
+      'command book': '3931759c3353',
+      'field count': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../ledger.machine.ts': 'b4d2912c',
+  },
+});
 export type TextLedger = Source;

@@ -3,7 +3,7 @@
 
 /** The operations of `TextLedger` and their types, for its client and for nodes. */
 export const TABLE = `
-machine TextLedger version 2
+machine TextLedger
 sub onBooked(): string
 cmd book(text: string): number
 `;

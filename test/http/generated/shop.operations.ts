@@ -4,5 +4,28 @@ import { defineOperations } from 'decoraft';
 import { Shop as Source } from '../shop.machine.js';
 import { TABLE } from './shop.table.js';
 
-export const Shop: typeof Source = defineOperations(Source, TABLE);
+export const Shop: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      total: 'number',
+    },
+  },
+  code: {
+    id: 'aa66d028c17d',
+    release: 1,
+    fingerprint: {
+      'command close': 'f551814f678f',
+      'command hasSession': 'b1be17b5ed1e',
+      'command print': '2a7598b8ed2a',
+      'command reserve': '0720ff829557',
+      'command ship': 'e307800ae11b',
+      'command vend': '0afc3c0ad212',
+      'field total': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../shop.machine.ts': 'aa256135',
+  },
+});
 export type Shop = Source;

@@ -4,5 +4,34 @@ import { defineOperations } from 'decoraft';
 import { Box as Source } from '../post.machine.js';
 import { TABLE } from './box.table.js';
 
-export const Box: typeof Source = defineOperations(Source, TABLE);
+export const Box: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      notes: 'string[]',
+      count: 'number',
+      isClosed: 'boolean',
+    },
+  },
+  code: {
+    id: '61758ae1a3c5',
+    release: 1,
+    fingerprint: {
+      'command drop': '204ddbb81c2b',
+      'command note': '07c972d3d034',
+      'command noteLater': '39134c6f42e1',
+      'command remove': '3b83aa1afe57',
+      'command repeat': 'e6c7e214f69e',
+      'command setClosed': '13bc6e4b53fd',
+      'command spread': '43685d8858cc',
+      'command tell': 'baa7e008e404',
+      'field count': '731e8a229f21',
+      'field isClosed': '38c36482472c',
+      'field notes': '17b5f9153100',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../post.machine.ts': '4cc56270',
+  },
+});
 export type Box = Source;

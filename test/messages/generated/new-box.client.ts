@@ -6,7 +6,7 @@ import type { NewBox } from '../post.machine.js';
 import { TABLE } from './new-box.table.js';
 
 /**
- * Passes all notes to the machine `late`, and cannot migrate a box with the note `stuck`.
+ * Passes all notes to the machine `late`. `new-box.ts` adds its migration.
  * @see {@link NewBox}
  */
 export class NewBoxClient extends MachineClient {

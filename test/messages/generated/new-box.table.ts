@@ -3,7 +3,7 @@
 
 /** The operations of `NewBox` and their types, for its client and for nodes. */
 export const TABLE = `
-machine NewBox version 2
+machine NewBox
 cmd note(text: string): void
 cmd tell(key: string, ...texts: string[]): void
 cmd spread(depth: number, width: number, load?: string): void

@@ -4,5 +4,25 @@ import { defineOperations } from 'decoraft';
 import { Tally as Source } from '../tally.machine.js';
 import { TABLE } from './tally.table.js';
 
-export const Tally: typeof Source = defineOperations(Source, TABLE);
+export const Tally: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      counts: 'Map<string, number>',
+    },
+  },
+  code: {
+    id: '6e64785b70d5',
+    release: 1,
+    fingerprint: {
+      'command add': 'bb30dc139c83',
+      'command addLater': '42c7a0f15d16',
+      'command move': '6c131b8d6ef4',
+      'field counts': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../tally.machine.ts': 'b6f68e66',
+  },
+});
 export type Tally = Source;

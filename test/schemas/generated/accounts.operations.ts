@@ -4,5 +4,28 @@ import { defineOperations } from 'decoraft';
 import { Accounts as Source } from '../accounts.machine.js';
 import { TABLE } from './accounts.table.js';
 
-export const Accounts: typeof Source = defineOperations(Source, TABLE);
+export const Accounts: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      accounts: "{ name: string; emails: string[]; plan?: 'free' | 'paid' }[]",
+      notes: 'string[]',
+    },
+  },
+  code: {
+    id: 'a2854e82eaf5',
+    release: 1,
+    fingerprint: {
+      'command join': '480bf3e70cb4',
+      'command note': '014570eb9851',
+      'command noteLater': '2c6211ebeddb',
+      'command open': 'a6408bd550b8',
+      'field accounts': '17b5f9153100',
+      'field notes': '17b5f9153100',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../accounts.machine.ts': '8854b11e',
+  },
+});
 export type Accounts = Source;

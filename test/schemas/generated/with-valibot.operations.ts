@@ -4,5 +4,26 @@ import { defineOperations } from 'decoraft';
 import { WithValibot as Source } from '../valibot.machine.js';
 import { TABLE } from './with-valibot.table.js';
 
-export const WithValibot: typeof Source = defineOperations(Source, TABLE);
+export const WithValibot: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      users: 'User[]',
+    },
+    types: {
+      User: "{ id: string; name: string; nickname?: string; manager?: string | null; role: 'admin' | 'user'; born: Date; tags: string[]; scores: Record<string, number>; place: [number, number]; seen: Map<string, Set<number>>; point: { x: number }; both: { a: string; b: number } }",
+    },
+  },
+  code: {
+    id: '86ad0d4d7600',
+    release: 1,
+    fingerprint: {
+      'command add': '9ef0637c815c',
+      'field users': '17b5f9153100',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../valibot.machine.ts': '4d3af9ab',
+  },
+});
 export type WithValibot = Source;

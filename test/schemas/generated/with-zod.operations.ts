@@ -4,5 +4,33 @@ import { defineOperations } from 'decoraft';
 import { WithZod as Source } from '../zod.machine.js';
 import { TABLE } from './with-zod.table.js';
 
-export const WithZod: typeof Source = defineOperations(Source, TABLE);
+export const WithZod: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      users: "Map<string, { id: string; name: string; nickname?: string; manager: string | null; role: 'admin' | 'user'; level: Level; born: Date; tags: string[]; scores: Record<string, number>; limits: { day?: bigint; week?: bigint }; place: [number, number]; seen: Map<string, Set<number>>; contact: string | { phone: string }; extra: JSONType; none: {} }>",
+      categories: 'Category[]',
+      route: '{ x: number }[] | undefined',
+    },
+    types: {
+      Category: '{ name: string; children: Category[] }',
+      JSONType: 'string | number | boolean | null | JSONType[] | Record<string, JSONType>',
+      Level: '1 | 2',
+    },
+  },
+  code: {
+    id: 'c7378b634c51',
+    release: 1,
+    fingerprint: {
+      'command add': '59cad8d19f91',
+      'command file': '6ebaf509efe8',
+      'field categories': '17b5f9153100',
+      'field route': '4f23d948787b',
+      'field users': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../zod.machine.ts': '222296a5',
+  },
+});
 export type WithZod = Source;

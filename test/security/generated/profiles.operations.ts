@@ -4,5 +4,25 @@ import { defineOperations } from 'decoraft';
 import { Profiles as Source } from '../profiles.machine.js';
 import { TABLE } from './profiles.table.js';
 
-export const Profiles: typeof Source = defineOperations(Source, TABLE);
+export const Profiles: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      byUser: 'Record<string, { name: string; pets?: { name: string }[]; credits: number }>',
+    },
+  },
+  code: {
+    id: '0b8c336fd81b',
+    release: 1,
+    fingerprint: {
+      'command post': '5c13b393bfe9',
+      'command take': '7407b0bf4b2a',
+      'command update': 'a5f3b937b894',
+      'field byUser': 'd647d96cba36',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../profiles.machine.ts': 'd079f559',
+  },
+});
 export type Profiles = Source;

@@ -4,5 +4,28 @@ import { defineOperations } from 'decoraft';
 import { Vault as Source } from '../vault.machine.js';
 import { TABLE } from './vault.table.js';
 
-export const Vault: typeof Source = defineOperations(Source, TABLE);
+export const Vault: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      writes: '{ text: string; by: Principal }[]',
+    },
+    types: {
+      Principal: '{ id: string; roles: string[] }',
+    },
+  },
+  code: {
+    id: '03e145bc1fdc',
+    release: 1,
+    fingerprint: {
+      'command publish': '5a640dea2c7c',
+      'command write': '09f991f17b4f',
+      'command writeLater': 'e8bb009b6ec7',
+      'field writes': '17b5f9153100',
+      hooks: '767c05949305',
+    },
+  },
+  sources: {
+    '../vault.machine.ts': 'c2c56eca',
+  },
+});
 export type Vault = Source;

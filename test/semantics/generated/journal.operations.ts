@@ -4,5 +4,36 @@ import { defineOperations } from 'decoraft';
 import { Journal as Source } from '../recorded.machine.js';
 import { TABLE } from './journal.table.js';
 
-export const Journal: typeof Source = defineOperations(Source, TABLE);
+export const Journal: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      lines: 'string[]',
+      ticks: 'Map<number, number>',
+      held: 'Map<number, number>',
+      limits: 'number[]',
+      values: 'unknown[]',
+    },
+  },
+  code: {
+    id: 'ccec28a20594',
+    release: 1,
+    fingerprint: {
+      'command hold': '1d224c555958',
+      'command keepValues': '72089e51ed42',
+      'command pad': '8c31bb6cc548',
+      'command tick': '8ded46b58a64',
+      'command tickLater': 'af5f23d6794a',
+      'command write': '417f7e3c6563',
+      'field held': '8dd1c3c9f35b',
+      'field limits': '17b5f9153100',
+      'field lines': '17b5f9153100',
+      'field ticks': '8dd1c3c9f35b',
+      'field values': '17b5f9153100',
+      hooks: '385e9d6a6017',
+    },
+  },
+  sources: {
+    '../recorded.machine.ts': 'a26a1825',
+  },
+});
 export type Journal = Source;

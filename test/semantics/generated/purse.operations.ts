@@ -4,5 +4,26 @@ import { defineOperations } from 'decoraft';
 import { Purse as Source } from '../recorded.machine.js';
 import { TABLE } from './purse.table.js';
 
-export const Purse: typeof Source = defineOperations(Source, TABLE);
+export const Purse: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      sum: 'number',
+    },
+  },
+  code: {
+    id: 'de6148ac96c3',
+    release: 1,
+    fingerprint: {
+      'command add': 'ef9e5ac326c2',
+      'command addLater': '07aa154714bd',
+      'command close': '3b83aa1afe57',
+      'command pay': '1a7946b7b052',
+      'field sum': '731e8a229f21',
+      hooks: '12412f77198c',
+    },
+  },
+  sources: {
+    '../recorded.machine.ts': 'a26a1825',
+  },
+});
 export type Purse = Source;

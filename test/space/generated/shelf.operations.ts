@@ -4,5 +4,47 @@ import { defineOperations } from 'decoraft';
 import { Shelf as Source } from '../shelf.machine.js';
 import { TABLE } from './shelf.table.js';
 
-export const Shelf: typeof Source = defineOperations(Source, TABLE);
+export const Shelf: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      texts: 'Map<string, string>',
+      tags: 'Set<string>',
+      lines: 'string[]',
+      notes: 'Record<string, { text: string }>',
+      current: '{ text: string } | undefined',
+      lease: 'number | undefined',
+      count: 'number',
+    },
+  },
+  code: {
+    id: 'ed3ba6b98da4',
+    release: 1,
+    fingerprint: {
+      'command append': 'e039f02690d4',
+      'command appendLater': '053e8300fad9',
+      'command clear': 'bdb4b928e9da',
+      'command discard': '3b83aa1afe57',
+      'command double': '57c9230e881d',
+      'command dropNote': '15a71e786096',
+      'command keep': '7f8cfab1c179',
+      'command note': '8a05c265b846',
+      'command renew': '6f70313fd83f',
+      'command set': '8cd2a6860e80',
+      'command shift': '48d9c921f091',
+      'command stamp': 'b65a36d191f7',
+      'command toggle': 'f127887882e8',
+      'field count': '731e8a229f21',
+      'field current': '4f23d948787b',
+      'field lease': '4f23d948787b',
+      'field lines': '17b5f9153100',
+      'field notes': 'd647d96cba36',
+      'field tags': '1820c4e8f66d',
+      'field texts': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../shelf.machine.ts': '8abbfa57',
+  },
+});
 export type Shelf = Source;

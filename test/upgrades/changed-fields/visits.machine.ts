@@ -30,15 +30,3 @@ export class WiderWithCommand extends OnlyWider {
     this.visits.set(page, { count: 'many' });
   }
 }
-
-export class Migrated extends Visits<{ count: number[] }> {
-  static override readonly version = 2;
-
-  override previous(): StateMachine {
-    return new First();
-  }
-
-  override migrate(_from: number, state: { visits: Map<string, { count: number }> }): unknown {
-    return { visits: new Map(Array.from(state.visits, ([page, { count }]) => [page, { count: [count] }])) };
-  }
-}

@@ -4,5 +4,34 @@ import { defineOperations } from 'decoraft';
 import { Board as Source } from '../board.machine.js';
 import { TABLE } from './board.table.js';
 
-export const Board: typeof Source = defineOperations(Source, TABLE);
+export const Board: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      cards: 'Card[]',
+      visitors: 'Map<number, Visitor>',
+    },
+    types: {
+      Card: '{ id: string; title: string; column: Column }',
+      Column: "'Doing' | 'Done' | 'To do'",
+      Visitor: '{ id: string; name: string }',
+    },
+  },
+  code: {
+    id: 'c54c51db1e5d',
+    release: 1,
+    fingerprint: {
+      'command add': 'ffb7fd30b4f9',
+      'command join': '8dabc2c06afa',
+      'command move': '2e730ed59c08',
+      'command remove': '03ad4dcfe4f1',
+      'field cards': '17b5f9153100',
+      'field visitors': '8dd1c3c9f35b',
+      hooks: '53fccf307398',
+    },
+  },
+  sources: {
+    '../board.machine.ts': '8c25e37a',
+    '../cards.ts': '5910ee22',
+  },
+});
 export type Board = Source;

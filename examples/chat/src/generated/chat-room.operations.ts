@@ -4,5 +4,30 @@ import { defineOperations } from 'decoraft';
 import { ChatRoom as Source } from '../chat-room.machine.js';
 import { TABLE } from './chat-room.table.js';
 
-export const ChatRoom: typeof Source = defineOperations(Source, TABLE);
+export const ChatRoom: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      messages: 'Message[]',
+      people: 'Map<number, string>',
+    },
+    types: {
+      Message: '{ id: number; author: string; text: string; time: number }',
+    },
+  },
+  code: {
+    id: 'e6d10cb13212',
+    release: 1,
+    fingerprint: {
+      'command join': '0ece29896fb4',
+      'command leave': '9eeb7f168441',
+      'command say': '40ac6b0b44f6',
+      'field messages': '17b5f9153100',
+      'field people': '8dd1c3c9f35b',
+      hooks: '08f69a1d619c',
+    },
+  },
+  sources: {
+    '../chat-room.machine.ts': '92402b87',
+  },
+});
 export type ChatRoom = Source;

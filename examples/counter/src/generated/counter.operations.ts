@@ -4,5 +4,23 @@ import { defineOperations } from 'decoraft';
 import { Counter as Source } from '../counter.machine.js';
 import { TABLE } from './counter.table.js';
 
-export const Counter: typeof Source = defineOperations(Source, TABLE);
+export const Counter: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      value: 'number',
+    },
+  },
+  code: {
+    id: 'd59398513474',
+    release: 1,
+    fingerprint: {
+      'command add': 'f9c6f5abc145',
+      'field value': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../counter.machine.ts': '921f3c17',
+  },
+});
 export type Counter = Source;

@@ -4,5 +4,23 @@ import { defineOperations } from 'decoraft';
 import { KeyValue as Source } from '../key-value.machine.js';
 import { TABLE } from './key-value.table.js';
 
-export const KeyValue: typeof Source = defineOperations(Source, TABLE);
+export const KeyValue: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      entries: 'Map<string, string>',
+    },
+  },
+  code: {
+    id: 'c33a0055c498',
+    release: 1,
+    fingerprint: {
+      'command set': '62f477fdc478',
+      'field entries': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../key-value.machine.ts': '5201de2f',
+  },
+});
 export type KeyValue = Source;

@@ -4,5 +4,31 @@ import { defineOperations } from 'decoraft';
 import { Leases as Source } from '../leases.machine.js';
 import { TABLE } from './leases.table.js';
 
-export const Leases: typeof Source = defineOperations(Source, TABLE);
+export const Leases: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      held: 'Map<string, Held>',
+      lastFence: 'number',
+    },
+    types: {
+      Held: '{ timer: number; holder: string; fence: number }',
+    },
+  },
+  code: {
+    id: '2a064a299268',
+    release: 1,
+    fingerprint: {
+      'command acquire': '766099e253ab',
+      'command expire': '5f449d05bc92',
+      'command release': '170ea303ec97',
+      'command renew': '347beb271148',
+      'field held': '8dd1c3c9f35b',
+      'field lastFence': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../leases.machine.ts': '609cdade',
+  },
+});
 export type Leases = Source;

@@ -4,5 +4,29 @@ import { defineOperations } from 'decoraft';
 import { Results as Source } from '../results.machine.js';
 import { TABLE } from './results.table.js';
 
-export const Results: typeof Source = defineOperations(Source, TABLE);
+export const Results: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      begun: 'Map<number, number>',
+      done: 'Map<number, Result>',
+    },
+    types: {
+      Result: '{ worker: string; receipt: number }',
+    },
+  },
+  code: {
+    id: 'e95d7b505882',
+    release: 1,
+    fingerprint: {
+      'command begin': '2bbec8748a06',
+      'command finish': '58df5d7589ee',
+      'field begun': '8dd1c3c9f35b',
+      'field done': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../results.machine.ts': '7c38222e',
+  },
+});
 export type Results = Source;

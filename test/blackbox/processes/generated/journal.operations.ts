@@ -4,5 +4,33 @@ import { defineOperations } from 'decoraft';
 import { Journal as Source } from '../journal.machine.js';
 import { TABLE } from './journal.table.js';
 
-export const Journal: typeof Source = defineOperations(Source, TABLE);
+export const Journal: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      entries: 'Map<string, Entry>',
+      witnesses: 'Map<string, Witness>',
+      lastIndex: 'number',
+    },
+    types: {
+      Entry: '{ version: number; sum: number; text: string }',
+      Witness: '{ client: string; last: number; skipped: number[]; twice: number[]; late: number[] }',
+    },
+  },
+  code: {
+    id: 'dbaf3ed458fb',
+    release: 1,
+    fingerprint: {
+      'command compareAndSet': '61c767fee2e1',
+      'command increment': 'c320fede1d41',
+      'command set': '74747ea9a9d1',
+      'field entries': '8dd1c3c9f35b',
+      'field lastIndex': '731e8a229f21',
+      'field witnesses': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../journal.machine.ts': '3a0ad2c4',
+  },
+});
 export type Journal = Source;

@@ -4,5 +4,23 @@ import { defineOperations } from 'decoraft';
 import { Seats as Source } from '../seats.machine.js';
 import { TABLE } from './seats.table.js';
 
-export const Seats: typeof Source = defineOperations(Source, TABLE);
+export const Seats: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      taken: 'Map<number, { by: string; since: Date }>',
+    },
+  },
+  code: {
+    id: '77dab9d3389f',
+    release: 1,
+    fingerprint: {
+      'command take': '63e9b4f290fa',
+      'field taken': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../seats.machine.ts': 'a43759d6',
+  },
+});
 export type Seats = Source;

@@ -4,5 +4,25 @@ import { defineOperations } from 'decoraft';
 import { Board as Source } from '../board.machine.js';
 import { TABLE } from './board.table.js';
 
-export const Board: typeof Source = defineOperations(Source, TABLE);
+export const Board: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      text: 'string',
+    },
+  },
+  code: {
+    id: 'ddaa45077a3d',
+    release: 1,
+    fingerprint: {
+      'command put': '01025a3febdc',
+      'command repeat': '70c5e705b968',
+      'command take': '0933dbe8420d',
+      'field text': 'b133ce779030',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../board.machine.ts': 'd7f33ed2',
+  },
+});
 export type Board = Source;

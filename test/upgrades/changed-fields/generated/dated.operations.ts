@@ -4,5 +4,23 @@ import { defineOperations } from 'decoraft';
 import { Dated as Source } from '../visits.machine.js';
 import { TABLE } from './dated.table.js';
 
-export const Dated: typeof Source = defineOperations(Source, TABLE);
+export const Dated: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      visits: 'Map<string, { count: number; time: number }>',
+    },
+  },
+  code: {
+    id: '268e3db4cf9b',
+    release: 1,
+    fingerprint: {
+      'command add': '87555f0df50d',
+      'field visits': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../visits.machine.ts': '95398dac',
+  },
+});
 export type Dated = Source;

@@ -4,5 +4,23 @@ import { defineOperations } from 'decoraft';
 import { First as Source } from '../visits.machine.js';
 import { TABLE } from './first.table.js';
 
-export const First: typeof Source = defineOperations(Source, TABLE);
+export const First: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      visits: 'Map<string, { count: number }>',
+    },
+  },
+  code: {
+    id: 'a2bb1eef130f',
+    release: 1,
+    fingerprint: {
+      'command add': '87555f0df50d',
+      'field visits': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../visits.machine.ts': '95398dac',
+  },
+});
 export type First = Source;

@@ -4,5 +4,23 @@ import { defineOperations } from 'decoraft';
 import { Listed as Source } from '../visits.machine.js';
 import { TABLE } from './listed.table.js';
 
-export const Listed: typeof Source = defineOperations(Source, TABLE);
+export const Listed: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      visits: 'Map<string, { count: number[] }>',
+    },
+  },
+  code: {
+    id: '17e35782f1cf',
+    release: 1,
+    fingerprint: {
+      'command add': '87555f0df50d',
+      'field visits': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../visits.machine.ts': '95398dac',
+  },
+});
 export type Listed = Source;

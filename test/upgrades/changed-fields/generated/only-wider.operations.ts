@@ -4,5 +4,23 @@ import { defineOperations } from 'decoraft';
 import { OnlyWider as Source } from '../visits.machine.js';
 import { TABLE } from './only-wider.table.js';
 
-export const OnlyWider: typeof Source = defineOperations(Source, TABLE);
+export const OnlyWider: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      visits: 'Map<string, { count: number | string }>',
+    },
+  },
+  code: {
+    id: '149f819d0049',
+    release: 1,
+    fingerprint: {
+      'command add': '87555f0df50d',
+      'field visits': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../visits.machine.ts': '95398dac',
+  },
+});
 export type OnlyWider = Source;

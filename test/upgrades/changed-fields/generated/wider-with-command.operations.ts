@@ -4,5 +4,24 @@ import { defineOperations } from 'decoraft';
 import { WiderWithCommand as Source } from '../visits.machine.js';
 import { TABLE } from './wider-with-command.table.js';
 
-export const WiderWithCommand: typeof Source = defineOperations(Source, TABLE);
+export const WiderWithCommand: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      visits: 'Map<string, { count: number | string }>',
+    },
+  },
+  code: {
+    id: '900776c319d1',
+    release: 1,
+    fingerprint: {
+      'command add': '87555f0df50d',
+      'command name': '479758229960',
+      'field visits': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../visits.machine.ts': '95398dac',
+  },
+});
 export type WiderWithCommand = Source;

@@ -4,5 +4,25 @@ import { defineOperations } from 'decoraft';
 import { Wider as Source } from '../visits.machine.js';
 import { TABLE } from './wider.table.js';
 
-export const Wider: typeof Source = defineOperations(Source, TABLE);
+export const Wider: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      total: 'number',
+      visits: 'Map<string, { count: number | string; note?: string }>',
+    },
+  },
+  code: {
+    id: '9f9d95e07d06',
+    release: 1,
+    fingerprint: {
+      'command add': '87555f0df50d',
+      'field total': '731e8a229f21',
+      'field visits': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../visits.machine.ts': '95398dac',
+  },
+});
 export type Wider = Source;

@@ -1,24 +1,13 @@
 import { cmd, qry, StateMachine } from 'decoraft';
-import { Ledger as FirstLedger } from '../v1/ledger.machine.js';
-
-/** State of version 1, for the migration. */
-interface FirstState {
-  readonly total: number;
-  readonly times: Map<string, number>;
-}
+import type { LedgerState1, LedgerState2 } from './generated/ledger.state.js';
 
 /** Version 2 stores a sum for each account, and how often each addition was applied. */
 export class Ledger extends StateMachine {
-  static override readonly version = 2;
   private totals = new Map<string, number>();
   private times = new Map<string, number>();
 
-  override previous(): StateMachine {
-    return new FirstLedger();
-  }
-
-  override migrate(_from: number, { times, total }: FirstState): unknown {
-    return { totals: new Map([['all', total]]), times };
+  override migrate({ total }: LedgerState1): Partial<LedgerState2> {
+    return { totals: new Map([['all', total]]) };
   }
 
   /**

@@ -4,5 +4,25 @@ import { defineOperations } from 'decoraft';
 import { Ledger as Source } from '../ledger.machine.js';
 import { TABLE } from './ledger.table.js';
 
-export const Ledger: typeof Source = defineOperations(Source, TABLE);
+export const Ledger: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      total: 'number',
+      times: 'Map<string, number>',
+    },
+  },
+  code: {
+    id: '54ee2c38a433',
+    release: 1,
+    fingerprint: {
+      'command add': 'a0241e2216cb',
+      'field times': '8dd1c3c9f35b',
+      'field total': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../ledger.machine.ts': 'b7e9353c',
+  },
+});
 export type Ledger = Source;

@@ -2,7 +2,37 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft';
 import { Ledger as Source } from '../ledger.machine.js';
+import { default as release1 } from '../releases/ledger/0001-54ee2c38a433.release.js';
+import { default as release2 } from '../releases/ledger/0002-105049756e4d.release.js';
 import { TABLE } from './ledger.table.js';
 
-export const Ledger: typeof Source = defineOperations(Source, TABLE);
+export const Ledger: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      totals: 'Map<string, number>',
+      times: 'Map<string, number>',
+    },
+  },
+  code: {
+    id: '105049756e4d',
+    release: 2,
+    fingerprint: {
+      'command add': '5200bfe30f62',
+      'command move': 'd56d9b74ec9d',
+      'field times': '8dd1c3c9f35b',
+      'field totals': '8dd1c3c9f35b',
+      hooks: 'd08928d98354',
+      migration: 'c7e8da8a419f',
+    },
+    migration: {
+      from: '54ee2c38a433',
+      by: 'self',
+      dropped: ['total'],
+    },
+  },
+  releases: [release1, release2],
+  sources: {
+    '../ledger.machine.ts': '109d490b',
+  },
+});
 export type Ledger = Source;

@@ -4,5 +4,29 @@ import { defineOperations } from 'decoraft';
 import { Shop as Source } from '../shop.machine.js';
 import { TABLE } from './shop.table.js';
 
-export const Shop: typeof Source = defineOperations(Source, TABLE);
+export const Shop: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      calls: 'number',
+    },
+  },
+  code: {
+    id: '3705f3dde7c0',
+    release: 1,
+    fingerprint: {
+      'command addedOptional': '4309b7a40cdd',
+      'command addedRequired': '4309b7a40cdd',
+      'command narrowed': '86714ebcafb0',
+      'command removed': '1ff3a3dab0f9',
+      'command renamedProperty': '76651e3f833f',
+      'command same': '8acd791876ec',
+      'command widened': '1560cbadf0c1',
+      'field calls': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../shop.machine.ts': 'ea403fc5',
+  },
+});
 export type Shop = Source;

@@ -4,5 +4,23 @@ import { defineOperations } from 'decoraft';
 import { Till as Source } from '../till.machine.js';
 import { TABLE } from './till.table.js';
 
-export const Till: typeof Source = defineOperations(Source, TABLE);
+export const Till: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      sum: 'number',
+    },
+  },
+  code: {
+    id: '5fb8b6860340',
+    release: 1,
+    fingerprint: {
+      'command add': 'c3acd213a9f9',
+      'field sum': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../till.machine.ts': '6028400b',
+  },
+});
 export type Till = Source;

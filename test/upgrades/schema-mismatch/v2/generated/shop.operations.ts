@@ -4,5 +4,28 @@ import { defineOperations } from 'decoraft';
 import { Shop as Source } from '../shop.machine.js';
 import { TABLE } from './shop.table.js';
 
-export const Shop: typeof Source = defineOperations(Source, TABLE);
+export const Shop: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      calls: 'number',
+    },
+  },
+  code: {
+    id: 'c72aa77654cf',
+    release: 1,
+    fingerprint: {
+      'command addedOptional': 'f9c2829df71b',
+      'command addedRequired': '51bff4761e10',
+      'command narrowed': 'e112b9d06569',
+      'command renamedProperty': '319a808c8f51',
+      'command same': '520f46019a9e',
+      'command widened': 'f1d03d4fed6f',
+      'field calls': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../shop.machine.ts': '7d3c02cc',
+  },
+});
 export type Shop = Source;

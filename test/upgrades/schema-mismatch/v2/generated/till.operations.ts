@@ -4,5 +4,23 @@ import { defineOperations } from 'decoraft';
 import { Till as Source } from '../till.machine.js';
 import { TABLE } from './till.table.js';
 
-export const Till: typeof Source = defineOperations(Source, TABLE);
+export const Till: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      sum: 'number',
+    },
+  },
+  code: {
+    id: '00ef601ae06c',
+    release: 1,
+    fingerprint: {
+      'command add': '11b6c6cf26b3',
+      'field sum': '731e8a229f21',
+      hooks: 'd08928d98354',
+    },
+  },
+  sources: {
+    '../till.machine.ts': '208a8488',
+  },
+});
 export type Till = Source;
