@@ -1,4 +1,5 @@
 /** The only file that calls esbuild. Its output never enters a fingerprint. */
+import { compareText } from 'decoraft/internal/base';
 import type { BuildFailure, BuildOptions, Metafile } from 'esbuild';
 import { createRequire } from 'node:module';
 import { dirname, resolve } from 'node:path/posix';
@@ -26,10 +27,15 @@ export function isDecoraft(specifier: string, isBuiltIn: boolean): boolean {
 export function listModuleFiles(specifier: string, directory: string) {
   const { inputs } = build(`export * as all from ${JSON.stringify(specifier)};`, directory, {}).metafile;
   const imports = Object.values(inputs).flatMap((input) => input.imports);
+  // The order depends only on the code, so that a hash notices two files that have changed places.
+  const paths = new Set(['<stdin>']);
+  for (const path of paths)
+    for (const next of inputs[path]!.imports.toSorted((one, other) =>
+      compareText(one.original ?? '', other.original ?? ''),
+    ))
+      if (!next.external) paths.add(next.path);
   return {
-    paths: [
-      ...new Set(imports.filter(({ external }) => !external).map(({ path }) => resolve(directory, path))),
-    ],
+    paths: [...paths].slice(1).map((path) => resolve(directory, path.replace(/ with \{.*/, ''))),
     packages: imports.flatMap(({ original }) => (original ? getPackageName(original) : [])),
   };
 }
@@ -91,6 +97,7 @@ function build(contents: string, directory: string, options: BuildOptions) {
       // Without the condition `module`, which Node.js does not know.
       conditions: [],
       format: 'esm',
+      keepNames: true,
       target: 'es2022',
       // A replica cannot wait for a release.
       supported: { 'top-level-await': false },

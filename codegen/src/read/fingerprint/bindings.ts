@@ -1,5 +1,6 @@
 /** Finds the code that a name stands for. */
 import { isBuiltin } from 'node:module';
+import { basename } from 'node:path/posix';
 import { ts } from 'ts-morph';
 import { getPackageName, isDecoraft } from '../../bundler.js';
 
@@ -31,9 +32,22 @@ export class Bindings {
     if (ts.isIdentifier(node)) return this.follow(this.checker.getSymbolAtLocation(node), node.text, route);
     if (!ts.isPropertyAccessExpression(node) || !ts.isIdentifier(node.expression)) return undefined;
     const owner = this.resolve(node.expression, route)!;
-    if (owner.kind === 'source')
-      return owner.declarations.some(ts.isSourceFile) ? this.resolve(node.name, route) : undefined;
-    return owner.name === '*' ? { ...owner, name: node.name.text } : undefined;
+    if (owner.kind !== 'source') return owner.name === '*' ? { ...owner, name: node.name.text } : undefined;
+    const file = owner.declarations.find(ts.isSourceFile);
+    const symbol = file && this.checker.getSymbolAtLocation(node.name);
+    return symbol && this.followExport(file, symbol, route);
+  }
+
+  /** Returns `undefined` for a type. */
+  followExport({ fileName: importer }: ts.SourceFile, symbol: ts.Symbol, route?: Route): Binding | undefined {
+    const { flags, name } =
+      symbol.flags & ts.SymbolFlags.Alias ? this.checker.getAliasedSymbol(symbol) : symbol;
+    const binding = this.follow(symbol, name, route);
+    if (binding.kind !== 'global') return binding;
+    // `export *` has led to a module without sources.
+    return flags & ts.SymbolFlags.Value
+      ? { kind: 'opaque', name: symbol.name, specifier: `./${basename(importer)}`, importer }
+      : undefined;
   }
 
   follow(first: ts.Symbol | undefined, name: string, route?: Route): Binding {

@@ -7,6 +7,7 @@
  *
  * - `unit.ts` hashes one declaration, as `syntax.ts` spells it, and lists those that it refers to.
  * - `bindings.ts` follows imports, `members.ts` follows `this`, and `modules.ts` hashes code without sources.
+ * - `loading.ts` finds code that changes a variable before any command runs.
  */
 import { hashSource } from 'decoraft/internal/protocol';
 import { isAbsolute } from 'node:path';
@@ -16,6 +17,7 @@ import { GENERATED_MARK } from '../../emit/source-text.js';
 import { type CodeModel, getFirstName, type MachineModel } from '../../model.js';
 import type { ClassChain } from '../class-chain.js';
 import { Bindings } from './bindings.js';
+import { isMutable, listLoadSteps } from './loading.js';
 import { getName, isStatic, Members } from './members.js';
 import { OpaqueModules } from './modules.js';
 import { hasEffects } from './syntax.js';
@@ -62,7 +64,9 @@ export class FingerprintReader {
       this.#project.getTypeChecker().compilerObject,
       isAbsolute(machine.runtime.machine),
     );
-    const graph = new Graph({ bindings, members, modules: this.#modules });
+    const context = { bindings, members, options: this.#project.getCompilerOptions() };
+    const outline = new Graph({ ...context, modules: NO_MODULES });
+    const graph = new Graph({ ...context, modules: this.#modules }, outline.listWriters());
     const parts = listParts(machine, members, graph);
     const migrate = graph.close(members.find('migrate'));
     const units = [...new Set([...parts.values(), migrate].flatMap((closure) => closure.units))];
@@ -79,7 +83,7 @@ export class FingerprintReader {
         [...parts.keys()].toSorted().map((name) => [name, parts.get(name)!.hash]),
       ),
       migrate: { hash: migrate.hash, names: new Set(migrate.units.flatMap(({ names }) => [...names])) },
-      queries: hashQueries(machine, members, new Graph({ bindings, members, modules: NO_MODULES })),
+      queries: hashQueries(machine, members, outline),
       defers: [...new Set(units.flatMap(({ defers }) => defers))].toSorted(),
       takesArguments: (members.all.find(ts.isConstructorDeclaration)?.parameters.length ?? 0) > 0,
       sources: Object.fromEntries([
@@ -132,15 +136,35 @@ function hashQueries({ members: operations }: Machine, members: Members, graph: 
   return digest(names, graph.close(...names.map((name) => members.find(name)), inputs).hash);
 }
 
+/** Code that runs at load time, with the variables that it reaches. */
+interface Writer {
+  readonly node: ts.Node;
+  readonly variables: readonly ts.Node[];
+}
+
 /** The units of one machine, and the references between them. */
 class Graph {
   /** The imports that lead to the base classes. */
   readonly bases = { files: new Set<ts.SourceFile>(), packages: new Set<string>() };
   readonly #context: UnitContext;
   readonly #units = new Map<ts.Node, Unit>();
+  readonly #writers: readonly Writer[];
 
-  constructor(context: UnitContext) {
+  constructor(context: UnitContext, writers: readonly Writer[] = []) {
     this.#context = context;
+    this.#writers = writers;
+  }
+
+  listWriters(): readonly Writer[] {
+    const { bindings, members } = this.#context;
+    const steps = listLoadSteps(members.classes[0]!.getSourceFile(), bindings);
+    return steps
+      .filter((node) => !members.isClass(node))
+      .map((node) => {
+        const reached = new Set([node]);
+        for (const each of reached) for (const next of this.#getUnit(each).references) reached.add(next);
+        return { node, variables: [...reached].slice(1).filter((each) => isMutable(each, bindings.checker)) };
+      });
   }
 
   /** Returns the `extends` expressions that do more than name a class with sources. */
@@ -169,9 +193,16 @@ class Graph {
       units.push(unit);
       rows.push(unit.hash, unit.references.map(reach));
       for (const file of unit.files) file.statements.filter(hasEffects).forEach(reach);
-      if (units.length === numbers.size)
-        rows.push(this.#listLeaked(units).map((member) => [getName(member), reach(member)]));
+      if (units.length < numbers.size) continue;
+      rows.push(this.#listLeaked(units).map((member) => [getName(member), reach(member)]));
+      for (const writer of this.#writers)
+        if (writer.variables.some((variable) => numbers.has(variable))) rows.push(reach(writer.node));
     }
+    if (units.some(({ readsFunctionName }) => readsFunctionName))
+      rows.push(
+        this.#context.members.className,
+        units.map(({ variableNames }) => variableNames),
+      );
     return { hash: digest(rows), units };
   }
 

@@ -48,6 +48,11 @@ export class Members {
     return this.classes.includes(node as ts.ClassLikeDeclaration);
   }
 
+  /** Returns the index of the class that contains a node, or -1. */
+  getHeight(node: ts.Node): number {
+    return this.classes.findIndex((owner) => ts.findAncestor(node, (each) => each === owner));
+  }
+
   /** Whether a node is a `this` or `super` that stands for the machine or its class. */
   isThis(node: ts.Node): boolean {
     if (node.kind !== ts.SyntaxKind.ThisKeyword && node.kind !== ts.SyntaxKind.SuperKeyword) return false;

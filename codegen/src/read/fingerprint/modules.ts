@@ -1,12 +1,14 @@
 /** Modules without TypeScript sources: packages, JavaScript and JSON. A fingerprint covers all their files. */
-import { hashSource, type Sources, stripTrivia } from 'decoraft/internal/protocol';
+import { getErrorMessage } from 'decoraft/internal/base';
+import { hashSource, type Sources } from 'decoraft/internal/protocol';
 import { existsSync, readFileSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { dirname } from 'node:path/posix';
+import { ts } from 'ts-morph';
 import { getPackageName, listModuleFiles } from '../../bundler.js';
 import { digest } from '../../digest.js';
 import { findNearest } from '../../project.js';
-import { getErrorMessage } from 'decoraft/internal/base';
+import { spell } from './syntax.js';
 
 export interface OpaqueModule {
   readonly hash: string;
@@ -36,12 +38,15 @@ function readModule(specifier: string, importer: string): OpaqueModule {
     const names = own.length === 0 ? [getPackageName(specifier)] : own;
     const hashes = paths.map((path) => {
       const text = readFileSync(path, 'utf8');
-      // Minified code has single lines, of which `stripTrivia` could mistake the rest for a comment.
-      return digest(path.includes(INSTALLED) ? text : stripTrivia(text));
+      return digest(
+        path.includes(INSTALLED)
+          ? text
+          : spell(ts.createSourceFile(path, text, ts.ScriptTarget.Latest, true)),
+      );
     });
     return {
       // Without paths and duplicates, which depend on the package manager.
-      hash: digest([...new Set(hashes)].toSorted()),
+      hash: digest([...new Set(hashes)]),
       sources: Object.fromEntries(names.map((name) => [name, readSource(name, importer)])),
       packages,
       fault: undefined,

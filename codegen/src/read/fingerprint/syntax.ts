@@ -63,6 +63,14 @@ export function getLabel(node: ts.Node): string {
   return ts.isOptionalChain(node) ? `${kind} ?` : kind;
 }
 
+/** Returns a tree without comments and formatting. All names stay. */
+export function spell(wrapped: ts.Node): readonly unknown[] {
+  const node = unwrap(wrapped);
+  const parts: unknown[] = [ts.isMemberName(node) ? `.${node.text}` : getLabel(node)];
+  ts.forEachChild(node, (child) => void parts.push(spell(child)));
+  return parts;
+}
+
 /** Returns the text of a node that names a property or a label, and not a variable. */
 export function getPropertyName(node: ts.Node): string | undefined {
   if (!ts.isMemberName(node) && !ts.isStringLiteral(node) && !ts.isNumericLiteral(node)) return undefined;

@@ -1,7 +1,8 @@
 import { ts } from 'ts-morph';
 import { digest } from '../../digest.js';
 import type { Binding, Bindings, Route } from './bindings.js';
-import { isStatic, type Members } from './members.js';
+import { countEarlierEffects } from './loading.js';
+import { getName, isStatic, type Members } from './members.js';
 import type { OpaqueModule, OpaqueModules } from './modules.js';
 import { findTopLevel, getLabel, getPropertyName, isIgnored, unwrap } from './syntax.js';
 
@@ -9,6 +10,7 @@ export interface UnitContext {
   readonly bindings: Bindings;
   readonly members: Members;
   readonly modules: Pick<OpaqueModules, 'read'>;
+  readonly options: ts.CompilerOptions;
 }
 
 /**
@@ -28,6 +30,8 @@ export class Unit implements Route {
   readonly defers: string[] = [];
   /** Whether it passes the machine or its class on, so that any member may be used. */
   leaksMachine = false;
+  /** Whether it reads the `name` of a function or class, so that {@link variableNames} matter. */
+  readsFunctionName = false;
   readonly #root: ts.Node;
   readonly #context: UnitContext;
   readonly #tokens: (string | number)[] = [];
@@ -38,13 +42,21 @@ export class Unit implements Route {
     this.#context = context;
     this.files.add(root.getSourceFile());
     this.#write(root);
+    const effects =
+      ts.isVariableDeclaration(root) && this.references.length > 0 ? countEarlierEffects(root) : 0;
+    if (effects > 0) this.#tokens.push(`after ${effects}`);
     this.hash = digest(this.#tokens);
+  }
+
+  get variableNames(): readonly string[] {
+    return [this.#root, ...this.#locals].map((node) => getName(node as ts.ClassElement));
   }
 
   readonly #write = (wrapped: ts.Node): void => {
     const node = unwrap(wrapped);
+    this.#noteReflection(node);
     if (isIgnored(node) || this.#writeForMachine(node)) return;
-    const { bindings } = this.#context;
+    const { bindings, options } = this.#context;
     const name = getPropertyName(node);
     if (name !== undefined) return this.#writeName(name);
     if (ts.isImportDeclaration(node)) return this.#writeImport(node.moduleSpecifier as ts.StringLiteral);
@@ -53,11 +65,37 @@ export class Unit implements Route {
     if (binding) return this.#writeBinding(binding);
     if (ts.isStringLiteralLike(node)) this.names.add(node.text);
     this.#tokens.push(getLabel(node));
+    if (isOmittedField(node, options)) this.#tokens.push('omitted');
     if (isShorthandBinding(node)) this.#writeName(node.name.getText());
     if (isRequired(node)) this.#writeBinding(bindings.resolveImport(node, '*', this));
     ts.forEachChild(node, this.#write);
     this.#tokens.push(')');
   };
+
+  /** Notes a node that uses code without naming it. */
+  #noteReflection(node: ts.Node): void {
+    const {
+      bindings: { checker },
+      members,
+    } = this.#context;
+    const isMachine = (value: ts.Node): boolean =>
+      members.isThis(value) ||
+      checker
+        .getTypeAtLocation(value)
+        .getSymbol()
+        ?.declarations?.some((each) => members.isClass(each)) === true;
+    if (ts.isParameter(node) && node.name.getText() === 'this')
+      this.leaksMachine ||= !members.isClass(node.parent.parent);
+    if (ts.isPropertyAccessExpression(node) && node.name.text === 'name') {
+      const owner = checker.getSymbolAtLocation(node.name)?.valueDeclaration?.parent;
+      this.readsFunctionName ||=
+        !!owner && ts.isInterfaceDeclaration(owner) && owner.name.text === 'Function';
+    }
+    if (!ts.isElementAccessExpression(node)) return;
+    const isCalled = ts.isCallExpression(node.parent) && node.parent.expression === node;
+    if (isCalled || isMachine(unwrap(node.expression))) this.names.add('*');
+    this.leaksMachine ||= members.isThis(node.expression);
+  }
 
   #writeName(name: string): void {
     this.names.add(name);
@@ -116,9 +154,8 @@ export class Unit implements Route {
     const isNew = !this.#locals.includes(file);
     this.#tokens.push(this.#number(file));
     for (const exported of isNew ? bindings.checker.getExportsOfModule(module) : []) {
-      const binding = bindings.follow(exported, exported.name, this);
-      // Types have no binding.
-      if (binding.kind === 'global') continue;
+      const binding = bindings.followExport(file, exported, this);
+      if (!binding) continue;
       this.#writeName(exported.name);
       this.#writeBinding(binding);
     }
@@ -141,14 +178,8 @@ export class Unit implements Route {
 
   /** Writes a node that has a meaning for Decoraft, or returns false. */
   #writeForMachine(node: ts.Node): boolean {
-    const { bindings, members } = this.#context;
-    if (ts.isDecorator(node)) {
-      const { expression } = node;
-      return (
-        bindings.resolve(ts.isCallExpression(expression) ? expression.expression : expression)?.kind ===
-        'decoraft'
-      );
-    }
+    const { members } = this.#context;
+    if (ts.isDecorator(node)) return this.#writeDecorator(node);
     const isOwnName =
       node.parent === this.#root &&
       members.isClass(node.parent.parent) &&
@@ -157,10 +188,19 @@ export class Unit implements Route {
     if (ts.isPropertyAccessExpression(node))
       return this.#writeMember(node) || this.#writeMessage(unwrap(node.expression), node.name);
     if (ts.isCallExpression(node)) return this.#writeMessage(node) || this.#writeTimer(node);
-    if (ts.isElementAccessExpression(node) && members.isThis(unwrap(node.expression))) this.names.add('*');
     if (!members.isThis(node) || node.kind === ts.SyntaxKind.SuperKeyword) return false;
     this.#leak('this');
     return true;
+  }
+
+  /** Skips a decorator of Decoraft. Any other receives the class, and the name of the member. */
+  #writeDecorator({ expression, parent }: ts.Decorator): boolean {
+    const { bindings, members, options } = this.#context;
+    const callee = ts.isCallExpression(expression) ? expression.expression : expression;
+    if (bindings.resolve(callee)?.kind === 'decoraft') return true;
+    this.#tokens.push(options.experimentalDecorators ? 'legacy' : 'standard');
+    if (members.getHeight(parent) >= 0) this.#leak(ts.isClassElement(parent) ? getName(parent) : '');
+    return false;
   }
 
   /** Writes `this.member`, `super.member` or `Machine.member`. */
@@ -177,7 +217,11 @@ export class Unit implements Route {
     // The name of a method or constant does not matter, but that of a field or event does.
     if (found.length === 0 || found.some((node) => ts.isPropertyDeclaration(node) && !isStatic(node)))
       this.#tokens.push(`.${members.firstNames.get(name) ?? name}`);
-    this.#refer(found);
+    const start = owner.kind === ts.SyntaxKind.SuperKeyword ? members.getHeight(owner) + 1 : height;
+    const skipped = found.filter((node) => members.getHeight(node) < start).length;
+    if (skipped > 0) this.#tokens.push(`skips ${skipped}`);
+    const namespaces = binding?.kind === 'source' ? binding.declarations.filter(ts.isModuleDeclaration) : [];
+    this.#refer([...found, ...namespaces]);
     return true;
   }
 
@@ -217,6 +261,18 @@ export class Unit implements Route {
       members.find(name).length === 0
     );
   }
+}
+
+/** Whether a node is a field without a value that the compiler does not define as `undefined`. */
+function isOmittedField(
+  node: ts.Node,
+  { target = ts.ScriptTarget.ES2022, useDefineForClassFields }: ts.CompilerOptions,
+): boolean {
+  return (
+    ts.isPropertyDeclaration(node) &&
+    !node.initializer &&
+    !(useDefineForClassFields ?? target >= ts.ScriptTarget.ES2022)
+  );
 }
 
 /** Whether a node is the `a` of `const { a } = …`. */

@@ -1,0 +1,90 @@
+import { findChangedParts, type Fingerprint } from 'decoraft/internal/protocol';
+import { mkdirSync, symlinkSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { UserProject } from '../src/project.js';
+import { ClassReader } from '../src/read/class-reader.js';
+import { CHANGES, HARMLESS, machine } from './fingerprint-rows.js';
+import { Workspace } from './workspace.js';
+
+const HEAD = "m.ts\nimport { cmd, derived, qry, StateMachine } from 'decoraft';\n";
+
+/** Reads all sources in one program, each in its own folder. */
+function readFingerprints(sources: readonly string[], options = {}): readonly Fingerprint[] {
+  const compilerOptions = { target: 'es2022', lib: ['es2015'], module: 'preserve', types: [], ...options };
+  const workspace = new Workspace({
+    'tsconfig.json': JSON.stringify({ compilerOptions }),
+    'node_modules/decoraft/index.d.ts': 'export class StateMachine {} export const cmd, derived, qry;',
+  });
+  for (const [at, source] of sources.entries()) {
+    for (const [path, ...lines] of (HEAD + source).split('\n--- ').map((file) => file.split('\n')))
+      workspace.write(`${at}/${path}`, lines.join('\n'));
+    if (!source.includes('--- linked/')) continue;
+    mkdirSync(workspace.path(`${at}/node_modules`));
+    symlinkSync(workspace.path(`${at}/linked`), workspace.path(`${at}/node_modules/linked`), 'junction');
+  }
+  const user = new UserProject(workspace.path('tsconfig.json'));
+  const files = user.open(sources.map((_, at) => workspace.path(`${at}/m.ts`)));
+  const reader = new ClassReader(user.project, workspace.root);
+  return files.map((file) => {
+    const { code } = reader.read(file).find((model) => model.kind === 'machine')!;
+    expect(code.faults).toEqual([]);
+    return code.fingerprint;
+  });
+}
+
+test('a fingerprint changes with behaviour, and with nothing else', { tags: 'slow' }, () => {
+  const rows = [CHANGES, HARMLESS].flatMap((table) => Object.entries(table));
+  const found = readFingerprints(
+    rows.flatMap(([, text]) => ['$1', '$2'].map((side) => text.replaceAll(/«([^]*?)¦([^]*?)»/g, side))),
+  );
+  const isChanged = (at: number): boolean => findChangedParts(found[2 * at], found[2 * at + 1]).length > 0;
+  expect(rows.map(([name]) => name).filter((name, at) => isChanged(at) !== name in CHANGES)).toEqual([]);
+});
+
+test('a compiler option changes only the fingerprints of code that depends on it', () => {
+  const sources = [
+    machine('@cmd go(): void { this.n++ }'),
+    machine('@cmd go(): void { Object.keys(new (class { x?: number })()) }'),
+  ];
+  const [defined, assigned] = [{}, { target: 'es2020' }].map((options) => readFingerprints(sources, options));
+  expect(sources.map((_, at) => findChangedParts(defined![at], assigned![at]))).toEqual([[], ['command go']]);
+});
+
+const SYNTAX = `
+  enum E { A, B = 'b' }
+  namespace N { export const x = 1; }
+  @d class A extends Array implements I {
+    static { debugger; }
+    static #x = 0x10n; accessor y = /a/giu; [Symbol.iterator]?: number;
+    constructor(private z = 1e21, ...rest) { super(...rest); new.target; #x in this; }
+    get a() { return super.a; }
+    set a(a) {}
+    async *b() { for await (const x of y) yield* await import(import.meta.url); await using z = x; }
+  }
+  function f({ a, b: [c, , ...d] = [], ...e }) {
+    x: for (var i = 0; i < 1; i++) for (const k in a) if (k) continue x; else break;
+    do ; while (false);
+    while (true) switch (a) { case null: throw new A(); default: }
+    try { using r = a; } catch (e) { delete a?.[0]?.(); } finally { void typeof undefined; }
+    a = +a + -a - ~a * !a / --a % a-- ** ++a << a >> a >>> a & a | a ^ a && a || (a ?? a), arguments;
+    a += a -= a *= a /= a %= a **= a <<= a >>= a >>>= a &= a |= a ^= a &&= a ||= a ??= .5;
+    a == a != a === a !== a <= a >= a > a instanceof a;
+    return a ? { a, 1: \`a\${c}b\${d}c\`, [a]: f\`\\n\${e}\`, ...e, m() {} } : [function () {}, class {}, () => '\\u00e9'];
+  }`;
+
+test('the hashes never change, because logs contain them', () => {
+  const members = "@cmd go(): void { f(E.A, N.x, this); this.schedule(1, 'go'); this.send(M, 'm').go(); }";
+  const imported =
+    "import x from './x.js'; import y from 'y';\n--- x.js\nexport default (a) => a + 1;\n--- node_modules/y/index.js\n1";
+  expect(
+    readFingerprints([SYNTAX + machine(`${members} restored() { x(y); }`) + imported]),
+  ).toMatchInlineSnapshot(`
+    [
+      {
+        "command go": "53cb4cad4cbd",
+        "field n": "731e8a229f21",
+        "hooks": "5d83be1da25e",
+      },
+    ]
+  `);
+});
