@@ -1,7 +1,7 @@
 import { compareText } from 'decoraft/internal/base';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path/posix';
-import { Project, type ProjectOptions, type SourceFile, ts } from 'ts-morph';
+import { FileSystemRefreshResult, Project, type ProjectOptions, type SourceFile, ts } from 'ts-morph';
 import { RELEASE } from './bundler.js';
 import { type ImportExtension, INDEX_FILE_NAMES } from './emit/imports.js';
 import { GENERATED_MARK } from './emit/source-text.js';
@@ -70,7 +70,11 @@ export class UserProject {
       (path) => !path.includes('/node_modules/') && !/\.d\.[cm]?ts$/.test(path),
     );
     const files = [...this.inputs(), ...linked.flatMap((path) => this.project.getSourceFile(path) ?? [])];
-    for (const file of files) file.refreshFromFileSystemSync();
+    for (const file of files) {
+      if (file.refreshFromFileSystemSync() !== FileSystemRefreshResult.Updated) continue;
+      // ts-morph keeps the unresolved imports of the old text, and would throw when the next file is added.
+      (Reflect.get(file, '_referenceContainer') as { clear(): void }).clear();
+    }
   }
 }
 
