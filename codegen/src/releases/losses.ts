@@ -16,6 +16,7 @@ import {
   type LockedMachine,
   type LockedOperation,
   OWN_SNAPSHOT,
+  withOpaqueTypes,
 } from '../lock/lock.js';
 import { toStateTypes } from '../lock/state-types.js';
 
@@ -47,7 +48,7 @@ export function findStateLosses(
     Object.fromEntries(older.fields.map(({ name, schema }) => [name, schema])),
   );
   const fields = Object.entries(schemas).map(([name, schema]) => ({ name, schema }));
-  const changes = findFieldChanges(toStateTypes(fields, older.types), toStateTypes(now.fields, now.types));
+  const changes = findFieldChanges(toExactTypes({ ...older, fields }), toExactTypes(now));
   const gone = fields.flatMap(({ name, schema }) => {
     const own = now.fields.find((field) => field.name === name);
     if (!own) return [name];
@@ -61,6 +62,12 @@ export function findStateLosses(
       .filter((name) => !steps.some(({ dropped }) => dropped?.includes(name)))
       .map((name): Loss => ({ code: 'field-dropped', name, detail: `${name} no longer exists` })),
   ];
+}
+
+/** Unlike a node, the generator also compares types without a schema, such as typed arrays. */
+function toExactTypes({ fields, types }: LockedClass) {
+  const schemas = fields.map(({ schema }) => schema);
+  return toStateTypes(fields, withOpaqueTypes(schemas, types));
 }
 
 /** Returns the paths of the properties that only the older types declare, without the steps into collections. */
