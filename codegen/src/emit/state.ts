@@ -23,7 +23,12 @@ function emitVersion(locked: LockedClass, name: string): readonly string[] {
     if (!names.includes(type)) return /^(?:\w+Array|ArrayBuffer)$/.test(type) ? type : 'any';
     return `${name}_${/^\w+$/.test(type) ? type : names.indexOf(type)}`;
   };
-  const notation: Notation = { quote, reference, rest: (item) => item };
+  const notation: Notation = {
+    quote,
+    reference,
+    rest: (item) => item,
+    record: (value) => `{ [key: string]: ${value} }`,
+  };
   const state: Schema = hasOwnSnapshot(locked)
     ? locked.fields[0]!.schema
     : { kind: 'object', properties: locked.fields.map((field) => ({ ...field, optional: false })) };

@@ -218,6 +218,8 @@ export interface Notation {
   readonly reference: (name: string) => string;
   /** Returns the type to write for a rest parameter whose items have this type. */
   readonly rest: (item: Schema) => Schema;
+  /** Replaces `Record<string, …>`, through which a type alias cannot refer to itself. */
+  readonly record?: (value: string) => string;
 }
 
 const TYPESCRIPT: Notation = {
@@ -264,7 +266,7 @@ export function describeSchema(schema: Schema, notation = TYPESCRIPT): string {
       return `[${elements.join(', ')}]`;
     }
     case 'record':
-      return `Record<string, ${describe(schema.value)}>`;
+      return notation.record?.(describe(schema.value)) ?? `Record<string, ${describe(schema.value)}>`;
     case 'map':
       return `Map<${describe(schema.key)}, ${describe(schema.value)}>`;
     case 'set':
