@@ -3,6 +3,7 @@ import { isBuiltin } from 'node:module';
 import { basename } from 'node:path/posix';
 import { ts } from 'ts-morph';
 import { getPackageName, isDecoraft } from '../../bundler.js';
+import { GENERATED_MARK } from '../../emit/source-text.js';
 
 export type Binding =
   /** A global, or an export of Decoraft or Node.js. Only the name counts. */
@@ -61,6 +62,8 @@ export class Bindings {
       seen.add(symbol);
       const declarations = (symbol.declarations ?? []).filter(isSource);
       if (declarations.length === 0) break;
+      const registered = findRegisteredClass(declarations[0]!);
+      if (registered) return this.resolve(registered, route)!;
       if (!(symbol.flags & ts.SymbolFlags.Alias)) return { kind: 'source', symbol, declarations };
       const imported = readImport(declarations[0]!);
       if (imported) binding = this.resolveImport(imported.module, imported.name, route);
@@ -121,6 +124,15 @@ export function isErased(node: ts.Node): boolean {
 
 export function hasModifier(node: ts.Node, kind: ts.SyntaxKind): boolean {
   return ts.canHaveModifiers(node) && node.modifiers?.some((modifier) => modifier.kind === kind) === true;
+}
+
+/** Returns the class behind a generated export, whose other arguments change with each release. */
+function findRegisteredClass(node: ts.Node): ts.Identifier | undefined {
+  const call =
+    ts.isVariableDeclaration(node) &&
+    node.getSourceFile().text.startsWith(GENERATED_MARK) &&
+    node.initializer;
+  return call && ts.isCallExpression(call) ? call.arguments.find(ts.isIdentifier) : undefined;
 }
 
 function readImport(
