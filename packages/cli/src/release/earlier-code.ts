@@ -53,13 +53,13 @@ export class EarlierCode {
    * Returns the last committed code that has only added to the last release of a machine, if the build cannot run
    * its entries. Such code needed no release, so it may be running.
    */
-  findAdditions(builds: readonly Build[]): readonly KeptCode[] {
+  findAdditions(builds: readonly Build[]): ReadonlyMap<Build, LockedMachine> {
     const edited = builds.filter(
       ({ code, releases }) => releases.length > 0 && releases.at(-1)!.code.id !== code.id,
     );
     const history =
       edited.length > 0 ? this.#log(`-${MAX_COMMITS}`).flatMap((commit) => this.#readLock(commit)) : [];
-    return edited.flatMap((build) => {
+    const pairs = edited.flatMap((build) => {
       const last = build.releases.at(-1)!;
       const since = history.filter(
         ({ code }) => code.releases === build.code.releases && code.release > last.number,
@@ -67,8 +67,9 @@ export class EarlierCode {
       const added = since.find(
         (locked) => listChanges(last, locked).length === 0 && listChanges(locked, build).length > 0,
       );
-      return added && listChanges(added, last).length > 0 ? this.find(added.code.id) : [];
+      return added && listChanges(added, last).length > 0 ? [[build, added] as const] : [];
     });
+    return new Map(pairs);
   }
 
   #findById(id: string): readonly KeptCode[] | undefined {

@@ -7,6 +7,7 @@ import {
   type Generator,
   isLockedMachine,
   type KeptCode,
+  listChanges,
   listPrunable,
   listUnreleased,
   type LockedMachine,
@@ -74,7 +75,8 @@ async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: T
   const options = { ...toGenerateOptions(patterns, flags, terminal), lockPath: findLockPath(terminal.cwd) };
   const generator = createGenerator(options);
   const result = generator.generate();
-  if (flags.check) return check(result, terminal);
+  const earlier = new EarlierCode(options);
+  if (flags.check) return check(result, earlier, terminal);
   if (flags.prune !== undefined) {
     if (reportProblems(result, terminal)) return EXIT.failed;
     const lock = readReleasedLock(flags.prune, {
@@ -87,9 +89,12 @@ async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: T
   }
   // Before the problems are reported: the earlier code may solve them.
   if (result.builds.length > 0) {
-    const earlier = new EarlierCode(options);
-    const found = flags.from === undefined ? earlier.findAdditions(result.builds) : earlier.find(flags.from);
-    for (const kept of found) keepEarlier(kept, result.builds, terminal);
+    const sources =
+      flags.from === undefined
+        ? [...earlier.findAdditions(result.builds).values()].map(({ code }) => code.id)
+        : [flags.from];
+    for (const kept of sources.flatMap((source) => earlier.find(source)))
+      keepEarlier(kept, result.builds, terminal);
   }
   return release(generator, terminal);
 }
@@ -122,12 +127,16 @@ function describeRelease(build: Build): string {
   return changed.length > 0 ? `changes ${changed.join(', ')}` : 'changes no behaviour';
 }
 
-function check(result: GenerateResult, terminal: Terminal): ExitCode {
+function check(result: GenerateResult, earlier: EarlierCode, terminal: Terminal): ExitCode {
   if (reportProblems(result, terminal) || reportStale(result, staleFiles(result), terminal))
     return EXIT.failed;
-  const unreleased = result.builds.filter((build) => listUnreleased(build)?.length !== 0);
+  const additions = earlier.findAdditions(result.builds);
+  const unreleased = result.builds.filter(
+    (build) => additions.has(build) || listUnreleased(build)?.length !== 0,
+  );
   for (const build of unreleased) {
-    const changed = listUnreleased(build)?.join(', ');
+    const added = additions.get(build);
+    const changed = (added ? listChanges(added, build) : listUnreleased(build))?.join(', ');
     terminal.printError(
       `${build.name} has ${changed ? `unreleased changes (${changed})` : 'no release'}: run \`npx decoraft release\`.`,
     );
