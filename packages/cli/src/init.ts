@@ -1,11 +1,11 @@
 import { InvalidArgumentError, Option } from 'commander';
-import { findLockPath, generate, writeFiles } from '@decoraft/codegen';
+import { findLockPath, generate } from '@decoraft/codegen';
 import { createSecret } from 'decoraft/server';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Platform, PLATFORMS, readDeploymentFiles } from './deployment-files.js';
-import { reportProblems, reportWritten } from './report.js';
+import { write } from './generate.js';
 import { type CliCommand, EXIT, type ExitCode, readManifest, type Terminal } from './command.js';
 
 interface InitOptions extends Partial<Record<Platform, true>> {
@@ -58,6 +58,7 @@ async function run(
   if (deployment.size > 0 && existsSync(join(directory, 'package.json'))) {
     writeMissing(deployment, directory, terminal);
     terminal.print('The files expect src/node.ts to call startNode without id, peers and dataDir.');
+    terminal.print('Before each build, run `npx decoraft release`, and commit its files.');
     return EXIT.done;
   }
   const files = readTemplates({ name, version: readManifest().version }, isReact);
@@ -75,9 +76,10 @@ async function run(
   }
   writeMissing(deployment, directory, terminal);
   const result = generate({ cwd: directory, lockPath: findLockPath(directory) });
-  if (reportProblems(result, terminal)) return EXIT.failed;
-  reportWritten(result, writeFiles(result), terminal);
+  if (write(result, terminal, true) !== EXIT.done) return EXIT.failed;
   for (const line of nextSteps(directory, isReact, terminal)) terminal.print(line);
+  if (deployment.size > 0)
+    terminal.print('  npm run release     keeps the code; run it before each deployment');
   return EXIT.done;
 }
 

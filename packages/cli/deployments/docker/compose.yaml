@@ -1,5 +1,6 @@
 # Three nodes on one host. Compose reads DECORAFT_SECRET from .env.
 #
+#   npx decoraft release
 #   docker compose up --build --wait
 #
 # To add a node, copy a service and its volume.

@@ -3,7 +3,8 @@ WORKDIR /app
 # Before `npm ci`, because package.json may name tarballs in vendor/.
 COPY . .
 RUN npm ci
-RUN npx decoraft generate --check
+# Fails for stale generated files too. Run `npx decoraft release` before the build, and commit its files.
+RUN npx decoraft release --check
 RUN npx tsc --noEmit false --rootDir src --outDir dist
 RUN npm prune --omit=dev
 

@@ -1,4 +1,4 @@
-# Build and push the image, set `image` below, and run:
+# Run `npx decoraft release`, build and push the image, set `image` below, and run:
 #
 #   npx decoraft secret | tr -d '\n' | kubectl create secret generic {{service}} --from-file=DECORAFT_SECRET=/dev/stdin
 #   kubectl apply -f kubernetes.yaml
