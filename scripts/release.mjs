@@ -40,6 +40,7 @@ function release(version, { publishTo: registry, skipTests }) {
     for (const folder of Object.values(PACKAGES))
       rmSync(join(ROOT, folder, 'dist'), { recursive: true, force: true });
     run(['npm', 'run', '--silent', 'build']);
+    checkMachinesAreReleased();
     if (!skipTests) run(['npm', 'run', 'test:all']);
     if (!isTagged && listChanges() !== '')
       run(['git', 'commit', '--quiet', '--message', `Release ${version}`, '--', ...EDITED]);
@@ -73,6 +74,15 @@ function listChanges() {
 function checkTreeIsClean() {
   const changes = listChanges();
   if (changes !== '') throw new Error(`the working tree has changes; commit or discard them:\n${changes}`);
+}
+
+/** The logs of users contain entries of our own machines, which every later version must be able to run. */
+function checkMachinesAreReleased() {
+  const { status, stderr } = attempt(['npm', 'run', '--silent', 'release:machines', '--', '--check']);
+  if (status !== 0)
+    throw new Error(
+      `machines are unreleased; run \`npm run release:machines\`, and commit its files\n${stderr}`,
+    );
 }
 
 /** Returns whether the tag exists. Throws if it names another commit. */

@@ -77,6 +77,18 @@ void test('refuses invalid versions, a changed tree, and npmjs without provenanc
   assert.equal(inClone('git', 'tag'), '');
 });
 
+void test('refuses a machine with unreleased changes', () => {
+  appendFileSync(
+    join(clone, 'packages/collections/src/counter/counter.machine.ts'),
+    '\nObject.freeze({});\n',
+  );
+  inClone('git', 'commit', '--all', '--message', 'Change a machine');
+  assertRefused([VERSION], /machines are unreleased/);
+  inClone('npm', 'run', 'release:machines');
+  inClone('git', 'add', '.');
+  inClone('git', 'commit', '--message', 'Release the machines');
+});
+
 void test('sets one version and tags it, but publishes nothing by default', async () => {
   await startRegistry({ isScopeOpen: false });
   assert.match(release(VERSION).stdout, /Nothing was published/);
