@@ -17,7 +17,7 @@ const PACKAGES = [
   'test/{examples,tooling,web}/**/*.{process,slow}.test.ts',
   'test/dashboards/{collections.slow,dashboards}.test.ts',
   'test/monitoring/{alerts,probes}.test.ts',
-  'packages/cli/test/{check,vite}.test.ts',
+  'packages/cli/test/{check,release,vite}.test.ts',
   'packages/decoraft/test/state-machine/conventions.test.ts',
   'codegen/test/compiles.test.ts',
 ];

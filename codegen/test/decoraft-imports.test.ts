@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { codes, getText, run, Workspace } from './workspace.js';
 
-const MACHINE = `import { cmd, StateMachine } from './state-machine/index.js';
+const MACHINE = `import { cmd, StateMachine } from '../state-machine/index.js';
 export class Part extends StateMachine { @cmd touch(): void {} }`;
 const SERVICE = `import { rpc, RpcService } from './service/index.js';
 export class Desk extends RpcService { @rpc touch(): void {} }`;
@@ -10,13 +10,13 @@ const createManifest = (name: string, more = {}): string => JSON.stringify({ nam
 
 describe('the paths of layers, such as src/service/index.ts,', () => {
   test('are recognised and emitted in the package decoraft', () => {
-    const files = { 'src/part.machine.ts': MACHINE, 'src/desk.service.ts': SERVICE };
+    const files = { 'src/parts/part.machine.ts': MACHINE, 'src/desk.service.ts': SERVICE };
     const result = run(new Workspace({ 'package.json': createManifest('decoraft'), ...files }));
     expect(getText(result, 'part.operations.ts')).toContain(
-      "{ defineOperations } from '../state-machine/index.js'",
+      "{ defineOperations } from '../../state-machine/index.js'",
     );
     expect(getText(result, 'desk.operations.ts')).toContain("{ defineService } from '../service/index.js'");
-    expect(getText(result, 'part.client.ts')).toContain("{ MachineClient } from '../client/index.js'");
+    expect(getText(result, 'part.client.ts')).toContain("{ MachineClient } from '../../client/index.js'");
     expect(getText(result, 'desk.client.ts')).toContain("{ ServiceClient } from '../client/index.js'");
   });
 

@@ -6,17 +6,17 @@ export interface Row {
   /** The members of `class Store`, or a whole file if it begins with `class`. */
   readonly before: string;
   readonly after: string;
+  /** Whether `before` is kept as a release. */
+  readonly isReleased?: true;
+  /** The version of `before` in the lock. */
+  readonly version?: number;
   /** Expected changes, as `rule subject`. */
   readonly changes: readonly `${Rule} ${string}`[];
 }
 
 const machine = (body: string): string => `class Store extends StateMachine { ${body} }`;
-const version = (number: number, name: string, body: string): string =>
-  `class ${name} extends StateMachine { static override readonly version = ${number}; ${body} }`;
 const PUT = '@cmd put(key: string): void {}';
 const HOOKS = 'override snapshot(): unknown { return 1; } override restore(): void {}';
-const PREVIOUS = 'override previous(): StateMachine { return new Store1(); }';
-const MIGRATE = 'override migrate(_from: number, _state: unknown): unknown { return {}; }';
 
 export const ROWS: readonly Row[] = [
   { claim: 'nothing changed', before: PUT, after: PUT, changes: [] },
@@ -30,13 +30,13 @@ export const ROWS: readonly Row[] = [
     claim: 'removing a command breaks the log',
     before: `${PUT} @cmd drop(): void {}`,
     after: PUT,
-    changes: ['command-removed Store.drop'],
+    changes: ['code-not-kept Store', 'command-removed Store.drop'],
   },
   {
     claim: 'removing a retired command breaks the log',
     before: `${PUT} @cmd({ retired: true }) drop(): void {}`,
     after: PUT,
-    changes: ['command-removed Store.drop'],
+    changes: ['code-not-kept Store', 'command-removed Store.drop'],
   },
   {
     claim: 'removing a query breaks clients',
@@ -48,7 +48,7 @@ export const ROWS: readonly Row[] = [
     claim: 'removing an event breaks the log',
     before: `${PUT} @sub onPut = event<(key: string) => number>();`,
     after: PUT,
-    changes: ['event-removed Store.onPut'],
+    changes: ['event-changed Store.onPut', 'code-not-kept Store', 'event-removed Store.onPut'],
   },
   {
     claim: 'an operation may be renamed with `was`',
@@ -60,13 +60,14 @@ export const ROWS: readonly Row[] = [
     claim: 'an operation renamed without `was` is another operation',
     before: PUT,
     after: `@cmd set(key: string): void {}`,
-    changes: ['renamed-without-was Store.put'],
+    changes: ['code-not-kept Store', 'renamed-without-was Store.put'],
   },
   {
     claim: 'two renamed operations with the same signature cannot be matched',
     before: `${PUT} @cmd drop(key: string): void {}`,
     after: '@cmd set(key: string): void {} @cmd remove(key: string): void {}',
     changes: [
+      'code-not-kept Store',
       'command-removed Store.drop',
       'command-removed Store.put',
       'operation-added Store.remove',
@@ -83,13 +84,13 @@ export const ROWS: readonly Row[] = [
     claim: 'an ID never changes',
     before: `@cmd({ was: 'set' }) put(key: string): void {}`,
     after: PUT,
-    changes: ['id-changed Store.put'],
+    changes: ['code-not-kept Store', 'id-changed Store.put'],
   },
   {
     claim: 'a command cannot become a query: logs contain it',
     before: '@cmd get(): number { return 1; }',
     after: '@qry get(): number { return 1; }',
-    changes: ['kind-changed Store.get'],
+    changes: ['code-not-kept Store', 'kind-changed Store.get'],
   },
   {
     claim: 'a query that becomes a command breaks clients',
@@ -111,21 +112,22 @@ export const ROWS: readonly Row[] = [
   },
   {
     claim: 'an optional parameter may be added',
+    isReleased: true,
     before: PUT,
     after: '@cmd put(key: string, ttl?: number): void {}',
-    changes: ['arguments-widened Store.put'],
+    changes: ['code-changed Store', 'arguments-widened Store.put'],
   },
   {
     claim: 'a required parameter cannot be added: old log entries lack it',
     before: PUT,
     after: '@cmd put(key: string, ttl: number): void {}',
-    changes: ['parameter-required Store.put'],
+    changes: ['code-not-kept Store', 'parameter-required Store.put'],
   },
   {
     claim: 'a parameter cannot be removed',
     before: '@cmd put(key: string, ttl: number): void {}',
     after: PUT,
-    changes: ['command-arguments Store.put'],
+    changes: ['code-not-kept Store', 'command-arguments Store.put'],
   },
   {
     claim: 'the type of a parameter may be widened',
@@ -137,13 +139,13 @@ export const ROWS: readonly Row[] = [
     claim: 'the type of a parameter cannot be narrowed',
     before: '@cmd put(key: string | number): void {}',
     after: PUT,
-    changes: ['command-arguments Store.put'],
+    changes: ['code-not-kept Store', 'command-arguments Store.put'],
   },
   {
     claim: 'parameters of the same type cannot be reordered',
     before: '@cmd move(from: string, to: string): void {}',
     after: '@cmd move(to: string, from: string): void {}',
-    changes: ['parameters-reordered Store.move'],
+    changes: ['code-not-kept Store', 'parameters-reordered Store.move'],
   },
   {
     claim: 'a renamed parameter is reported although its type is widened',
@@ -179,7 +181,7 @@ export const ROWS: readonly Row[] = [
     claim: 'the parameters of an event cannot change: subscriptions contain them',
     before: `${PUT} @sub onPut = event<(key: string) => number>();`,
     after: `${PUT} @sub onPut = event<(key: string, more: string) => number>();`,
-    changes: ['event-parameters Store.onPut'],
+    changes: ['event-changed Store.onPut', 'code-not-kept Store', 'event-parameters Store.onPut'],
   },
   {
     claim: 'the value of an event cannot be widened',
@@ -191,7 +193,7 @@ export const ROWS: readonly Row[] = [
     claim: 'the value of an event cannot be narrowed: undelivered events have the old type',
     before: `${PUT} @sub onPut = event<(key: string) => number | string>();`,
     after: `${PUT} @sub onPut = event<(key: string) => number>();`,
-    changes: ['event-value Store.onPut'],
+    changes: ['event-changed Store.onPut', 'event-value Store.onPut'],
   },
   {
     claim: 'a field may be added',
@@ -209,19 +211,19 @@ export const ROWS: readonly Row[] = [
     claim: 'a field may be added with `declare`',
     before: PUT,
     after: `${PUT} declare note?: string;`,
-    changes: ['field-declared Store.note'],
+    changes: ['field-added Store.note'],
   },
   {
     claim: 'a field cannot be removed',
     before: `${PUT} count = 0;`,
     after: PUT,
-    changes: ['field-removed Store.count'],
+    changes: ['code-not-kept Store', 'field-dropped Store.count'],
   },
   {
     claim: 'a field cannot become derived',
     before: `${PUT} count = 0;`,
     after: `${PUT} @derived count = 0; override restored(): void { this.count = 0; }`,
-    changes: ['field-removed Store.count'],
+    changes: ['code-not-kept Store', 'field-dropped Store.count'],
   },
   {
     claim: 'the type of a field cannot change',
@@ -239,7 +241,7 @@ export const ROWS: readonly Row[] = [
     claim: 'the kind of a typed array cannot change',
     before: `${PUT} bytes = new Float64Array(1);`,
     after: `${PUT} bytes = new Float32Array(1);`,
-    changes: ['field-changed Store.bytes'],
+    changes: ['code-not-kept Store', 'field-changed Store.bytes'],
   },
   {
     claim: 'fields may be reordered',
@@ -251,13 +253,13 @@ export const ROWS: readonly Row[] = [
     claim: 'a class cannot add snapshot() and restore() at the same version',
     before: `${PUT} a = 1;`,
     after: `${PUT} a = 'x'; ${HOOKS}`,
-    changes: ['snapshot-own Store'],
+    changes: ['code-not-kept Store', 'field-changed Store.snapshot()'],
   },
   {
     claim: 'a class cannot remove snapshot() and restore()',
     before: `${PUT} a = 1; ${HOOKS}`,
     after: `${PUT} a = 1;`,
-    changes: ['snapshot-gone Store'],
+    changes: ['code-not-kept Store', 'field-changed Store.snapshot()'],
   },
   {
     claim: 'a machine may be renamed',
@@ -279,68 +281,50 @@ export const ROWS: readonly Row[] = [
   },
   {
     claim: 'a version cannot be lowered',
-    before: version(2, 'Store', PUT),
-    after: machine(PUT),
+    version: 2,
+    before: PUT,
+    after: PUT,
     changes: ['version-lowered Store'],
   },
   {
-    claim: 'a class may support the preceding version as well',
-    before: machine(PUT),
-    after: version(2, 'Store', PUT),
-    changes: ['version-raised Store'],
+    claim: 'code cannot change without a release',
+    before: PUT,
+    after: PUT.replace('{}', '{ key.trim(); }'),
+    changes: ['code-not-kept Store'],
   },
   {
-    claim: 'a class that supports the preceding version must keep its operations and fields',
-    before: machine(`${PUT} a = 1;`),
-    after: version(2, 'Store', '@cmd set(key: number): void {} a = "x";'),
-    changes: [
-      'command-removed Store.put',
-      'field-changed Store.a',
-      'operation-added Store.set',
-      'version-raised Store',
-    ],
+    claim: 'released code may change',
+    isReleased: true,
+    before: PUT,
+    after: PUT.replace('{}', '{ key.trim(); }'),
+    changes: ['code-changed Store'],
   },
   {
-    claim: 'dropping support for a version breaks groups that use it',
-    before: machine(PUT),
-    after: version(3, 'Store', `static override readonly oldestVersion = 2; ${PUT}`),
-    changes: ['version-unserved Store', 'version-raised Store'],
+    claim: 'with a release, other arguments break only clients',
+    isReleased: true,
+    before: PUT,
+    after: '@cmd put(key: number): void {}',
+    changes: ['code-changed Store', 'command-arguments Store.put'],
   },
   {
-    claim: 'with previous() and migrate(), operations and fields may change',
-    before: machine(`${PUT} a = 1;`),
-    after: `${machine(`${PUT} a = 1;`).replace('Store', 'Store1')}
-      export ${version(2, 'Store', `@cmd put(key: number): void {} a = "x"; ${PREVIOUS} ${MIGRATE}`)}`,
-    changes: ['operation-superseded Store.put', 'version-raised Store', 'machine-added Store1'],
+    claim: 'a field may be renamed with `was`',
+    isReleased: true,
+    before: `${PUT} a = 1;`,
+    after: `${PUT} @field({ was: 'a' }) b = 1;`,
+    changes: ['code-changed Store', 'version-raised Store'],
   },
   {
-    claim: 'changed fields need migrate()',
-    before: machine(`${PUT} a = 1;`),
-    after: `${machine(`${PUT} a = 1;`).replace('Store', 'Store1')}
-      export ${version(2, 'Store', `${PUT} a = "x"; ${PREVIOUS}`)}`,
-    changes: ['migrate-missing Store', 'version-raised Store', 'machine-added Store1'],
+    claim: 'discarding a field is never safe',
+    isReleased: true,
+    before: `${PUT} a = 1;`,
+    after: `${PUT} static dropped = ['a'];`,
+    changes: ['code-changed Store', 'version-raised Store', 'field-discarded Store.a'],
   },
   {
-    claim: 'a new version may add a field without migrate()',
-    before: machine(`${PUT} a = 1;`),
-    after: `${machine(`${PUT} a = 1;`).replace('Store', 'Store1')}
-      export ${version(2, 'Store', `${PUT} b = 1; a = 1; ${PREVIOUS}`)}`,
-    changes: ['version-raised Store', 'machine-added Store1'],
-  },
-  {
-    claim: 'the class in previous() cannot change',
-    before: machine(`${PUT} a = 1;`),
-    after: `${machine(`@cmd put(key: number): void {} a = 1;`).replace('Store', 'Store1')}
-      export ${version(2, 'Store', `${PUT} a = 1; ${PREVIOUS}`)}`,
-    changes: ['command-arguments Store1.put', 'version-raised Store', 'machine-added Store1'],
-  },
-  {
-    claim: 'previous() may lead over several versions',
-    before: machine(`${PUT} a = 1;`),
-    after: `${machine(`${PUT} a = 1;`).replace('Store', 'Store0')}
-      export ${version(2, 'Store1', `${PUT} ${PREVIOUS.replace('Store1', 'Store0')}`)}
-      export ${version(3, 'Store', `${PUT} ${PREVIOUS}`)}`,
-    changes: ['version-raised Store', 'machine-added Store0', 'machine-added Store1'],
+    claim: 'the command of a timer cannot be removed',
+    before: `@cmd go(): void { this.schedule(1, 'put', ''); } ${PUT}`,
+    after: '@cmd go(): void {}',
+    changes: ['code-not-kept Store', 'command-removed Store.put', 'deferred-command-changed Store.put'],
   },
   {
     claim: 'service methods may be added, accept more and return less',

@@ -1,11 +1,20 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { type Change, compareWith, generate, RULES, writeFiles } from '../src/index.js';
+import {
+  type Change,
+  compareWith,
+  generate,
+  planRelease,
+  readLock,
+  RULES,
+  writeFiles,
+} from '../src/index.js';
+import { lockText } from '../src/lock/lock-text.js';
 import { type Row, ROWS } from './lock-rows.js';
 import { Workspace } from './workspace.js';
 
-const IMPORTS = `import { cmd, derived, event, qry, rpc, RpcService, StateMachine, sub } from 'decoraft';\n`;
+const IMPORTS = `import { cmd, derived, event, field, qry, rpc, RpcService, StateMachine, sub } from 'decoraft';\n`;
 
 /** Returns the file for a row. Class names contain the row number, so that one run can read all rows. */
 function getSource(text: string, at: number): string {
@@ -24,7 +33,13 @@ function getChanges(rows: readonly Row[]): readonly (readonly Change[])[] {
   const result = generate(options);
   expect(result.problems).toEqual([]);
   writeFiles(result);
-  const lock = workspace.read('decoraft.lock.json');
+  const getRow = ({ name }: { name: string }): Row => rows[Number(name.split('_')[1])]!;
+  const released = result.builds.filter((build) => getRow(build).isReleased);
+  writeFiles({ files: released.map((build) => planRelease(build)!), orphans: [] });
+  const { classes } = readLock(workspace.read('decoraft.lock.json'));
+  const lock = lockText({
+    classes: classes.map((each) => ({ ...each, version: getRow(each).version ?? 1 })),
+  });
   write('after');
   const { changes, problems } = compareWith(lock, options);
   expect(problems).toEqual([]);
@@ -59,25 +74,6 @@ describe('a change of a class', () => {
 describe('docs', () => {
   const read = (path: string): string =>
     readFileSync(fileURLToPath(new URL(`../../docs/${path}`, import.meta.url)), 'utf8');
-
-  const example =
-    /<!-- before -->\n\n```ts\nexport ([^]+?)\n```[^]+?<!-- after: (.+) -->\n\n```ts\nexport ([^]+?)\n```/g;
-  const rows = [...read('concepts/evolution.md').matchAll(example)].map(
-    ([, before = '', changes = '', after = ''], at): Row => ({
-      claim: `example ${at + 1}`,
-      before,
-      after,
-      changes: changes.split(', ') as Row['changes'],
-    }),
-  );
-
-  test('shows the same changes as the check', () => {
-    const shown = getChanges(rows).map((own) =>
-      own.map(({ rule, subject }) => `${rule} ${subject}`).toSorted(),
-    );
-    expect(shown).toEqual(rows.map(({ changes }) => changes.toSorted()));
-    expect(rows.length).toBe(4);
-  });
 
   test('lists each rule with its verdict, reason and remedy', () => {
     const sections = read('reference/changes.md').split(/^## /m).slice(1);

@@ -1,7 +1,7 @@
 import { parseSchema, parseSignature, type Schema } from 'decoraft/internal/protocol';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { findLockPath, LockSyntaxError, writeFiles } from '../src/index.js';
+import { findLockPath, keepDrafts, LockSyntaxError, writeFiles } from '../src/index.js';
 import { lockText, readLock, signatureText, typeText } from '../src/lock/lock-text.js';
 import type { Lock, LockedOperation } from '../src/lock/lock.js';
 import { run as generate, Workspace } from './workspace.js';
@@ -85,7 +85,7 @@ describe('the text of a type', () => {
     ['string §', 8],
     ['', 1],
   ])('%j is invalid', (text, column) => {
-    const read = () => readLock(JSON.stringify({ format: 1, classes: [{ ...SERVICE, types: { T: text } }] }));
+    const read = () => readLock(JSON.stringify({ format: 2, classes: [{ ...SERVICE, types: { T: text } }] }));
     expect(read).toThrow(`has an invalid type for T: unexpected text at column ${column} of ${text}`);
     expect(read).toThrow(LockSyntaxError);
   });
@@ -131,9 +131,17 @@ describe('the text of a lock', () => {
         source: 'src/store.machine.ts',
         version: 2,
         operations: [operation, { ...operation, id: 2, name: 'set', isRetired: true, names: ['add', 'let'] }],
-        state: { isOwn: false, fields: [{ name: 'b', schema: { kind: 'reference', name: 'B' } }] },
+        fields: [{ name: 'b', schema: { kind: 'reference', name: 'B' } }],
         types: { B: { kind: 'string' }, prototype: { kind: 'null' } },
-        history: [{ until: 1, operations: [operation], fields: [], types: {} }],
+        code: {
+          id: 'b2',
+          release: 3,
+          fingerprint: { hooks: 'c3' },
+          migration: { from: 'a1', by: 'self', renamed: { a: 'b' }, dropped: ['c'] },
+          queries: 'd4',
+          defers: ['Store.put'],
+          releases: 'src/releases/store',
+        },
       },
       {
         kind: 'service',
@@ -141,9 +149,8 @@ describe('the text of a lock', () => {
         source: 'src/api.service.ts',
         version: 1,
         operations: [{ ...operation, kind: 'unary' }],
-        state: { isOwn: false, fields: [] },
+        fields: [],
         types: {},
-        history: [],
       },
     ],
   };
@@ -163,17 +170,17 @@ describe('the text of a lock', () => {
   test.each([
     ['<<<<<<< ours\n{}', 'contains merge conflict markers'],
     ['{', 'is not valid JSON'],
-    ['{ "format": 2 }', 'has format 2, but this version of Decoraft reads format 1'],
-    ['{ "format": 1 }', 'is invalid at classes: '],
-    ['{ "format": 1, "classes": [{ "machine": "A" }] }', 'is invalid at classes.0.source: '],
+    ['{ "format": 3 }', 'has format 3, but this version of Decoraft reads format 2'],
+    ['{ "format": 2 }', 'is invalid at classes: '],
+    ['{ "format": 2, "classes": [{ "machine": "A" }] }', 'is invalid at classes.0.source: '],
   ])('%j is invalid', (text, message) => {
     expect(() => readLock(text)).toThrow(message);
   });
 });
 
-const store = (body: string, version = 1): string =>
+const store = (body: string): string =>
   `import { cmd, qry, StateMachine } from 'decoraft';\n` +
-  `export class Store extends StateMachine { static override readonly version = ${version}; ${body} }\n`;
+  `export class Store extends StateMachine { ${body} }\n`;
 const PUT = '@cmd put(key: string): void {}';
 
 /** Generates, and returns the lines of the lock that begin with `{` or contain a version; or the problems. */
@@ -183,10 +190,9 @@ function generateLockLines(workspace: Workspace): readonly string[] {
   if (result.problems.length > 0) {
     return result.problems.map(({ code, message, subject }) => `${code} ${subject} ${message}`);
   }
+  keepDrafts(result.builds);
   const lines = workspace.read('decoraft.lock.json').split('\n');
-  return lines
-    .map((line) => line.trim().replace(/,$/, ''))
-    .filter((line) => /^\{ |"version"|until|"a"/.test(line));
+  return lines.map((line) => line.trim().replace(/,$/, '')).filter((line) => /^\{ |"version"|"a"/.test(line));
 }
 
 describe('generating', () => {
@@ -210,59 +216,6 @@ describe('generating', () => {
     workspace.write('a.machine.ts', store(`@cmd({ was: 'putt' }) write(key: number): void {}`));
     expect(generateLockLines(workspace)).toEqual([
       "was-unknown Store.write has `was: 'putt'`, but no operation of Store in the lock ever had this name",
-    ]);
-  });
-
-  test('keeps operations and fields that a raised version replaces', () => {
-    const workspace = new Workspace({ 'a.machine.ts': store(`a = 1; ${PUT} @cmd drop(): void {}`) });
-    generateLockLines(workspace);
-    workspace.write(
-      'a.machine.ts',
-      store(`a?: number; @cmd put(key: number): void {} @cmd drop(): void {}`, 2),
-    );
-    const raised = [
-      '"version": 2',
-      '{ "id": 2071827952, "kind": "cmd", "signature": "put(key: number): void" }',
-      '{ "id": 3238671391, "kind": "cmd", "signature": "drop(): void" }',
-      '"a": "number | undefined"',
-      '"until": 1',
-      '{ "id": 2071827952, "kind": "cmd", "signature": "put(key: string): void" }',
-      '"a": "number"',
-    ];
-    const found = generateLockLines(workspace);
-    expect(found.map((line) => line.replace(/"id": \d+/, '"id"'))).toEqual(
-      raised.map((line) => line.replace(/"id": \d+/, '"id"')),
-    );
-    expect(generateLockLines(workspace)).toEqual(found);
-    workspace.write('a.machine.ts', store(`a?: number; @cmd drop(): void {}`, 2));
-    expect(generateLockLines(workspace).at(-1)).toBe('"a": "number"');
-    workspace.write('a.machine.ts', store(PUT));
-    expect(generateLockLines(workspace)).toEqual([
-      'version-lowered Store is version 1, but the lock has version 2',
-    ]);
-  });
-
-  test('rejects a raised version without an old operation, unless previous() has it', () => {
-    const workspace = new Workspace({
-      'a.machine.ts': store(`${PUT} @cmd drop(): void {} @qry get(): void {}`),
-    });
-    generateLockLines(workspace);
-    workspace.write('a.machine.ts', store(PUT, 2));
-    expect(generateLockLines(workspace)).toEqual([
-      'operation-gone Store.drop was a @cmd in version 1, and logs may contain it, but version 2 does not have it',
-    ]);
-    const previous = 'override previous(): StateMachine { return new Store1(); }';
-    const old = 'export class Store1 extends StateMachine { @cmd put(key: string): void {} }';
-    workspace.write('a.machine.ts', store(`${PUT} ${previous}`, 2) + old);
-    expect(generateLockLines(workspace)[0]).toBe('"version": 2');
-  });
-
-  test('rejects an operation with the ID of another kind in an older version', () => {
-    const workspace = new Workspace({ 'a.machine.ts': store(PUT) });
-    generateLockLines(workspace);
-    workspace.write('a.machine.ts', store('@qry put(key: string): void {}', 2));
-    expect(generateLockLines(workspace)).toEqual([
-      'operation-reused Store.put is a @qry, but was the @cmd put up to version 1: logs and clients would confuse them',
     ]);
   });
 
@@ -342,7 +295,7 @@ describe('a field with another type', () => {
     expect(files).toEqual([]);
     expect(problems).toMatchObject([{ code: 'field-changed', subject: 'Store.a' }]);
     expect(problems[0]?.remedy).toMatch(
-      /version = 2;[^]*new Store1\(\)[^]*state: { a: number }[^]*--reset-lock/,
+      /migrate\(old: StoreState1\): Partial<StoreState2>[^]*convert\(old.a\)[^]*--reset-lock/,
     );
     writeFiles(generate(workspace, { lockPath: lockPath(workspace), resetsLock: true }));
     expect(generateLockLines(workspace)).toContain('"a": "number[]"');
@@ -362,17 +315,15 @@ describe('a field with another type', () => {
     generateLockLines(workspace);
     const wider = `a: { n: number | null; note?: string }[] = []; b = new Float64Array(1); ${PUT}`;
     expect(change(store(wider))).toBe('"version": 1');
-    const dated = `a: { n: number | null; time: number }[] = []; ${PUT}`;
+    const dated = wider.replace('note?', 'time: number; note?');
     expect(change(store(dated))).toMatch(/^field-changed Store.a .*a\[].time: absent before, required now$/);
-    expect(change(store(dated, 2))).toMatch(/^field-changed Store.a/);
-    const next = `${dated} override previous() { return new Store1(); }`;
-    const migrated = store(`${next} override migrate() { return {}; }`, 2);
-    expect(change(store(next, 2) + createFirst(wider))).toMatch(/^migrate-missing Store.a/);
-    expect(change(migrated + createFirst(dated))).toMatch(/^field-changed Store1.a/);
-    expect(change(migrated + createFirst(wider))).toBe('"version": 2');
+    const migrate = (result: string): string =>
+      "import type { StoreState1, StoreState2 } from './generated/store.state.js';" +
+      store(`${dated} migrate(old: StoreState1): Partial<StoreState2> { return ${result}; }`);
+    expect(change(migrate('{}'))).toMatch(/^field-changed Store.a/);
+    expect(change(migrate('{ a: old.a }'))).toMatch(/^migration-types Store.migrate/);
+    expect(change(migrate('{ a: old.a.map((row) => ({ ...row, time: 0 })) }'))).toBe('"version": 2');
+    expect(workspace.read('generated/store.table.ts')).toContain('machine Store version 2');
+    expect(change(store(wider))).toMatch(/^version-lowered Store/);
   });
 });
-
-function createFirst(body: string): string {
-  return `export class Store1 extends StateMachine { ${body} }\n`;
-}

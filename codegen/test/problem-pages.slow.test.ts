@@ -1,14 +1,17 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from 'vitest';
-import { generate, PROBLEM_CODES } from '../src/index.js';
-import { Workspace } from './workspace.js';
+import { planRelease, PROBLEM_CODES, writeFiles } from '../src/index.js';
+import { run, Workspace } from './workspace.js';
 
 const directory = fileURLToPath(new URL('../../docs/reference/problems/', import.meta.url));
 const pages = readdirSync(directory).map((name) => readFileSync(`${directory}${name}`, 'utf8'));
 
 interface Entry {
   readonly code: string;
+  /** The class as it was released, and as it was generated last. */
+  readonly released: string | undefined;
+  readonly generated: string | undefined;
   readonly wrong: Example;
   readonly right: Example;
 }
@@ -27,7 +30,16 @@ const entries = pages
     const [code = ''] = text.split('\n');
     const body = `${text.slice(code.length).trim()}\n`;
     const [, language = '', wrong = '', otherLanguage = '', right = ''] = ENTRY.exec(body) ?? [];
-    return { code, wrong: { language, text: wrong }, right: { language: otherLanguage, text: right } };
+    const [released, generated] = ['Released', 'Generated'].map(
+      (label) => body.split(`${label}:\n\n\`\`\`ts\n`)[1]?.split('```')[0],
+    );
+    return {
+      code,
+      released,
+      generated,
+      wrong: { language, text: wrong },
+      right: { language: otherLanguage, text: right },
+    };
   });
 
 describe('docs/reference/problems', () => {
@@ -54,23 +66,37 @@ describe('docs/reference/problems', () => {
 });
 
 const IMPORTS = `import {
-  cmd, derived, event, qry, rpc, RpcService, type SessionId, StateMachine, sub, type TimerId,
+  cmd, derived, event, field, qry, rpc, RpcService, type SessionId, StateMachine, sub, type TimerId,
   type Unchecked,
 } from 'decoraft';
 `;
 
+const DECORAFT = readFileSync(new URL('fixtures/modules/decoraft.d.ts', import.meta.url), 'utf8');
+
 /** Runs all examples at once, each in its own directory. Returns the reported codes by entry. */
 function getProblems(getExample: (entry: Entry) => Example): ReadonlyMap<string, readonly string[]> {
-  const workspace = new Workspace();
-  for (const entry of entries) {
-    const { language, text } = getExample(entry);
-    if (language === 'ts') workspace.write(`${entry.code}/input.machine.ts`, `${IMPORTS}\n${text}\n`);
-  }
+  const workspace = new Workspace({ 'node_modules/decoraft/index.d.ts': DECORAFT });
+  const generate = (getText: (entry: Entry) => string | undefined) => {
+    for (const entry of entries) {
+      const text = getText(entry);
+      if (text !== undefined) workspace.write(`${entry.code}/input.machine.ts`, `${IMPORTS}\n${text}\n`);
+    }
+    return run(workspace, { lockPath: workspace.path('decoraft.lock.json') });
+  };
+  writeFiles({
+    files: generate(({ released }) => released).builds.map((build) => planRelease(build)!),
+    orphans: [],
+  });
+  writeFiles(generate(({ generated }) => generated));
   const found = new Map<string, string[]>();
-  const { problems, warnings } = generate({ cwd: workspace.root });
-  for (const { code, position } of [...problems, ...warnings]) {
-    const entry = position?.file.split('/')[0] ?? '';
-    found.set(entry, [...(found.get(entry) ?? []), code]);
-  }
+  const collect = ({ problems, warnings }: ReturnType<typeof run>): void => {
+    for (const { code, position } of [...problems, ...warnings]) {
+      const entry = position?.file.split('/')[0] ?? '';
+      found.set(entry, [...(found.get(entry) ?? []), code]);
+    }
+  };
+  collect(generate((entry) => (getExample(entry).language === 'ts' ? getExample(entry).text : undefined)));
+  // Classes are compared with their past only once no class has a problem of its own.
+  if (found.size > 0) collect(generate(({ code }) => (found.has(code) ? '' : undefined)));
   return found;
 }

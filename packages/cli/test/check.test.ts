@@ -1,4 +1,3 @@
-import { execFileSync } from 'node:child_process';
 import { describe, expect, test } from 'vitest';
 import { Workspace } from './command.js';
 
@@ -13,7 +12,7 @@ const RELEASED = store(`@cmd put(key: string): void {}
   @cmd drop(key: string): boolean { return key === ''; }
   @qry get(key: string): string { return key; }`);
 
-const SAFE = RELEASED.replace('put(key: string)', 'put(key: string, ttl?: number)');
+const SAFE = RELEASED.replace('put(key: string)', 'put(key: string | number)');
 
 const BREAKING = store(`@cmd put(key: string, ttl: number): void {}
   @qry get(key: string): string | undefined { return key; }
@@ -23,23 +22,12 @@ const BREAKING = store(`@cmd put(key: string, ttl: number): void {}
 async function createRepository(): Promise<Workspace> {
   const workspace = new Workspace({ 'package.json': '{}', 'src/store.machine.ts': RELEASED });
   await workspace.run('generate');
-  const git = (...args: readonly string[]): void => {
-    const identity = [
-      '-c',
-      'user.name=test',
-      '-c',
-      'user.email=test@example.org',
-      '-c',
-      'commit.gpgsign=false',
-    ];
-    execFileSync('git', [...identity, ...args], { cwd: workspace.root, stdio: 'ignore' });
-  };
-  git('init', '--quiet');
-  git('commit', '--quiet', '--allow-empty', '--message', 'before');
-  git('tag', 'empty');
-  git('add', '.');
-  git('commit', '--quiet', '--message', 'release');
-  git('tag', 'released');
+  workspace.git('init', '--quiet');
+  workspace.git('commit', '--quiet', '--allow-empty', '--message', 'before');
+  workspace.git('tag', 'empty');
+  workspace.git('add', '.');
+  workspace.git('commit', '--quiet', '--message', 'release');
+  workspace.git('tag', 'released');
   return workspace;
 }
 
@@ -58,7 +46,7 @@ describe('decoraft check', () => {
         'safe',
         '  Store.put  arguments-widened',
         '    - @cmd put(key: string): void',
-        '    + @cmd put(key: string, ttl?: number): void',
+        '    + @cmd put(key: string | number): void',
         '',
         '1 class against HEAD: 1 safe.',
         '',
@@ -74,27 +62,31 @@ describe('decoraft check', () => {
     expect(code).toBe(1);
     expect(output.split('\n')).toEqual([
       'breaks the log',
-      '  Store.drop  command-removed: log entries and timers call it.',
-      '    - @cmd drop(key: string): boolean',
-      '    → Mark it `@cmd({ retired: true })`: it is replayed, and new calls are rejected.',
-      '  Store.put  parameter-required: old log entries do not have it.',
-      '    - @cmd put(key: string): void',
-      '    + @cmd put(key: string, ttl: number): void',
-      expect.stringMatching(/^ {6}argument 2 \(ttl\): /),
-      expect.stringMatching(/^ {4}→ Make it optional/),
+      '  Store  code-not-kept: no release has the code that has accepted the old entries.',
+      '      command drop',
+      '      command put',
+      expect.stringMatching(/^ {4}→ Run `npx decoraft release --from \w{12}`/),
       '',
       'breaks clients',
+      '  Store.drop  command-removed: clients call it.',
+      '    - @cmd drop(key: string): boolean',
+      '    → Keep it until no client calls it.',
       '  Store.get  result-changed: existing clients do not understand the new result.',
       '    - @qry get(key: string): string',
       '    + @qry get(key: string): string | undefined',
       expect.stringMatching(/^ {6}result: /),
       '    → Keep the old result, and return the new one from another operation.',
+      '  Store.put  parameter-required: existing clients do not send it.',
+      '    - @cmd put(key: string): void',
+      '    + @cmd put(key: string, ttl: number): void',
+      expect.stringMatching(/^ {6}argument 2 \(ttl\): /),
+      expect.stringMatching(/^ {4}→ Make it optional/),
       '',
       'safe',
       '  Store.all  operation-added',
       '    + @qry all(): string[]',
       '',
-      '1 class against released: 2 break the log, 1 breaks clients, 1 safe.',
+      '1 class against released: 1 breaks the log, 3 break clients, 1 safe.',
       '',
     ]);
   });
@@ -149,7 +141,7 @@ describe('decoraft check', () => {
       [['--against', 'empty'], '--against empty: has no decoraft.lock.json'],
       [['--against=-p'], '--against -p: must be a file, or a branch, tag or commit of git'],
       [['--against', 'package.json'], '--against package.json: invalid lock: '],
-      [['--against', 'released', '--allow', 'log'], "'log' is invalid. Allowed choices are clients."],
+      [['--against', 'released', '--allow', 'log'], "'log' is invalid. Allowed choices are clients, drops."],
     ] as const) {
       const { code, errors } = await workspace.run('check', ...args);
       expect(code).toBe(2);

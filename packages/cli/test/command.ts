@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import {
   existsSync,
   mkdirSync,
@@ -55,12 +55,20 @@ export class Workspace {
   }
 
   remove(path: string): void {
-    rmSync(this.path(path));
+    rmSync(this.path(path), { recursive: true });
   }
 
   /** Sorted names of the files in `directory`. */
   list(directory = '.'): readonly string[] {
     return readdirSync(this.path(directory)).toSorted();
+  }
+
+  git(...args: readonly string[]): void {
+    const settings = ['user.name=test', 'user.email=test@example.org', 'commit.gpgsign=false'];
+    execFileSync('git', [...settings.flatMap((setting) => ['-c', setting]), ...args], {
+      cwd: this.root,
+      stdio: 'pipe',
+    });
   }
 
   /** Makes Decoraft importable from the workspace, as if it were installed. */

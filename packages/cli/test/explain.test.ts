@@ -14,9 +14,7 @@ describe('decoraft explain', () => {
 
   test('explains changes that check reports', async () => {
     const { output } = await new Workspace().run('explain', 'command-removed');
-    expect(output).toMatch(
-      /^command-removed \(decoraft check: breaks the log\)\n\nlog entries and timers call it/,
-    );
+    expect(output).toMatch(/^command-removed \(decoraft check: breaks clients\)\n\nclients call it/);
   });
 
   test('lists the codes of generate and check if none is given', async () => {

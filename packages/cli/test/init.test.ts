@@ -4,6 +4,7 @@ import { PLATFORMS } from '../../../test/drill/platforms.js';
 import { Workspace } from './command.js';
 
 const EXPECTED_FILES = [
+  '.decoraft',
   '.env',
   '.gitignore',
   '.prettierignore',

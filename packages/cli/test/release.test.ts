@@ -1,0 +1,234 @@
+import { spawnSync } from 'node:child_process';
+import { cpSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { Workspace } from './command.js';
+
+const SOURCE = 'till.machine.ts';
+const TILL = `import { cmd, field, StateMachine } from 'decoraft';
+export class Till extends StateMachine {
+  private sales = 0;
+  @cmd sell(): void { this.sales += 10; }
+  // Git merges edits only if a line lies between them.
+  private refunds = 0;
+  @cmd refund(): void { this.refunds += 20; }
+}
+`;
+
+/** A project in git. Each commit deletes the drafts, as if a colleague continued. */
+class Repository extends Workspace {
+  constructor() {
+    super({ [SOURCE]: TILL });
+    this.git('init', '--initial-branch=main');
+  }
+
+  edit(from: string, to: string, path = SOURCE): this {
+    this.write(path, this.read(path).replaceAll(from, to));
+    return this;
+  }
+
+  renameField(name: string): this {
+    return this.edit(name, `${name}Sum`).edit(
+      `private ${name}`,
+      `@field({ was: '${name}' }) private ${name}`,
+    );
+  }
+
+  /** Runs a command that must succeed, commits, and returns the ID of the code. */
+  async commit(...args: readonly string[]): Promise<string> {
+    expect(await this.run(...args)).toMatchObject({ code: 0, errors: '' });
+    this.remove('.decoraft');
+    this.git('add', '.');
+    this.git('commit', '--allow-empty', '--message', args.join(' '));
+    return /id: '(\w+)'/.exec(
+      this.read(`generated/${this.list('generated').find((name) => name.endsWith('.operations.ts'))}`),
+    )![1]!;
+  }
+
+  /** Runs a command that must fail, and returns its errors. */
+  async refuse(...args: readonly string[]): Promise<string> {
+    const { code, errors } = await this.run(...args);
+    expect(code).toBe(1);
+    return errors;
+  }
+
+  /** Releases an edit on each of two branches, and merges them. Returns the IDs of both. */
+  async merge(ours: () => unknown, theirs: () => unknown): Promise<readonly string[]> {
+    await this.commit('release');
+    this.git('checkout', '-b', 'feature');
+    theirs();
+    const other = await this.commit('release');
+    this.git('checkout', 'main');
+    ours();
+    const own = await this.commit('release');
+    expect(() => this.git('merge', 'feature')).toThrow('git');
+    this.git('checkout', '--ours', 'decoraft.lock.json');
+    return [own, other];
+  }
+
+  get ids(): readonly string[] {
+    return this.list('releases/till').map((name) => name.split(/[-.]/)[1]!);
+  }
+}
+
+describe('decoraft release', () => {
+  test('--check refuses stale files, unreleased changes and edited releases, but no additions', async () => {
+    const project = new Repository();
+    await project.commit('generate');
+    expect(await project.refuse('release', '--check')).toContain('Till has no release');
+    const first = await project.commit('release');
+    project.edit('@cmd sell', '@cmd tip(): void { this.sales += 30; } @cmd sell');
+    expect(await project.refuse('release', '--check')).toContain('till.operations.ts');
+    await project.commit('generate');
+    expect((await project.run('release', '--check')).code).toBe(0);
+    await project.edit('10', '11').commit('generate');
+    expect(await project.refuse('release', '--check')).toContain('unreleased changes (command sell)');
+    project.edit('+= 10', '+= 11', `releases/till/0001-${first}.release.ts`);
+    expect(await project.refuse('release', '--check')).toContain('release-edited');
+  });
+
+  test('keeps a committed addition once it changes, which --check demands', async () => {
+    const project = new Repository();
+    const first = await project.commit('release');
+    const added = await project
+      .edit('@cmd sell', '@cmd tip(): void { this.sales += 30; } @cmd sell')
+      .commit('generate');
+    await project.edit('30', '31').commit('generate');
+    expect(await project.refuse('release', '--check')).toContain('unreleased changes (command tip)');
+    const last = await project.commit('release');
+    expect(project.ids).toEqual([first, added, last]);
+  });
+
+  test.each(['ID', 'revision', 'directory'] as const)(
+    '--from finds forgotten code by its %s',
+    async (kind) => {
+      const [project, copy] = [new Repository(), new Workspace()];
+      const deployed = await project.commit('generate');
+      cpSync(project.root, copy.root, { recursive: true });
+      const next = await project.edit('10', '11').commit('release');
+      await project.commit(
+        'release',
+        '--from',
+        { ID: deployed, revision: 'HEAD~', directory: copy.root }[kind],
+      );
+      expect(project.ids).toEqual([deployed, next]);
+    },
+  );
+
+  test('supplies the release that a migration lacks', async () => {
+    const project = new Repository();
+    const first = await project.commit('generate');
+    expect(await project.renameField('sales').refuse('generate')).toContain(`release --from ${first}`);
+    const second = await project.commit('release', '--from', first);
+    expect(project.ids).toEqual([first, second]);
+  });
+
+  test('brings back a release that `git revert` has deleted', async () => {
+    const project = new Repository();
+    const first = await project.commit('release');
+    const second = await project.edit('10', '11').commit('release');
+    project.git('revert', '--no-edit', 'HEAD');
+    await project.commit('release', '--from', second);
+    expect(project.ids).toEqual([first, second, first]);
+  });
+
+  test('keeps the code of two branches', async () => {
+    const project = new Repository();
+    const both = await project.merge(
+      () => project.edit('10', '11'),
+      () => project.edit('20', '21'),
+    );
+    const merged = await project.commit('release');
+    expect(project.ids.slice(1)).toEqual([...both.toSorted(), merged]);
+  });
+
+  test('refuses the migrations of two branches, until one follows the other', async () => {
+    const project = new Repository();
+    const [, theirs] = await project.merge(
+      () => project.renameField('sales'),
+      () => project.renameField('refunds'),
+    );
+    expect(await project.refuse('release')).toMatch(/release-conflict[^]*--reset-lock/);
+    project.remove(`releases/till/0002-${theirs}.release.ts`);
+    await project.commit('generate', '--reset-lock');
+    await project.commit('release');
+    expect(project.read('generated/till.table.ts')).toContain('version 3');
+    expect(project.ids).not.toContain(theirs);
+  });
+
+  test('--prune keeps the releases of migrations, and those since a revision', async () => {
+    const project = new Repository();
+    await project.commit('release');
+    const kept = [
+      await project.edit('10', '11').commit('release'),
+      await project.renameField('sales').commit('release'),
+      await project.edit('11', '12').commit('release'),
+    ];
+    await project.commit('release', '--prune', 'HEAD~');
+    expect(project.ids).toEqual(kept);
+  });
+
+  test('follows a class that is renamed, and then moved', async () => {
+    const project = new Repository();
+    const first = await project.commit('release');
+    await project.edit('Till', 'Shop').commit('release');
+    project.write(`shop/${SOURCE}`, project.read(SOURCE));
+    project.remove(SOURCE);
+    await project.run('release');
+    expect(project.read('shop/generated/shop.operations.ts')).toContain(`../../releases/till/0001-${first}`);
+  });
+
+  test.each([
+    ['mts', false],
+    ['cts', true],
+  ])('writes .%s files that compile, and run the old code', async (extension, experimentalDecorators) => {
+    const js = extension.replace('t', 'j');
+    const compilerOptions = {
+      target: 'es2022',
+      lib: ['es2022'],
+      module: 'nodenext',
+      types: [],
+      strict: true,
+      declaration: true,
+      noUnusedLocals: true,
+      skipLibCheck: true,
+      experimentalDecorators,
+    };
+    const project = new Workspace({
+      'tsconfig.json': JSON.stringify({ compilerOptions }),
+      'src/node_modules/fee/index.d.ts': 'export function fee(): string;',
+      'src/node_modules/fee/index.js': "exports.fee = () => require('node:util').format('%d', 1);",
+      [`src/till.machine.${extension}`]: `import { cmd, StateMachine } from 'decoraft';
+        import { fee } from 'fee';
+        import { z } from 'zod';
+        import { Bank } from './generated/bank.operations.${js}';
+        class Sale { static create() { return new Sale(); } }
+        export class Till extends StateMachine {
+          @cmd({ input: z.string() }) sell(item: string): string { return [Sale.create().constructor.name, item, fee()].join(); }
+          @cmd close(): void { this.send(Bank, 'bank', 'a').open(); }
+        }`,
+      [`src/bank.machine.${extension}`]: `import { cmd, StateMachine } from 'decoraft';
+        import { Till } from './till.machine.${js}';
+        type Tree = { [name: string]: Tree } | number;
+        export class Bank extends StateMachine { tree: Tree = 0; @cmd open(): void { this.send(Till, 'till', 'a').close(); } }`,
+    }).install();
+    expect(await project.run('release')).toMatchObject({ code: 0, errors: '' });
+    project.write('src/node_modules/fee/index.js', "exports.fee = () => '2';");
+    expect(await project.run('release')).toMatchObject({
+      errors: '',
+      output: expect.stringContaining('Till: release 2 changes command sell'),
+    });
+    const node = (...args: readonly string[]): string =>
+      spawnSync(process.execPath, args, { cwd: project.root, encoding: 'utf8' }).output.join('');
+    expect(node('node_modules/typescript-7/bin/tsc')).toBe('');
+    const calls = ['till', 'bank'].flatMap((folder) =>
+      project
+        .list(`src/releases/${folder}`)
+        .filter((name) => name.endsWith(js))
+        .map(
+          (name) =>
+            `console.log(new (require('./src/releases/${folder}/${name}').default.load())().sell?.('tea'));`,
+        ),
+    );
+    expect(node('--no-warnings', '--eval', calls.join(''))).toBe('Sale,tea,1\nSale,tea,2\nundefined\n');
+  });
+});
