@@ -2,7 +2,7 @@
 import { compareText } from 'decoraft/internal/base';
 import type { BuildFailure, BuildOptions, Metafile } from 'esbuild';
 import { createRequire } from 'node:module';
-import { dirname, resolve } from 'node:path/posix';
+import { basename, dirname, resolve } from 'node:path/posix';
 
 /** On demand: most runs of the generator bundle nothing. */
 const loadEsbuild = () => createRequire(import.meta.url)('esbuild') as typeof import('esbuild');
@@ -65,16 +65,24 @@ export function bundleClass({
   tsconfig,
 }: BundleOptions): Bundle {
   const entry = `export { ${exportedName} as default } from ${JSON.stringify(sourcePath)};`;
-  const run = (options: BuildOptions) =>
-    build(entry, dirname(sourcePath), { ...options, ...(tsconfig && { tsconfig }) });
+  const run = (options: BuildOptions, start = '') =>
+    build(start + entry, dirname(sourcePath), { ...options, ...(tsconfig && { tsconfig }) });
   const layers = isBuiltIn ? ['../*/index.js'] : [];
   const own = run({ packages: 'external', external: layers });
   const names = listImports(own.metafile)
     .map(({ path }) => getPackageName(path))
     .filter((name) => !name.startsWith('.'));
   const external = names.filter((name) => !packages.has(name));
+  // In a cycle through the generated export of the class, that file must load first, as it does in a node.
+  const start = Object.entries(own.metafile.inputs)
+    .filter(
+      ([file, { imports }]) =>
+        /\.operations\.[cm]?ts$/.test(file) && imports.some(({ path }) => path === basename(sourcePath)),
+    )
+    .map(([file]) => `import ${JSON.stringify(`./${file}`)};`)
+    .join('');
   const { metafile, text } =
-    external.length === names.length ? own : run({ external: [...layers, ...external] });
+    external.length === names.length && !start ? own : run({ external: [...layers, ...external] }, start);
   const required = listImports(metafile).filter(({ kind }) => kind === 'require-call');
   return { text, required: [...new Set(required.map(({ path }) => path))] };
 }

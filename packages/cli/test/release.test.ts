@@ -195,6 +195,7 @@ describe('decoraft release', () => {
     };
     const project = new Workspace({
       'tsconfig.json': JSON.stringify({ compilerOptions }),
+      'src/node_modules/fee/package.json': '{ "main": "index.js" }',
       'src/node_modules/fee/index.d.ts': 'export function fee(): string;',
       'src/node_modules/fee/index.js': "exports.fee = () => require('node:util').format('%d', 1);",
       [`src/till.machine.${extension}`]: `import { cmd, StateMachine } from 'decoraft';
