@@ -65,6 +65,15 @@ const follower = async (): Promise<string> => {
 };
 
 describe('nodes with equal states', () => {
+  it('come to rest although the reports of a comparison fill the interval of snapshots', async () => {
+    await start({ snapshotEntries: IDS.length });
+    await work(5);
+    await cluster.pass(200);
+    const { appliedIndex } = cluster.node('a');
+    await cluster.pass(200);
+    expect(cluster.node('a').appliedIndex).toBe(appliedIndex);
+  });
+
   it('compare their states at an interval of entries and report nothing', async () => {
     await start({ stateCheckEntries: EVERY });
     await work(3 * EVERY);

@@ -95,4 +95,11 @@ export const SNAPSHOTS: readonly Mutation[] = [
     replace:
       '  return { key: topic.key, events: [], subscriptions: subscriptions.map((one) => ({ ...one, seen: 0 })) };\n',
   },
+  {
+    name: 'the reports of a comparison make the next snapshot due',
+    test: 'test/commands/divergence.test.ts',
+    file: 'packages/decoraft/src/host/snapshots/snapshots.ts',
+    find: ' - checker.countReportsAfter(index)',
+    replace: '',
+  },
 ];

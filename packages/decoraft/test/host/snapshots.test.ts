@@ -73,7 +73,11 @@ function snapshotsWith(
       },
       view: () => (applied > 0 ? viewAt(applied) : undefined),
     },
-    checker: { countAhead: () => ahead, viewToCompare: () => Promise.resolve(undefined) },
+    checker: {
+      countAhead: () => ahead,
+      countReportsAfter: () => 0,
+      viewToCompare: () => Promise.resolve(undefined),
+    },
     transfers: {
       get oldestSent() {
         return oldestSent;

@@ -71,6 +71,12 @@ export class DivergenceChecker {
     this.#stopping.abort();
   }
 
+  /** Returns how many entries after `index` may be reports of the last comparison. */
+  countReportsAfter(index: number): number {
+    const end = Math.min(this.#options.group.appliedIndex, this.#lastCheckIndex + this.#expectedReports);
+    return Math.max(0, end - Math.max(index, this.#lastCheckIndex));
+  }
+
   /** Must be called after entries have been applied. Starts a comparison if one is due. */
   maybePropose(): void {
     const { group, node, settings } = this.#options;

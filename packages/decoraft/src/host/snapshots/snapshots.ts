@@ -33,7 +33,7 @@ export interface SnapshotSchedulerOptions {
   readonly logger: Logger;
   readonly yieldToEventLoop: YieldToEventLoop;
   readonly group: Pick<GroupState, 'appliedIndex' | 'openViews' | 'readInTurn' | 'snapshotBytes' | 'view'>;
-  readonly checker: Pick<DivergenceChecker, 'countAhead' | 'viewToCompare'>;
+  readonly checker: Pick<DivergenceChecker, 'countAhead' | 'countReportsAfter' | 'viewToCompare'>;
   readonly transfers: Pick<SnapshotTransfers, 'oldestSent'>;
   /** See `ApplyLoop.whenBetweenEntries`. */
   readonly whenBetweenEntries: () => Promise<void> | undefined;
@@ -212,8 +212,10 @@ export class SnapshotScheduler {
    * large relative to the last snapshot, so that the cost per command is constant (thesis §5.1.2).
    */
   #getProgress(index: number): number {
-    const { group, settings } = this.#options;
-    const commands = group.appliedIndex - index + this.#batchedCommands;
+    const { checker, group, settings } = this.#options;
+    // The leader's snapshot starts a comparison. If its reports made the next one due, that would never end.
+    const commands = group.appliedIndex - index - checker.countReportsAfter(index) + this.#batchedCommands;
+    if (commands === 0) return 0;
     return Math.max(
       commands / (settings.snapshotEntries * getIntervalFactor(group.snapshotBytes)),
       this.#bytes.since(index) / Math.max(settings.snapshotBytes, group.snapshotBytes),
