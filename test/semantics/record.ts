@@ -3,6 +3,7 @@
  * and its archive. The counts exceed what one entry or one step does, so those limits show in the hashes.
  */
 import { type Cluster, NamedSubscription } from 'decoraft/client';
+import { machineId } from 'decoraft/internal/protocol';
 import { ClusterAdmin, type DecoraftNode } from 'decoraft/server';
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -50,7 +51,7 @@ try {
 }
 
 async function run(): Promise<Expected['results']> {
-  const first = await start({ ...options, ...createCode(1) });
+  const first = await start({ ...options, ...createCode('first') });
   await untilArchived('main', 'shop');
   const cluster = await signIn(first);
   await useJournal(first, cluster);
@@ -64,17 +65,22 @@ async function run(): Promise<Expected['results']> {
   // No node receives this, so the session expires.
   await lost.close();
 
-  const second = await start(options);
+  const second = await start({ ...options, ...createCode('migrated') });
   await upgrade(second, cluster);
   await untilReleased(cluster);
   await split(second, cluster);
-  await takeSnapshots(second);
+  await second.raft.holdUpgrades();
+  await second.close();
+
+  const third = await start(options);
+  await changeCode(third, cluster);
+  await takeSnapshots(third);
   await getJournal(cluster).write('after the snapshot');
-  assert.equal(await post(second, 'journal/write', 'once', { text: 'keyed' }), 200);
-  await payAll(cluster);
+  assert.equal(await post(third, 'journal/write', 'once', { text: 'keyed' }), 200);
+  await payAll(cluster, 2);
   const results = await query(cluster);
   await cluster.close();
-  await second.close();
+  await third.close();
   return results;
 }
 
@@ -163,6 +169,19 @@ async function upgrade(node: DecoraftNode, cluster: Cluster): Promise<void> {
   await getJournal(cluster).write('upgraded');
 }
 
+/** The same commands give other results, in all groups. */
+async function changeCode(node: DecoraftNode, cluster: Cluster): Promise<void> {
+  await getJournal(cluster).write('old code');
+  await node.raft.releaseUpgrades();
+  await until('release 3 is active', () =>
+    GROUPS.every((group) => {
+      const [raft, name] = group === 'main' ? [node.raft, 'journal'] : [node.groups.get(group), 'purses'];
+      return raft?.replica.machines.activations.of(machineId(name))?.release === 3;
+    }),
+  );
+  await getJournal(cluster).write('new code');
+}
+
 /** Afterwards, messages, events and the end of a session pass between the parts. */
 async function split(node: DecoraftNode, cluster: Cluster): Promise<void> {
   await node.splitGroup('shop');
@@ -173,11 +192,11 @@ async function split(node: DecoraftNode, cluster: Cluster): Promise<void> {
 }
 
 /** Makes the purses of {@link KEYS} pay each other, and waits for the messages. */
-async function payAll(cluster: Cluster): Promise<void> {
+async function payAll(cluster: Cluster, worth = 1): Promise<void> {
   const before = (await query(cluster)).sums;
   await Promise.all(KEYS.map((key) => getPurses(cluster).get(key).pay(KEYS.length)));
   await until('the messages have arrived', async () =>
-    (await query(cluster)).sums.every((sum, at) => sum === before[at]! + KEYS.length),
+    (await query(cluster)).sums.every((sum, at) => sum === before[at]! + worth * KEYS.length),
   );
 }
 

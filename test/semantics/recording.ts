@@ -7,8 +7,8 @@ import { createToken, type DecoraftNode, entities, type NodeOptions, startNode }
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { BUILDS } from './builds.js';
 import { JournalClient } from './generated/journal.client.js';
-import { CentPurse, Journal, LoudJournal, Purse } from './generated/operations.js';
 import { PurseClient } from './generated/purse.client.js';
 
 /** The folder with `data`, `archive` and `expected.json`. */
@@ -27,10 +27,11 @@ export interface Expected {
   readonly hashes: Record<string, Record<number, string>>;
 }
 
-export function createCode(version: 1 | 2 = 2) {
-  const shop = () => ({ machines: { purses: entities(version === 1 ? Purse : CentPurse) } });
+export function createCode(build: keyof typeof BUILDS = 'changed') {
+  const [Journal, Purse] = BUILDS[build];
+  const shop = () => ({ machines: { purses: entities(Purse) } });
   return {
-    machines: { journal: version === 1 ? new Journal() : new LoudJournal() },
+    machines: { journal: new Journal() },
     groups: { shop },
   };
 }
