@@ -62,6 +62,7 @@ export const FOCUS = {
   letters: 'dead-letters nodes=1',
   values: 'odd-values lifecycles nodes=1',
   full: 'full-nodes splits firstSplitMs=3500',
+  releases: 'upgrades history=2,3 upgradeAtMs=500 restartShare=0.4 nodes=3',
   restores: 'messages splits maxSplits=1 backups backupEveryMs=200 clients=3 durationMs=3000',
 } as const;
 

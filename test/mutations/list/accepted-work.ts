@@ -30,7 +30,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'new entities share their initial values',
     focus: 'values',
     file: `${MACHINE}/features/entities/entity.ts`,
-    find: 'for (const version of chain) adoptState(version, version.name);',
+    find: 'adoptState(machine, machine.name);',
     replace: '',
   },
   {

@@ -12,13 +12,21 @@ export const DETERMINISM: readonly Mutation[] = [
     replace: 'random: seededRandom(Math.floor(Math.random() * 1e9)) };\n',
   },
   {
+    name: 'the fingerprint is ignored',
+    test: 'test/upgrades/releases.test.ts',
+    focus: 'releases',
+    file: 'packages/decoraft/src/state-machine/replica/machines/mismatches.ts',
+    find: ' && findChangedParts(code?.fingerprint, own.code?.fingerprint).length === 0;',
+    replace: ';',
+  },
+  {
     name: 'a command reads the local clock of its replica',
     test: 'packages/decoraft/test/state-machine/context.test.ts',
     point: 'C48',
     focus: 'common',
     file: 'packages/decoraft/src/state-machine/replica/calls/running-command.ts',
-    find: '    return { index, ordinal, term, time, version, session,',
-    replace: '    return { index, ordinal, term, time: time && Date.now(), version, session,',
+    find: '    return { index, ordinal, term, time, session,',
+    replace: '    return { index, ordinal, term, time: time && Date.now(), session,',
   },
   {
     name: 'an entry is applied twice after a restart',

@@ -1,6 +1,7 @@
 import { cmd, event, qry, type SessionId, StateMachine, sub } from 'decoraft';
 import { type LiveQueries, MachineClient, type Subscription, type Unsubscribe } from 'decoraft/client';
 import { defineOperations } from 'decoraft/internal/state-machine';
+import { defineRelease } from '../../support/releases.js';
 
 /** The name of the one wallet that is a single machine, and so stays in the first group. */
 export const BANK = 'bank';
@@ -103,6 +104,7 @@ qry count(): number
 qry read(): unknown
 `;
 defineOperations(Wallet, WALLET);
+defineRelease(Wallet);
 
 export class WalletClient extends MachineClient {
   protected static override readonly table: string = WALLET;
