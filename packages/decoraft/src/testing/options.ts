@@ -162,7 +162,18 @@ export interface SimulationOptions {
   readonly stress?: boolean;
   /**
    * Builds to roll out in this order, after the phase with faults and while the workload continues. None by
-   * default.
+   * default. To rehearse the next deployment with its migration, start with the release that runs now.
+   *
+   * @example
+   * ```ts
+   * import released from './releases/show/0001-54ee2c38a433.release.js';
+   *
+   * await simulate({
+   *   machines: { show: () => new (released.load())() },
+   *   deployments: [{ machines: { show: () => new Show() } }],
+   *   workload,
+   * });
+   * ```
    */
   readonly deployments?: readonly Deployment[];
   /** Additional checks, besides Raft's guarantees. */

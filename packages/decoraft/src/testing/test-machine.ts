@@ -120,6 +120,9 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
  * second time on a copy; after a difference, that command and all later ones throw `Internal`. Large states
  * are only compared for some commands, and states above 1 MB for none.
  *
+ * Only the given class runs, from its initial state. To test a migration, call its `migrate()` with an old
+ * state, or see `SimulationOptions.deployments`.
+ *
  * @param machine A new instance of a class imported from the generated `operations.ts`, or `entities` of it.
  * @throws DecoraftError `InvalidArgument` if a node would refuse the machine, or `timeMs` is invalid.
  * @example
