@@ -1,6 +1,5 @@
 import type { StateMachine } from 'decoraft';
 import {
-  encodeOperationTable,
   encodeProposal,
   encodeTimestampedProposal,
   machineId,
@@ -13,8 +12,10 @@ import { type Applied, EntityMemory, Replica } from 'decoraft/internal/state-mac
 import { entities } from 'decoraft/server';
 import { expect } from 'vitest';
 import { createCall } from '../split/group-log.js';
+import { listVersions } from '../support/releases.js';
 
 const ID = machineId('things');
+const CODEC = { encode: encodeValue, decode: decodeValue };
 
 /** Returns the result, or the message of the error. */
 const unwrap = (outcome: Outcome): unknown =>
@@ -29,8 +30,7 @@ export class EntityLog {
   #sequence = 0;
 
   constructor(type: new () => StateMachine, entityMemory = new EntityMemory()) {
-    const codec = { encode: encodeValue, decode: decodeValue };
-    [this.replica, this.twin] = [new Replica(codec, { entityMemory }), new Replica(codec)];
+    [this.replica, this.twin] = [new Replica(CODEC, { entityMemory }), new Replica(CODEC)];
     for (const replica of [this.replica, this.twin])
       replica.register('things', entities(type, { cacheBytes: 500_000 }));
     this.activate(1);
@@ -42,10 +42,17 @@ export class EntityLog {
   }
 
   activate(version: number): void {
-    const machines = [...this.replica.machines.runnable()]
-      .filter((own) => own.id !== ID || own.version === version)
-      .map((own) => ({ ...own, machine: own.id, table: encodeOperationTable(own.table) }));
+    const machines = listVersions(this.replica).filter(
+      (own) => own.machine !== ID || own.version === version,
+    );
     this.append({ kind: 'agree-machines', onlyFirst: false, machines });
+  }
+
+  /** Activates one of the releases of the class. */
+  deploy(type: new () => StateMachine): Applied {
+    const leader = new Replica(CODEC);
+    leader.register('things', entities(type));
+    return this.append({ ...leader.upgrades.createFirstProposal(), onlyFirst: false });
   }
 
   call(method: string, ...args: readonly unknown[]): unknown {

@@ -1,19 +1,12 @@
-import { defineOperations } from 'decoraft';
 import { expect, it } from 'vitest';
+import { defineMigration } from '../support/releases.js';
 import { EntityLog } from './entity-log.js';
 import { Seat } from './generated/operations.js';
-import { TABLE } from './generated/seat.table.js';
 
 /** Returns version 3 of a seat, whose version 2 throws in one hook for the key `ill`. */
 function createVersions(bug: { hook: string }): typeof Seat {
   class Second extends Seat {
-    static override readonly version: number = 2;
-
-    override previous(): Seat {
-      return new Seat();
-    }
-
-    override migrate(_from: number, notes: string[]): string[] {
+    override migrate(notes: string[]): string[] {
       this.refuse('migrate');
       return notes;
     }
@@ -26,14 +19,9 @@ function createVersions(bug: { hook: string }): typeof Seat {
       if (hook === bug.hook && this.key === 'ill') throw new Error(`${hook} has a bug`);
     }
   }
-  class Third extends Second {
-    static override readonly version = 3;
-
-    override previous(): Seat {
-      return new Second();
-    }
-  }
-  for (const type of [Second, Third]) defineOperations(type, TABLE);
+  class Third extends Second {}
+  defineMigration(Second, Seat);
+  defineMigration(Third, Second);
   return Third;
 }
 

@@ -1,13 +1,17 @@
 import { EntityMemory } from 'decoraft/internal/state-machine';
 import { expect, it } from 'vitest';
+import { defineMigration } from '../support/releases.js';
 import { EntityLog } from './entity-log.js';
-import { LargeCanvas } from './generated/operations.js';
+import { Canvas, LargeCanvas } from './generated/operations.js';
+
+class SecondCanvas extends LargeCanvas {}
+defineMigration(SecondCanvas, Canvas);
 
 const KEYS = 'abcdefghijkl'.split('');
 
 /** Returns small entities that are all awake. The cache has room for five large ones. */
 function fill(memory?: EntityMemory): EntityLog {
-  const log = new EntityLog(LargeCanvas, memory);
+  const log = new EntityLog(SecondCanvas, memory);
   log.twin = undefined;
   for (const key of KEYS) log.call('add', key, 'nothing');
   expect(log.status.awake).toBe(KEYS.length);

@@ -7,13 +7,13 @@ import {
   type Outcome,
   type Proposal,
   type SessionId,
-  encodeOperationTable,
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { type Applied, Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect } from 'vitest';
 import { createCall } from '../split/group-log.js';
+import { listVersions } from '../support/releases.js';
 import { Box } from './generated/operations.js';
 import { NewBox } from './new-box.js';
 
@@ -53,9 +53,7 @@ export class Office {
   }
 
   activate(isWanted: (name: string, version: number) => boolean): void {
-    const machines = [...this.replica.machines.runnable()]
-      .filter(({ name, version }) => isWanted(name, version))
-      .map((own) => ({ ...own, machine: own.id, table: encodeOperationTable(own.table) }));
+    const machines = listVersions(this.replica).filter(({ name, version }) => isWanted(name, version));
     this.#append({ kind: 'agree-machines', onlyFirst: false, machines });
   }
 

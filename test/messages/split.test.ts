@@ -1,6 +1,8 @@
+import { cmd } from 'decoraft';
 import { entities } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
 import { MOVES, SplitCluster, STAYS } from '../split/support.js';
+import { defineRelease } from '../support/releases.js';
 import { BoxClient } from './generated/box.client.js';
 import { Box } from './generated/operations.js';
 import { NewBox } from './new-box.js';
@@ -62,4 +64,31 @@ it('upgrades no part before its root has the machines that the new version sends
     ['old', 'new'],
     ['new'],
   ]);
+});
+
+it('runs each message through the code of its receiver, while the parts switch one by one', async () => {
+  class LoudBox extends Box {
+    @cmd override note(text: string): void {
+      super.note(text.toUpperCase());
+    }
+  }
+  defineRelease(LoudBox, Box);
+  cluster = await SplitCluster.create('abcdef', OLD_BUILD);
+  await cluster.split();
+  await cluster.pass(10_000);
+  const { boxes } = await connect();
+  const [stays, moves] = [boxes.get(STAYS), boxes.get(MOVES)];
+  const exchange = async (text: string): Promise<void> => {
+    await cluster.during(Promise.all([stays.tell(MOVES, text), moves.tell(STAYS, text)]));
+    await cluster.pass(500);
+  };
+  const root = cluster.replicas('chat').map(({ id }) => id);
+  const others = [...cluster.nodes.keys()].filter((id) => !root.includes(id));
+  await exchange('a');
+  await deploy(root, LoudBox);
+  await exchange('b');
+  await deploy(others, LoudBox);
+  await exchange('c');
+  expect((await cluster.during(stays.read())).join('')).toBe('aBC');
+  expect((await cluster.during(moves.read())).join('')).toBe('abC');
 });

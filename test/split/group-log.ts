@@ -1,8 +1,6 @@
-import { defineOperations } from 'decoraft';
 import { type Principal, stableHash } from 'decoraft/internal/base';
 import {
   type Call,
-  encodeOperationTable,
   encodeProposal,
   encodeTimestampedProposal,
   type Lane,
@@ -18,22 +16,17 @@ import { type Applied, Replica } from 'decoraft/internal/state-machine';
 import { createChildSnapshot } from 'decoraft/internal/state-machine/features/split';
 import { entities } from 'decoraft/server';
 import { Room } from '../entities/generated/operations.js';
-import { TABLE } from '../entities/generated/room.table.js';
+import { defineMigration, listVersions } from '../support/releases.js';
 
 class NewRoom extends Room {
-  static override readonly version = 2;
   static override readonly commandsThatAddData = ['post'];
 
-  override previous(): Room {
-    return new Room();
-  }
-
-  override migrate(_from: number, state: object): object {
+  override migrate(state: object): object {
     return state;
   }
 }
 
-defineOperations(NewRoom, TABLE);
+defineMigration(NewRoom, Room);
 
 /** Returns a replica that can run both versions of the rooms. */
 export function createReplica(cacheBytes?: number): Replica {
@@ -61,9 +54,9 @@ export class GroupLog {
 
   /** Also activates the system machines. */
   activate(version: number): void {
-    const machines = [...this.replica.machines.runnable()]
-      .filter((own) => own.name !== 'rooms' || own.version === version)
-      .map((own) => ({ ...own, machine: own.id, table: encodeOperationTable(own.table) }));
+    const machines = listVersions(this.replica).filter(
+      (own) => own.name !== 'rooms' || own.version === version,
+    );
     this.append({ kind: 'agree-machines', onlyFirst: false, machines });
   }
 

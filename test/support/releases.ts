@@ -1,6 +1,11 @@
 /** Gives classes the history that `decoraft release` would, so that one file can hold several builds. */
-import type { Code, Migration } from 'decoraft/internal/protocol';
-import { defineOperations, getDefinition, type Release } from 'decoraft/internal/state-machine';
+import {
+  type Code,
+  encodeOperationTable,
+  type MachineDefinition,
+  type Migration,
+} from 'decoraft/internal/protocol';
+import { defineOperations, getDefinition, type Release, type Replica } from 'decoraft/internal/state-machine';
 
 type Class = ReturnType<Release['load']>;
 
@@ -22,6 +27,21 @@ export function defineMigration(
     ...by,
     ...fields,
   });
+}
+
+/** Returns every version of each machine of a replica, the oldest first. A leader only offers the newest. */
+export function listVersions({ machines }: Replica): readonly MachineDefinition[] {
+  return [...machines.runnable()]
+    .flatMap((newest) => {
+      const steps = newest.table.code ? machines.find(newest.id)!.getSteps(1, newest) : [];
+      return [...steps.map(({ before }) => before), newest];
+    })
+    .map(({ id, name, table, version }) => ({
+      machine: id,
+      name,
+      version,
+      table: encodeOperationTable(table),
+    }));
 }
 
 function define(

@@ -246,7 +246,7 @@ describe('a new version', () => {
     await run([], 'add', 1);
     await run([], 'touch');
     expect(await cluster.during(added)).toMatch(
-      /SchemaMismatch: .*sum.onAdded has changed in version 2: event: a string now, a number before/,
+      /SchemaMismatch: .*sum.onAdded has changed: event: a string now, a number before/,
     );
     expect(await cluster.during(touched)).toMatchObject({ value: 2 });
   });

@@ -13,6 +13,7 @@ import { type Cluster, connect, MachineClient } from 'decoraft/client';
 import { type DecoraftNode, startNode } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
 import { freePeers, until } from '../support/node-process.js';
+import { defineMigration, defineRelease } from '../support/releases.js';
 
 const TABLE = {
   format: 1,
@@ -34,14 +35,9 @@ defineOperations(Counter, TABLE);
 
 /** A machine whose migration fails until it is repaired. */
 class Second extends StateMachine {
-  static override readonly version: number = 2;
   sum = 0;
 
-  override previous(): StateMachine {
-    return new Counter();
-  }
-
-  override migrate(_from: number, { count }: { readonly count: number }): unknown {
+  override migrate({ count }: { readonly count: number }): unknown {
     if (count > 1) throw new Error('more than one');
     return { sum: count };
   }
@@ -51,16 +47,15 @@ class Second extends StateMachine {
   }
 }
 defineOperations(Second, TABLE);
+defineMigration(Second, Counter, { dropped: ['count'] });
 
-/** The repaired machine has a new version: version 2 must stay as it was, because it may be replayed. */
-class Third extends Second {
-  static override readonly version: number = 3;
-
-  override migrate(_from: number, { count }: { readonly count: number }): unknown {
+/** Only repairs `migrate()`, so it has the same version. */
+class Repaired extends Second {
+  override migrate({ count }: { readonly count: number }): unknown {
     return { sum: count };
   }
 }
-defineOperations(Third, TABLE);
+defineRelease(Repaired, Second);
 
 class CounterClient extends MachineClient {
   static of(cluster: Cluster): CounterClient {
@@ -109,7 +104,7 @@ it('a failed migration leaves the node at its version with an error, and a later
   expect(node?.raft.versions).toEqual({ counter: 1 });
   expect(await add()).toBe(3);
   await until('it is never to be tried again', () => (node?.raft.log?.snapshot()?.index ?? 0) > 0);
-  await start(new Third());
-  await until('the later one is agreed on', () => node?.raft.versions['counter'] === 3);
+  await start(new Repaired());
+  await until('the later one is agreed on', () => node?.raft.versions['counter'] === 2);
   expect(await add()).toBe(103);
 });

@@ -1,7 +1,9 @@
 import { SEMANTICS_NAME, SEMANTICS_VERSION } from 'decoraft/internal/protocol';
+import { defineOperations, getDefinition, StateMachine } from 'decoraft/internal/state-machine';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Semantics } from '../../packages/decoraft/src/state-machine/replica/machines/semantics.js';
+import { defineMigration } from '../support/releases.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 const NODES = ['a', 'b', 'c'];
@@ -37,13 +39,18 @@ it('the first machine of a group takes no command until all members have it', as
 describe("the version of Decoraft's semantics", () => {
   const NEXT = SEMANTICS_VERSION + 1;
   const switches: string[] = [];
-  const REFUSAL = `the group runs version ${NEXT} of Decoraft's semantics, but this release has only`;
+  const REFUSAL = `the group runs version ${NEXT} of Decoraft's semantics, but this release has version ${SEMANTICS_VERSION}`;
 
   /** Restarts a node as the next release of Decoraft. */
-  async function update(id: string, oldest = Semantics.oldestVersion): Promise<void> {
-    const { oldestVersion, version } = Semantics;
-    Object.assign(Semantics, { version: NEXT, oldestVersion: oldest });
-    await restart(id).finally(() => Object.assign(Semantics, { oldestVersion, version }));
+  async function update(id: string, keepsCurrent = true): Promise<void> {
+    class Current extends StateMachine {}
+    class Next extends Current {}
+    defineOperations(Current, getDefinition(Semantics).table);
+    if (keepsCurrent) defineMigration(Next, Current);
+    else defineOperations(Next, { ...getDefinition(Semantics).table, version: NEXT });
+    // Makes `new Semantics()` return the next class.
+    Object.setPrototypeOf(Semantics, new Proxy(StateMachine, { construct: () => new Next() }));
+    await restart(id).finally(() => Object.setPrototypeOf(Semantics, StateMachine));
   }
 
   beforeEach(async () => {
@@ -80,6 +87,6 @@ describe("the version of Decoraft's semantics", () => {
   });
 
   it('keeps a release from starting that no longer has it', async () => {
-    await expect(update('c', NEXT)).rejects.toThrow(`this release has only versions ${NEXT} to ${NEXT}`);
+    await expect(update('c', false)).rejects.toThrow(`this release has version ${NEXT}`);
   });
 });

@@ -20,7 +20,7 @@ import { closeAll, later } from '../support/later.js';
 import { scaled, seeds } from '../support/seeds.js';
 
 const ALL = [...ADDITIONS, ...SWITCHES];
-/** Changes together, then each alone. `DECORAFT_TEST_SCALE=17` runs all rows. */
+/** Changes together, then each alone. `DECORAFT_TEST_SCALE=18` runs all rows. */
 const MATRIX: readonly (readonly [string, Changes])[] = [
   ['all changes', ALL],
   ['all additions', ADDITIONS],
@@ -32,8 +32,10 @@ afterEach(closeAll);
 
 it('the matrix has every change that decoraft check calls safe', () => {
   const safe = Object.entries(RULES).filter(([, { verdict }]) => verdict === 'safe');
-  // A renamed parameter only breaks HTTP clients.
-  expect(new Set([...safe.map(([rule]) => rule), 'parameter-renamed'])).toEqual(new Set(ALL));
+  // A renamed parameter only breaks HTTP clients. A field without an initial value counts as added.
+  expect(new Set([...safe.map(([rule]) => rule), 'parameter-renamed', 'field-declared'])).toEqual(
+    new Set(ALL),
+  );
 });
 
 describe('the simulator upgrades, rolls back and upgrades three nodes under load without a failed call', () => {
@@ -41,7 +43,7 @@ describe('the simulator upgrades, rolls back and upgrades three nodes under load
     '%s',
     async (_name, changes) => {
       const holdUpgrades = needsHold(changes);
-      for (const seed of seeds(1 / 17, ALL.indexOf(changes.at(-1) as never) + 1)) {
+      for (const seed of seeds(1 / 18, ALL.indexOf(changes.at(-1) as never) + 1)) {
         let ends: unknown;
         const { operations } = await simulate({
           seed,

@@ -5,6 +5,7 @@ import { type Cluster, connect, DecoraftError } from 'decoraft/client';
 import { type DecoraftNode, RpcServer, startNode } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { freePeers, until } from '../support/node-process.js';
+import { defineRelease } from '../support/releases.js';
 import { DeskClient as OldDeskClient } from './schema-mismatch/v1/generated/desk.client.js';
 import './schema-mismatch/v1/generated/operations.js';
 import { ShopClient as OldShopClient } from './schema-mismatch/v1/generated/shop.client.js';
@@ -161,7 +162,9 @@ describe('a node that upgrades while a client is connected', () => {
     );
     expect(await old.total()).toBe(1);
     await before.close();
-    later(await start(new Till()));
+    class NextTill extends Till {}
+    defineRelease(NextTill, OldTill);
+    later(await start(new NextTill()));
     // The contract differs from the previous one, so the client compares again.
     expect(await old.add(1)).toBe(2);
     expect(await newer.add(1, 'twice')).toBe(4);

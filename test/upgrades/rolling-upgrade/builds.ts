@@ -12,6 +12,7 @@ import {
   sub,
 } from 'decoraft';
 import { type Cluster, MachineClient, ServiceClient, type Subscription } from 'decoraft/client';
+import { defineMigration, defineRelease } from '../../support/releases.js';
 
 /** A group agrees on these when a call first needs them. */
 export const ADDITIONS = [
@@ -30,7 +31,7 @@ export const ADDITIONS = [
 ] as const;
 
 /** A group agrees on these as soon as all members have them, unless upgrades are held. */
-export const SWITCHES = ['field-added', 'version-raised'] as const;
+export const SWITCHES = ['field-added', 'code-changed', 'version-raised'] as const;
 
 export type Change = (typeof ADDITIONS)[number] | (typeof SWITCHES)[number] | 'widened-again' | 'event-value';
 export type Changes = readonly Change[];
@@ -66,7 +67,6 @@ function decorate({ prototype }: { readonly prototype: object }, decorator: unkn
 function createSum(changes: Changes): StateMachine {
   const has = (change: Change): boolean => changes.includes(change);
   class Sum extends StateMachine {
-    static override readonly version: number = has('version-raised') ? 2 : 1;
     total = 0;
     last: number | string = 0;
     declare additions?: number;
@@ -84,6 +84,7 @@ function createSum(changes: Changes): StateMachine {
     add(amount: number, times = 1): number {
       this.total += has('arguments-widened') ? amount * times : amount;
       if (this.additions !== undefined) this.additions += 1;
+      if (has('code-changed')) this.last = amount;
       this.onGrown?.().notify(amount);
       this.onAdded().notify(has('event-value') ? String(this.total) : this.total);
       return this.total;
@@ -132,11 +133,13 @@ function createSum(changes: Changes): StateMachine {
     decorate(Sum, qry, 'negated');
     (sub as unknown as PropertyDecorator)(Sum.prototype, 'onGrown');
   }
-  if (has('version-raised')) {
-    Sum.prototype.previous = () => createSum([]);
-    Sum.prototype.migrate = (_from, state) => ({ ...(state as object), last: 'migrated' });
-  }
   defineOperations(Sum, createTable(changes));
+  const createFirst = () => createSum([]).constructor as typeof Sum;
+  if (has('code-changed')) Object.defineProperty(Sum, 'name', { value: 'ChangedSum' });
+  if (has('version-raised')) {
+    Sum.prototype.migrate = () => ({ last: 'migrated' });
+    defineMigration(Sum, createFirst());
+  } else defineRelease(Sum, has('code-changed') ? createFirst() : undefined);
   return new Sum();
 }
 

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../test/support/active-replica.js';
+import { defineMigration } from '../../../../test/support/releases.js';
 import { cmd, defineOperations, derived, StateMachine } from '../../src/state-machine/index.js';
 import { jsonCodec, createTable } from './fixtures.js';
 
@@ -73,14 +74,12 @@ describe('a derived field', () => {
       total = -1;
       cache = 'stale';
     }
-    class Later extends Index {
-      static override readonly version = 2;
-      override previous(): StateMachine {
-        return new Earlier();
-      }
-    }
+    class Later extends Index {}
     const earlier = register(Earlier).replica.snapshot();
-    const target = register(Later);
+    defineOperations(Later, createTable('Things', {}));
+    defineMigration(Later, Earlier, { dropped: ['byOwner', 'total', 'cache'] });
+    const target = { instance: new Later(), replica: new ActiveReplica(jsonCodec) };
+    target.replica.register('things', target.instance);
     const { upgrades } = target.replica;
     target.replica.restore(earlier);
     upgrades.activate({ ...upgrades.createFirstProposal(), onlyFirst: false }, 0);

@@ -4,14 +4,12 @@ import { testMachine } from '../../src/testing/index.js';
 import { ClockCounter, ProcessCounter } from './support/machines.js';
 
 class Visits extends StateMachine {
-  static override readonly version = 2;
   private readonly sessions: number[] = [];
 
   @sub onRung = event<(name: string) => number>();
 
   @cmd enter(): number {
-    this.sessions.push(this.context.session ?? 0);
-    return this.context.version;
+    return this.sessions.push(this.context.session ?? 0);
   }
 
   @cmd ring(name: string, everyMs: number): void {
@@ -47,7 +45,7 @@ qry pop(): void`,
 
 it('runs the newest version synchronously, and returns copies', () => {
   const visits = testMachine(new Visits());
-  expect(visits.enter()).toBe(2);
+  expect(visits.enter()).toBe(1);
   visits.present().pop();
   expect(visits.present()).toEqual([visits.$session]);
   expectTypeOf(visits.enter).toEqualTypeOf<() => number>();

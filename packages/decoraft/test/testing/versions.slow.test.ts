@@ -1,4 +1,5 @@
 import { expect, it, vi } from 'vitest';
+import { defineMigration } from '../../../../test/support/releases.js';
 import { seeds } from '../../../../test/support/seeds.js';
 import { stableHash } from '../../src/base/index.js';
 import type { Operation } from '../../src/protocol/index.js';
@@ -41,14 +42,9 @@ defineOperations(OneNumber, TABLE);
 
 /** Returns the same results but has a different state. */
 class ManyNumbers extends StateMachine {
-  static override readonly version: number = 2;
   added: number[] = [];
 
-  override previous(): StateMachine {
-    return new OneNumber();
-  }
-
-  override migrate(_from: number, { value }: { readonly value: number }): unknown {
+  override migrate({ value }: { readonly value: number }): unknown {
     return { added: [value] };
   }
 
@@ -68,6 +64,7 @@ class ManyNumbers extends StateMachine {
   }
 }
 defineOperations(ManyNumbers, { ...TABLE, operations: [...TABLE.operations, operation('forget', 'cmd')] });
+defineMigration(ManyNumbers, OneNumber, { dropped: ['value'] });
 
 /** Machines created before the upgrade: for three nodes, and for checking the options. */
 const FIRST_LIVES = 4;

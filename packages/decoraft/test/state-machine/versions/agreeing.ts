@@ -7,7 +7,7 @@ import {
   encodeTimestampedProposal,
   encodeOperationTable,
 } from '../../../src/protocol/index.js';
-import { type Applied, getOperations, Replica, type StateMachine } from '../../../src/state-machine/index.js';
+import { type Applied, Replica, type StateMachine } from '../../../src/state-machine/index.js';
 import { call, jsonCodec } from '../fixtures.js';
 
 /** The session opened by the second entry, {@link OPEN}; the first agrees on machines. */
@@ -20,10 +20,10 @@ export function createReplica(machine: StateMachine): Replica {
   return replica;
 }
 
-/** The definition that a server with this class offers. */
+/** The definition that a server with this class offers. Registers the instance. */
 export function activated(machine: StateMachine, name = 'ledger'): MachineDefinition {
-  const { version } = machine.constructor as typeof StateMachine;
-  return { machine: machineId(name), name, version, table: encodeOperationTable(getOperations(machine)) };
+  const { table, version } = createReplica(machine).machines.find(machineId('ledger'))!.newest;
+  return { machine: machineId(name), name, version, table: encodeOperationTable(table) };
 }
 
 const SYSTEM_MACHINES = new Replica(jsonCodec).upgrades.createFirstProposal().machines;

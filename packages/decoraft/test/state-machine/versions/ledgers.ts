@@ -1,13 +1,6 @@
+import { defineMigration, defineRelease } from '../../../../../test/support/releases.js';
 import type { OperationTable } from '../../../src/protocol/index.js';
-import {
-  cmd,
-  defineOperations,
-  event,
-  qry,
-  type StateMachine as Machine,
-  StateMachine,
-  sub,
-} from '../../../src/state-machine/index.js';
+import { cmd, defineOperations, event, qry, StateMachine, sub } from '../../../src/state-machine/index.js';
 import { createTable } from '../fixtures.js';
 
 const text = { kind: 'string' } as const;
@@ -63,7 +56,8 @@ const FIRST = {
   tick: ['cmd'],
   sum: ['qry'],
 } as const;
-defineOperations(FirstLedger, createTable('Ledger', FIRST));
+const code = { id: 'first', release: 1, fingerprint: { hooks: 'first' } };
+defineOperations(FirstLedger, createTable('Ledger', FIRST), { code });
 
 /** Version 1 with an additional command and event. */
 export class WiderLedger extends FirstLedger {
@@ -79,12 +73,12 @@ export class WiderLedger extends FirstLedger {
     this.total = 0;
   }
 }
-defineOperations(WiderLedger, createTable('Ledger', { ...FIRST, onCleared: ['sub'], clear: ['cmd'] }));
+defineOperations(WiderLedger, createTable('Ledger', { ...FIRST, onCleared: ['sub'], clear: ['cmd'] }), {
+  code,
+});
 
 /** Version 2: a sum for each name. Cannot run version 1. */
 export class SecondOnlyLedger extends StateMachine {
-  static override readonly version: number = 2;
-  static override readonly oldestVersion: number = 2;
   totals = new Map<string, number>();
   ticks = 0;
   over = 0;
@@ -119,42 +113,27 @@ export class SecondOnlyLedger extends StateMachine {
     return this.totals.get(name) ?? 0;
   }
 }
-defineOperations(
-  SecondOnlyLedger,
-  withOptional(createTable('Ledger', { ...FIRST, add: ['cmd', number, text] })),
-);
+defineOperations(SecondOnlyLedger, {
+  ...withOptional(createTable('Ledger', { ...FIRST, add: ['cmd', number, text] })),
+  version: 2,
+});
 
 /** Version 2, with a migration from version 1. */
 export class SecondLedger extends SecondOnlyLedger {
-  static override readonly oldestVersion: number = 1;
-
-  override previous(): Machine {
-    return new FirstLedger();
-  }
-
-  override migrate(
-    _from: number,
-    { total, ...others }: { total: number; ticks: number; over: number },
-  ): unknown {
-    return { totals: new Map([['all', total]]), ...others };
+  override migrate({ total }: { total: number }): unknown {
+    return { totals: new Map([['all', total]]) };
   }
 }
-defineOperations(SecondLedger, withOptional(createTable('Ledger', { ...FIRST, add: ['cmd', number, text] })));
+defineMigration(SecondLedger, FirstLedger, { dropped: ['total'] });
 
 /** Version 3: a list of names and amounts, without ticks. */
 export class ThirdLedger extends StateMachine {
-  static override readonly version: number = 3;
   list: [string, number][] = [];
   fresh = 'new';
 
   @sub onAdded = event<() => number>();
 
-  override previous(): Machine {
-    return new SecondLedger();
-  }
-
-  override migrate(from: number, { totals }: { totals: Map<string, number> }): unknown {
-    if (from !== 2) throw new Error(`from ${from}`);
+  override migrate({ totals }: { totals: Map<string, number> }): unknown {
     return { list: [...totals] };
   }
 
@@ -176,22 +155,21 @@ export class ThirdLedger extends StateMachine {
   }
 }
 defineOperations(ThirdLedger, withOptional(createTable('Ledger', { ...FIRST, add: ['cmd', number, text] })));
+defineMigration(ThirdLedger, SecondLedger, { dropped: ['totals', 'ticks', 'over', 'isRestored'] });
 
 /** Version 2 with a migration that fails for sums above 10. */
 export class StrictLedger extends SecondLedger {
-  override migrate(from: number, state: { total: number; ticks: number; over: number }): unknown {
+  override migrate(state: { total: number }): unknown {
     if (state.total > 10) throw new Error('too much');
-    return super.migrate(from, state);
+    return super.migrate(state);
   }
 }
-defineOperations(StrictLedger, withOptional(createTable('Ledger', { ...FIRST, add: ['cmd', number, text] })));
+defineMigration(StrictLedger, FirstLedger, { dropped: ['total'] });
 
-/** One class for versions 1 and 2, which differ only in behaviour. */
-export class BothLedgers extends FirstLedger {
-  static override readonly version: number = 2;
-
+/** Version 1 with other code. */
+export class DoublingLedger extends FirstLedger {
   @cmd override add(amount: number): number {
-    return super.add(this.context.version >= 2 ? 2 * amount : amount);
+    return super.add(2 * amount);
   }
 }
-defineOperations(BothLedgers, createTable('Ledger', FIRST));
+defineRelease(DoublingLedger, FirstLedger);

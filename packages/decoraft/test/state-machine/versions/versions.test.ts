@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { defineMigration } from '../../../../../test/support/releases.js';
 import { scaled } from '../../../../../test/support/seeds.js';
 import {
   type MachineDefinition,
@@ -11,7 +12,6 @@ import {
   defineOperations,
   getOperations,
   Replica,
-  type StateMachine,
   removeSessions,
 } from '../../../src/state-machine/index.js';
 import { call, jsonCodec } from '../fixtures.js';
@@ -29,7 +29,7 @@ import {
   getSum,
 } from './agreeing.js';
 import {
-  BothLedgers,
+  DoublingLedger,
   FirstLedger,
   SecondOnlyLedger,
   SecondLedger,
@@ -56,7 +56,17 @@ describe('a group switches to another version at one entry', () => {
       apply(third, activate(new SecondLedger())),
     ];
     expect(one).toEqual(other);
-    expect(one.effects).toEqual([{ kind: 'machine-agreed', index: 6, machine: 'ledger', from: 1, to: 2 }]);
+    expect(one.effects).toEqual([
+      {
+        kind: 'machine-agreed',
+        index: 6,
+        machine: 'ledger',
+        from: 1,
+        to: 2,
+        release: 2,
+        hasNewBehaviour: true,
+      },
+    ]);
     const again = add(5, 'ann');
     expect([apply(second, again), apply(third, again)].map(said)).toEqual([5, 5]);
     expect([getSum(second), getSum(third)]).toEqual([7, 7]);
@@ -79,10 +89,10 @@ describe('a group switches to another version at one entry', () => {
     const replica = createReplica(machine);
     applyAll(replica, [activate(new FirstLedger(), true), OPEN, add(3)]);
     expect(machine.totals.size).toBe(0);
-    apply(replica, activate(machine));
+    apply(replica, activate(new SecondLedger()));
     expect(machine).toMatchObject({ isRestored: true, totals: new Map([['all', 3]]) });
     const third = new ThirdLedger();
-    applyAll(createReplica(third), [activate(new FirstLedger(), true), activate(third)]);
+    applyAll(createReplica(third), [activate(new FirstLedger(), true), activate(new ThirdLedger())]);
     expect(third.fresh).toBe('new');
   });
 
@@ -111,13 +121,13 @@ describe('a group switches to another version at one entry', () => {
     expect(registered?.instance).toMatchObject({ ticks: 10, over: 10 });
   });
 
-  it('can use one class for both versions, which reads the version from its context', () => {
-    const [both, first] = [createReplica(new BothLedgers()), createReplica(new FirstLedger())];
+  it('or to other code of the same version', () => {
+    const [both, first] = [createReplica(new DoublingLedger()), createReplica(new FirstLedger())];
     const log = [activate(new FirstLedger(), true), OPEN, add(3)];
     applyAll(both, log);
     applyAll(first, log);
     expect(both.stateHash()).toBe(first.stateHash());
-    applyAll(both, [activate(new BothLedgers()), add(3)]);
+    applyAll(both, [activate(new DoublingLedger()), add(3)]);
     expect(getSum(both)).toBe(9);
   });
 
@@ -136,6 +146,8 @@ describe('a group switches to another version at one entry', () => {
       machine: 'ledger',
       from: undefined,
       to: 2,
+      release: 2,
+      hasNewBehaviour: false,
     });
     // The second proposal is not the first, so it is ignored.
     expect(second.machines.activations.listed).toEqual([activated(new SecondLedger())]);
@@ -266,7 +278,7 @@ describe('replicas whose builds differ but have the same version', () => {
 describe('a failed migration', () => {
   it('fails on all replicas, keeps version and state, and is reported', () => {
     const replicas = [createReplica(new StrictLedger()), createReplica(new StrictLedger())];
-    const log = [activate(new FirstLedger(), true), OPEN, add(11), activate(new SecondLedger()), add(1)];
+    const log = [activate(new FirstLedger(), true), OPEN, add(11), activate(new StrictLedger()), add(1)];
     const [one, other] = replicas.map((replica) => applyAll(replica, log));
     expect(one).toEqual(other);
     expect(one?.[3]?.effects).toEqual([
@@ -287,21 +299,31 @@ describe('a failed migration', () => {
   });
 
   it.each([
-    ['a number', () => 5],
-    ['a function', () => ({ totals: () => 1 })],
-    ['a promise', () => Promise.resolve({})],
-    ['a method name as a field', () => ({ add: 1 })],
-  ])('is reported if migrate() returns %s', (_what, migrate) => {
-    const machine = new SecondLedger();
-    Object.defineProperty(machine, 'migrate', { value: migrate });
-    const replica = createReplica(machine);
+    ['a number', () => 5, 'must return a plain object'],
+    ['nothing', () => undefined, 'returned nothing'],
+    ['a wrong type', () => ({ ticks: 'many' }), 'ticks'],
+    ['an unknown field', () => ({ tocks: 1 }), 'returned tocks, which is not a field'],
+    ['a function', () => ({ totals: () => 1 }), 'totals'],
+    ['a promise', () => Promise.resolve({}), 'promise'],
+    ['a method name as a field', () => ({ add: 1 }), 'returned add, which is not a field'],
+  ])('is reported if migrate() returns %s', (_what, migrate, problem) => {
+    class Faulty extends SecondLedger {
+      override migrate(): unknown {
+        return migrate();
+      }
+    }
+    defineOperations(Faulty, getOperations(new SecondLedger()), { state: { fields: { ticks: 'number' } } });
+    defineMigration(Faulty, FirstLedger, { dropped: ['total'] });
+    const replica = createReplica(new Faulty());
     const applied = applyAll(replica, [
       activate(new FirstLedger(), true),
       OPEN,
       add(2),
-      activate(new SecondLedger()),
+      activate(new Faulty()),
     ]);
-    expect(applied[3]?.effects).toMatchObject([{ kind: 'migration-failed', from: 1, to: 2 }]);
+    expect(applied[3]?.effects).toMatchObject([
+      { kind: 'migration-failed', from: 1, to: 2, message: expect.stringContaining(problem) },
+    ]);
     expect(getSum(replica)).toBe(2);
   });
 });
@@ -314,9 +336,7 @@ describe('an agreement that this build cannot run', () => {
     applyAll(replica, log.slice(0, 3));
     const before = replica.stateHash();
     expect(() => apply(replica, log.at(3)!)).toThrow(
-      mismatch(
-        'machine ledger at version 2, but this build has FirstLedger at version 1; start a build with version 2',
-      ),
+      mismatch('machine ledger at version 2 while this build has Ledger at version 1'),
     );
     expect(replica.stateHash()).toBe(before);
   });
@@ -335,13 +355,15 @@ describe('an agreement that this build cannot run', () => {
     const first = createReplica(new FirstLedger());
     applyAll(first, [activate(new FirstLedger(), true), OPEN, add(3)]);
     const secondOnly = createReplica(new SecondOnlyLedger());
-    expect(() => secondOnly.restore(first.snapshot())).toThrow(mismatch('from version 2 on'));
+    expect(() => secondOnly.restore(first.snapshot())).toThrow(
+      mismatch('while this build has Ledger at version 2'),
+    );
     expect(() => applyAll(secondOnly, [activate(new FirstLedger(), true), OPEN, add(3)])).toThrow(
-      mismatch('from version 2 on'),
+      mismatch('while this build has Ledger at version 2'),
     );
     const agreeing = createReplica(new SecondOnlyLedger());
     expect(() => apply(agreeing, activate(new FirstLedger(), true))).toThrow(
-      mismatch('keep the class of version 1'),
+      mismatch('npx decoraft release --from first'),
     );
     expect(
       said(
@@ -357,20 +379,20 @@ describe('an agreement that this build cannot run', () => {
   it('may contain a command that the class lacks', () => {
     const replica = createReplica(new FirstLedger());
     expect(() => apply(replica, activate(new WiderLedger(), true))).toThrow(
-      mismatch('which FirstLedger does not have in this build'),
+      mismatch('which Ledger does not have in this build'),
     );
   });
 
   it('may have an argument type that the class rejects; a narrower type is accepted', () => {
-    const machine = new BothLedgers();
+    const machine = new DoublingLedger();
     const ofAdd = (schema: Schema): MachineDefinition => {
-      const table = getOperations(machine);
+      const table = { ...getOperations(machine), fields: ['total', 'ticks', 'over'] };
       const operations = table.operations.map((operation) =>
         operation.name === 'add'
           ? { ...operation, parameters: [{ name: 'amount', schema, optional: false }] }
           : operation,
       );
-      return { ...activated(machine), table: encodeOperationTable({ ...table, operations }) };
+      return { ...activated(new DoublingLedger()), table: encodeOperationTable({ ...table, operations }) };
     };
     const agreeOn = (schema: Schema): Proposal => ({
       kind: 'agree-machines',
@@ -398,34 +420,6 @@ describe('an agreement that this build cannot run', () => {
     const replica = createReplica(new FirstLedger());
     applyAll(replica, [activate(new FirstLedger(), true), activate(new SecondLedger(), true)]);
     expect(replica.machines.activations.listed).toEqual([activated(new FirstLedger())]);
-  });
-});
-
-describe('invalid version chains are rejected at registration', () => {
-  const refusal = (machine: StateMachine): string => {
-    try {
-      createReplica(machine);
-    } catch (thrown) {
-      return String(thrown);
-    }
-    return 'none';
-  };
-
-  it.each([
-    ['returns no machine', () => 5, 'previous() must return an instance'],
-    ['returns the same version', () => new SecondLedger(), 'returns version 2, which must be lower than 2'],
-    ['returns a later version', () => new ThirdLedger(), 'returns version 3, which must be lower than 2'],
-  ])('previous() %s', (_what, previous, message) => {
-    const machine = new SecondLedger();
-    Object.defineProperty(machine, 'previous', { value: previous });
-    expect(refusal(machine)).toContain(message);
-  });
-
-  it.each([0, -1, 1.5, '2', undefined, 2 ** 32])('version %s is invalid', (version) => {
-    class Odd extends FirstLedger {}
-    Object.defineProperty(Odd, 'version', { value: version });
-    defineOperations(Odd, getOperations(new FirstLedger()));
-    expect(refusal(new Odd())).toContain('Odd.version must be a positive integer');
   });
 });
 
