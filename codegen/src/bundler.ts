@@ -1,11 +1,15 @@
 /** The only file that calls esbuild. Its output never enters a fingerprint. */
 import { compareText } from 'decoraft/internal/base';
-import type { BuildFailure, BuildOptions, Metafile } from 'esbuild';
+import type { BuildFailure, BuildOptions, buildSync, Metafile, transformSync } from 'esbuild';
 import { createRequire } from 'node:module';
 import { basename, dirname, resolve } from 'node:path/posix';
 
 /** On demand: most runs of the generator bundle nothing. */
-const loadEsbuild = () => createRequire(import.meta.url)('esbuild') as typeof import('esbuild');
+const loadEsbuild = () =>
+  createRequire(import.meta.url)('esbuild') as {
+    buildSync: typeof buildSync;
+    transformSync: typeof transformSync;
+  };
 
 /** The import of a layer in Decoraft's own machines. */
 export const LAYER = /^(?:\.\.\/)+([\w-]+\/index\.js)$/;

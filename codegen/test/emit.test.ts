@@ -8,6 +8,8 @@ import { propertyName, quote, readHeader, wrapLines } from '../src/emit/source-t
 import { createOperationTable, emitTable } from '../src/emit/operations.js';
 import { readTable } from './fixtures.js';
 import type { MachineModel, MemberModel, ParameterModel } from '../src/model.js';
+import { NO_EVOLUTION } from '../src/read/evolution-reader.js';
+import { NO_CODE } from '../src/read/fingerprint/fingerprint-reader.js';
 import { createUnion, type TypeModel } from '../src/type-model.js';
 
 const none = { kind: 'not-given' } as const;
@@ -202,8 +204,9 @@ function getMachine(members: readonly MemberModel[]): MachineModel & { readonly 
     effects: [],
     impurities: [],
     allowances: [],
-    version: { declared: { kind: 'given', version: 1 }, oldest: 1, previous: undefined, migrate: undefined },
-    state: { hooks: new Map(), fields: [], strayDerived: [], definitions: new Map() },
+    evolution: NO_EVOLUTION,
+    code: NO_CODE,
+    state: { snapshot: undefined, hooks: new Map(), fields: [], strayDerived: [], definitions: new Map() },
     definitions: new Map(),
   };
 }

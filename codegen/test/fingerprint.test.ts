@@ -47,7 +47,10 @@ test('a compiler option changes only the fingerprints of code that depends on it
     machine('@cmd go(): void { Object.keys(new (class { x?: number })()) }'),
   ];
   const [defined, assigned] = [{}, { target: 'es2020' }].map((options) => readFingerprints(sources, options));
-  expect(sources.map((_, at) => findChangedParts(defined![at], assigned![at]))).toEqual([[], ['command go']]);
+  expect(sources.map((_, at) => findChangedParts(defined?.[at], assigned?.[at]))).toEqual([
+    [],
+    ['command go'],
+  ]);
 });
 
 const SYNTAX = `
@@ -76,9 +79,8 @@ test('the hashes never change, because logs contain them', () => {
   const members = "@cmd go(): void { f(E.A, N.x, this); this.schedule(1, 'go'); this.send(M, 'm').go(); }";
   const imported =
     "import x from './x.js'; import y from 'y';\n--- x.js\nexport default (a) => a + 1;\n--- node_modules/y/index.js\n1";
-  expect(
-    readFingerprints([SYNTAX + machine(`${members} restored() { x(y); }`) + imported]),
-  ).toMatchInlineSnapshot(`
+  expect(readFingerprints([SYNTAX + machine(`${members} restored() { x(y); }`) + imported]))
+    .toMatchInlineSnapshot(`
     [
       {
         "command go": "53cb4cad4cbd",

@@ -33,7 +33,7 @@ function getChanges(rows: readonly Row[]): readonly (readonly Change[])[] {
   const result = generate(options);
   expect(result.problems).toEqual([]);
   writeFiles(result);
-  const getRow = ({ name }: { name: string }): Row => rows[Number(name.split('_')[1])]!;
+  const getRow = ({ name }: { name: string }): Row => rows.at(Number(name.split('_')[1]))!;
   const released = result.builds.filter((build) => getRow(build).isReleased);
   writeFiles({ files: released.map((build) => planRelease(build)!), orphans: [] });
   const { classes } = readLock(workspace.read('decoraft.lock.json'));

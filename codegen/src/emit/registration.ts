@@ -59,12 +59,8 @@ function emitProjectFacts(
   // A node looks for a package from the generated file, where another version may be installed.
   const sources = Object.entries(model.code.sources)
     .filter(([source]) => !source.includes('/node_modules/'))
-    .map(
-      ([source, hash]) =>
-        (isAbsolute(source) ? [relativePath(path, source), hash] : [source, readSource(source, path)]) as [
-          string,
-          string,
-        ],
+    .map(([source, hash]): [string, string] =>
+      isAbsolute(source) ? [relativePath(path, source), hash] : [source, readSource(source, path)],
     )
     .filter(([, hash]) => hash !== '')
     .toSorted(([one], [other]) => compareText(one, other));

@@ -308,9 +308,10 @@ function describeOperation(operation: LockedOperation): string {
 }
 
 /** Compares the fields of a class whose version did not change. */
+const getText = ({ schema }: LockedField, { types }: LockedClass) =>
+  schemaText(schema, withOpaqueTypes([schema], types));
+
 function compareFields(before: LockedClass, now: LockedClass): readonly Change[] {
-  const getText = ({ schema }: LockedField, { types }: LockedClass) =>
-    schemaText(schema, withOpaqueTypes([schema], types));
   if (hasOwnSnapshot(before) !== hasOwnSnapshot(now)) return [];
   return now.fields.flatMap((field) => {
     const was = before.fields.find(({ name }) => name === field.name);

@@ -125,14 +125,15 @@ export function findEventLosses(older: LockedClass, now: LockedClass): readonly 
   return older.operations
     .filter(({ isRetired, kind }) => kind === 'sub' && !isRetired)
     .flatMap((was) => {
-      const toEvent = ({ result }: LockedOperation, { types }: LockedClass) =>
-        ({ operation: { kind: 'sub', result }, types }) as const;
       const own = findOperation(was, now);
       const [difference] = own ? findResultDifferences(toEvent(was, older), toEvent(own, now)) : [];
       const detail = difference ? describeDifference(difference) : findCallChange(was, older, now);
       return detail === undefined ? [] : [{ code: 'event-changed', name: was.name, detail }];
     });
 }
+
+const toEvent = ({ result }: LockedOperation, { types }: LockedClass) =>
+  ({ operation: { kind: 'sub', result }, types }) as const;
 
 function findCallChange(was: LockedOperation, older: LockedClass, now: LockedClass): string | undefined {
   const own = findOperation(was, now);

@@ -8,6 +8,7 @@
  * - `losses.ts` finds data that an edit would lose, and `checks.ts` reports it.
  * - `release-file.ts` is the format of releases and drafts, and `keep.ts` writes and prunes them.
  */
+import { compareText } from 'decoraft/internal/base';
 import { type Migration, operationText, schemaText } from 'decoraft/internal/protocol';
 import { existsSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path/posix';
@@ -129,7 +130,7 @@ function findStep(older: LockedMachine, now: CurrentMachine): Migration | undefi
   const pairs = Object.entries(evolution.renamed).filter(
     ([was, name]) => hasField(older, was) && !hasField(older, name),
   );
-  const renamed = Object.fromEntries(pairs.toSorted());
+  const renamed = Object.fromEntries(pairs.toSorted(([one], [other]) => compareText(one, other)));
   const dropped = findStateLosses(older, now, [{ renamed }])
     .filter(
       ({ code: kind, name }) =>

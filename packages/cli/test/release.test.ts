@@ -39,9 +39,9 @@ class Repository extends Workspace {
     this.remove('.decoraft');
     this.git('add', '.');
     this.git('commit', '--allow-empty', '--message', args.join(' '));
-    return /id: '(\w+)'/.exec(
-      this.read(`generated/${this.list('generated').find((name) => name.endsWith('.operations.ts'))}`),
-    )![1]!;
+    return /id: '(\w+)'/
+      .exec(this.read(`generated/${this.list('generated').find((name) => name.endsWith('.operations.ts'))}`))!
+      .at(1)!;
   }
 
   /** Runs a command that must fail, and returns its errors. */
@@ -66,7 +66,7 @@ class Repository extends Workspace {
   }
 
   get ids(): readonly string[] {
-    return this.list('releases/till').map((name) => name.split(/[-.]/)[1]!);
+    return this.list('releases/till').map((name) => name.split(/[-.]/).at(1)!);
   }
 }
 

@@ -126,7 +126,7 @@ export function hasModifier(node: ts.Node, kind: ts.SyntaxKind): boolean {
   return ts.canHaveModifiers(node) && node.modifiers?.some((modifier) => modifier.kind === kind) === true;
 }
 
-/** Returns the class behind a generated export, whose other arguments change with each release. */
+/** Returns the class of a generated export, whose other arguments change with each release. */
 function findRegisteredClass(node: ts.Node): ts.Identifier | undefined {
   const call =
     ts.isVariableDeclaration(node) &&
