@@ -1,17 +1,21 @@
 import { entities } from 'decoraft/server';
 import { simulate } from 'decoraft/testing';
 import { expect, it } from 'vitest';
+import { defineRelease } from '../support/releases.js';
 import { seeds } from '../support/seeds.js';
 import { CentAccount } from './cent-account.js';
 import { AccountClient } from './generated/account.client.js';
 import { Account, CountingAccount } from './generated/operations.js';
+
+class NextAccount extends CountingAccount {}
+defineRelease(NextAccount, Account);
 
 const KEYS = Array.from({ length: 1_000 }, (_, at) => `account-${at}`);
 
 const builds = [
   ['one build', []],
   ['a new version', [CentAccount]],
-  ['a new field', [CountingAccount]],
+  ['a new field', [NextAccount]],
 ] as const;
 
 it.each(seeds(1).flatMap((seed) => builds.map(([name, later]) => [name, later, seed] as const)))(

@@ -2,12 +2,16 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { CentAccount } from '../entities/cent-account.js';
 import { AccountClient } from '../entities/generated/account.client.js';
 import { Account, CountingAccount } from '../entities/generated/operations.js';
+import { defineRelease } from '../support/releases.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
+
+class NextAccount extends CountingAccount {}
+defineRelease(NextAccount, Account);
 
 const createOld = () => ({ changed: new Account(), extended: new Account() });
 const createNew = () => ({
   changed: new CentAccount(),
-  extended: new CountingAccount(),
+  extended: new NextAccount(),
   added: new Account(),
 });
 
