@@ -10,7 +10,8 @@ import { matchWithLock, toCurrentClass } from './lock/update.js';
 import type { NamedClass } from './model.js';
 import type { Finding } from './problem.js';
 import { type GeneratedFile, type GenerateOptions, readImportExtensions } from './project.js';
-import { checkBuild, checkMigrationTypes } from './releases/checks.js';
+import { checkBuild } from './releases/checks.js';
+import { checkMigrationTypes } from './releases/migration-checks.js';
 import { type Build, planBuild } from './releases/plan.js';
 
 export interface EvolutionOptions extends GenerateOptions {
@@ -30,7 +31,7 @@ export interface Evolution {
 }
 
 export function planEvolution(models: readonly NamedClass[], options: EvolutionOptions): Evolution {
-  const { cwd, getTsconfig, lockPath, resetsLock = false, sources } = options;
+  const { cwd, getTsconfig, lockPath, repairsMigration = false, resetsLock = false, sources } = options;
   const root = lockPath === undefined ? cwd : dirname(lockPath);
   const matched = matchWithLock(
     lockPath,
@@ -42,7 +43,12 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
     if (model.kind === 'service') return [];
     try {
       const previous = isLockedMachine(before) ? before : undefined;
-      return [planBuild({ ...now, model }, { root, previous, resetsLock, tsconfig: getTsconfig(model) })];
+      return [
+        planBuild(
+          { ...now, model },
+          { root, previous, repairsMigration, resetsLock, tsconfig: getTsconfig(model) },
+        ),
+      ];
     } catch (thrown) {
       findings.push({
         code: 'release-edited',
@@ -56,7 +62,7 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
   });
   const senders = [
     ...matched.unread,
-    ...builds.flatMap(({ draft, releases }) => [draft, ...releases]),
+    ...builds.flatMap(({ draft, releases }) => [draft, ...releases.filter(({ isPruned }) => !isPruned)]),
   ].filter(isLockedMachine);
   const files: GeneratedFile[] = builds.flatMap(({ releases }) =>
     releases.filter(({ path }) => !existsSync(path)),

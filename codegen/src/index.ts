@@ -32,14 +32,7 @@ export {
   type GenerateResult,
   type OpenApiResult,
 } from './project.js';
-export {
-  addRelease,
-  freeze,
-  keepDrafts,
-  listPrunable,
-  listUnreleased,
-  planRelease,
-} from './releases/keep.js';
+export { addRelease, freeze, keepDrafts, prune, listUnreleased, planRelease } from './releases/keep.js';
 export { listChanges } from './releases/losses.js';
 export type { Build } from './releases/plan.js';
 export { type KeptCode, readDraft, type ReleaseFile } from './releases/release-file.js';

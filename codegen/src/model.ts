@@ -77,6 +77,8 @@ export interface EvolutionModel {
 export interface MigrateModel extends HookModel {
   /** The version that its generated types convert; `undefined` if it has other types. */
   readonly from: number | undefined;
+  /** The old fields that it reads; `undefined` if it passes the whole state on. */
+  readonly reads: ReadonlySet<string> | undefined;
   /** Absolute path of its file, and its offsets there. */
   readonly range: { readonly path: string; readonly start: number; readonly end: number };
 }

@@ -106,6 +106,8 @@ export interface GenerateOptions {
    * `field-changed`. Nodes still refuse such data. Default: false.
    */
   readonly resetsLock?: boolean;
+  /** Whether `migrate()` replaces the released method with its types, for data that still needs it. Default: false. */
+  readonly repairsMigration?: boolean;
 }
 
 export interface GeneratedFile {

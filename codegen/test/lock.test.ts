@@ -137,7 +137,7 @@ describe('the text of a lock', () => {
           id: 'b2',
           release: 3,
           fingerprint: { hooks: 'c3' },
-          migration: { from: 'a1', by: 'self', renamed: { a: 'b' }, dropped: ['c'] },
+          migrations: [{ from: 'a1', renamed: { a: 'b' }, dropped: ['c'], by: 'self' }],
           queries: 'd4',
           defers: ['Store.put'],
           releases: 'src/releases/store',

@@ -155,7 +155,13 @@ export const EDITS: readonly Edit[] = [
     'field-dropped',
     ...drop('motto'),
   ),
-  refused('a removed property', [['; note?: string', '']], 'field-dropped', ...drop('orders.note')),
+  refused(
+    'a removed property',
+    [['; note?: string', '']],
+    'field-dropped',
+    '({ note: _, ...rest }) => rest',
+    ...migrate('{ orders: old.orders.map(({ note: _, ...rest }) => rest) }'),
+  ),
   refused(
     'a field that moves into an object',
     [

@@ -12,7 +12,7 @@ type Class = ReturnType<Release['load']>;
 /** Makes `type` the release after `older`, or the first. Its name stands for its code. */
 export function defineRelease(type: Class, older?: Class): void {
   const { code, version = 1 } = older ? getDefinition(older).table : {};
-  define(type, older, version, code?.migration);
+  define(type, older, version, code?.migrations ?? []);
 }
 
 /** Makes `type` the version after `older`. Its `migrate()` runs, if it has one. */
@@ -22,18 +22,17 @@ export function defineMigration(
   fields?: Pick<Migration, 'dropped' | 'renamed'>,
 ): void {
   const by = 'migrate' in type.prototype && { by: 'self' };
-  define(type, older, (getDefinition(older).table.version ?? 1) + 1, {
-    from: getId(older),
-    ...by,
-    ...fields,
-  });
+  const { code, version = 1 } = getDefinition(older).table;
+  const earlier =
+    code?.migrations?.map((each) => (each.by === 'self' ? { ...each, by: code.id } : each)) ?? [];
+  define(type, older, version + 1, [...earlier, { from: getId(older), ...by, ...fields }]);
 }
 
 /** Returns every version of each machine of a replica, the oldest first. A leader only offers the newest. */
 export function listVersions({ machines }: Replica): readonly MachineDefinition[] {
   return [...machines.runnable()]
     .flatMap((newest) => {
-      const steps = newest.table.code ? machines.find(newest.id)!.getSteps(1, newest) : [];
+      const steps = newest.table.code ? machines.find(newest.id)!.getSteps({ version: 1 }, newest) : [];
       return [...steps.map(({ before }) => before), newest];
     })
     .map(({ id, name, table, version }) => ({
@@ -48,7 +47,7 @@ function define(
   type: Class,
   older: Class | undefined,
   version: number,
-  migration: Migration | undefined,
+  migrations: readonly Migration[],
 ): void {
   const { table, takesArguments = false } = findDefinition(type);
   const releases = older
@@ -58,7 +57,7 @@ function define(
     id: type.name,
     release: releases.length + 1,
     fingerprint: { hooks: type.name },
-    ...(migration && { migration }),
+    migrations,
   };
   defineOperations(type, { ...table, version }, { code, releases, takesArguments });
 }

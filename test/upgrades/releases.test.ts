@@ -12,7 +12,7 @@ import { VirtualCluster } from '../support/virtual-cluster.js';
 import { call } from '../swarm/feature.js';
 import { LedgerClient } from './rolling-upgrade/v2/generated/ledger.client.js';
 import { Ledger } from './rolling-upgrade/v2/generated/operations.js';
-import firstLedger from './rolling-upgrade/v2/releases/ledger/0001-54ee2c38a433.release.js';
+import firstLedger from './rolling-upgrade/v2/releases/ledger/0001-8eb5f8fff950.release.js';
 
 class DoublingAccount extends Account {
   @cmd override deposit(amount: number): void {

@@ -14,7 +14,7 @@ export const Customers: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'daf81507a63d',
+    id: '514fdc786176',
     release: 1,
     fingerprint: {
       'command credit': '2cba588d8b05',

@@ -12,7 +12,7 @@ export const LinedNote: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '7653556d7b5c',
+    id: '8666200163a0',
     release: 1,
     fingerprint: {
       'command view': 'e7a6d87e94e5',

@@ -12,7 +12,7 @@ export const Note: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'b5cd2d20ff0d',
+    id: 'e3a541d76cc4',
     release: 1,
     fingerprint: {
       'command view': 'e7a6d87e94e5',

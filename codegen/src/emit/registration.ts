@@ -40,12 +40,17 @@ export function emitOperations(model: NamedClass, file: OutputFile, build: Build
 
 /** Emits the properties of `MachineFacts` that a release has too. They are not in the table, which clients load. */
 export function emitFacts({
-  code: { fingerprint, id, migration, release },
+  code: { fingerprint, id, migrations, release },
   model,
 }: Build): readonly string[] {
   return emitProperties({
     state: createStateTypes(model),
-    code: { id, release, fingerprint, migration },
+    code: {
+      id,
+      release,
+      fingerprint,
+      migrations: migrations?.map(({ by, dropped, from, renamed }) => ({ from, renamed, dropped, by })),
+    },
     takesArguments: model.code.takesArguments || undefined,
   });
 }
@@ -71,13 +76,12 @@ function emitProjectFacts(
 }
 
 function emitProperties(object: object): readonly string[] {
-  return Object.entries(object).flatMap(([key, value]: [string, string | string[] | object | undefined]) => {
-    const name = propertyName(key);
+  return Object.entries(object).flatMap(([key, value]: [string, string | object | undefined]) => {
+    const start = Array.isArray(object) ? '' : `${propertyName(key)}: `;
     if (value === undefined) return [];
-    if (Array.isArray(value)) return `${name}: [${value.map(quote).join(', ')}],`;
-    return typeof value === 'object'
-      ? [`${name}: {`, ...indent(emitProperties(value)), '},']
-      : `${name}: ${emitLiteral(value)},`;
+    if (typeof value !== 'object') return `${start}${emitLiteral(value)},`;
+    const [open, close] = Array.isArray(value) ? '[]' : '{}';
+    return [start + open, ...indent(emitProperties(value)), `${close},`];
   });
 }
 

@@ -6,9 +6,10 @@ import { header, quote, wrapLines } from './source-text.js';
 
 /** Emits the types for `migrate()`: the state of each version that has a release, and the current one. */
 export function emitStateTypes(build: Build, path: string): string {
-  const versions: LockedClass[] = [];
-  for (let at: LockedClass | undefined = build; at; at = findRelease(build, at.code?.migration?.from))
-    versions.unshift(at);
+  const versions = [
+    ...(build.code.migrations ?? []).flatMap(({ from }) => findRelease(build, from) ?? []),
+    build,
+  ];
   return wrapLines([
     ...header(relativePath(path, build.model.sourcePath)),
     ...versions.flatMap((locked) => emitVersion(locked, `${build.name}State${locked.version}`)),

@@ -188,18 +188,20 @@ const OPERATION = v.pipe(
 const ID = v.pipe(v.string(), v.hexadecimal());
 const TEXTS = v.record(v.string(), v.string());
 
+const MIGRATION = v.object({
+  from: ID,
+  renamed: v.exactOptional(TEXTS),
+  dropped: v.exactOptional(v.array(v.string())),
+  by: v.exactOptional(v.string()),
+  method: v.exactOptional(ID),
+  types: v.exactOptional(ID),
+});
+
 const CODE = v.object({
   id: ID,
   release: COUNT,
   fingerprint: TEXTS,
-  migration: v.exactOptional(
-    v.object({
-      from: ID,
-      by: v.exactOptional(v.string()),
-      renamed: v.exactOptional(TEXTS),
-      dropped: v.exactOptional(v.array(v.string())),
-    }),
-  ),
+  migrations: v.exactOptional(v.array(MIGRATION)),
   queries: v.string(),
   defers: v.array(v.string()),
   releases: v.exactOptional(v.string()),

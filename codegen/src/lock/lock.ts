@@ -2,6 +2,7 @@ import { compareText } from 'decoraft/internal/base';
 import {
   type Code,
   LOCK_FILE_NAME,
+  type Migration,
   type Operation,
   operationText,
   type Schema,
@@ -40,7 +41,14 @@ export interface LockedClass {
   readonly code?: LockedCode;
 }
 
+export interface LockedMigration extends Migration {
+  /** Hashes of `migrate()`, and of the types that its result must have. */
+  readonly method?: string;
+  readonly types?: string;
+}
+
 export interface LockedCode extends Code, Pick<CodeModel, 'defers' | 'queries'> {
+  readonly migrations?: readonly LockedMigration[];
   /** The directory of the releases, relative to the lock, once it exists. Stays when the class is renamed. */
   readonly releases?: string;
 }

@@ -60,6 +60,27 @@ function readMigrate(node: MethodDeclaration, locate: Locate): MigrateModel {
   return {
     ...readHook(node, locate),
     from: to === from! + 1 ? from : undefined,
+    reads: findReads(node),
     range: { path: node.getSourceFile().getFilePath(), start: node.getStart(), end: node.getEnd() },
   };
+}
+
+function findReads(method: MethodDeclaration): ReadonlySet<string> | undefined {
+  const old = method.getParameters()[0]?.getNameNode();
+  const uses = Node.isIdentifier(old)
+    ? method
+        .getDescendantsOfKind(ts.SyntaxKind.Identifier)
+        .filter((use) => use !== old && use.getText() === old.getText())
+    : [old];
+  const names = uses.flatMap((use) => {
+    const parent = use?.getParent();
+    if (Node.isPropertyAccessExpression(parent)) return parent.getName();
+    if (Node.isSpreadAssignment(parent)) return [];
+    const pattern = Node.isVariableDeclaration(parent) ? parent.getNameNode() : use;
+    if (!Node.isObjectBindingPattern(pattern)) return undefined;
+    return pattern
+      .getElements()
+      .map((element) => (element.getPropertyNameNode() ?? element.getNameNode()).getText());
+  });
+  return names.every((name) => name !== undefined) ? new Set(names) : undefined;
 }

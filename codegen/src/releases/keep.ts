@@ -1,10 +1,10 @@
 /** Writes and deletes releases and drafts. The generator must run again after a change of the releases. */
 import { getErrorMessage } from 'decoraft/internal/base';
 import { DRAFTS_DIRECTORY } from 'decoraft/internal/protocol';
-import { existsSync, readdirSync, rmSync, statSync, utimesSync } from 'node:fs';
+import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { dirname } from 'node:path/posix';
-import { bundleClass, toCommonJs } from '../bundler.js';
+import { bundleClass, RELEASE, toCommonJs } from '../bundler.js';
 import { emitRelease } from '../emit/release.js';
 import type { LockedMachine } from '../lock/lock.js';
 import { writeFiles } from '../write-files.js';
@@ -15,6 +15,7 @@ import {
   getDraftPath,
   getNextNumber,
   type KeptCode,
+  readDraft,
   readReleases,
   type ReleaseFile,
   toReleaseFile,
@@ -52,7 +53,8 @@ export function keepDrafts(builds: readonly Build[]): readonly string[] {
   const warnings = builds.flatMap((build) => {
     const [path, now] = [getDraftPath(build.root, build.code.id), new Date()];
     try {
-      if (existsSync(`${path}.txt`)) utimesSync(`${path}.txt`, now, now);
+      if (readDraft(build.root, build.code.id)?.code.queries === build.code.queries)
+        utimesSync(`${path}.txt`, now, now);
       else writeDraft(path, freeze(build));
       return [];
     } catch (thrown) {
@@ -96,31 +98,38 @@ export function planRelease(build: Build): ReleaseFile | undefined {
   return toReleaseFile(freeze(build), build.directory, build.code.release);
 }
 
-/** Adds earlier code to the releases in a directory. Returns `undefined` if they have it already. */
+/** Adds earlier code to the releases in a directory, or its queries. Returns `undefined` if they have both. */
 export function addRelease(kept: KeptCode, directory: string): ReleaseFile | undefined {
   const releases = readReleases(directory);
-  if (findRelease({ releases }, kept.code.id)) return undefined;
+  const known = findRelease({ releases }, kept.code.id);
+  if (known?.code.queries === kept.code.queries) return undefined;
   // Its own number keeps it before the releases that have followed it.
   const isTaken = releases.some(({ number }) => number === kept.code.release);
   const number = Math.min(kept.code.release - (isTaken ? 1 : 0), getNextNumber(releases));
-  const release = toReleaseFile(kept, directory, number);
+  const release = known ? { ...known, ...kept } : toReleaseFile(kept, directory, number);
   writeFiles({ files: [release], orphans: [] });
   return release;
 }
 
-/** Returns the releases that no data needs if it has reached `oldest`. Those of migrations always stay. */
-export function listPrunable(build: Build, oldest: LockedMachine): readonly ReleaseFile[] {
+/** Deletes the releases that no data needs if it has reached `oldest`, and returns their paths. */
+export function prune(build: Build, oldest: LockedMachine): readonly string[] {
   const first = build.releases.findLastIndex(
     (release) => release.number <= oldest.code.release && listChanges(oldest, release).length === 0,
   );
-  const kept = new Set(build.releases.slice(Math.max(0, first)));
-  // An entity whose migration has failed keeps its old version for any length of time.
-  for (const {
-    code: { migration },
-  } of kept)
-    for (const id of [migration?.from, migration?.by]) {
-      const needed = findRelease(build, id);
-      if (needed) kept.add(needed);
-    }
-  return build.releases.filter((release) => !kept.has(release));
+  const [old, kept] = [build.releases.slice(0, Math.max(0, first)), build.releases.slice(Math.max(0, first))];
+  // An entity may keep an old version, or lack a later field, for any length of time.
+  const migrations = [...kept, build].flatMap(({ code }) => code.migrations ?? []);
+  const lacksField = old.find(
+    (release) => release.version === build.version && release.fields.length < build.fields.length,
+  );
+  const needed = old.filter(
+    (release) =>
+      release === lacksField || migrations.some(({ by, from }) => [by, from].includes(release.code.id)),
+  );
+  for (const { isPruned, path } of needed)
+    if (!isPruned) renameSync(path, path.replace(RELEASE, '.pruned$&'));
+  return writeFiles({
+    files: [],
+    orphans: old.filter((release) => !needed.includes(release)).map(({ path }) => path),
+  }).removed;
 }

@@ -58,9 +58,7 @@ export function findStateLosses(
   });
   return [
     ...changes.map(({ field, message }): Loss => ({ code: 'field-changed', name: field, detail: message })),
-    ...gone
-      .filter((name) => !steps.some(({ dropped }) => dropped?.includes(name)))
-      .map((name): Loss => ({ code: 'field-dropped', name, detail: `${name} no longer exists` })),
+    ...gone.map((name): Loss => ({ code: 'field-dropped', name, detail: `${name} no longer exists` })),
   ];
 }
 

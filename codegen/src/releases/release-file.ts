@@ -20,9 +20,11 @@ export interface ReleaseFile extends KeptCode {
   readonly path: string;
   /** From the name of the file. Two branches may have given the same. */
   readonly number: number;
+  /** Whether it remains only for the sake of entities that it has stored. */
+  readonly isPruned: boolean;
 }
 
-const FILE_NAME = /^(\d+)-[\da-f]+\.release\.[cm]?ts$/;
+const FILE_NAME = /^(\d+)-[\da-f]+(\.pruned)?\.release\.[cm]?ts$/;
 const HEAD =
   '// Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.';
 const CHECKSUM = /^\/\/ Checksum: (\w+)$/m;
@@ -57,8 +59,11 @@ function readKeptCode(path: string): KeptCode {
 /** Returns the releases in a directory, the oldest first. Throws like {@link readKeptCode}. */
 export function readReleases(directory: string): readonly ReleaseFile[] {
   const releases = (existsSync(directory) ? readdirSync(directory) : []).flatMap((name) => {
-    const [path, number] = [`${directory}/${name}`, FILE_NAME.exec(name)?.[1]];
-    return number ? [{ ...readKeptCode(path), path, number: Number(number) }] : [];
+    const path = `${directory}/${name}`;
+    const [, number, pruned] = FILE_NAME.exec(name) ?? [];
+    return number
+      ? [{ ...readKeptCode(path), path, number: Number(number), isPruned: pruned !== undefined }]
+      : [];
   });
   return sortReleases(releases);
 }
@@ -76,7 +81,7 @@ export function getNextNumber(releases: readonly ReleaseFile[]): number {
 
 export function toReleaseFile(kept: KeptCode, directory: string, number: number): ReleaseFile {
   const name = `${String(number).padStart(4, '0')}-${kept.code.id}.release${getExtension(kept.source)}`;
-  return { ...kept, number, path: `${directory}/${name}` };
+  return { ...kept, number, isPruned: false, path: `${directory}/${name}` };
 }
 
 /** Returns the path of a draft without its extension. @param root The directory of the lock. */

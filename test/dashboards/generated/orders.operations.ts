@@ -14,7 +14,7 @@ export const Orders: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '650fb4e6d190',
+    id: '0e5561ab6030',
     release: 1,
     fingerprint: {
       'command place': '4e302a723974',

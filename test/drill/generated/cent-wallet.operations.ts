@@ -13,7 +13,7 @@ export const CentWallet: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '6808c986c470',
+    id: '7a58218080a4',
     release: 1,
     fingerprint: {
       'command deposit': 'c6c066209aad',

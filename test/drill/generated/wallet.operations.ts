@@ -13,7 +13,7 @@ export const Wallet: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '5d10e4146139',
+    id: 'f4272a37c029',
     release: 1,
     fingerprint: {
       'command deposit': 'b122c5795c29',

@@ -11,7 +11,7 @@ export const Account: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'b612d33af006',
+    id: '398d980e4ef1',
     release: 1,
     fingerprint: {
       'command deposit': 'fea5364de95b',

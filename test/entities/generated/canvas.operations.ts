@@ -11,7 +11,7 @@ export const Canvas: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '22452ce5ec39',
+    id: '8141e4cd4f06',
     release: 1,
     fingerprint: {
       'command add': '4164d011f950',

@@ -11,7 +11,7 @@ export const CentAccount: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '6f680c0bb6fe',
+    id: '56e2d392006c',
     release: 1,
     fingerprint: {
       'command deposit': 'f509205b7143',

@@ -12,10 +12,10 @@ export const CountingAccount: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '653ae44b5349',
+    id: 'd5511fd5a246',
     release: 1,
     fingerprint: {
-      'command deposit': 'f31edd34496b',
+      'command deposit': 'a8f2b7a7a131',
       'command transfer': 'e9fe2e7bba86',
       'field balance': 'cf6901842a7b',
       'field deposits': '731e8a229f21',

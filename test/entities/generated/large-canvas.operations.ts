@@ -11,7 +11,7 @@ export const LargeCanvas: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '69310f7c86de',
+    id: 'e51abbbfe563',
     release: 1,
     fingerprint: {
       'command add': '4164d011f950',

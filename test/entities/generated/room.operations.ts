@@ -13,7 +13,7 @@ export const Room: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '0c8eacde6854',
+    id: 'e30ce8549149',
     release: 1,
     fingerprint: {
       'command close': '8026160ceae0',

@@ -6,7 +6,7 @@ import { TABLE } from './seat.table.js';
 
 export const Seat: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'dc6193cd3b4e',
+    id: '55451217a633',
     release: 1,
     fingerprint: {
       'command clear': '3bca68700250',

@@ -11,7 +11,7 @@ export const ClosingLedger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'f83f4afb6330',
+    id: '374e71479dcf',
     release: 1,
     fingerprint: {
       'command book': '1701a304c766',

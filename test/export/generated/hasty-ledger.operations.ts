@@ -11,7 +11,7 @@ export const HastyLedger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '6d71af12b9a7',
+    id: 'abd00ff96e0a',
     release: 1,
     fingerprint: {
       'command book': '1701a304c766',

@@ -11,7 +11,7 @@ export const Ledger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '577310b01630',
+    id: '156a5e4d135c',
     release: 1,
     fingerprint: {
       'command book': '1701a304c766',

@@ -11,7 +11,7 @@ export const TextLedger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '1e2f8c627bd1',
+    id: '574dada439a2',
     release: 1,
     fingerprint: {
       'command book': '3931759c3353',

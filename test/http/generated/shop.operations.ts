@@ -11,7 +11,7 @@ export const Shop: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'aa66d028c17d',
+    id: '4e4f9f5656ee',
     release: 1,
     fingerprint: {
       'command close': 'f551814f678f',

@@ -13,7 +13,7 @@ export const Box: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '61758ae1a3c5',
+    id: 'd58e243bd498',
     release: 1,
     fingerprint: {
       'command drop': '204ddbb81c2b',

@@ -13,7 +13,7 @@ export const NewBox: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'f64924342ff0',
+    id: '20bc323d4b42',
     release: 1,
     fingerprint: {
       'command drop': '204ddbb81c2b',

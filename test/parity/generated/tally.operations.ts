@@ -11,7 +11,7 @@ export const Tally: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '6e64785b70d5',
+    id: '699ad4f96c9f',
     release: 1,
     fingerprint: {
       'command add': 'bb30dc139c83',

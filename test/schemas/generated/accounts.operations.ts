@@ -12,7 +12,7 @@ export const Accounts: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'a2854e82eaf5',
+    id: '21b44ed55541',
     release: 1,
     fingerprint: {
       'command join': '480bf3e70cb4',

@@ -14,7 +14,7 @@ export const WithValibot: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '86ad0d4d7600',
+    id: '24060dd910ee',
     release: 1,
     fingerprint: {
       'command add': '9ef0637c815c',

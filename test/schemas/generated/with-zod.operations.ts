@@ -18,7 +18,7 @@ export const WithZod: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'c7378b634c51',
+    id: 'c274de2949f1',
     release: 1,
     fingerprint: {
       'command add': '59cad8d19f91',

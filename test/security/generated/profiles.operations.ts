@@ -11,7 +11,7 @@ export const Profiles: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '0b8c336fd81b',
+    id: '02804b776dd2',
     release: 1,
     fingerprint: {
       'command post': '5c13b393bfe9',

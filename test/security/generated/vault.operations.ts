@@ -14,7 +14,7 @@ export const Vault: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '03e145bc1fdc',
+    id: '4b08113566ef',
     release: 1,
     fingerprint: {
       'command publish': '5a640dea2c7c',

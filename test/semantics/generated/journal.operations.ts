@@ -15,7 +15,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'ccec28a20594',
+    id: '64fd8e7869c8',
     release: 1,
     fingerprint: {
       'command hold': '1d224c555958',

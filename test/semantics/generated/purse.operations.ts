@@ -11,7 +11,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'de6148ac96c3',
+    id: '1b73849db36f',
     release: 1,
     fingerprint: {
       'command add': 'ef9e5ac326c2',

@@ -17,7 +17,7 @@ export const OpaqueShelf: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '90490e9c9410',
+    id: '7f86d9e9a12c',
     release: 1,
     fingerprint: {
       'command append': 'e039f02690d4',

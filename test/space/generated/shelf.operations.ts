@@ -17,7 +17,7 @@ export const Shelf: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'ed3ba6b98da4',
+    id: 'c4aa7f37157c',
     release: 1,
     fingerprint: {
       'command append': 'e039f02690d4',

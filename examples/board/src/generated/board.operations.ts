@@ -17,7 +17,7 @@ export const Board: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'c54c51db1e5d',
+    id: '2df6fd30772c',
     release: 1,
     fingerprint: {
       'command add': 'ffb7fd30b4f9',

@@ -15,7 +15,7 @@ export const ChatRoom: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'e6d10cb13212',
+    id: '882ccdff5f85',
     release: 1,
     fingerprint: {
       'command join': '0ece29896fb4',

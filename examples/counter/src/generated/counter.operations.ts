@@ -11,7 +11,7 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'd59398513474',
+    id: 'c038945ef5bd',
     release: 1,
     fingerprint: {
       'command add': 'f9c6f5abc145',

@@ -11,7 +11,7 @@ export const KeyValue: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'c33a0055c498',
+    id: 'ea667eab853b',
     release: 1,
     fingerprint: {
       'command set': '62f477fdc478',

@@ -15,7 +15,7 @@ export const Leases: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '2a064a299268',
+    id: '8da5c6aded73',
     release: 1,
     fingerprint: {
       'command acquire': '766099e253ab',

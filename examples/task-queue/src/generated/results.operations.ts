@@ -15,7 +15,7 @@ export const Results: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'e95d7b505882',
+    id: 'daaee089f34a',
     release: 1,
     fingerprint: {
       'command begin': '2bbec8748a06',

@@ -24,9 +24,15 @@ const ID = /^[\da-f]{12}$/;
 /** How far back the history of the lock is searched for additions. */
 const MAX_COMMITS = 50;
 
+type History = readonly (LockedMachine & { readonly commit: string })[];
+
+const isEdited = ({ code, releases }: Build): boolean =>
+  releases.length > 0 && releases.at(-1)!.code.id !== code.id;
+
 export class EarlierCode {
   readonly #options: GenerateOptions;
   readonly #root: string;
+  #history: History | undefined;
 
   constructor(options: GenerateOptions & { readonly lockPath: string }) {
     this.#options = options;
@@ -49,19 +55,26 @@ export class EarlierCode {
     );
   }
 
+  /** Returns the code that needed no release, and so may be running: additions, queries and `input` schemas. */
+  findUnreleased(builds: readonly Build[]): readonly KeptCode[] {
+    const additions = this.findAdditions(builds);
+    return builds.filter(isEdited).flatMap((build) => {
+      const { id, queries } = (additions.get(build) ?? build.releases.at(-1)!).code;
+      const committed = this.#readHistory().find(({ code }) => code.id === id);
+      if (committed && !additions.has(build) && committed.code.queries === queries) return [];
+      const found = committed ? this.#readCommit(committed.commit) : [readDraft(this.#root, id) ?? []].flat();
+      return found.filter(({ code }) => code.id === id);
+    });
+  }
+
   /**
    * Returns the last committed code that has only added to the last release of a machine, if the build cannot run
    * its entries. Such code needed no release, so it may be running.
    */
   findAdditions(builds: readonly Build[]): ReadonlyMap<Build, LockedMachine> {
-    const edited = builds.filter(
-      ({ code, releases }) => releases.length > 0 && releases.at(-1)!.code.id !== code.id,
-    );
-    const history =
-      edited.length > 0 ? this.#log(`-${MAX_COMMITS}`).flatMap((commit) => this.#readLock(commit)) : [];
-    const pairs = edited.flatMap((build) => {
+    const pairs = builds.filter(isEdited).flatMap((build) => {
       const last = build.releases.at(-1)!;
-      const since = history.filter(
+      const since = this.#readHistory().filter(
         ({ code }) => code.releases === build.code.releases && code.release > last.number,
       );
       const added = since.find(
@@ -80,6 +93,13 @@ export class EarlierCode {
     return commit === undefined ? undefined : this.#readCommit(commit).filter(hasId);
   }
 
+  /** Returns the recent entries of the lock, the newest first. */
+  #readHistory(): History {
+    return (this.#history ??= this.#log(`-${MAX_COMMITS}`).flatMap((commit) =>
+      this.#readLock(commit).map((locked) => ({ ...locked, commit })),
+    ));
+  }
+
   #log(...filters: readonly string[]): readonly string[] {
     return git(this.#root, ['log', '--format=%H', ...filters, '--', LOCK_FILE_NAME])?.match(/\w+/g) ?? [];
   }
@@ -89,7 +109,10 @@ export class EarlierCode {
   }
 
   #readCommit(commit: string): readonly KeptCode[] {
-    const drafts = this.#readLock(commit).map(({ code }) => readDraft(this.#root, code.id));
+    const drafts = this.#readLock(commit).map(({ code }) => {
+      const draft = readDraft(this.#root, code.id);
+      return draft?.code.queries === code.queries ? draft : undefined;
+    });
     if (drafts.length > 0 && drafts.every((draft) => draft !== undefined)) return drafts;
     const top = git(this.#root, ['rev-parse', '--show-toplevel'])!.trim();
     const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'decoraft-release-')));

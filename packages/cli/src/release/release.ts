@@ -8,11 +8,11 @@ import {
   isLockedMachine,
   type KeptCode,
   listChanges,
-  listPrunable,
   listUnreleased,
   type LockedMachine,
   matchClasses,
   planRelease,
+  prune,
   readLock,
   staleFiles,
   writeFiles,
@@ -36,6 +36,7 @@ interface ReleaseFlags extends SourceFlags {
   readonly check?: true;
   readonly from?: string;
   readonly prune?: string;
+  readonly repair?: true;
 }
 
 /** `decoraft release`: keeps the code that is about to be deployed. */
@@ -65,6 +66,12 @@ export const releaseCommand: CliCommand<ReleaseFlags> = {
           'Only delete the releases before those of this revision of git, or lock file: the oldest build that a node or backup may still need.',
         ).conflicts('from'),
       )
+      .addOption(
+        new Option(
+          '--repair',
+          'Replace a released migrate() that has failed. Data that it has converted stays as it is.',
+        ).conflicts(['check', 'prune']),
+      )
       .option('--out <dir>', 'As for `generate`.')
       .option('--no-links', 'As for `generate`.')
       .addOption(createTsconfigOption(terminal)),
@@ -73,7 +80,7 @@ export const releaseCommand: CliCommand<ReleaseFlags> = {
 
 async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: Terminal): Promise<ExitCode> {
   const options = { ...toGenerateOptions(patterns, flags, terminal), lockPath: findLockPath(terminal.cwd) };
-  const generator = createGenerator(options);
+  const generator = createGenerator({ ...options, repairsMigration: flags.repair ?? false });
   const result = generator.generate();
   const earlier = new EarlierCode(options);
   if (flags.check) return check(result, earlier, terminal);
@@ -84,17 +91,13 @@ async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: T
       directory: dirname(options.lockPath),
       option: '--prune',
     });
-    prune(result.builds, readLock(lock).classes.filter(isLockedMachine), terminal);
+    pruneAll(result.builds, readLock(lock).classes.filter(isLockedMachine), terminal);
     return write(generator.generate(), terminal, true);
   }
   // Before the problems are reported: the earlier code may solve them.
   if (result.builds.length > 0) {
-    const sources =
-      flags.from === undefined
-        ? [...earlier.findAdditions(result.builds).values()].map(({ code }) => code.id)
-        : [flags.from];
-    for (const kept of sources.flatMap((source) => earlier.find(source)))
-      keepEarlier(kept, result.builds, terminal);
+    const found = flags.from === undefined ? earlier.findUnreleased(result.builds) : earlier.find(flags.from);
+    for (const kept of found) keepEarlier(kept, result.builds, terminal);
   }
   return release(generator, terminal);
 }
@@ -154,14 +157,17 @@ function keepEarlier(kept: KeptCode, builds: readonly Build[], { cwd, print, pri
   if (file) print(`${build.name}: kept earlier code: ${relative(cwd, file.path)}`);
 }
 
-function prune(builds: readonly Build[], oldest: readonly LockedMachine[], { cwd, print }: Terminal): void {
+function pruneAll(
+  builds: readonly Build[],
+  oldest: readonly LockedMachine[],
+  { cwd, print }: Terminal,
+): void {
   const orphans = oldest.flatMap((locked) => {
     const build = findBuild(locked, builds);
-    return build ? listPrunable(build, locked).map(({ path }) => path) : [];
+    return build ? prune(build, locked) : [];
   });
-  writeFiles({ files: [], orphans });
   for (const path of orphans) print(`removed ${relative(cwd, path)}`);
-  if (orphans.length === 0) print('No release is old enough.');
+  if (orphans.length === 0) print('No release can be deleted.');
 }
 
 /** The class may have been renamed or moved since. */

@@ -84,8 +84,8 @@ export interface Code {
   /** The number that its release has, or will get. */
   readonly release: number;
   readonly fingerprint: Fingerprint;
-  /** Absent in version 1. */
-  readonly migration?: Migration;
+  /** The migration from version 1 to 2, then that from 2 to 3, and so on. */
+  readonly migrations?: readonly Migration[];
 }
 
 /**
@@ -98,7 +98,7 @@ export type Fingerprint = Readonly<Record<string, string>>;
 export interface Migration {
   /** The ID of the last code of that version. */
   readonly from: string;
-  /** The code whose `migrate()` runs, if any: `self`, or an ID if the class has since lost the method. */
+  /** The code whose `migrate()` runs, if any: `self`, or the ID of an earlier release. */
   readonly by?: string;
   /** The new names of fields, by their old ones. */
   readonly renamed?: Readonly<Record<string, string>>;

@@ -17,7 +17,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'dbaf3ed458fb',
+    id: '080a9dd912f2',
     release: 1,
     fingerprint: {
       'command compareAndSet': '61c767fee2e1',

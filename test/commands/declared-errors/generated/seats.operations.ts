@@ -11,7 +11,7 @@ export const Seats: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '77dab9d3389f',
+    id: '87f254c5cc6a',
     release: 1,
     fingerprint: {
       'command take': '63e9b4f290fa',

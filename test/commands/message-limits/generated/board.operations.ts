@@ -11,7 +11,7 @@ export const Board: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'ddaa45077a3d',
+    id: '089dad5c7ef7',
     release: 1,
     fingerprint: {
       'command put': '01025a3febdc',

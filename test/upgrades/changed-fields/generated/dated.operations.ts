@@ -11,7 +11,7 @@ export const Dated: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '268e3db4cf9b',
+    id: '4c6365fbcdbd',
     release: 1,
     fingerprint: {
       'command add': '87555f0df50d',

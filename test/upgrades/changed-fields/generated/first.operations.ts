@@ -11,7 +11,7 @@ export const First: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'a2bb1eef130f',
+    id: '12f529402fb1',
     release: 1,
     fingerprint: {
       'command add': '87555f0df50d',

@@ -11,7 +11,7 @@ export const Listed: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '17e35782f1cf',
+    id: 'ae3f36d6229f',
     release: 1,
     fingerprint: {
       'command add': '87555f0df50d',

@@ -11,7 +11,7 @@ export const OnlyWider: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '149f819d0049',
+    id: '57bdc577800b',
     release: 1,
     fingerprint: {
       'command add': '87555f0df50d',

@@ -11,7 +11,7 @@ export const WiderWithCommand: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '900776c319d1',
+    id: '86323c7631d2',
     release: 1,
     fingerprint: {
       'command add': '87555f0df50d',

@@ -12,7 +12,7 @@ export const Wider: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '9f9d95e07d06',
+    id: 'b1f92ab8707a',
     release: 1,
     fingerprint: {
       'command add': '87555f0df50d',

@@ -20,7 +20,7 @@ export const Barriers: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '2c82f147299a',
+    id: '4bd4cc51c83e',
     release: 1,
     fingerprint: {
       'command enter': '58f1b6ea1d38',

@@ -6,7 +6,7 @@ import { TABLE } from './channels.table.js';
 
 export const Channels: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '4576267a832f',
+    id: '256969123fa0',
     release: 1,
     fingerprint: {
       'command publish': '6a9a6857f64d',

@@ -11,7 +11,7 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '6ea2070e6ba1',
+    id: 'a348d5d505f8',
     release: 1,
     fingerprint: {
       'command compareAndSet': '6bbdba5c2a85',

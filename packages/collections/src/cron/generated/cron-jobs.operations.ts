@@ -20,7 +20,7 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'b409603227a5',
+    id: '00cc1f1c39a4',
     release: 1,
     fingerprint: {
       'command advance': '6e6277ac5bcc',

@@ -19,7 +19,7 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'be0cf8535871',
+    id: '1ee3c019d56d',
     release: 1,
     fingerprint: {
       'command campaign': 'b651acd02bd4',

@@ -20,7 +20,7 @@ export const Locks: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '9c1bab264fd3',
+    id: 'e732c2e5abb6',
     release: 1,
     fingerprint: {
       'command acquire': '1794798847ca',

@@ -24,7 +24,7 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '2e47323500d8',
+    id: '3739078d4c22',
     release: 1,
     fingerprint: {
       'command clear': '026802662564',

@@ -37,7 +37,7 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '060c0c5b8b57',
+    id: '24e7ebc71408',
     release: 1,
     fingerprint: {
       'command acknowledge': 'bde03e8ae225',

@@ -14,7 +14,7 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '338d00a5c9f2',
+    id: 'f1762c9192e1',
     release: 1,
     fingerprint: {
       'command block': '09e6b2d1c6a5',

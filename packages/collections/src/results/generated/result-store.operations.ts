@@ -20,7 +20,7 @@ export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '6bf53c1af564',
+    id: '0c2c061164b8',
     release: 1,
     fingerprint: {
       'command abandon': 'bace00911757',

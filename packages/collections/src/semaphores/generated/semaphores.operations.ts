@@ -19,7 +19,7 @@ export const Semaphores: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '17d75fdcab5c',
+    id: '0f5543fbc43b',
     release: 1,
     fingerprint: {
       'command acquire': '032e7ed35047',

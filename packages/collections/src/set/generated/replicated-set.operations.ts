@@ -15,7 +15,7 @@ export const ReplicatedSet: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'd6352161788a',
+    id: 'ec2814317ce6',
     release: 1,
     fingerprint: {
       'command add': 'ab2092ab7c75',

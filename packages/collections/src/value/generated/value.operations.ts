@@ -15,7 +15,7 @@ export const Value: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '8eb4f54d85a4',
+    id: '3f1d65e5b096',
     release: 1,
     fingerprint: {
       'command clear': '93ffb8d42990',

@@ -19,7 +19,7 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '83b21150fb86',
+    id: '19654f58e471',
     release: 1,
     fingerprint: {
       'command assign': 'd10ea9bbd051',

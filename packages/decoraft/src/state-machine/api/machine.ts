@@ -119,7 +119,7 @@ export let setRunning: (machine: StateMachine, running: Running | undefined) => 
  */
 export abstract class StateMachine {
   /**
-   * Names the fields of earlier releases whose data may be discarded, or their properties: `'orders.note'`. The
+   * Names the fields of earlier releases whose data may be discarded. The
    * generator reads it, so it must be a list of literals. It can be removed after the next release.
    */
   static readonly dropped: readonly string[] = [];
@@ -152,7 +152,7 @@ export abstract class StateMachine {
    * keep the method, so it can be removed or replaced after the next one.
    *
    * If it throws, or its result does not have the types of the fields, the old state stays as it is: a single
-   * machine keeps its old code, and an entity fails its calls. The next release tries again.
+   * machine keeps its old code, and an entity fails its calls. `decoraft release --repair` corrects that.
    *
    * @param old The fields of the previous version, or the result of its {@link snapshot}: an array of chunks if
    *   that streams. You may change it. Its generated type names the version.

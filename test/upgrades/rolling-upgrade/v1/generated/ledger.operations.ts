@@ -12,7 +12,7 @@ export const Ledger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '54ee2c38a433',
+    id: '8eb5f8fff950',
     release: 1,
     fingerprint: {
       'command add': 'a0241e2216cb',

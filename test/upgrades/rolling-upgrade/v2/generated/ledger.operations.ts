@@ -2,8 +2,8 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft';
 import { Ledger as Source } from '../ledger.machine.js';
-import { default as release1 } from '../releases/ledger/0001-54ee2c38a433.release.js';
-import { default as release2 } from '../releases/ledger/0002-105049756e4d.release.js';
+import { default as release1 } from '../releases/ledger/0001-8eb5f8fff950.release.js';
+import { default as release2 } from '../releases/ledger/0002-f80a547c0cf6.release.js';
 import { TABLE } from './ledger.table.js';
 
 export const Ledger: typeof Source = defineOperations(Source, TABLE, {
@@ -14,7 +14,7 @@ export const Ledger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '105049756e4d',
+    id: 'f80a547c0cf6',
     release: 2,
     fingerprint: {
       'command add': '5200bfe30f62',
@@ -22,13 +22,17 @@ export const Ledger: typeof Source = defineOperations(Source, TABLE, {
       'field times': '8dd1c3c9f35b',
       'field totals': '8dd1c3c9f35b',
       hooks: 'd08928d98354',
-      migration: 'c7e8da8a419f',
+      migration: '768dc2dfa936',
     },
-    migration: {
-      from: '54ee2c38a433',
-      by: 'self',
-      dropped: ['total'],
-    },
+    migrations: [
+      {
+        from: '8eb5f8fff950',
+        dropped: [
+          'total',
+        ],
+        by: 'self',
+      },
+    ],
   },
   releases: [release1, release2],
   sources: {

@@ -11,7 +11,7 @@ export const Shop: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '3705f3dde7c0',
+    id: 'c6479e8eced6',
     release: 1,
     fingerprint: {
       'command addedOptional': '4309b7a40cdd',

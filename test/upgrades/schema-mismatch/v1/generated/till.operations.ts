@@ -11,7 +11,7 @@ export const Till: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '5fb8b6860340',
+    id: '07e80e9548ce',
     release: 1,
     fingerprint: {
       'command add': 'c3acd213a9f9',

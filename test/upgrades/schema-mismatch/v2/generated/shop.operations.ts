@@ -11,7 +11,7 @@ export const Shop: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'c72aa77654cf',
+    id: 'debd218eeded',
     release: 1,
     fingerprint: {
       'command addedOptional': 'f9c2829df71b',

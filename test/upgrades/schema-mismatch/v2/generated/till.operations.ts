@@ -11,7 +11,7 @@ export const Till: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '00ef601ae06c',
+    id: 'e136b60cbb12',
     release: 1,
     fingerprint: {
       'command add': '11b6c6cf26b3',

@@ -17,7 +17,7 @@ export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'f0f9c66d993b',
+    id: 'a47e03ca80d0',
     release: 1,
     fingerprint: {
       'command createGroup': '92da141b76e1',

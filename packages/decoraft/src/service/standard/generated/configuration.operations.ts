@@ -6,7 +6,7 @@ import { TABLE } from './configuration.table.js';
 
 export const Configuration: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '7b31e14b0c92',
+    id: '82b4c92d0f71',
     release: 1,
     fingerprint: {
       hooks: 'de08eab205a7',

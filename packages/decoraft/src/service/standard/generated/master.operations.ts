@@ -6,7 +6,7 @@ import { TABLE } from './master.table.js';
 
 export const Master: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'fe945ef64760',
+    id: '38badc722398',
     release: 1,
     fingerprint: {
       hooks: '4b8c81a397d3',

@@ -12,7 +12,7 @@ export const ShardWeights: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '9b829c627ebf',
+    id: '6f1f6d51a34b',
     release: 1,
     fingerprint: {
       'command removeWeight': 'bb2cc842f05f',

@@ -414,7 +414,8 @@ export class EntityStore {
   /** @throws DecoraftError `Corrupted`; `SchemaMismatch` unless this build can wake all decoded entities. */
   checkRestored(decoder: MachineDecoder, active: RegisteredMachine): void {
     decoder.end(`machine ${active.name}`);
-    if (this.#restored) this.#options.machine.getSteps(this.#restored.getOldestVersion(active.name), active);
+    if (this.#restored)
+      this.#options.machine.getSteps({ version: this.#restored.getOldestVersion(active.name) }, active);
   }
 
   /** Replaces all entities: by the decoded ones, or by none. */

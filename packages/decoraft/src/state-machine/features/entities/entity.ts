@@ -96,7 +96,7 @@ export class Entity implements TimerStore {
     const { header, state } = this;
     const { active } = machine;
     if (!state) return this.#create(active);
-    return this.#create(active, { ...header, state }, machine.getSteps(header.version, active));
+    return this.#create(active, { ...header, state }, machine.getSteps(header, active));
   }
 
   /**

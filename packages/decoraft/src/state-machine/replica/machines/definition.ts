@@ -3,6 +3,7 @@ import { DecoraftError } from '../../../base/index.js';
 import {
   bytesToKey,
   type Code,
+  isPlainObject,
   keyToBytes,
   type OperationTable,
   parseTable,
@@ -125,10 +126,24 @@ export function constructAsRecorded(
 
 function construct(type: MachineClass, values: readonly unknown[], subclass: Function = type): StateMachine {
   // First, because the constructor may change them.
-  const encoded = values.map((value) => (isData(value) ? bytesToKey(encodeState(value, 'argument')) : null));
+  const encoded = values.map((value, at) => encodeArgument(value, `argument ${at + 1} of ${type.name}`));
   const instance = Reflect.construct(type, values, subclass) as StateMachine;
   argumentsByInstance.set(instance, { values, encoded });
   return instance;
+}
+
+/** @throws DecoraftError `InvalidArgument` if a part that is not data would hide the others. */
+function encodeArgument(value: unknown, where: string): string | null {
+  if (isData(value)) return bytesToKey(encodeState(value, where));
+  const parts = new Set([value]);
+  for (const part of parts) {
+    if (part !== undefined && isData(part)) {
+      const problem = 'mixes data with functions or instances, so its group cannot record the data';
+      throw new DecoraftError('InvalidArgument', `${where} ${problem}; pass them as separate arguments`);
+    }
+    if (isPlainObject(part) || Array.isArray(part)) for (const inner of Object.values(part)) parts.add(inner);
+  }
+  return null;
 }
 
 function createImportError(name: string, problem: string): DecoraftError {

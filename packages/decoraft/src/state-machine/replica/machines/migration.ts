@@ -129,7 +129,7 @@ function mergeResult(old: Fields, result: unknown, step: MigrationStep, where: s
       if (Object.hasOwn(old, field) && Object.is(old[field], value)) continue;
       throw refuse(`returned ${field}, which is not a field of ${table.machine}`);
     }
-    if (!Object.is(fields[field], value)) changed.add(field);
+    if (!Object.hasOwn(fields, field) || !Object.is(fields[field], value)) changed.add(field);
     fields[field] = value;
   }
   if (table.state)

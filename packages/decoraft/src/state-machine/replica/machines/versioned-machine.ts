@@ -40,6 +40,9 @@ export interface VersionedMachineOptions {
   readonly project: Project | undefined;
 }
 
+/** The version of a stored state, and the arguments of the class that has written it. */
+type Start = Pick<OperationTable, 'arguments' | 'version'>;
+
 /** A registered machine with all its classes, one of which is active. */
 export class VersionedMachine {
   readonly id: MachineId;
@@ -49,8 +52,8 @@ export class VersionedMachine {
   readonly #options: VersionedMachineOptions;
   readonly #definition: ClassDefinition;
   readonly #loaded: RunnableVersion[];
-  /** The step that leads to each class. */
-  readonly #steps = new Map<RegisteredMachine, MigrationStep>();
+  /** The steps that lead to each class, by their start. */
+  readonly #steps = new Map<RegisteredMachine, Map<string, readonly MigrationStep[]>>();
   #active: RunnableVersion;
 
   constructor(newest: RegisteredMachine, options: VersionedMachineOptions) {
@@ -78,7 +81,7 @@ export class VersionedMachine {
       if (!hasBehaviour(getDefinition(type).table, table)) continue;
       const runnable = this.#instantiate(type, table);
       if (findMismatch(runnable, table) !== undefined) continue;
-      const lost = findLostData(table, this.getSteps(runnable.version, this.newest), this.newest);
+      const lost = findLostData(table, this.getSteps(runnable.table, this.newest), this.newest);
       if (lost !== undefined) throw createMismatch(table, lost);
       return runnable;
     }
@@ -86,11 +89,13 @@ export class VersionedMachine {
   }
 
   /** @throws DecoraftError `SchemaMismatch` if this build lacks the code of a step. */
-  getSteps(fromVersion: number, target: RegisteredMachine): readonly MigrationStep[] {
-    const steps: MigrationStep[] = [];
-    for (let after = target; after.version > fromVersion; after = steps[0]!.before)
-      steps.unshift(this.#steps.get(after) ?? this.#loadStep(after));
-    return steps;
+  getSteps(start: Start, target: RegisteredMachine): readonly MigrationStep[] {
+    const { version = 1 } = start;
+    if (version >= target.version) return [];
+    const key = JSON.stringify([version, start.arguments]);
+    const known = this.#steps.get(target) ?? new Map<string, readonly MigrationStep[]>();
+    if (!known.has(key)) this.#steps.set(target, known.set(key, this.#loadSteps(start, target)));
+    return known.get(key)!;
   }
 
   /**
@@ -113,7 +118,7 @@ export class VersionedMachine {
     if (before === runnable) return this.become(runnable, table);
     const stored = { state: encodeMachineState(before), deletedFields: listDeletedFields(before) };
     updatePendingFields(runnable, table);
-    restoreMachineState(runnable, migrateState(stored, this.getSteps(before.version, runnable), runnable));
+    restoreMachineState(runnable, migrateState(stored, this.getSteps(before.table, runnable), runnable));
     callRestoredHook(runnable);
     this.#active = runnable;
     freeState(before);
@@ -150,22 +155,27 @@ export class VersionedMachine {
     return runnable;
   }
 
-  #loadStep(after: RegisteredMachine): MigrationStep {
-    const load = (id: string | undefined): RegisteredMachine => {
+  #loadSteps(start: Start, target: RegisteredMachine): readonly MigrationStep[] {
+    const { version: first = 1 } = start;
+    const load = (id: string | undefined, table: Start = target.table): RegisteredMachine => {
       const type = id === undefined ? undefined : this.#findClass(id);
-      if (type) return this.#instantiate(type, after.table);
-      const problem = `machine ${this.name} has data from before version ${after.version}, but this build lacks the release that migrates it`;
+      if (type) return this.#instantiate(type, table);
+      const problem = `machine ${this.name} has data of version ${first}, but this build lacks the release that migrates it`;
       throw new DecoraftError('SchemaMismatch', `${problem}; ${describeRecovery(id ?? 'REF')}`, {
         data: { code: id },
       });
     };
-    const migration = after.table.code?.migration;
-    const before = load(migration?.from);
-    const by = migration?.by;
-    const converter = by === undefined ? undefined : by === 'self' ? after : load(by);
-    const step = createStep({ ...migration!, before, after, converter });
-    this.#steps.set(after, step);
-    return step;
+    const steps: MigrationStep[] = [];
+    for (let version = target.version - 1; version >= first; version--) {
+      const migration = target.table.code?.migrations?.at(version - target.version);
+      const before = load(migration?.from, version === first ? start : undefined);
+      const { by } = migration!;
+      const converter = by === undefined ? undefined : by === 'self' ? target : load(by);
+      // Types decide whether a migration fails, and a later class may widen them without a new fingerprint.
+      const after = converter?.version === version + 1 ? converter : (steps[0]?.before ?? target);
+      steps.unshift(createStep({ ...migration!, before, after, converter }));
+    }
+    return steps;
   }
 }
 

@@ -1,5 +1,5 @@
 // Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.
-// Checksum: 32ca368a2b21
+// Checksum: 36a825608dd9
 // @ts-nocheck
 /* eslint-disable */
 //| {
@@ -8,7 +8,7 @@
 //|   "classes": [
 //|     {
 //|       "machine": "Ledger",
-//|       "source": "upgrades/rolling-upgrade/v2/ledger.machine.ts",
+//|       "source": "upgrades/rolling-upgrade/v1/ledger.machine.ts",
 //|       "version": 1,
 //|       "operations": [
 //|         { "id": 3508789608, "kind": "cmd", "signature": "add(id: string, amount: number): number" },
@@ -20,7 +20,7 @@
 //|         "times": "Map<string, number>"
 //|       },
 //|       "code": {
-//|         "id": "54ee2c38a433",
+//|         "id": "8eb5f8fff950",
 //|         "release": 1,
 //|         "fingerprint": {
 //|           "command add": "a0241e2216cb",
@@ -39,13 +39,14 @@ import { defineOperations as $$define, type Release as $$Release } from 'decoraf
 import { cmd, qry, StateMachine } from 'decoraft';
 
 let $$class;
-const $$release: $$Release = { id: '54ee2c38a433', load: () => ($$class ??= $$load()) };
+const $$release: $$Release = { id: '8eb5f8fff950', load: () => ($$class ??= $$load()) };
 export default $$release;
 
 // prettier-ignore
 function $$load() {
 var __defProp = Object.defineProperty;
 var __getOwnPropDesc = Object.getOwnPropertyDescriptor;
+var __name = (target, value) => __defProp(target, "name", { value, configurable: true });
 var __decorateClass = (decorators, target, key, kind) => {
   var result = kind > 1 ? void 0 : kind ? __getOwnPropDesc(target, key) : target;
   for (var i = decorators.length - 1, decorator; i >= 0; i--)
@@ -57,6 +58,9 @@ var __decorateClass = (decorators, target, key, kind) => {
 
 // ledger.machine.ts
 var Ledger = class extends StateMachine {
+  static {
+    __name(this, "Ledger");
+  }
   total = 0;
   times = /* @__PURE__ */ new Map();
   add(id, amount) {
@@ -94,7 +98,7 @@ qry additions(): Map<string, number>
     },
   },
   code: {
-    id: '54ee2c38a433',
+    id: '8eb5f8fff950',
     release: 1,
     fingerprint: {
       'command add': 'a0241e2216cb',

@@ -1,5 +1,5 @@
 // Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.
-// Checksum: 815138e49fac
+// Checksum: ad2db68ad099
 // @ts-nocheck
 /* eslint-disable */
 //| {
@@ -21,7 +21,7 @@
 //|         "times": "Map<string, number>"
 //|       },
 //|       "code": {
-//|         "id": "105049756e4d",
+//|         "id": "f80a547c0cf6",
 //|         "release": 2,
 //|         "fingerprint": {
 //|           "command add": "5200bfe30f62",
@@ -29,15 +29,19 @@
 //|           "field times": "8dd1c3c9f35b",
 //|           "field totals": "8dd1c3c9f35b",
 //|           "hooks": "d08928d98354",
-//|           "migration": "c7e8da8a419f"
+//|           "migration": "768dc2dfa936"
 //|         },
-//|         "migration": {
-//|           "from": "54ee2c38a433",
-//|           "by": "self",
-//|           "dropped": [
-//|             "total"
-//|           ]
-//|         },
+//|         "migrations": [
+//|           {
+//|             "from": "8eb5f8fff950",
+//|             "dropped": [
+//|               "total"
+//|             ],
+//|             "by": "self",
+//|             "method": "8b010ffadd93",
+//|             "types": "b8a2d0745b61"
+//|           }
+//|         ],
 //|         "queries": "ec6ea2ea8771",
 //|         "defers": [],
 //|         "releases": "upgrades/rolling-upgrade/v2/releases/ledger"
@@ -50,13 +54,14 @@ import { defineOperations as $$define, type Release as $$Release } from 'decoraf
 import { cmd, qry, StateMachine } from 'decoraft';
 
 let $$class;
-const $$release: $$Release = { id: '105049756e4d', load: () => ($$class ??= $$load()) };
+const $$release: $$Release = { id: 'f80a547c0cf6', load: () => ($$class ??= $$load()) };
 export default $$release;
 
 // prettier-ignore
 function $$load() {
 var __defProp = Object.defineProperty;
 var __getOwnPropDesc = Object.getOwnPropertyDescriptor;
+var __name = (target, value) => __defProp(target, "name", { value, configurable: true });
 var __decorateClass = (decorators, target, key, kind) => {
   var result = kind > 1 ? void 0 : kind ? __getOwnPropDesc(target, key) : target;
   for (var i = decorators.length - 1, decorator; i >= 0; i--)
@@ -68,6 +73,9 @@ var __decorateClass = (decorators, target, key, kind) => {
 
 // ledger.machine.ts
 var Ledger = class extends StateMachine {
+  static {
+    __name(this, "Ledger");
+  }
   totals = /* @__PURE__ */ new Map();
   times = /* @__PURE__ */ new Map();
   migrate({ total }) {
@@ -119,7 +127,7 @@ qry additions(): Map<string, number>
     },
   },
   code: {
-    id: '105049756e4d',
+    id: 'f80a547c0cf6',
     release: 2,
     fingerprint: {
       'command add': '5200bfe30f62',
@@ -127,13 +135,17 @@ qry additions(): Map<string, number>
       'field times': '8dd1c3c9f35b',
       'field totals': '8dd1c3c9f35b',
       hooks: 'd08928d98354',
-      migration: 'c7e8da8a419f',
+      migration: '768dc2dfa936',
     },
-    migration: {
-      from: '54ee2c38a433',
-      by: 'self',
-      dropped: ['total'],
-    },
+    migrations: [
+      {
+        from: '8eb5f8fff950',
+        dropped: [
+          'total',
+        ],
+        by: 'self',
+      },
+    ],
   },
 });
 }
