@@ -282,7 +282,7 @@ export function isState(
  *
  * @throws DecoraftError `InvalidArgument` for a field that could not be restored.
  */
-function getFields(machine: NamedMachine): Readonly<Fields> {
+export function getFields(machine: NamedMachine): Readonly<Fields> {
   const { name, instance } = machine;
   const fields: Fields = {};
   const throwUnsupportedField = (field: string, what: string): never => {

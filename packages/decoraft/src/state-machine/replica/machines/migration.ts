@@ -14,7 +14,7 @@ import { setKey } from '../../api/machine.js';
 import { decodeState } from '../../state/decoder.js';
 import { copyState } from '../../state/intake.js';
 import { type DecodedState, decodeWhole } from '../../state/machine-decoder.js';
-import { assertNotPromise } from '../../state/machine-state.js';
+import { assertNotPromise, encodeMachineState, getFields } from '../../state/machine-state.js';
 import { constructAsRecorded, getArguments, type MachineClass } from './definition.js';
 import { listFields } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
@@ -67,6 +67,21 @@ export function migrateState(
     state = runStep(state, step, target.key);
   }
   addInitialFields(state, target, stored.deletedFields);
+  return { kind: 'state', state };
+}
+
+/** Returns the state of a single machine for another class. Throws like {@link migrateState}. */
+export function takeState(
+  before: RegisteredMachine,
+  steps: readonly MigrationStep[],
+  target: RegisteredMachine,
+): DecodedState {
+  const deletedFields = listDeletedFields(before);
+  if (steps.length > 0 || before.instance.snapshot)
+    return migrateState({ state: encodeMachineState(before), deletedFields }, steps, target);
+  // No code changes these values, so they need no copy, whatever their size.
+  const state = getFields(before);
+  addInitialFields(state, target, deletedFields);
   return { kind: 'state', state };
 }
 

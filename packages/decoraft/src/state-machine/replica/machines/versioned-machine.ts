@@ -7,15 +7,10 @@
  */
 import { DecoraftError } from '../../../base/index.js';
 import type { MachineId, OperationTable } from '../../../protocol/index.js';
-import {
-  callRestoredHook,
-  decodeMachineState,
-  encodeMachineState,
-  restoreMachineState,
-} from '../../state/machine-state.js';
+import { callRestoredHook, decodeMachineState, restoreMachineState } from '../../state/machine-state.js';
 import { type ClassDefinition, constructAsRecorded, getDefinition, type MachineClass } from './definition.js';
 import { type ActivatedOperations, getPendingFields, type RunnableVersion } from './machine-versions.js';
-import { createStep, listDeletedFields, migrateState, type MigrationStep } from './migration.js';
+import { createStep, type MigrationStep, takeState } from './migration.js';
 import {
   createMismatch,
   createMissingCodeError,
@@ -111,14 +106,13 @@ export class VersionedMachine {
   /**
    * Activates a class, and passes the state to it.
    *
-   * @throws DecoraftError Like {@link migrateState} and the hooks of the class; the active one is unchanged then.
+   * @throws DecoraftError Like {@link takeState} and the hooks of the class; the active one is unchanged then.
    */
   switchTo(runnable: RunnableVersion, table: ActivatedOperations): void {
     const before = this.#active;
     if (before === runnable) return this.become(runnable, table);
-    const stored = { state: encodeMachineState(before), deletedFields: listDeletedFields(before) };
     updatePendingFields(runnable, table);
-    restoreMachineState(runnable, migrateState(stored, this.getSteps(before.table, runnable), runnable));
+    restoreMachineState(runnable, takeState(before, this.getSteps(before.table, runnable), runnable));
     callRestoredHook(runnable);
     this.#active = runnable;
     freeState(before);
