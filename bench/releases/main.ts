@@ -44,7 +44,7 @@ for (let release = 1; release <= ROUNDS + 1; release++) {
   for (const [at, count] of COUNTS.entries()) {
     const options = { cwd: project.root, env: { NODE_ENV: 'production' }, stdio: 'pipe' } as const;
     const output = execFileSync(process.execPath, [program, `${count}`, `${release}`], options);
-    if (release > 1) times[at]!.push(Number(output));
+    if (release > 1) times[at]?.push(Number(output));
   }
 }
 project.remove();

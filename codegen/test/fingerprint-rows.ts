@@ -116,7 +116,7 @@ export const CHANGES: Readonly<Record<string, string>> = {
   'the order of a copy and a write': uses(
     'let i = 0; «const A = i; i++¦i++; const A = i»; const f = () => A;',
   ),
-  'a class behind its generated export': imports('./x.js', registered('1', '«1¦2»')),
+  'a class through its generated export': imports('./x.js', registered('1', '«1¦2»')),
   'a barrel': imports('./x.js', `--- x.ts\nexport * from './f.js';\n${F}`),
   'a re-export': imports('./x.js', '--- x.ts\nconst a = 1, b = 2; export { «a¦b» as f };'),
   'a default export': uses("import f from './f.js';\n--- f.ts\nexport default () => «1¦2»;"),

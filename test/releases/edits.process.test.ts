@@ -50,7 +50,7 @@ let clients: Clients;
 let refusals: string;
 const builds = { before: '', after: '' };
 
-function edit(select: (row: Edit) => readonly Replacement[] | undefined): void {
+function change(select: (row: Edit) => readonly Replacement[] | undefined): void {
   for (const row of ROWS)
     for (const [before, after, file = 'shop.machine.ts'] of select(row) ?? [])
       project.replace(`${row.folder}/${file}`, before, after);
@@ -69,9 +69,9 @@ beforeAll(async () => {
   await project.decoraft('release');
   builds.before = await project.bundle('node.ts', 'before');
   clients = (await import(await project.bundle('clients.ts', 'clients'))) as Clients;
-  edit(({ changes }) => changes);
+  change(({ changes }) => changes);
   refusals = await project.decoraft('generate', 1);
-  edit(({ refusal }) => refusal?.fix);
+  change(({ refusal }) => refusal?.fix);
   const list = (isHarmless: true | undefined): string =>
     ROWS.filter((row) => row.isHarmless === isHarmless)
       .map(({ folder }) => `${folder}/shop.machine.ts`)

@@ -1,4 +1,4 @@
-/** Gives classes the history that `decoraft release` would, so that one file can hold several builds. */
+/** Connects classes as `decoraft release` would, so that one file can hold several builds. */
 import {
   type Code,
   encodeOperationTable,

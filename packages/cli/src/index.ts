@@ -7,6 +7,7 @@
  * - One file per command: `init.ts` (copies `templates/`), `generate.ts`, `check.ts`, `explain.ts`,
  *   `simulate.ts`, `inspect.ts`, `backup.ts` and `force-new-cluster.ts`.
  * - `cluster/` has the commands for a running cluster, and `history/` those that read a backup or a log.
+ * - `release/` keeps code as releases, and finds earlier code in git.
  * - `report.ts` prints problems and stale files, `simulation-report.ts` the progress and totals of
  *   simulations.
  * - `vite.ts` is a separate entry point, `@decoraft/cli/vite`: the generator as a plugin.

@@ -149,7 +149,7 @@ export class EarlierCode {
   }
 }
 
-/** Gives a checkout the packages of its own lock file if that differs, and else the installed ones. */
+/** Installs the packages of a checkout if its lock file differs, and else links the installed ones. */
 function providePackages(original: string, copy: string, scratch: string): void {
   const [ours, theirs] = [original, copy].map((directory) =>
     readIfExists(join(directory, 'package-lock.json')),
