@@ -94,7 +94,7 @@ beforeAll(async () => {
   cpSync(data, join(root, 'halfway'), { recursive: true });
   await record(({ transfer }) => transfer().then(transfer));
   return () => rmSync(root, { recursive: true });
-}, 60_000);
+});
 
 beforeEach(() => {
   vi.stubGlobal('createCode', createCode);
@@ -197,7 +197,7 @@ describe('the command line', () => {
     const replay = (flags: string) => decoraft(`replay data --app app.mjs ${flags}`);
     const listIndexes = async (flags: string) => (await replay(flags)).match(/\d+(?=  20.*wallets\.)/g) ?? [];
     const deposits = await listIndexes('--grep deposit');
-    expect(deposits, await replay('')).toHaveLength(4);
+    expect(deposits, await replay('--grep deposit')).toHaveLength(4);
     expect(await listIndexes(`--group bank --from ${deposits[2]}`)).toHaveLength(3);
     expect(await replay(`--group bank --show ${deposits[3]}`)).toMatch(/^0: .*balance.*1_?028/s);
     expect(await replay(`--group bank --before ${deposits[3]} --json --get wallets.read ${MOVES}`)).toContain(

@@ -167,7 +167,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   // `rpc` reads certificate files.
   'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.
-  'node:zlib': ['storage', 'archive', 'host'],
+  'node:zlib': ['storage', 'host'],
   'node:v8': ['server'],
   'node:vm': ['project', 'server'],
   'node:worker_threads': ['server'],

@@ -1,5 +1,4 @@
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
-import { crc32 } from 'node:zlib';
 import {
   areEqualBytes,
   ByteReader,
@@ -8,6 +7,7 @@ import {
   DecoraftError,
   NO_BYTES,
 } from '../base/index.js';
+import { crc32 } from '../storage/index.js';
 
 const MAGIC = new TextEncoder().encode('DECOARCH');
 const FORMAT_VERSION = 2;
@@ -148,11 +148,8 @@ function derive(secret: string, salt: Uint8Array, purpose: string, bytes: number
 }
 
 function createChecksumSeal(name: string): Seal {
-  const getTag = (data: Uint8Array, number: number): Uint8Array => {
-    const start = crc32(`${name} ${number}`);
-    // For empty data, zlib may ignore the starting value.
-    return encodeU32(data.length > 0 ? crc32(data, start) : start);
-  };
+  const getTag = (data: Uint8Array, number: number): Uint8Array =>
+    encodeU32(crc32(data, crc32(`${name} ${number}`)));
   return {
     tagBytes: 4,
     close: (data, number) => [data, getTag(data, number)],

@@ -1,9 +1,8 @@
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { crc32 } from 'node:zlib';
 import { DecoraftError, systemRandom } from '../base/index.js';
 import { DEFAULT_GROUP } from '../protocol/index.js';
 import type { Entry, SnapshotDescription } from '../raft/index.js';
-import { getPathKind, makeDirectory, type ObjectStore } from '../storage/index.js';
+import { crc32, getPathKind, makeDirectory, type ObjectStore } from '../storage/index.js';
 import { type Archive, type ArchiveOptions, isUrl, openArchive } from './archive.js';
 
 /** A snapshot that a node sends. */

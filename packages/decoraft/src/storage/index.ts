@@ -35,6 +35,7 @@ export type {
   SegmentState,
 } from './inspection/inspect-directory.js';
 export { assertNoStaticGroups, getGroupDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
+export { crc32 } from './checksum.js';
 export { prepareScratchFiles } from './scratch-files.js';
 export { isObjectStore, type ObjectStore } from './objects/object-store.js';
 export { type ObjectStoreOptions, openObjectStore } from './objects/open-store.js';

@@ -5,7 +5,6 @@
 import { rmSync } from 'node:fs';
 import { mkdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { crc32 } from 'node:zlib';
 import type { open as openLmdb, RootDatabase } from 'lmdb';
 import {
   ByteReader,
@@ -16,6 +15,7 @@ import {
   type Logger,
   type ScratchTable,
 } from '../base/index.js';
+import { crc32 } from './checksum.js';
 
 /** Not a literal in the import, so that bundlers leave the native module alone. */
 const LMDB = 'lmdb';

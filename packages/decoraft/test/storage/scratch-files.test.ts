@@ -10,10 +10,23 @@ function measureBuffers(): number {
   return process.memoryUsage().arrayBuffers;
 }
 
-it('closed tables leave neither files nor memory', { tags: 'slow' }, async () => {
+async function prepare() {
   const directory = await mkdtemp(join(tmpdir(), 'decoraft-scratch-'));
   onTestFinished(() => rm(directory, { recursive: true }));
   const createTable = (await prepareScratchFiles(directory, noopLogger))!;
+  return { createTable, directory };
+}
+
+it('an empty value is read back, also if its array has no memory', async () => {
+  const [table, key] = [(await prepare()).createTable(), Uint8Array.of(1)];
+  table.set(key, new Uint8Array(new ArrayBuffer(0)));
+  expect(table.listKeys(key, 1)).toEqual([key]);
+  expect(table.get(key)).toHaveLength(0);
+  table.close();
+});
+
+it('closed tables leave neither files nor memory', { tags: 'slow' }, async () => {
+  const { createTable, directory } = await prepare();
   const key = Uint8Array.of(1);
   const useTable = (): void => {
     const table = createTable();

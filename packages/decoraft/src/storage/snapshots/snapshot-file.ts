@@ -1,5 +1,4 @@
 import { join } from 'node:path';
-import { crc32 } from 'node:zlib';
 import { ByteReader, ByteWriter, DecoraftError, hasCode, MalformedBytes } from '../../base/index.js';
 import type {
   Configuration,
@@ -11,6 +10,7 @@ import type {
   StoredSnapshot,
   Term,
 } from '../../raft/index.js';
+import { crc32 } from '../checksum.js';
 import { type Disk, type DiskFile, isDiskFull, readAll, withDiskFullError, writeAll } from '../disk.js';
 import { corrupted, isCorrupted, systemCode } from '../errors.js';
 import { type LogBase, withoutSnapshotData } from '../log/log-change.js';
