@@ -176,7 +176,9 @@ async function takeCurrentSnapshot(
   await node.reads.linearize();
   const minIndex = node.replica.appliedIndex;
   signal.throwIfAborted();
-  if ((log.snapshot()?.index ?? 0) < minIndex) await node.snapshots.take();
+  const isStale = (): boolean => (log.snapshot()?.index ?? 0) < minIndex;
+  // The first call may join a snapshot that began earlier.
+  for (let calls = 0; calls < 2 && isStale(); calls++) await node.snapshots.take();
   const snapshot = await log.readSnapshot();
   if (snapshot && snapshot.index >= minIndex) return snapshot;
   await snapshot?.close();
