@@ -13,7 +13,7 @@ import {
 } from 'ts-morph';
 import type { BaseFaultModel, DecoratorModel, OptionModel } from '../model.js';
 import type { Locate } from './positions.js';
-import { withoutAliases } from './type-names.js';
+import { withoutAliases } from './types/type-names.js';
 
 /** Base classes of Decoraft that users extend. */
 export type BaseName = 'StateMachine' | 'RpcService';

@@ -15,8 +15,8 @@ import { MemberReader } from './member-reader.js';
 import { type Locate, locateFrom } from './positions.js';
 import { PURE, PurityReader } from './purity/purity-reader.js';
 import { NO_STATE, readSchedules, StateReader } from './state-reader.js';
-import { Library, Origins } from './type-names.js';
-import { TypeReader } from './type-reader.js';
+import { Library, Origins } from './types/type-names.js';
+import { TypeReader } from './types/type-reader.js';
 
 /** Reads decorated classes into plain models. Caches what it reads, so create a new one when files change. */
 export class ClassReader {

@@ -11,7 +11,7 @@ import {
 } from 'ts-morph';
 import type { RuntimeModel } from '../model.js';
 import type { BaseName } from './class-chain.js';
-import { withoutAliases } from './type-names.js';
+import { withoutAliases } from './types/type-names.js';
 
 const PACKAGE = 'decoraft';
 const PUBLIC_MODULES: RuntimeModel = { machine: PACKAGE, service: PACKAGE, client: 'decoraft/client' };

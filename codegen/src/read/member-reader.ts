@@ -34,8 +34,8 @@ import {
 import type { DecoraftImports } from './decoraft-imports.js';
 import { readInputs } from './input-reader.js';
 import type { Locate } from './positions.js';
-import { argumentNodes, type Library, writtenAs } from './type-names.js';
-import { readOptional, type TypeContext } from './type-reader.js';
+import { argumentNodes, type Library, writtenAs } from './types/type-names.js';
+import { readOptional, type TypeContext } from './types/type-reader.js';
 
 const DECORATORS: ReadonlySet<string> = new Set<DecoratorName>(['cmd', 'qry', 'sub', 'rpc']);
 

@@ -33,8 +33,14 @@ import {
 } from './class-chain.js';
 import type { DecoraftImports } from './decoraft-imports.js';
 import type { Locate } from './positions.js';
-import { getElementType, getUnbranded, hasSymbolKey, isClassSymbol, type Library } from './type-names.js';
-import type { TypeContext } from './type-reader.js';
+import {
+  getElementType,
+  getUnbranded,
+  hasSymbolKey,
+  isClassSymbol,
+  type Library,
+} from './types/type-names.js';
+import type { TypeContext } from './types/type-reader.js';
 
 export const NO_STATE: StateModel = {
   hooks: new Map(),

@@ -7,7 +7,7 @@ import {
   type TypeNode,
   type Symbol as TypeScriptSymbol,
 } from 'ts-morph';
-import type { Origin } from '../type-model.js';
+import type { Origin } from '../../type-model.js';
 
 /** Library types that can be sent, and those that are rejected with a specific message. */
 export type LibraryType =

@@ -21,9 +21,9 @@ import {
   type TypeFault,
   type TypeModel,
   withoutUndefined,
-} from '../type-model.js';
-import type { DecoraftImports } from './decoraft-imports.js';
-import { findStateFault } from './state-reader.js';
+} from '../../type-model.js';
+import type { DecoraftImports } from '../decoraft-imports.js';
+import { findStateFault } from '../state-reader.js';
 import {
   aliasedNode,
   argumentNodes,

@@ -1,0 +1,26 @@
+import type { TemplateSchema } from './schema.js';
+
+/** The texts that the compiler accepts for `${bigint}`. */
+export const BIGINT_PLACEHOLDER = /^-?(?:0|[1-9]\d*|0[xX][\da-fA-F]+|0[oO][0-7]+|0[bB][01]+)$/;
+
+/**
+ * Matches a string as the compiler matches a literal. A placeholder ends where the next text first occurs, or
+ * after one character if another placeholder follows at once. Nothing is tried twice, so the time is linear.
+ */
+export function matchesTemplate({ placeholders, texts }: TemplateSchema, value: string): boolean {
+  const [first, last] = [texts[0]!, texts.at(-1)!];
+  if (value.length < first.length + last.length || !value.startsWith(first) || !value.endsWith(last))
+    return false;
+  let rest = value.slice(first.length, value.length - last.length);
+  for (const [at, text] of texts.slice(1, -1).entries()) {
+    const end = text === '' ? 1 : rest.indexOf(text);
+    if (end < 0 || rest === '' || !fills(placeholders[at], rest.slice(0, end))) return false;
+    rest = rest.slice(end + text.length);
+  }
+  return fills(placeholders.at(-1), rest);
+}
+
+function fills(placeholder: string | undefined, text: string): boolean {
+  if (placeholder === 'number') return text !== '' && Number.isFinite(Number(text));
+  return placeholder === 'string' || BIGINT_PLACEHOLDER.test(text);
+}
