@@ -70,3 +70,13 @@ it('on a server, refuses the edit with a command that repairs the build', async 
   expect(await project.decoraft('release')).toContain('release 3 changes command pay');
   expect(run(await project.bundle('node.ts', 'undone'))).toContain('left 930');
 });
+
+it('refuses an edit that only the compiler has seen', async () => {
+  const flags = '--ignoreConfig --noCheck --module nodenext --target es2022 --outDir dist node.ts'.split(' ');
+  const deploy = (): string => run('node_modules/typescript-7/bin/tsc', ...flags) + run('dist/node.js');
+  expect(deploy()).toContain('left 990');
+  project.replace(FILE, '-= 10', '-= 50');
+  expect(deploy()).toMatch(/compiled code of Account has changed.*`npx decoraft release`/);
+  await project.decoraft('release');
+  expect(deploy()).toContain('left 940');
+});

@@ -2,13 +2,16 @@
  * # The project around a node
  *
  * In development, a node runs next to its sources and to the files of the generator. A deployed build has
- * neither, and this layer then finds nothing.
+ * neither.
  *
  * - `sources.ts` refuses a class that was edited after the generator has computed its fingerprint.
+ * - `compiled.ts` does the same for the output of `tsc`, by the builds that have run before.
  * - `drafts.ts` loads code that was never released, so that an edit needs no release to keep the data.
  */
 import type { Project } from '../state-machine/index.js';
 import { findDraft } from './drafts.js';
 import { assertGenerated } from './sources.js';
+
+export { checkCompiledCode } from './compiled.js';
 
 export const localProject: Project = { assertGenerated, findDraft };

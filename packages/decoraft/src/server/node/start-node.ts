@@ -19,6 +19,7 @@ import {
   memoryReplicaStore,
   memoryStorage,
 } from '../../storage/index.js';
+import { checkCompiledCode } from '../../project/index.js';
 import { stderrLogger } from '../group/stderr-logger.js';
 import { assembleNode, type DecoraftNode } from './assemble-node.js';
 import { checkNodeOptions } from './check-options.js';
@@ -91,6 +92,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
     ...options.placement,
   };
   if (dataDir !== IN_MEMORY) await assertNoStaticGroups(dataDir);
+  const noteCode = dataDir === IN_MEMORY ? undefined : checkCompiledCode(dataDir, logger);
   const node = await assembleNode(
     { ...description, backup, insecure, monitorToken, onFatal, secret, ...(placement && { placement }) },
     {
@@ -108,6 +110,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
   ).catch((thrown: unknown) => {
     throw offerReset(thrown, dataDir);
   });
+  noteCode?.();
   if (mode)
     addConsole(node, { origins: options.origins ?? [], secret: mode === 'open' ? secret : undefined });
   return node;

@@ -50,6 +50,7 @@ interface Arguments {
 }
 
 const definitions = new WeakMap<object, ClassDefinition>();
+const byOrigin = new Map<string, ClassDefinition>();
 const argumentsByInstance = new WeakMap<object, Arguments>();
 
 /**
@@ -64,17 +65,22 @@ export function defineOperations<Class extends MachineClass>(
   { code, state, ...facts }: MachineFacts = {},
 ): Class {
   const parsed = typeof table === 'string' ? (parseTable(table) as OperationTable) : table;
-  definitions.set(machine.prototype as object, {
+  const definition = {
     ...facts,
     table: { ...parsed, ...(state && { state }), ...(code && { code }) },
     origin: facts.sources && findCallerFile(),
-  });
+  };
+  definitions.set(machine.prototype as object, definition);
+  if (definition.origin) byOrigin.set(definition.origin, definition);
   if (!facts.takesArguments) return machine;
   const proxy: Class = new Proxy(machine, {
     construct: (type, values, subclass) => construct(type, values, subclass === proxy ? type : subclass),
   });
   return proxy;
 }
+
+/** Returns the last class that each generated file of this process has defined. */
+export const listGeneratedClasses = (): readonly ClassDefinition[] => [...byOrigin.values()];
 
 /** Generated files cannot name themselves: `import.meta` is a syntax error in CommonJS. */
 function findCallerFile(): string | undefined {
