@@ -206,7 +206,9 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
     for (const wait of waiting)
       if (wait.waitedMs >= MIN_SHOWN_WAIT_MS) lines.push(`${id}: ${describeWait(wait)}`);
   }
-  lines.push(`Machines: ${machines.map(({ name, version }) => `${name} v${version}`).join(', ') || 'none'}`);
+  lines.push(
+    `Machines: ${machines.map(({ name, release, version }) => `${name} v${version} (release ${release})`).join(', ') || 'none'}`,
+  );
   if (backup) {
     const age = `${formatNumber(Math.round(backup.ageMs / 1_000))} s`;
     lines.push(`Backup: ${age} old, ${backup.problem ?? `up to entry ${formatNumber(backup.index)}`}.`);

@@ -344,8 +344,8 @@ export interface GroupInfo {
   readonly appliedIndex: number;
   readonly lastIndex: number;
   readonly members: readonly GroupMember[];
-  /** Activated versions of the group's machines. */
-  readonly machines: readonly { readonly name: string; readonly version: number }[];
+  /** Activated versions and releases of the group's machines. */
+  readonly machines: readonly { readonly name: string; readonly version: number; readonly release: number }[];
   readonly areUpgradesHeld: boolean;
   /** The number of messages and timers whose command has thrown. */
   readonly deadLetters?: number;

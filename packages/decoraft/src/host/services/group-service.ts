@@ -195,7 +195,11 @@ export class GroupService implements Service {
       appliedIndex: node.replica.appliedIndex,
       lastIndex,
       members: listMembers(node.members, configuration),
-      machines: node.replica.machines.activations.listed.map(({ name, version }) => ({ name, version })),
+      machines: node.replica.machines.activations.listed.map(({ machine, name, version }) => ({
+        name,
+        version,
+        release: node.replica.machines.activations.of(machine)!.release,
+      })),
       areUpgradesHeld: node.replica.machines.activations.isHeld,
       deadLetters: node.replica.messages.state.failed.count,
       hasFailedEntities: node.replica.entities.describeFailed().length > 0,
