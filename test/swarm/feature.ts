@@ -48,6 +48,8 @@ export interface Part
   observe?(event: TraceEvent): void;
   /** Checks the state by itself, so it also applies to a restored cluster. Retried until all work has settled. */
   audit?(client: Cluster, stage: Stage): Promise<void>;
+  /** Called before the audit of a restored cluster, which has none of the users. */
+  restored?(client: Cluster): Promise<void>;
   /** Called outside of the simulation, after it has passed. */
   afterwards?(ended: EndedRun): Promise<void>;
 }
@@ -65,7 +67,7 @@ export interface User {
 export interface EndedRun {
   readonly options: SimulationOptions;
   readonly stage: Stage;
-  /** Runs the audits of all features. */
+  /** Runs the audits of all features on a restored cluster. */
   readonly audit: (context: WorkloadContext, stage: Stage) => Promise<void>;
 }
 

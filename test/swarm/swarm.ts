@@ -100,7 +100,7 @@ export class Swarm {
       report = await simulateWith(this.#options, this.#extension);
       this.#fresh.replay(listReplicas(this.#stage));
       for (const part of this.#parts)
-        await part.afterwards?.({ options: this.#options, stage: this.#stage, audit: this.#audit });
+        await part.afterwards?.({ options: this.#options, stage: this.#stage, audit: this.#auditRestored });
     } catch (thrown) {
       if (thrown instanceof SimulationFailed) ({ report } = thrown);
       if (!report) throw thrown;
@@ -124,6 +124,11 @@ export class Swarm {
     eventually(context, async () => {
       for (const part of this.#parts) await part.audit?.(context.client, stage);
     });
+
+  readonly #auditRestored = async (context: WorkloadContext, stage: Stage): Promise<void> => {
+    for (const part of this.#parts) await eventually(context, () => part.restored?.(context.client));
+    await this.#audit(context, stage);
+  };
 
   #createOptions(onEvent?: (event: TraceEvent) => void): SimulationOptions {
     const parts = this.#parts;

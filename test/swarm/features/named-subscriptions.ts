@@ -1,8 +1,15 @@
-import { NamedSubscription } from 'decoraft/client';
+import { type Cluster, NamedSubscription } from 'decoraft/client';
 import { hasCode } from 'decoraft/internal/base';
 import type { Feature } from '../feature.js';
 import { EventSequence } from '../wallets/event-sequence.js';
 import { KEYS, WalletClient } from '../wallets/wallet.js';
+
+const subscribe = (client: Cluster, name: string) =>
+  new NamedSubscription(WalletClient.entities(client, 'wallets'), {
+    name,
+    events: ['onChanged'],
+    whenFull: 'refuse',
+  });
 
 /** Each client exports the events of all wallets, at times slowly. */
 export const namedSubscriptions: Feature = {
@@ -10,10 +17,15 @@ export const namedSubscriptions: Feature = {
   needs: ['entities'],
   create(run) {
     const batchMs = run.draws.sometimes('batchMs', 0.5, [200]);
+    const names = new Set<string>();
     return {
+      // Timers and messages would wait for the consumers of full subscriptions.
+      async restored(client) {
+        for (const name of names) await subscribe(client, name).delete();
+      },
       use({ client, name, sleep }) {
-        const wallets = WalletClient.entities(client, 'wallets');
-        const named = new NamedSubscription(wallets, { name, events: ['onChanged'], whenFull: 'refuse' });
+        names.add(name);
+        const named = subscribe(client, name);
         const sequences = new Map<string, EventSequence>();
         let last = '';
         const consume = () =>
