@@ -61,6 +61,8 @@ class Values {
         return fc.bigInt();
       case 'string':
         return fc.oneof(fc.string({ unit: 'binary' }), fc.constantFrom('', '__proto__', 'constructor', '\0'));
+      case 'template':
+        return fc.nat().map((number) => schema.texts.join(String(number)));
       case 'date':
         return fc.date({ noInvalidDate: true });
       case 'bytes':
@@ -88,7 +90,12 @@ class Values {
           ? fc.constant({})
           : fc.dictionary(fc.string(), of(schema.value), { maxKeys: SIZE, noNullPrototype: true });
       case 'tuple':
-        return listOf(this.#within(schema.elements, depth), schema.rest, of);
+        return fc
+          .tuple(
+            listOf(this.#within(schema.elements, depth), schema.rest, of),
+            ...(schema.trailing ?? []).map((each) => of(each)),
+          )
+          .map(([list, ...trailing]) => [...list, ...trailing]);
       case 'object':
         return objectOf(this.#within(schema.properties, depth), of);
       case 'union':

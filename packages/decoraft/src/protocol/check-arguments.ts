@@ -2,11 +2,10 @@
  * Checks arguments against their declared types, and explains where they differ. `match-schema.ts` compares.
  */
 import { DecoraftError, toWellFormed } from '../base/index.js';
+import { dropUndeclared } from './drop-undeclared.js';
 import { type Mismatch, SchemaMatcher } from './match-schema.js';
-import { isPlainObject, type NamedTypes, type Operation, type Schema } from './schema.js';
+import { isPlainObject, type NamedTypes, type ObjectSchema, type Operation, type Schema } from './schema.js';
 import { describeExpectedType, describeSchema } from './schema-text.js';
-
-type ObjectSchema = Schema & { readonly kind: 'object' };
 
 /**
  * Checks positional arguments against an operation's parameters. As in TypeScript's structural types,
@@ -45,7 +44,9 @@ export function checkArguments(
     const match = value === undefined && optional ? 0 : matcher.match(schema, value);
     if (typeof match !== 'number')
       throw createMismatchError(`${where}: argument ${position + 1}`, match, name);
-    if (match > 0) (declared ??= [...args])[position] = matcher.dropUndeclared(schema, value);
+    if (match === 0) continue;
+    const kept = dropUndeclared(schema, types, value);
+    if (kept !== value) (declared ??= [...args])[position] = kept;
   }
   return declared ?? args;
 }
@@ -58,10 +59,9 @@ export function checkArguments(
  * @throws DecoraftError `InvalidArgument` with the path in the value and the expected type.
  */
 export function checkValue(schema: Schema, types: NamedTypes, value: unknown, where: string): unknown {
-  const matcher = new SchemaMatcher(types);
-  const match = matcher.match(schema, value);
+  const match = new SchemaMatcher(types).match(schema, value);
   if (typeof match !== 'number') throw createMismatchError(where, match);
-  return match > 0 ? matcher.dropUndeclared(schema, value) : value;
+  return match > 0 ? dropUndeclared(schema, types, value) : value;
 }
 
 /** Whether `value` matches `schema`. Undeclared properties are ignored. */
@@ -136,9 +136,12 @@ function getOwnValue(value: Readonly<Record<string, unknown>>, name: string): un
 /** Longer descriptions and keys are not readable at a glance. */
 const MAX_DESCRIPTION_LENGTH = 160;
 
-function describeStep({ kind }: Schema, step: string | number): string {
+function describeStep(schema: Schema, step: string | number): string {
+  const { kind } = schema;
   if (typeof step === 'string')
-    return kind === 'object' ? `.${step}` : `[${JSON.stringify(step.slice(0, MAX_DESCRIPTION_LENGTH))}]`;
+    return kind === 'object' && schema.properties.some(({ name }) => name === step)
+      ? `.${step}`
+      : `[${JSON.stringify(step.slice(0, MAX_DESCRIPTION_LENGTH))}]`;
   if (kind === 'map') return `[entry ${step >> 1}].${step % 2 === 0 ? 'key' : 'value'}`;
   return kind === 'set' ? `[element ${step}]` : `[${step}]`;
 }

@@ -1,19 +1,28 @@
 import {
   type ConcreteSchema,
-  getLiteralKind,
+  getBaseKind,
   getUnionOptions,
+  type IndexSchema,
   type NamedTypes,
+  type ObjectSchema,
   type Operation,
   type OperationKind,
   type ParameterSchema,
   type Schema,
   type ServiceMethodKind,
   type SourceSchema,
+  type TupleSchema,
 } from './schema.js';
+import { matchesSchema } from './check-arguments.js';
 import { takesEntityKey } from './entities.js';
+import {
+  getPropertySchemas,
+  getSchemaParts,
+  orUndefined,
+  selectsName,
+  toObjectSchema,
+} from './schema-parts.js';
 import { argumentsSchema, describeExpectedType, describeSchema } from './schema-text.js';
-
-type ObjectShape = ConcreteSchema & { readonly kind: 'object' };
 
 /**
  * Finds the option that corresponds to an option of the other union, to explain their difference. Must be
@@ -33,8 +42,8 @@ function findClosestOption(
 
 /** Whether a property distinguishes two object types: it only has literals in both, and none in common. */
 function areDistinguishable(
-  older: ObjectShape,
-  newer: ObjectShape,
+  older: ObjectSchema,
+  newer: ObjectSchema,
   types: { readonly older: NamedTypes; readonly newer: NamedTypes },
 ): boolean {
   return older.properties.some(({ name, schema }) => {
@@ -98,8 +107,6 @@ interface Member {
   readonly optional: boolean;
 }
 
-type TupleShape = ConcreteSchema & { readonly kind: 'tuple' };
-
 const VOID = { kind: 'void' } as const satisfies Schema;
 /** Stands for a missing property or tuple element. */
 const ABSENT: Member = { schema: VOID, optional: true };
@@ -109,10 +116,6 @@ const FITS: SchemaComparison = { problems: [], parts: [] };
 class SchemaComparer {
   readonly #sides: ComparisonLabels;
   readonly #acceptsUndefined: (newer: Schema) => boolean;
-  /**
-   * Optional schemas combined with `undefined`. Cached, so that repeated pairs are recognized by identity.
-   */
-  readonly #optional = new Map<Schema, Schema>();
 
   constructor(sides: ComparisonLabels, acceptsUndefined: (newer: Schema) => boolean) {
     this.#sides = sides;
@@ -121,12 +124,11 @@ class SchemaComparer {
 
   compare(older: ConcreteSchema, newer: ConcreteSchema, path: string): SchemaComparison {
     if (newer.kind === 'unknown') return FITS;
-    if (older.kind === 'literal') return this.#compareLiteral(older, newer, path);
     const left = toTuple(older);
     const right = toTuple(newer);
     if (left && right) return this.#compareTuples(left, right, path);
-    if (older.kind === 'object') return this.#compareObject(older, newer, path);
-    if (older.kind === 'record') return this.#compareRecord(older, newer, path);
+    const [from, to] = [toObjectSchema(older), toObjectSchema(newer)];
+    if (from && to) return this.#compareObjects(from, to, path);
     if (older.kind === 'set' && newer.kind === 'set') {
       return {
         problems: [],
@@ -140,57 +142,50 @@ class SchemaComparer {
         parts: [keys, { path: `${path}[value]`, older: older.value, newer: newer.value }],
       };
     }
-    return older.kind === newer.kind ? FITS : this.#changed(older, newer, path);
+    return fitsLeaf(older, newer) ? FITS : this.#changed(older, newer, path);
   }
 
-  #compareLiteral(
-    older: ConcreteSchema & { readonly kind: 'literal' },
-    newer: ConcreteSchema,
-    path: string,
-  ): SchemaComparison {
-    const fits =
-      newer.kind === 'literal' ? newer.value === older.value : newer.kind === getLiteralKind(older);
-    return fits ? FITS : this.#changed(older, newer, path);
-  }
-
-  #compareObject(
-    older: ConcreteSchema & { readonly kind: 'object' },
-    newer: ConcreteSchema,
-    path: string,
-  ): SchemaComparison {
-    if (newer.kind === 'record') {
-      const parts = older.properties.map((property) => ({
-        path: `${path}.${property.name}`,
-        older: this.#getSchema(property),
-        newer: newer.value,
-      }));
-      return { problems: [], parts };
-    }
-    if (newer.kind !== 'object') return this.#changed(older, newer, path);
+  #compareObjects(older: ObjectSchema, newer: ObjectSchema, path: string): SchemaComparison {
     const members = new Map(older.properties.map((property) => [property.name, property]));
-    return mergeComparisons(
-      newer.properties.map((property) =>
-        this.#compareMembers(members.get(property.name) ?? ABSENT, property, `${path}.${property.name}`),
+    const findIndexed = (name: string): Member => {
+      const [schema] = getPropertySchemas(older, name);
+      return schema ? { schema, optional: true } : ABSENT;
+    };
+    const properties = newer.properties.map((property) =>
+      this.#compareMembers(
+        members.get(property.name) ?? findIndexed(property.name),
+        property,
+        `${path}.${property.name}`,
       ),
     );
+    const { indexes } = newer;
+    if (!indexes) return mergeComparisons(properties);
+    const lost = (older.indexes ?? [])
+      .filter((index) => !findTwin(index, newer) && indexes.every(({ key }) => key.kind !== 'string'))
+      .map(({ key }) =>
+        this.#problem(`${path}[key]`, describeExpectedType(key), describeExpectedType(indexes[0]!.key)),
+      );
+    const parts = indexes.flatMap((index) => pairWithIndex(older, newer, index, path));
+    return mergeComparisons([...properties, ...lost, { problems: [], parts }]);
   }
 
-  #compareRecord(
-    older: ConcreteSchema & { readonly kind: 'record' },
-    newer: ConcreteSchema,
-    path: string,
-  ): SchemaComparison {
-    if (newer.kind === 'record') {
-      return { problems: [], parts: [{ path: `${path}[value]`, older: older.value, newer: newer.value }] };
-    }
-    if (newer.kind !== 'object') return this.#changed(older, newer, path);
-    const member: Member = { schema: older.value, optional: true };
-    return mergeComparisons(
-      newer.properties.map((property) => this.#compareMembers(member, property, `${path}.${property.name}`)),
-    );
+  /** With elements after a rest, positions only correspond if the layout is the same. */
+  #compareTrailing(older: TupleSchema, newer: TupleSchema, path: string): SchemaComparison {
+    const isArray = newer.elements.length === 0 && newer.rest && !newer.trailing;
+    const isSame =
+      older.elements.length === newer.elements.length && older.trailing?.length === newer.trailing?.length;
+    if (!isArray && !isSame) return this.#problem(path, describeSchema(older), describeSchema(newer));
+    const targets = getSchemaParts(newer);
+    const parts = getSchemaParts(older).map((part, at) => ({
+      path: `${path}[]`,
+      older: part,
+      newer: targets[isArray ? 0 : at]!,
+    }));
+    return { problems: [], parts };
   }
 
-  #compareTuples(older: TupleShape, newer: TupleShape, path: string): SchemaComparison {
+  #compareTuples(older: TupleSchema, newer: TupleSchema, path: string): SchemaComparison {
+    if (older.trailing || newer.trailing) return this.#compareTrailing(older, newer, path);
     const places = Array.from({ length: Math.max(older.elements.length, newer.elements.length) }, (_, at) => {
       const left = older.elements[at] ?? (older.rest && { schema: older.rest, optional: true });
       const right = newer.elements[at] ?? (newer.rest && { schema: newer.rest, optional: false });
@@ -207,20 +202,11 @@ class SchemaComparer {
 
   #compareMembers(older: Member, newer: Member, path: string): SchemaComparison {
     if (!older.optional || newer.optional || this.#acceptsUndefined(newer.schema)) {
-      const parts = [{ path, older: this.#getSchema(older), newer: this.#getSchema(newer) }];
+      const parts = [{ path, older: getSchema(older), newer: getSchema(newer) }];
       return { problems: [], parts };
     }
     const { problems } = this.#problem(path, older === ABSENT ? 'absent' : 'optional', 'required');
     return { problems, parts: older === ABSENT ? [] : [{ path, older: older.schema, newer: newer.schema }] };
-  }
-
-  #getSchema({ schema, optional }: Member): Schema {
-    if (!optional) return schema;
-    const known = this.#optional.get(schema);
-    if (known) return known;
-    const combined: Schema = { kind: 'union', options: [schema, VOID] };
-    this.#optional.set(schema, combined);
-    return combined;
   }
 
   #changed(older: ConcreteSchema, newer: ConcreteSchema, path: string): SchemaComparison {
@@ -230,6 +216,48 @@ class SchemaComparer {
   #problem(path: string, older: string, newer: string): SchemaComparison {
     return { problems: [createSchemaDifference(path, older, newer, this.#sides)], parts: [] };
   }
+}
+
+const getSchema = ({ optional, schema }: Member): Schema => (optional ? orUndefined(schema) : schema);
+
+function fitsLeaf(older: ConcreteSchema, newer: ConcreteSchema): boolean {
+  if (older.kind === 'literal') return matchesSchema(newer, {}, older.value);
+  if (newer.kind === 'template') return describeSchema(older) === describeSchema(newer);
+  return getBaseKind(older) === newer.kind;
+}
+
+/** Returns the index signature with the same key. */
+function findTwin({ key }: IndexSchema, { indexes }: ObjectSchema): IndexSchema | undefined {
+  return indexes?.find((index) => describeSchema(index.key) === describeSchema(key));
+}
+
+/** Pairs an index signature of `newer` with all older members to which it may apply. */
+function pairWithIndex(
+  older: ObjectSchema,
+  newer: ObjectSchema,
+  index: IndexSchema,
+  path: string,
+): readonly SchemaPair[] {
+  const toPair = ({ value }: IndexSchema) => ({ path: `${path}[value]`, older: value, newer: index.value });
+  const [twin, isForAll] = [findTwin(index, older), index.key.kind === 'string'];
+  if (twin && !isForAll) return [toPair(twin)];
+  const applies = (name: string): boolean =>
+    isForAll
+      ? !newer.properties.some((own) => own.name === name) &&
+        !newer.indexes!.some((own) => selectsName(own, name))
+      : selectsName(index, name);
+  return [
+    ...older.properties
+      .filter(({ name }) => applies(name))
+      .map((property) => ({
+        path: `${path}.${property.name}`,
+        older: getSchema(property),
+        newer: index.value,
+      })),
+    ...(older.indexes ?? [])
+      .filter((other) => !isForAll || other === twin || !findTwin(other, newer))
+      .map(toPair),
+  ];
 }
 
 function createSchemaDifference(
@@ -242,7 +270,7 @@ function createSchemaDifference(
 }
 
 /** Converts an array to a tuple that only has a rest element. */
-function toTuple(shape: ConcreteSchema): TupleShape | undefined {
+function toTuple(shape: ConcreteSchema): TupleSchema | undefined {
   if (shape.kind === 'array') return { kind: 'tuple', elements: [], rest: shape.element };
   return shape.kind === 'tuple' ? shape : undefined;
 }
@@ -267,10 +295,12 @@ const TRUE_AND_FALSE: readonly ConcreteSchema[] = [
  * union.
  */
 const MAX_SPLITS = 2;
+/** A chain of named types may be longer than the stack allows. */
+const MAX_DEPTH = 200;
 
 /**
  * Finds the reasons why a value of `older` may not match `newer`, as `checkValue` would decide. Empty if all
- * values match. Properties that `older` does not name count as absent.
+ * values match. Properties that no option of `older` names count as absent.
  *
  * Never misses a difference. May report one that does not exist if some values of a type match one option of
  * a union and the rest match another: this is only detected for objects, and for at most two of their
@@ -301,6 +331,12 @@ class Comparison {
   readonly #numbers = new Map<Schema, number>();
   /** Pairs assumed to be compatible until disproved. This is how recursive types terminate (coinduction). */
   readonly #assumed = new Set<string>();
+  /** The same, as a stack. */
+  readonly #trail: string[] = [];
+  /** Pairs beyond `MAX_DEPTH`, which count as compatible until they have been compared. */
+  readonly #postponed: (readonly [older: Schema, newer: Schema])[] = [];
+  #depth = 0;
+  readonly #shapes = new Map<Schema, readonly ConcreteSchema[]>();
   readonly #refuted = new Set<string>();
   readonly #explained = new Set<string>();
 
@@ -314,17 +350,41 @@ class Comparison {
   }
 
   fits(older: Schema, newer: Schema): boolean {
+    while (this.#mayFit(older, newer)) {
+      let next;
+      do next = this.#postponed.pop();
+      while (next && this.#mayFit(...next));
+      if (!next) return true;
+      // The next round finds that pair refuted.
+      this.#retract(0);
+    }
+    return false;
+  }
+
+  /** `false` is final. `true` depends on the postponed pairs. */
+  #mayFit(older: Schema, newer: Schema): boolean {
     const pair = this.#getPair(older, newer);
     if (this.#assumed.has(pair)) return true;
     if (this.#refuted.has(pair)) return false;
-    const known = this.#assumed.size;
+    if (this.#depth === MAX_DEPTH) {
+      this.#postponed.push([older, newer]);
+      return true;
+    }
+    const known = this.#trail.push(pair) - 1;
     this.#assumed.add(pair);
     const options = getUnionOptions(newer, this.#newerTypes);
-    if (this.#getShapes(older, options).every((shape) => this.#fitsOneOption(shape, options))) return true;
+    this.#depth++;
+    const isFit = this.#getShapes(older, options).every((shape) => this.#fitsOneOption(shape, options));
+    this.#depth--;
+    if (isFit) return true;
     // Pairs added since then may depend on this one.
-    for (const assumed of [...this.#assumed].slice(known)) this.#assumed.delete(assumed);
+    this.#retract(known);
     this.#refuted.add(pair);
     return false;
+  }
+
+  #retract(kept: number): void {
+    for (const pair of this.#trail.splice(kept)) this.#assumed.delete(pair);
   }
 
   /** Explains why a pair is incompatible. Each pair is only explained once, at its first occurrence. */
@@ -332,6 +392,7 @@ class Comparison {
     const pair = this.#getPair(older, newer);
     if (this.#explained.has(pair)) return [];
     this.#explained.add(pair);
+    if (path.length > MAX_DEPTH) return [{ path, message: 'a type within it differs' }];
     const options = getUnionOptions(newer, this.#newerTypes);
     const shapes = this.#getShapes(older, options);
     return shapes
@@ -379,7 +440,9 @@ class Comparison {
    * of them.
    */
   #getShapes(older: Schema, options: readonly ConcreteSchema[]): readonly ConcreteSchema[] {
-    const shapes = getUnionOptions(older, this.#olderTypes);
+    const shapes =
+      this.#shapes.get(older) ?? addOverlaps(getUnionOptions(older, this.#olderTypes), this.#olderTypes);
+    this.#shapes.set(older, shapes);
     if (options.length < 2 || options.some(({ kind }) => kind === 'boolean')) return shapes;
     return shapes.flatMap((shape) => (shape.kind === 'boolean' ? TRUE_AND_FALSE : [shape]));
   }
@@ -394,11 +457,11 @@ class Comparison {
 
   #fitsShape(older: ConcreteSchema, newer: ConcreteSchema): boolean {
     const { problems, parts } = this.#comparer.compare(older, newer, '');
-    return problems.length === 0 && parts.every((part) => this.fits(part.older, part.newer));
+    return problems.length === 0 && parts.every((part) => this.#mayFit(part.older, part.newer));
   }
 
   /** For each property with several options, splits the object into one variant per option. */
-  #getVariants(shape: ConcreteSchema & { readonly kind: 'object' }): readonly (readonly ConcreteSchema[])[] {
+  #getVariants(shape: ObjectSchema): readonly (readonly ConcreteSchema[])[] {
     return shape.properties.flatMap((property) => {
       const options = getUnionOptions(property.schema, this.#olderTypes).flatMap((option) =>
         option.kind === 'boolean' ? TRUE_AND_FALSE : [option],
@@ -419,13 +482,27 @@ class Comparison {
   }
 }
 
-function withProperty(
-  shape: ConcreteSchema & { readonly kind: 'object' },
-  name: string,
-  schema: Schema,
-): ConcreteSchema & { readonly kind: 'object' } {
+/** A value of one option may also have the properties of others: see `drop-undeclared.ts`. */
+function addOverlaps(options: readonly ConcreteSchema[], types: NamedTypes): readonly ConcreteSchema[] {
+  const objects = options.filter((option) => option.kind === 'object');
+  return options.map((shape) => {
+    if (shape.kind !== 'object' || objects.length < 2) return shape;
+    const foreign = objects
+      .filter((other) => !areDistinguishable(shape, other, { older: types, newer: types }))
+      .flatMap(({ properties }) =>
+        properties.filter(({ name }) => getPropertySchemas(shape, name).length === 0),
+      );
+    const added = Array.from(new Set(foreign.map(({ name }) => name)), (name) => {
+      const schemas = foreign.filter((each) => each.name === name).map(({ schema }) => schema);
+      return { name, optional: true, schema: { kind: 'union', options: schemas } as const };
+    });
+    return { ...shape, properties: [...shape.properties, ...added] };
+  });
+}
+
+function withProperty(shape: ObjectSchema, name: string, schema: Schema): ObjectSchema {
   const others = shape.properties.filter((property) => property.name !== name);
-  return { kind: 'object', properties: [...others, { name, schema, optional: false }] };
+  return { ...shape, properties: [...others, { name, schema, optional: false }] };
 }
 
 /** The types of an operation's or service method's arguments and result. */

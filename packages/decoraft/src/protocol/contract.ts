@@ -8,8 +8,9 @@ import {
 } from './compatibility.js';
 import { takesEntityKey } from './entities.js';
 import { type CallTarget, readArguments, type ReadArgumentsOptions } from './positional/arguments.js';
-import { getNamedType, type NamedTypes, type Operation, type Schema, type ServiceMethod } from './schema.js';
-import { describeOperation, operationText, schemaText } from './schema-text.js';
+import { getNamedType, type NamedTypes, type Operation, type ServiceMethod } from './schema.js';
+import { findReferencedNames } from './schema-parts.js';
+import { argumentsSchema, describeOperation, operationText, schemaText } from './schema-text.js';
 
 /**
  * The types of an operation's arguments and result, as one side knows them. Generated clients send the hash
@@ -42,29 +43,10 @@ export function getContractHash(operation: Operation | ServiceMethod, types: Nam
  * error.
  */
 export function createContract(operation: Operation | ServiceMethod, types: NamedTypes): Contract {
-  const used = new Map<string, Schema>();
-  collectTypes(
-    [operation.parameters, operation.rest, operation.result, Reflect.get(operation, 'source')],
-    types,
-    used,
-  );
-  return { hash: getContractHash(operation, types), operation, types: Object.fromEntries(used) };
-}
-
-/** Collects all types that are referred to, directly or indirectly. */
-function collectTypes(parts: readonly unknown[], types: NamedTypes, used: Map<string, Schema>): void {
-  for (const part of parts) {
-    if (typeof part !== 'object' || part === null) continue;
-    const { kind, name } = part as { readonly kind?: unknown; readonly name?: unknown };
-    if (kind === 'reference' && typeof name === 'string') {
-      if (used.has(name)) continue;
-      const schema = getNamedType(types, name);
-      used.set(name, schema);
-      collectTypes([schema], types, used);
-    } else {
-      collectTypes(Object.values(part), types, used);
-    }
-  }
+  const items = 'source' in operation && operation.source ? [operation.source.item] : [];
+  const names = findReferencedNames([argumentsSchema(operation), operation.result, ...items], types);
+  const used = Object.fromEntries(Array.from(names, (name) => [name, getNamedType(types, name)]));
+  return { hash: getContractHash(operation, types), operation, types: used };
 }
 
 /**

@@ -4,7 +4,14 @@
  * `{ kind: 'mail'; email } | { kind: 'call'; phone }` keeps one. So each part of a value has a list of schemas.
  */
 import { type Match, Memo, SchemaMatcher } from './match-schema.js';
-import { getUnionOptions, isPlainObject, type NamedTypes, type ObjectSchema, type Schema } from './schema.js';
+import {
+  getUnionOptions,
+  isPlainObject,
+  type NamedTypes,
+  type ObjectSchema,
+  type PropertySchema,
+  type Schema,
+} from './schema.js';
 import { getElementSchema, getPropertySchemas, toObjectSchema } from './schema-parts.js';
 
 /** Tries to give a property the type that another option declares for it. */
@@ -16,14 +23,18 @@ type Convert = (value: unknown, schema: Schema) => unknown;
  *
  * @param value Must match `schema`.
  */
-export function dropUndeclared(schema: Schema, types: NamedTypes, value: unknown, convert?: Convert): unknown {
+export function dropUndeclared(
+  schema: Schema,
+  types: NamedTypes,
+  value: unknown,
+  convert?: Convert,
+): unknown {
   const selection = new Selection(types, convert);
   const selected = selection.select([schema], value);
   return selection.hasChanged ? selected : value;
 }
 
-/** The kinds of types by which the compiler tells options apart. */
-const DISCRIMINANTS: readonly Schema['kind'][] = ['literal', 'template', 'boolean', 'null', 'void'];
+const LITERALS: ReadonlySet<Schema['kind']> = /* @__PURE__ */ new Set(['literal', 'boolean', 'null', 'void']);
 
 class Selection extends SchemaMatcher {
   hasChanged = false;
@@ -51,8 +62,14 @@ class Selection extends SchemaMatcher {
     const options = [...new Set(containers.flat())];
     const matching = options.length === 1 ? options : options.filter((option) => this.#fits(option, value));
     if (isPlainObject(value))
-      return this.#selectProperties(toObjects(matching), toObjects(options.filter((each) => !matching.includes(each))), value);
-    return value instanceof Map ? this.#selectEntries(matching, value) : this.#selectElements(matching, value);
+      return this.#selectProperties(
+        toObjects(matching),
+        toObjects(options.filter((each) => !matching.includes(each))),
+        value,
+      );
+    return value instanceof Map
+      ? this.#selectEntries(matching, value)
+      : this.#selectElements(matching, value);
   }
 
   #fits(schema: Schema, value: unknown): boolean {
@@ -74,14 +91,25 @@ class Selection extends SchemaMatcher {
     return collection instanceof Set ? new Set(selected) : selected;
   }
 
-  #selectProperties(matching: readonly ObjectSchema[], others: readonly ObjectSchema[], object: object): unknown {
-    const properties = Object.entries(object).map(([name, value]) => ({ name, value: value as unknown, own: getAll(matching, name) }));
+  #selectProperties(
+    matching: readonly ObjectSchema[],
+    others: readonly ObjectSchema[],
+    object: object,
+  ): unknown {
+    const properties = Object.entries(object).map(([name, value]) => ({
+      name,
+      value: value as unknown,
+      own: getAll(matching, name),
+    }));
     const declared = properties.filter(({ own }) => own.length > 0);
     // The compiler refuses a value that shares no property with the option that it matches.
-    let possible = declared.length > 0 ? others : [];
-    for (const { name, own, value } of declared) {
-      const agreeing = possible.filter((option) => getPropertySchemas(option, name).every((schema) => this.#fits(schema, value)));
-      if (agreeing.length < possible.length && [...own, ...getAll(others, name)].some(this.#isDiscriminant))
+    const isWeak = declared.length === 0 && matching.every(({ indexes }) => !indexes);
+    let possible = isWeak && !this.#convert ? [] : others;
+    for (const { name, value } of declared) {
+      const agreeing = possible.filter((option) =>
+        getPropertySchemas(option, name).every((schema) => this.#mayAgree(schema, value)),
+      );
+      if (agreeing.length < possible.length && this.#isDiscriminant(name, [...matching, ...others]))
         possible = agreeing;
     }
     return Object.fromEntries(
@@ -93,9 +121,15 @@ class Selection extends SchemaMatcher {
     );
   }
 
+  /** Whether a discriminant leaves an option possible. An object only has to be of the right kind. */
+  #mayAgree(schema: Schema, value: unknown): boolean {
+    if (value === undefined || this.getContainers(schema, value)?.length !== 0) return true;
+    return this.#convert !== undefined && this.#fits(schema, this.#convert(value, schema));
+  }
+
   /** Returns the value of a property that no matching option declares, if another option accepts it. */
   #admit(schemas: readonly Schema[], value: unknown): readonly unknown[] {
-    if (schemas.some((schema) => this.#fits(schema, value))) return [value];
+    if (schemas.some((schema) => value === undefined || this.#fits(schema, value))) return [value];
     this.hasChanged = true;
     for (const schema of this.#convert ? schemas : []) {
       const converted = this.#convert!(value, schema);
@@ -104,8 +138,14 @@ class Selection extends SchemaMatcher {
     return [];
   }
 
-  readonly #isDiscriminant = (schema: Schema): boolean =>
-    getUnionOptions(schema, this.#types).every(({ kind }) => DISCRIMINANTS.includes(kind));
+  /** Whether several options name a property, and one gives it only literals, or a template. */
+  #isDiscriminant(name: string, options: readonly ObjectSchema[]): boolean {
+    const named = options.flatMap(({ properties }) => properties.filter((each) => each.name === name));
+    const isLiteral = ({ optional, schema }: PropertySchema): boolean =>
+      (schema.kind === 'template' && !optional) ||
+      getUnionOptions(schema, this.#types).every(({ kind }) => LITERALS.has(kind));
+    return named.length > 1 && named.some(isLiteral);
+  }
 }
 
 const toObjects = (schemas: readonly Schema[]) => schemas.flatMap((schema) => toObjectSchema(schema) ?? []);

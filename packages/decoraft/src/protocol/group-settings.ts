@@ -29,6 +29,7 @@ const SCHEMA_KINDS: ReadonlySet<unknown> = /* @__PURE__ */ new Set(
     bytes: true,
     unknown: true,
     literal: true,
+    template: true,
     array: true,
     tuple: true,
     record: true,

@@ -7,6 +7,7 @@
  *
  * 1. `ids.ts`: the IDs of machines, operations, sessions and timers.
  * 2. `schema.ts`, `check-arguments.ts`: types as data, and checks of arguments against them.
+ *    `match-schema.ts` compares, and `drop-undeclared.ts` removes excess properties.
  * 3. `table-text.ts`: the tables in generated files. `schema-text.ts`, `compatibility.ts`, `contract.ts`:
  *    whether a client and a node of different versions fit.
  * 4. `log-entries.ts`, `members.ts`, `group-settings.ts`: the contents of the log.
@@ -18,6 +19,7 @@ export type * from './schema.js';
 export { getUnionOptions, isPlainObject, type Code, type Fingerprint, type Migration } from './schema.js';
 export { carryFields, findChangedParts, hashBehaviour } from './fingerprint.js';
 export { DRAFTS_DIRECTORY, hashSource, LOCK_FILE_NAME, type Sources, stripTrivia } from './project-files.js';
+export { findReferencedNames, getSchemaParts } from './schema-parts.js';
 export { checkArguments, checkValue, matchesSchema } from './check-arguments.js';
 export {
   argumentsHash,

@@ -1,14 +1,17 @@
 /** Values as JSON and as plain text: over HTTP, on the command line and in the console. */
 import { countKey, DecoraftError, getBytes, isDeeperThan, MAX_ARGUMENT_DEPTH } from '../base/index.js';
 import { bytesToKey, keyToBytes } from './canonical-encoding.js';
+import { dropUndeclared } from './drop-undeclared.js';
 import { SchemaMatcher } from './match-schema.js';
 import {
   type ConcreteSchema,
+  getBaseKind,
   getUnionOptions,
   type NamedTypes,
   resolveSchema,
   type Schema,
 } from './schema.js';
+import { getElementSchema, getPropertySchemas, toObjectSchema } from './schema-parts.js';
 
 /** Formats any value of a machine as JSON, in the form that {@link parseValue} reads. */
 export function toJson(value: unknown, indent?: number): string {
@@ -61,21 +64,39 @@ export function fromJson(json: unknown, schema: Schema, types: NamedTypes): unkn
       'InvalidArgument',
       `a value is more than ${MAX_ARGUMENT_DEPTH} levels deep; flatten it`,
     );
-  return new JsonReader(types).read(json, schema);
+  return new JsonReader(types).readWhole(json, schema);
 }
 
 const FROM_ARRAY: ReadonlySet<Schema['kind']> = /* @__PURE__ */ new Set(['array', 'set', 'tuple', 'map']);
 const FROM_OBJECT: ReadonlySet<Schema['kind']> = /* @__PURE__ */ new Set(['object', 'record']);
 
+interface Reading {
+  readonly value: unknown;
+  /** `Infinity` if the value does not match. */
+  readonly undeclared: number;
+}
+
 class JsonReader {
   readonly #types: NamedTypes;
   readonly #matcher: SchemaMatcher;
   /** With the values that were read as a union. Without them, each level would double the time. */
-  readonly #schemas = new Map<Schema, { options: readonly ConcreteSchema[]; read: Map<unknown, unknown> }>();
+  readonly #schemas = new Map<Schema, { options: readonly ConcreteSchema[]; read: Map<unknown, Reading> }>();
+  /** Whether a part was read as one of several kinds of objects or arrays. */
+  #hasChosen = false;
+  /** Counts the parts that fit no option. A collection is only read up to the first. */
+  #failures = 0;
 
   constructor(types: NamedTypes) {
     this.#types = types;
     this.#matcher = new SchemaMatcher(types);
+  }
+
+  /** Also reads the properties that a value has from other options of a union than the one that it matches. */
+  readWhole(json: unknown, schema: Schema): unknown {
+    const value = this.read(json, schema);
+    const undeclared = this.#hasChosen ? this.#countUndeclared(schema, value) : 0;
+    if (undeclared === 0 || undeclared === Infinity) return value;
+    return dropUndeclared(schema, this.#types, value, (part, partSchema) => this.read(part, partSchema));
   }
 
   read(json: unknown, given: Schema | undefined): unknown {
@@ -85,59 +106,76 @@ class JsonReader {
     if (!known)
       this.#schemas.set(schema, (known = { options: getUnionOptions(schema, this.#types), read: new Map() }));
     if (typeof json !== 'object' || json === null) {
-      if (this.#matches(schema, json)) return json;
-      return this.preferMatch(
-        known.options.map((option) => fromPrimitive(json, option)),
-        schema,
-      );
+      if (this.#countUndeclared(schema, json) === 0) return json;
+      const readings = new Set(known.options.map((option) => fromPrimitive(json, option)));
+      return this.preferMatch([...readings.add(json)], schema);
     }
     const kinds = Array.isArray(json) ? FROM_ARRAY : FROM_OBJECT;
     const options = known.options.filter(({ kind }) => kinds.has(kind));
     if (options.length < 2) return options[0] ? this.#readContainer(json, options[0]) : json;
-    if (this.#matches(schema, json)) return json;
-    if (!known.read.has(json)) {
-      const readings = options.map((option) => this.#readContainer(json, option));
-      known.read.set(json, this.preferMatch(readings, schema));
+    if (this.#countUndeclared(schema, json) === 0) return json;
+    this.#hasChosen = true;
+    const reading = known.read.get(json) ?? this.#readBest(json, options);
+    known.read.set(json, reading);
+    if (reading.undeclared === Infinity) this.#failures++;
+    return reading.value;
+  }
+
+  #readBest(json: object, options: readonly ConcreteSchema[]): Reading {
+    const failures = this.#failures;
+    let best: Reading | undefined;
+    for (const option of options) {
+      const value = this.#readContainer(json, option);
+      const undeclared = this.#countUndeclared(option, value);
+      if (!best || undeclared < best.undeclared) best = { value, undeclared };
+      if (undeclared === 0) break;
     }
-    return known.read.get(json);
+    this.#failures = failures;
+    return best!;
   }
 
+  /** Returns a function that reads the parts of one collection. */
+  #readUntilFailure(): (json: unknown, schema: Schema | undefined) => unknown {
+    const failures = this.#failures;
+    return (json, schema) => (this.#failures > failures ? json : this.read(json, schema));
+  }
+
+  /** Returns the first of the values with the fewest undeclared properties. */
   preferMatch(values: readonly unknown[], schema: Schema): unknown {
-    return values[
-      Math.max(
-        0,
-        values.findIndex((value) => this.#matches(schema, value)),
-      )
-    ];
+    const counts = values.map((value) => this.#countUndeclared(schema, value));
+    return values[counts.indexOf(Math.min(...counts))];
   }
 
-  #matches(schema: Schema, value: unknown): boolean {
-    return typeof this.#matcher.match(schema, value) === 'number';
+  /** Returns `Infinity` for a value that does not match. */
+  #countUndeclared(schema: Schema, value: unknown): number {
+    const match = this.#matcher.match(schema, value);
+    return typeof match === 'number' ? match : Infinity;
   }
 
   #readContainer(json: object, schema: ConcreteSchema): unknown {
     if (Array.isArray(json)) return this.#readArray(json, schema);
-    if (schema.kind !== 'object' && schema.kind !== 'record') return json;
-    const findSchema = (key: string): Schema | undefined =>
-      schema.kind === 'record' ? schema.value : schema.properties.find(({ name }) => name === key)?.schema;
-    return Object.fromEntries(
-      Object.entries(json).map(([key, value]) => [key, this.read(value, findSchema(key))]),
-    );
+    const object = toObjectSchema(schema)!;
+    const readIndexed = this.#readUntilFailure();
+    const readProperty = (key: string, value: unknown): unknown => {
+      const named = object.properties.find(({ name }) => name === key);
+      return named ? this.read(value, named.schema) : readIndexed(value, getPropertySchemas(object, key)[0]);
+    };
+    return Object.fromEntries(Object.entries(json).map(([key, value]) => [key, readProperty(key, value)]));
   }
 
   #readArray(json: readonly unknown[], schema: ConcreteSchema): unknown {
-    if (schema.kind === 'array') return json.map((element) => this.read(element, schema.element));
+    const read = this.#readUntilFailure();
+    if (schema.kind === 'array') return json.map((element) => read(element, schema.element));
     if (schema.kind === 'tuple')
-      return json.map((element, at) => this.read(element, schema.elements[at]?.schema ?? schema.rest));
+      return json.map((element, at) => read(element, getElementSchema(schema, at, json.length)));
     if (schema.kind === 'set') {
       const set = new Set<unknown>();
-      for (const element of json) set.add(countKey(set, this.read(element, schema.element)));
+      for (const element of json) set.add(countKey(set, read(element, schema.element)));
       return set;
     }
     if (schema.kind !== 'map' || !json.every(isPair)) return json;
     const map = new Map<unknown, unknown>();
-    for (const [key, value] of json)
-      map.set(countKey(map, this.read(key, schema.key)), this.read(value, schema.value));
+    for (const [key, value] of json) map.set(countKey(map, read(key, schema.key)), read(value, schema.value));
     return map;
   }
 }
@@ -147,7 +185,7 @@ function isPair(json: unknown): json is readonly [unknown, unknown] {
 }
 
 function fromPrimitive(json: unknown, schema: ConcreteSchema): unknown {
-  const kind = schema.kind === 'literal' ? typeof schema.value : schema.kind;
+  const kind = getBaseKind(schema);
   if (kind === 'void' && json === null) return undefined;
   // A larger number has already lost digits.
   if (kind === 'bigint' && Number.isSafeInteger(json)) return BigInt(json as number);

@@ -1,10 +1,11 @@
 /**
- * Compares values with schemas, and removes the properties that a schema does not declare. Values may be
- * hostile, so the time is proportional to their size: a recursive union compares each part of a value once,
- * and no text is built here.
+ * Compares values with schemas. Values may be hostile, so the time is proportional to their size: a recursive
+ * union compares each part of a value once, and no text is built here.
  */
 import { unreachable } from '../base/index.js';
 import { getNamedType, isPlainObject, type NamedTypes, type Schema } from './schema.js';
+import { getPropertySchemas } from './schema-parts.js';
+import { matchesTemplate } from './templates.js';
 
 type SchemaOf<Kind extends Schema['kind']> = Extract<Schema, { readonly kind: Kind }>;
 type Properties = Readonly<Record<string, unknown>>;
@@ -23,7 +24,8 @@ export interface Mismatch {
 }
 
 /**
- * The number of undeclared properties at all depths of a matching value, or the reason why it does not match.
+ * The number of properties that may be undeclared, at all depths of a matching value; or the reason why it does
+ * not match. A union counts those that its closest option lacks.
  */
 export type Match = number | Mismatch;
 
@@ -37,14 +39,26 @@ interface UnionOptions {
 
 const optionsByTable = new WeakMap<NamedTypes, WeakMap<Schema, UnionOptions>>();
 
+/** Computes one result for each pair of a schema and a value. */
+export class Memo<Result> {
+  readonly #results = new Map<Schema, Map<unknown, Result>>();
+
+  get(schema: Schema, value: unknown, compute: () => Result): Result {
+    let results = this.#results.get(schema);
+    if (!results) this.#results.set(schema, (results = new Map()));
+    let result = results.get(value);
+    if (result === undefined) results.set(value, (result = compute()));
+    return result;
+  }
+}
+
 /** Compares the values of one call. They must not change in the meantime. */
 export class SchemaMatcher {
   readonly #types: NamedTypes;
   /**
-   * Results of unions in which several options had to be tried. Without them, each level would double the
-   * time.
+   * Results of schemas that may compare a part several times. Without them, each level would double the time.
    */
-  #known: Map<Schema, Map<unknown, Match>> | undefined;
+  #known: Memo<Match> | undefined;
 
   constructor(types: NamedTypes) {
     this.#types = types;
@@ -77,50 +91,15 @@ export class SchemaMatcher {
     }
   }
 
-  /**
-   * Returns a copy of a matching value without undeclared properties. A union uses the option that drops the
-   * fewest.
-   */
-  dropUndeclared(schema: Schema, value: unknown): unknown {
-    if (typeof value !== 'object' || value === null) return value;
-    const drop = (partSchema: Schema, part: unknown): unknown => this.dropUndeclared(partSchema, part);
-    switch (schema.kind) {
-      case 'reference':
-        return drop(getNamedType(this.#types, schema.name), value);
-      case 'union':
-        return drop(this.#chooseOption(schema, value), value);
-      case 'array':
-        return Array.from(value as unknown[], (element) => drop(schema.element, element));
-      case 'set':
-        return new Set(Array.from(value as Set<unknown>, (element) => drop(schema.element, element)));
-      case 'tuple':
-        return Array.from(value as unknown[], (element, at) =>
-          drop(schema.elements[at]?.schema ?? schema.rest!, element),
-        );
-      case 'map':
-        return new Map(
-          Array.from(value as Map<unknown, unknown>, ([key, part]) => [
-            drop(schema.key, key),
-            drop(schema.value, part),
-          ]),
-        );
-      case 'record':
-        return Object.fromEntries(
-          Object.entries(value).map(([key, part]) => [key, drop(schema.value, part)]),
-        );
-      case 'object':
-        return Object.fromEntries(
-          Object.entries(value).flatMap(([key, part]) => {
-            const property = schema.properties.find(({ name }) => name === key);
-            return property ? [[key, drop(property.schema, part)]] : [];
-          }),
-        );
-      default:
-        return value;
-    }
+  /** Returns the options that are the same kind of container as `value`; `undefined` if it matches without its parts. */
+  getContainers(schema: Schema, value: unknown): readonly Schema[] | undefined {
+    const { containers, others } = this.#getOptions(schema);
+    for (const option of others) if (matchesLeaf(option, value)) return undefined;
+    const kind = getContainerKind(value);
+    return kind ? containers[kind] : [];
   }
 
-  #getOptions(union: SchemaOf<'union'>): UnionOptions {
+  #getOptions(union: Schema): UnionOptions {
     let byUnion = optionsByTable.get(this.#types);
     if (!byUnion) optionsByTable.set(this.#types, (byUnion = new WeakMap()));
     let options = byUnion.get(union);
@@ -129,17 +108,10 @@ export class SchemaMatcher {
   }
 
   #matchUnion(schema: SchemaOf<'union'>, value: unknown): Match {
-    const { containers, others } = this.#getOptions(schema);
-    for (const option of others) if (matchesLeaf(option, value)) return 0;
-    const kind = getContainerKind(value);
-    const candidates = kind ? containers[kind] : [];
+    const candidates = this.getContainers(schema, value);
+    if (!candidates) return 0;
     if (candidates.length < 2) return this.#matchBest(schema, candidates, value);
-    this.#known ??= new Map();
-    let known = this.#known.get(schema);
-    if (!known) this.#known.set(schema, (known = new Map()));
-    let match = known.get(value);
-    if (match === undefined) known.set(value, (match = this.#matchBest(schema, candidates, value)));
-    return match;
+    return (this.#known ??= new Memo()).get(schema, value, () => this.#matchBest(schema, candidates, value));
   }
 
   #matchBest(schema: Schema, candidates: readonly Schema[], value: unknown): Match {
@@ -152,16 +124,6 @@ export class SchemaMatcher {
       else (options ??= []).push(match);
     }
     return fewest < Infinity ? fewest : { schema, value, options: options ?? [] };
-  }
-
-  #chooseOption(schema: SchemaOf<'union'>, value: object): Schema {
-    const { containers, others } = this.#getOptions(schema);
-    const leaf = others.find((option) => matchesLeaf(option, value));
-    if (leaf) return leaf;
-    const candidates = containers[getContainerKind(value)!];
-    if (candidates.length === 1) return candidates[0]!;
-    const fewest = this.match(schema, value);
-    return candidates.find((candidate) => this.match(candidate, value) === fewest)!;
   }
 
   #matchAll(schema: Schema, value: unknown, parts: Iterable<unknown>, partSchema: Schema): Match {
@@ -197,13 +159,14 @@ export class SchemaMatcher {
   }
 
   #matchTuple(schema: SchemaOf<'tuple'>, value: readonly unknown[]): Match {
-    const { elements, rest } = schema;
+    const { elements, rest, trailing } = schema;
     if (value.length > elements.length && !rest) return { schema, value };
+    const length = Math.max(elements.length + (trailing?.length ?? 0), value.length);
     let undeclared = 0;
-    for (let step = 0; step < Math.max(elements.length, value.length); step++) {
+    for (let step = 0; step < length; step++) {
       const element = elements[step];
       if (element?.optional && value[step] === undefined) continue;
-      const mismatch = this.match(element?.schema ?? rest!, value[step]);
+      const mismatch = this.match(element?.schema ?? trailing?.at(step - length) ?? rest!, value[step]);
       if (typeof mismatch !== 'number') return { schema, value, part: { step, mismatch } };
       undeclared += mismatch;
     }
@@ -211,6 +174,8 @@ export class SchemaMatcher {
   }
 
   #matchObject(schema: SchemaOf<'object'>, value: Properties): Match {
+    if (schema.indexes)
+      return (this.#known ??= new Memo()).get(schema, value, () => this.#matchIndexed(schema, value));
     let undeclared = 0;
     for (const { name, optional, schema: partSchema } of schema.properties) {
       // Own properties only: an inherited `constructor` is not an argument.
@@ -223,6 +188,26 @@ export class SchemaMatcher {
       undeclared += mismatch;
     }
     return undeclared + Object.keys(value).length;
+  }
+
+  #matchIndexed(schema: SchemaOf<'object'>, value: Properties): Match {
+    const missing = schema.properties.filter(
+      ({ name, optional }) => !optional && !Object.hasOwn(value, name),
+    );
+    let undeclared = 0;
+    for (const [step, part] of [
+      ...missing.map(({ name }) => [name, undefined] as const),
+      ...Object.entries(value),
+    ]) {
+      const partSchemas = getPropertySchemas(schema, step);
+      if (partSchemas.length === 0) undeclared++;
+      for (const partSchema of partSchemas) {
+        const mismatch = this.match(partSchema, part);
+        if (typeof mismatch !== 'number') return { schema, value, part: { step, mismatch } };
+        undeclared += mismatch;
+      }
+    }
+    return undeclared;
   }
 }
 
@@ -247,6 +232,8 @@ function matchesLeaf(schema: Schema, value: unknown): boolean {
       return value instanceof Uint8Array;
     case 'literal':
       return value === schema.value;
+    case 'template':
+      return typeof value === 'string' && matchesTemplate(schema, value);
     case 'array':
     case 'tuple':
     case 'record':

@@ -8,15 +8,19 @@ import { BIGINT_TEXT } from './json-values.js';
 import { MAX_IDEMPOTENCY_KEY_LENGTH } from './keyed-calls.js';
 import {
   type ConcreteSchema,
-  getLiteralKind,
+  getBaseKind,
   getNamedType,
   getUnionOptions,
   type NamedTypes,
+  type ObjectSchema,
   type Operation,
   type ParameterSchema,
   type Schema,
   type ServiceMethod,
+  type TupleSchema,
 } from './schema.js';
+import { getElementSchema } from './schema-parts.js';
+import { BIGINT_PLACEHOLDER } from './templates.js';
 
 export const API_PATH = '/api';
 
@@ -69,11 +73,7 @@ const SCALARS = ['string', 'number', 'boolean', 'bigint', 'date', 'bytes'] as co
 
 /** Whether plain text identifies each value. */
 function isScalar(schema: Schema, types: NamedTypes): boolean {
-  const kinds = new Set(
-    listDefined(schema, types).map((option) =>
-      option.kind === 'literal' ? getLiteralKind(option) : option.kind,
-    ),
-  );
+  const kinds = new Set(listDefined(schema, types).map(getBaseKind));
   return kinds.size === 1 && SCALARS.some((kind) => kinds.has(kind));
 }
 
@@ -96,6 +96,20 @@ const STRING = { type: 'string' };
 /** Accepted in place of the text of a `bigint`. */
 const SAFE_INTEGER = { type: 'integer', minimum: Number.MIN_SAFE_INTEGER, maximum: Number.MAX_SAFE_INTEGER };
 const JSON_TYPE = 'application/json';
+
+/** Returns a regular expression for a template, or for the keys of an index signature for numbers. */
+function toPattern(schema: Schema): string {
+  if (schema.kind !== 'template') return String.raw`^-?(?:0|[1-9]\d*)(?:\.\d*[1-9])?(?:e[+-]\d+)?$`;
+  const patterns = {
+    string: String.raw`[\s\S]*`,
+    number: String.raw`(?:\s*(?:[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?|0[xXoObB][\da-fA-F]+)\s*|\s+)`,
+    bigint: BIGINT_PLACEHOLDER.source.slice(1, -1),
+  };
+  const [first, ...texts] = schema.texts.map((text) =>
+    text.replaceAll(/[$()*+.?[\\\]^{|}]/g, String.raw`\$&`),
+  );
+  return `^${first}${schema.placeholders.map((placeholder, at) => patterns[placeholder] + texts[at]).join('')}$`;
+}
 
 const PROBLEM: Json = {
   type: 'object',
@@ -159,6 +173,8 @@ class TargetDescriber {
   readonly #schemas: Map<string, Json>;
   /** The components of this target, by the names of their types. */
   readonly #components = new Map<string, string>();
+  /** Objects are described later, because a chain of them may be longer than the stack allows. */
+  readonly #objects = new Map<string, Schema>();
 
   constructor(target: ApiTarget, schemas: Map<string, Json>) {
     this.#target = target;
@@ -176,6 +192,7 @@ class TargetDescriber {
           this.#describePath(operation, parameters),
         ] as const,
     );
+    for (const [component, schema] of this.#objects) this.#schemas.set(component, this.#describe(schema));
     if (kind !== 'entities') return paths;
     return [[base, this.#describePath({ ...LIST_ENTITIES, name: 'listEntities' }, [])], ...paths];
   }
@@ -232,7 +249,7 @@ class TargetDescriber {
     const describe = (part: Schema): Json => this.#describe(part, aliases);
     // Generators only resolve a cycle that passes through an object with a name.
     if (aliases.length > 0 && isObject(schema))
-      return toReference(this.#addComponent(`${aliases.at(-1)} part`, () => this.#describe(schema)));
+      return toReference(this.#addComponent(`${aliases.at(-1)} part`, schema));
     switch (schema.kind) {
       case 'void':
       case 'null':
@@ -251,6 +268,8 @@ class TargetDescriber {
         return {};
       case 'literal':
         return this.#describeUnion([schema]);
+      case 'template':
+        return { ...STRING, pattern: toPattern(schema) };
       case 'union':
         return this.#describeUnion(schema.options, aliases);
       case 'array':
@@ -260,25 +279,12 @@ class TargetDescriber {
         const elements = [schema.key, schema.value].map((part) => ({ schema: part, optional: false }));
         return { type: 'array', items: describe({ kind: 'tuple', elements }) };
       }
-      case 'tuple': {
-        const { elements, rest } = schema;
-        return {
-          type: 'array',
-          ...(elements.length > 0 && { prefixItems: elements.map((each) => describe(each.schema)) }),
-          minItems: elements.findLastIndex((each) => isRequired(each, this.#target.types)) + 1,
-          ...(rest ? { items: describe(rest) } : { items: {}, maxItems: elements.length }),
-        };
-      }
+      case 'tuple':
+        return this.#describeTuple(schema, aliases);
       case 'record':
         return { type: 'object', additionalProperties: this.#describe(schema.value) };
-      case 'object': {
-        const { properties } = schema;
-        return {
-          type: 'object',
-          properties: Object.fromEntries(properties.map((each) => [each.name, this.#describe(each.schema)])),
-          required: properties.filter((each) => isRequired(each, this.#target.types)).map(({ name }) => name),
-        };
-      }
+      case 'object':
+        return this.#describeObject(schema);
       case 'reference':
         // Generators drop every operation that uses a type such as `type Json = string | Json[]`.
         if (aliases.includes(schema.name)) return { description: `A nested ${schema.name}.` };
@@ -286,6 +292,37 @@ class TargetDescriber {
       default:
         return unreachable(schema);
     }
+  }
+
+  #describeTuple(tuple: TupleSchema, aliases: readonly string[]): Json {
+    const { elements, rest, trailing = [] } = tuple;
+    const prefixItems = elements.map((_, at) =>
+      this.#describe(getElementSchema(tuple, at, elements.length)!, aliases),
+    );
+    const fixed = [...elements, ...trailing.map((schema) => ({ schema, optional: false }))];
+    return {
+      type: 'array',
+      ...(elements.length > 0 && { prefixItems }),
+      minItems: fixed.findLastIndex((each) => isRequired(each, this.#target.types)) + 1,
+      // JSON Schema cannot count positions from the end.
+      ...(rest
+        ? { items: this.#describeUnion([rest, ...trailing], aliases) }
+        : { items: {}, maxItems: elements.length }),
+    };
+  }
+
+  #describeObject({ indexes = [], properties }: ObjectSchema): Json {
+    const others = indexes.find(({ key }) => key.kind === 'string');
+    const patterns = indexes
+      .filter((index) => index !== others)
+      .map(({ key, value }) => [toPattern(key), this.#describe(value)]);
+    return {
+      type: 'object',
+      properties: Object.fromEntries(properties.map((each) => [each.name, this.#describe(each.schema)])),
+      required: properties.filter((each) => isRequired(each, this.#target.types)).map(({ name }) => name),
+      ...(patterns.length > 0 && { patternProperties: Object.fromEntries(patterns) }),
+      ...(others && { additionalProperties: this.#describe(others.value) }),
+    };
   }
 
   /** Literals of one type become an `enum`, for which generators have a type. */
@@ -304,19 +341,19 @@ class TargetDescriber {
       values.size === 1 ? { type, const: [...values][0] } : { type, enum: [...values] },
     );
     const all = [...new Map([...enums, ...others].map((each) => [JSON.stringify(each), each])).values()];
-    return all.length === 1 ? all[0]! : { anyOf: all };
+    return all.length > 1 ? { anyOf: all } : (all[0] ?? { not: {} });
   }
 
   #addType(type: string, aliases: readonly string[]): string {
     const schema = getNamedType(this.#target.types, type);
-    return this.#addComponent(type, (name) => {
-      this.#components.set(type, name);
-      return this.#describe(schema, isObject(schema) ? [] : [...aliases, type]);
-    });
+    const name = this.#addComponent(type, schema);
+    this.#components.set(type, name);
+    if (!isObject(schema)) this.#schemas.set(name, this.#describe(schema, [...aliases, type]));
+    return name;
   }
 
   /** Returns a free name: types of different targets may have the same one. */
-  #addComponent(type: string, describe: (name: string) => Json): string {
+  #addComponent(type: string, schema: Schema): string {
     const wanted = `${this.#target.name} ${type}`.replaceAll(
       /(?:^|[^a-z\d]+)([a-z\d]?)/gi,
       (_, first: string) => first.toUpperCase(),
@@ -325,7 +362,7 @@ class TargetDescriber {
     for (let number = 2; name === '' || this.#schemas.has(name); number++) name = `${wanted}${number}`;
     // Reserves the name: a type may refer to itself.
     this.#schemas.set(name, {});
-    this.#schemas.set(name, describe(name));
+    if (isObject(schema)) this.#objects.set(name, schema);
     return name;
   }
 }

@@ -9,7 +9,9 @@ export function getSchemaParts(schema: Schema): readonly Schema[] {
     case 'set':
       return [schema.element];
     case 'tuple':
-      return schema.elements.map((element) => element.schema).concat(schema.rest ?? [], schema.trailing ?? []);
+      return schema.elements
+        .map((element) => element.schema)
+        .concat(schema.rest ?? [], schema.trailing ?? []);
     case 'record':
       return [schema.value];
     case 'map':
@@ -51,7 +53,10 @@ export function toObjectSchema(schema: Schema): ObjectSchema | undefined {
  * Returns all schemas that a property must match; none if it is undeclared. These are its own and those of
  * index signatures for numbers and templates, or else that of the signature for all strings.
  */
-export function getPropertySchemas({ indexes = [], properties }: ObjectSchema, name: string): readonly Schema[] {
+export function getPropertySchemas(
+  { indexes = [], properties }: ObjectSchema,
+  name: string,
+): readonly Schema[] {
   const own = properties.find((property) => property.name === name);
   const schemas = own ? [own.optional ? orUndefined(own.schema) : own.schema] : [];
   for (const index of indexes) if (selectsName(index, name)) schemas.push(index.value);

@@ -3,6 +3,7 @@ import {
   type ConcreteSchema,
   getUnionOptions,
   type NamedTypes,
+  type ObjectSchema,
   type Operation,
   type OperationKind,
   type ParameterSchema,
@@ -10,6 +11,7 @@ import {
   type Schema,
   type ServiceMethodKind,
   type SourceSchema,
+  type TemplateSchema,
 } from './schema.js';
 
 /**
@@ -37,10 +39,24 @@ interface Edge {
  * the wire, so it must never change.
  */
 export function schemaText(schema: Schema, types: NamedTypes): string {
+  return getCachedText(schema, schema, types);
+}
+
+/** The text of a type such as Stripe's `Customer` takes a tenth of a second. */
+const textsByTable = new WeakMap<NamedTypes, WeakMap<object, string>>();
+
+function getCachedText(owner: object, schema: Schema, types: NamedTypes): string {
+  const texts = textsByTable.get(types) ?? new WeakMap<object, string>();
+  textsByTable.set(types, texts);
+  if (!texts.has(owner)) texts.set(owner, createText(schema, types));
+  return texts.get(owner)!;
+}
+
+function createText(schema: Schema, types: NamedTypes): string {
   const nodes: Node[] = [];
   const root = createGraph(schema, types, nodes);
   rankAll(nodes);
-  return getText(root, new Map());
+  return getText(root);
 }
 
 /**
@@ -48,7 +64,7 @@ export function schemaText(schema: Schema, types: NamedTypes): string {
  * positional.
  */
 export function argumentsText(operation: Pick<Operation, 'parameters' | 'rest'>, types: NamedTypes): string {
-  return schemaText(argumentsSchema(operation), types);
+  return getCachedText(operation, argumentsSchema(operation), types);
 }
 
 /** {@link schemaText} of an operation's result. */
@@ -78,7 +94,13 @@ export function argumentsSchema({
  * number them. The order is that of their {@link schemaText}s, so it only depends on the type.
  */
 export function canonicalOptions(schema: Schema, types: NamedTypes): readonly ConcreteSchema[] {
-  const byText = new Map(getUnionOptions(schema, types).map((option) => [schemaText(option, types), option]));
+  const options = getUnionOptions(schema, types);
+  // A text begins with the label, and the rest of it may cover thousands of types.
+  const getKey = (option: ConcreteSchema): string =>
+    options.some((other) => other !== option && other.kind === option.kind)
+      ? schemaText(option, types)
+      : getLabel(option);
+  const byText = new Map(options.map((option) => [getKey(option), option]));
   return [...byText].toSorted(([left], [right]) => compareText(left, right)).map(([, option]) => option);
 }
 
@@ -96,19 +118,21 @@ function createGraph(root: Schema, types: NamedTypes, nodes: Node[]): Node {
     if (found) return found;
     const node = addNode({ kind: 'shape', label: getLabel(shape), edges: [], rank: 0 });
     nodeByShape.set(shape, node);
-    for (const [label, schema] of getEdges(shape)) node.edges.push({ label, node: nodeOfSchema(schema) });
     return node;
   };
   const addNode = (node: Node): Node => {
     nodes.push(node);
     return node;
   };
-  return nodeOfSchema(root);
+  const first = nodeOfSchema(root);
+  for (const [shape, { edges }] of nodeByShape)
+    for (const [label, schema] of getEdges(shape)) edges.push({ label, node: nodeOfSchema(schema) });
+  return first;
 }
 
 function getLabel(shape: ConcreteSchema): string {
-  if (shape.kind !== 'literal') return shape.kind;
-  return typeof shape.value === 'bigint' ? `${shape.value}n` : JSON.stringify(shape.value);
+  if (shape.kind === 'template') return templateText(shape);
+  return shape.kind === 'literal' ? literalText(shape.value) : shape.kind;
 }
 
 function getEdges(shape: ConcreteSchema): readonly (readonly [label: string, schema: Schema])[] {
@@ -125,12 +149,21 @@ function getEdges(shape: ConcreteSchema): readonly (readonly [label: string, sch
       ];
     case 'tuple': {
       const elements = shape.elements.map(({ schema, optional }) => [optional ? '?' : '', schema] as const);
-      return shape.rest ? [...elements, ['...', shape.rest]] : elements;
+      const trailing = (shape.trailing ?? []).map((schema) => ['', schema] as const);
+      return shape.rest ? [...elements, ['...', shape.rest], ...trailing] : elements;
     }
     case 'object':
-      return shape.properties
-        .toSorted((left, right) => compareText(left.name, right.name))
-        .map(({ name, optional, schema }) => [`${JSON.stringify(name)}${optional ? '?' : ''}:`, schema]);
+      return [
+        ...shape.properties
+          .toSorted((left, right) => compareText(left.name, right.name))
+          .map(
+            ({ name, optional, schema }) =>
+              [`${JSON.stringify(name)}${optional ? '?' : ''}:`, schema] as const,
+          ),
+        ...(shape.indexes ?? [])
+          .map(({ key, value }) => [`[${describeSchema(key)}]:`, value] as const)
+          .toSorted(([left], [right]) => compareText(left, right)),
+      ];
     case 'void':
     case 'null':
     case 'boolean':
@@ -141,6 +174,7 @@ function getEdges(shape: ConcreteSchema): readonly (readonly [label: string, sch
     case 'bytes':
     case 'unknown':
     case 'literal':
+    case 'template':
       return [];
     default:
       return unreachable(shape);
@@ -176,16 +210,27 @@ function stepText(node: Node): string {
   return only !== undefined && options.length === 1 ? only : `union(${options.join('|')})`;
 }
 
+/** Uses its own stack, because a chain of named types may have any length. */
+function getText(root: Node): string {
+  const numbers = new Map<number, number>();
+  const pending: (Node | string)[] = [root];
+  let text = '';
+  for (let next; (next = pending.pop()) !== undefined;) {
+    if (typeof next === 'string') text += next;
+    else for (const part of expand(next, numbers).toReversed()) pending.push(part);
+  }
+  return text;
+}
+
 /** @param numbers Nodes that are already written, by rank. They are referred to by number. */
-function getText(node: Node, numbers: Map<number, number>): string {
+function expand(node: Node, numbers: Map<number, number>): readonly (Node | string)[] {
   const number = numbers.get(node.rank);
-  if (number !== undefined) return `#${number}`;
+  if (number !== undefined) return [`#${number}`];
   const edges = node.kind === 'union' ? optionEdges(node) : node.edges;
-  const [only] = edges;
-  if (node.kind === 'union' && only && edges.length === 1) return getText(only.node, numbers);
-  if (edges.length === 0) return node.kind === 'union' ? 'never' : node.label;
+  if (node.kind === 'union' && edges.length < 2) return [edges[0]?.node ?? 'never'];
+  if (edges.length === 0) return [node.label];
   numbers.set(node.rank, numbers.size);
-  return `${node.label}(${edges.map((edge) => edge.label + getText(edge.node, numbers)).join(',')})`;
+  return [node.label, ...edges.flatMap((edge, at) => [(at === 0 ? '(' : ',') + edge.label, edge.node]), ')'];
 }
 
 /** Distinct options in the order of their ranks. */
@@ -256,6 +301,8 @@ export function describeSchema(schema: Schema, notation = TYPESCRIPT): string {
       return 'Uint8Array';
     case 'literal':
       return typeof schema.value === 'string' ? notation.quote(schema.value) : literalText(schema.value);
+    case 'template':
+      return templateText(schema);
     case 'array':
       return `${elementText(schema.element, notation)}[]`;
     case 'tuple': {
@@ -263,7 +310,7 @@ export function describeSchema(schema: Schema, notation = TYPESCRIPT): string {
         element.optional ? `${elementText(element.schema, notation)}?` : describe(element.schema),
       );
       if (schema.rest) elements.push(`...${elementText(schema.rest, notation)}[]`);
-      return `[${elements.join(', ')}]`;
+      return `[${[...elements, ...(schema.trailing ?? []).map(describe)].join(', ')}]`;
     }
     case 'record':
       return notation.record?.(describe(schema.value)) ?? `Record<string, ${describe(schema.value)}>`;
@@ -271,10 +318,8 @@ export function describeSchema(schema: Schema, notation = TYPESCRIPT): string {
       return `Map<${describe(schema.key)}, ${describe(schema.value)}>`;
     case 'set':
       return `Set<${describe(schema.element)}>`;
-    case 'object': {
-      const properties = schema.properties.map((property) => describeMember(property, notation));
-      return properties.length === 0 ? '{}' : `{ ${properties.join('; ')} }`;
-    }
+    case 'object':
+      return objectText(schema, notation);
     case 'union':
       return schema.options.length === 0 ? 'never' : schema.options.map(describe).join(' | ');
     case 'reference':
@@ -289,6 +334,23 @@ export function describeSchema(schema: Schema, notation = TYPESCRIPT): string {
     default:
       return unreachable(schema);
   }
+}
+
+/** Within one pair of braces, an index signature would have to include the types of all other members. */
+function objectText({ indexes = [], properties }: ObjectSchema, notation: Notation): string {
+  const parts = indexes.map(
+    ({ key, value }) => `{ [key: ${describeSchema(key)}]: ${describeSchema(value, notation)} }`,
+  );
+  if (properties.length > 0)
+    parts.unshift(`{ ${properties.map((property) => describeMember(property, notation)).join('; ')} }`);
+  return parts.length > 1 ? `(${parts.join(' & ')})` : (parts[0] ?? '{}');
+}
+
+function templateText({ placeholders, texts }: TemplateSchema): string {
+  const [first, ...others] = texts.map((text) =>
+    text.replaceAll(/[^ -~]|["$\\`]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`),
+  );
+  return `\`${first}${others.map((text, at) => `\${${placeholders[at]}}${text}`).join('')}\``;
 }
 
 function describeMember(
@@ -310,7 +372,8 @@ function nameText(name: string, { quote }: Notation): string {
 }
 
 function literalText(value: string | number | boolean | bigint): string {
-  return typeof value === 'bigint' ? `${value}n` : JSON.stringify(value);
+  if (typeof value === 'string') return JSON.stringify(value);
+  return typeof value === 'bigint' ? `${value}n` : String(value).replace('Infinity', '1e999');
 }
 
 const MAX_DESCRIBED_OPTIONS = 6;
@@ -320,6 +383,8 @@ export function describeExpectedType(schema: Schema): string {
   switch (schema.kind) {
     case 'literal':
       return literalText(schema.value);
+    case 'template':
+      return `a string of the form ${templateText(schema)}`;
     case 'union': {
       if (schema.options.length === 0) return 'nothing';
       // Different object types have the same description.

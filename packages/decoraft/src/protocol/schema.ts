@@ -6,18 +6,49 @@ import { DecoraftError } from '../base/index.js';
  */
 export type Schema =
   | { readonly kind: 'void' | 'null' | 'boolean' | 'number' | 'bigint' | 'string' | 'date' | 'bytes' }
-  /** Explicitly unchecked by the user. Must still be supported by the encoding. */
+  /** Any value that can be encoded. */
   | { readonly kind: 'unknown' }
   | { readonly kind: 'literal'; readonly value: string | number | boolean | bigint }
+  | TemplateSchema
   | { readonly kind: 'array'; readonly element: Schema }
-  | { readonly kind: 'tuple'; readonly elements: readonly TupleElement[]; readonly rest?: Schema }
+  | TupleSchema
+  /** An object that has nothing but an index signature for all strings. */
   | { readonly kind: 'record'; readonly value: Schema }
   | { readonly kind: 'map'; readonly key: Schema; readonly value: Schema }
   | { readonly kind: 'set'; readonly element: Schema }
-  | { readonly kind: 'object'; readonly properties: readonly PropertySchema[] }
+  | ObjectSchema
   | { readonly kind: 'union'; readonly options: readonly Schema[] }
   /** Refers to a type in the table's `types`. Required for recursive types. */
   | { readonly kind: 'reference'; readonly name: string };
+
+/** A template literal type. It begins and ends with a text, and has one placeholder between any two. */
+export interface TemplateSchema {
+  readonly kind: 'template';
+  readonly texts: readonly string[];
+  readonly placeholders: readonly ('string' | 'number' | 'bigint')[];
+}
+
+export interface TupleSchema {
+  readonly kind: 'tuple';
+  readonly elements: readonly TupleElement[];
+  readonly rest?: Schema;
+  /** The elements after the rest. Never empty. */
+  readonly trailing?: readonly Schema[];
+}
+
+export interface ObjectSchema {
+  readonly kind: 'object';
+  readonly properties: readonly PropertySchema[];
+  /** Never empty, and with distinct keys. */
+  readonly indexes?: readonly IndexSchema[];
+}
+
+/** An index signature. `getPropertySchemas` says to which properties it applies. */
+export interface IndexSchema {
+  /** `string`, `number` or a template. */
+  readonly key: Schema;
+  readonly value: Schema;
+}
 
 export interface TupleElement {
   readonly schema: Schema;
@@ -180,7 +211,8 @@ export function resolveSchema(schema: Schema, types: NamedTypes): Schema {
  * compiler sees the type parameter. Servers accept any value that can be encoded, and once logged, all
  * replicas must be able to handle it.
  *
- * Only recognized where it is written directly, not through a type parameter.
+ * It covers all that the type contains, such as an `any` in the types of a package. As the argument of one of
+ * your generic types it has no effect: write `Unchecked<Page<Item>>`.
  *
  * @typeParam Shown The type that clients see.
  */
@@ -201,7 +233,7 @@ const UNKNOWN = { kind: 'unknown' } as const satisfies ConcreteSchema;
 
 /**
  * Returns the options of a union, including those of nested unions. Any other schema is its own only option.
- * Redundant options are removed: literals if their primitive is present, everything if `unknown` is present.
+ * Redundant options are removed: literals and templates if their primitive is present, everything if `unknown` is present.
  * `true | false` becomes `boolean`. Objects with equal properties are not merged.
  */
 export function getUnionOptions(schema: Schema, types: NamedTypes): readonly ConcreteSchema[] {
@@ -213,12 +245,13 @@ export function getUnionOptions(schema: Schema, types: NamedTypes): readonly Con
     kinds.add('boolean');
     found.add(BOOLEAN);
   }
-  return [...found].filter((shape) => shape.kind !== 'literal' || !kinds.has(getLiteralKind(shape)));
+  return [...found].filter((shape) => getBaseKind(shape) === shape.kind || !kinds.has(getBaseKind(shape)));
 }
 
-/** The primitive type of a literal. */
-export function getLiteralKind({ value }: Schema & { readonly kind: 'literal' }): ConcreteSchema['kind'] {
-  return typeof value as 'string' | 'number' | 'boolean' | 'bigint';
+/** Returns the kind of a schema; for a literal or a template, that of its primitive. */
+export function getBaseKind(schema: ConcreteSchema): ConcreteSchema['kind'] {
+  if (schema.kind === 'literal') return typeof schema.value as 'string' | 'number' | 'boolean' | 'bigint';
+  return schema.kind === 'template' ? 'string' : schema.kind;
 }
 
 function collectOptions(

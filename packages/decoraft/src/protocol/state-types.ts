@@ -6,13 +6,14 @@ import { isDeeperThan } from '../base/index.js';
 import { checkValue } from './check-arguments.js';
 import { describeDifference, findSchemaDifferences } from './compatibility.js';
 import {
-  getLiteralKind,
+  getBaseKind,
   getUnionOptions,
   isPlainObject,
   type NamedTypes,
   type Schema,
   type StateTypes,
 } from './schema.js';
+import { findReferencedNames } from './schema-parts.js';
 import { schemaText } from './schema-text.js';
 import { parseSchema } from './table-text.js';
 
@@ -55,9 +56,7 @@ export function findStaleField(state: StateTypes, instance: object): string | un
     return (
       kinds.length > 0 &&
       !getUnionOptions(parseSchema(type), types).some(
-        (option) =>
-          option.kind === 'unknown' ||
-          kinds.includes(option.kind === 'literal' ? getLiteralKind(option) : option.kind),
+        (option) => option.kind === 'unknown' || kinds.includes(getBaseKind(option)),
       )
     );
   })?.[0];
@@ -95,14 +94,9 @@ function getStateText(state: StateTypes): string {
 
 /** @param opaque Stands for each type without a schema. */
 function parseTypes({ fields, types = {} }: StateTypes, opaque: Schema): NamedTypes {
-  const named = new Map(Object.entries(types).map(([name, type]) => [name, parseSchema(type)]));
-  const pending: object[] = [...named.values(), ...Object.values(fields).map(parseSchema)];
-  for (const part of pending) {
-    const { kind, name = '' } = part as { readonly kind?: string; readonly name?: string };
-    if (kind === 'reference' && !named.has(name)) named.set(name, opaque);
-    for (const inner of Object.values(part)) if (typeof inner === 'object') pending.push(inner as object);
-  }
-  return Object.fromEntries(named);
+  const named = Object.fromEntries(Object.entries(types).map(([name, type]) => [name, parseSchema(type)]));
+  const names = findReferencedNames(Object.values(fields).map(parseSchema), named);
+  return { ...Object.fromEntries(Array.from(names, (name) => [name, opaque])), ...named };
 }
 
 /** The check is recursive, so it skips values that are deeper or cyclic. */

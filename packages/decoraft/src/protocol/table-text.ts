@@ -15,12 +15,14 @@
  */
 import { DecoraftError, stableHash } from '../base/index.js';
 import type {
+  IndexSchema,
   OperationTable,
   ParameterSchema,
   PropertySchema,
   Schema,
   ServiceMethod,
   ServiceTable,
+  TemplateSchema,
   TupleElement,
 } from './schema.js';
 import { describeOperation, describeSchema } from './schema-text.js';
@@ -94,8 +96,7 @@ function parse(text: string): OperationTable | ServiceTable {
     const end = statement.indexOf(' = ');
     return [statement.slice('type '.length, end), statement.slice(end + ' = '.length)] as const;
   });
-  // `Page<Item>` must be found before `Page`.
-  const names = types.map(([name]) => name).toSorted((left, right) => right.length - left.length);
+  const names = groupNames(types.map(([name]) => name));
   const operations = statements.filter((statement) => !isTypeStatement(statement));
   const [kind, name = '', , version] = head.split(' ');
   const common = {
@@ -112,6 +113,26 @@ function parse(text: string): OperationTable | ServiceTable {
     operations: operations.map((each) => new Parser(each, names).operation()),
   };
 }
+
+/** The names of the types that a table declares, by their first words. */
+type Names = ReadonlyMap<string, readonly string[]>;
+
+const getFirstWord = (text: string): string => /^ *([\p{ID_Continue}$]*)/u.exec(text)![1]!;
+
+function groupNames(names: readonly string[]): Names {
+  const groups = new Map<string, string[]>();
+  // `Page<Item>` must be found before `Page`.
+  for (const name of names.toSorted((left, right) => right.length - left.length))
+    groups.set(getFirstWord(name), [...(groups.get(getFirstWord(name)) ?? []), name]);
+  return groups;
+}
+
+/** Parses a JSON string, in quotes of any kind. */
+function parseString(body: string, mark: string): string {
+  return JSON.parse(`"${body.replaceAll(`\\${mark}`, mark).replaceAll('"', '\\"')}"`) as string;
+}
+
+const QUOTED = /(["'`])(?:(?!\1)[^\\]|\\[^])*\1/y;
 
 const KEYWORD_SCHEMAS: Readonly<Record<string, Schema>> = {
   void: { kind: 'void' },
@@ -134,11 +155,11 @@ const KEYWORD_SCHEMAS: Readonly<Record<string, Schema>> = {
 /** Parses one statement by recursive descent. */
 class Parser {
   readonly #text: string;
-  /** Names of the types that a table declares, longest first; `undefined` in a lock file. */
-  readonly #names: readonly string[] | undefined;
+  /** `undefined` in a lock file. */
+  readonly #names: Names | undefined;
   #at = 0;
 
-  constructor(text: string, names?: readonly string[]) {
+  constructor(text: string, names?: Names) {
     this.#text = text;
     this.#names = names;
   }
@@ -216,7 +237,9 @@ class Parser {
   }
 
   #single(): Schema {
-    const name = this.#names?.find((each) => this.#startsWith(each));
+    const name = this.#names
+      ?.get(getFirstWord(this.#text.slice(this.#at)))
+      ?.find((each) => this.#startsWith(each));
     if (name !== undefined) {
       this.#accept(name);
       return { kind: 'reference', name };
@@ -228,16 +251,9 @@ class Parser {
       const key = this.#until(',', this.#type());
       return this.#until('>', { kind: 'map', key, value: this.#type() });
     }
-    if (this.#startsWith('{')) {
-      const properties: PropertySchema[] = [];
-      this.#list('{', '}', () => {
-        const { name: property, optional } = this.#member();
-        properties.push({ name: property, schema: this.#type(), optional });
-      });
-      return { kind: 'object', properties };
-    }
+    if (this.#startsWith('{')) return this.#object();
     if (this.#startsWith('[')) return this.#tuple();
-    if (this.#startsWith('`')) return { kind: 'reference', name: this.#string() };
+    if (this.#startsWith('`')) return this.#templateOrName();
     if (this.#startsWithString()) return { kind: 'literal', value: this.#string() };
     const word = this.#expect(/-?\d+n|-?\d[\d.]*(?:e[+-]?\d+)?|-Infinity|[\p{ID_Continue}$]+/uy);
     if (Object.hasOwn(KEYWORD_SCHEMAS, word)) return KEYWORD_SCHEMAS[word]!;
@@ -245,14 +261,44 @@ class Parser {
     return { kind: 'literal', value: word.endsWith('n') ? BigInt(word.slice(0, -1)) : Number(word) };
   }
 
+  #object(): Schema {
+    const properties: PropertySchema[] = [];
+    const indexes: IndexSchema[] = [];
+    const parseMember = (): unknown =>
+      this.#accept('[key:')
+        ? indexes.push({ key: this.#until(']:', this.#type()), value: this.#type() })
+        : properties.push(this.#property());
+    do this.#list('{', '}', parseMember);
+    while (this.#accept('&'));
+    return { kind: 'object', properties, ...(indexes.length > 0 && { indexes }) };
+  }
+
+  #property(): PropertySchema {
+    const { name, optional } = this.#member();
+    return { name, schema: this.#type(), optional };
+  }
+
+  #templateOrName(): Schema {
+    const pieces = this.#expect(QUOTED)
+      .slice(1, -1)
+      .split(/\$\{(string|number|bigint)\}/);
+    const texts = pieces.filter((_, at) => at % 2 === 0).map((text) => parseString(text, '`'));
+    const placeholders = pieces.filter((_, at) => at % 2 === 1) as TemplateSchema['placeholders'];
+    return texts.length > 1
+      ? { kind: 'template', texts, placeholders }
+      : { kind: 'reference', name: texts[0]! };
+  }
+
   #tuple(): Schema {
+    const trailing: Schema[] = [];
     const elements: TupleElement[] = [];
     let rest: { readonly rest?: Schema } = {};
     this.#list('[', ']', () => {
       if (this.#accept('...')) rest = { rest: this.#getElementSchema(this.#type()) };
+      else if (rest.rest) trailing.push(this.#type());
       else elements.push({ schema: this.#type(), optional: this.#accept('?') });
     });
-    return { kind: 'tuple', elements, ...rest };
+    return { kind: 'tuple', elements, ...rest, ...(trailing.length > 0 && { trailing }) };
   }
 
   #getElementSchema(schema: Schema): Schema {
@@ -273,13 +319,9 @@ class Parser {
     return this.#startsWith('"') || this.#startsWith("'");
   }
 
-  /** A JSON string, in quotes of any kind. */
   #string(): string {
-    const text = this.#expect(/(["'`])(?:(?!\1)[^\\]|\\[^])*\1/y);
-    const mark = text.charAt(0);
-    return JSON.parse(
-      `"${text.slice(1, -1).replaceAll(`\\${mark}`, mark).replaceAll('"', '\\"')}"`,
-    ) as string;
+    const text = this.#expect(QUOTED);
+    return parseString(text.slice(1, -1), text.charAt(0));
   }
 
   #list(open: string, close: string, parseItem: () => void): void {

@@ -31,8 +31,9 @@
  */
 import { DecoraftError } from '../../base/index.js';
 import { checkArguments } from '../check-arguments.js';
-import { getNamedType, type NamedTypes, type Operation, type Schema } from '../schema.js';
-import { argumentsHash } from '../schema-text.js';
+import type { NamedTypes, Operation, Schema } from '../schema.js';
+import { listReachable } from '../schema-parts.js';
+import { argumentsHash, argumentsSchema, argumentsText } from '../schema-text.js';
 import { HEADER_BYTES, POSITIONAL_MARK, PositionalReader, PositionalWriter } from './buffers.js';
 import { CodecComposer } from './compose.js';
 import { type Read, readers, readOptional, readRest, readValue } from './read.js';
@@ -105,43 +106,27 @@ function createArgumentsDecoder({ parameters, rest }: Parameters, types: NamedTy
   };
 }
 
+/** The time to compose a codec grows with the square of the size of its types. */
+const MAX_TEXT_LENGTH = 8_192;
+
 /**
  * Whether arguments are encoded by position. MessagePack is used without parameters, where nothing can be
- * saved, and for `unknown` types, whose values need type tags.
+ * saved; for huge types; and for the types that the table above lacks.
  */
-export function usesPositionalEncoding({ parameters, rest }: Parameters, types: NamedTypes): boolean {
-  const all = rest ? [...parameters, rest] : parameters;
-  return all.length > 0 && all.every(({ schema }) => isTyped(schema, types, new Set()));
+export function usesPositionalEncoding(operation: Parameters, types: NamedTypes): boolean {
+  const all = listReachable([argumentsSchema(operation)], types);
+  return (
+    all.length > 1 && all.every(hasEncoding) && argumentsText(operation, types).length <= MAX_TEXT_LENGTH
+  );
 }
 
-function isTyped(schema: Schema, types: NamedTypes, seen: Set<string>): boolean {
-  const isPartTyped = (part: Schema): boolean => isTyped(part, types, seen);
-  switch (schema.kind) {
-    case 'unknown':
-      return false;
-    case 'array':
-    case 'set':
-      return isPartTyped(schema.element);
-    case 'tuple':
-      return (
-        schema.elements.every((element) => isPartTyped(element.schema)) &&
-        (!schema.rest || isPartTyped(schema.rest))
-      );
-    case 'record':
-      return isPartTyped(schema.value);
-    case 'map':
-      return isPartTyped(schema.key) && isPartTyped(schema.value);
-    case 'object':
-      return schema.properties.every((property) => isPartTyped(property.schema));
-    case 'union':
-      return schema.options.every(isPartTyped);
-    case 'reference':
-      if (seen.has(schema.name)) return true;
-      seen.add(schema.name);
-      return isPartTyped(getNamedType(types, schema.name));
-    default:
-      return true;
-  }
+function hasEncoding(schema: Schema): boolean {
+  return !(
+    schema.kind === 'unknown' ||
+    schema.kind === 'template' ||
+    'indexes' in schema ||
+    'trailing' in schema
+  );
 }
 
 /** An operation of a machine or a method of a service, on the node that is called. */

@@ -1,4 +1,4 @@
-import { compareText, InvariantViolation, unreachable } from '../../base/index.js';
+import { compareText, InvariantViolation, MAX_ARGUMENT_DEPTH, unreachable } from '../../base/index.js';
 import { type NamedTypes, type PropertySchema, resolveSchema, type Schema } from '../schema.js';
 import { canonicalOptions } from '../schema-text.js';
 
@@ -33,7 +33,7 @@ export interface CodecFactory<Codec> {
   /** @param rest The codec of every element after the optional ones; without it there are none. */
   openTuple(required: readonly Codec[], optional: readonly Codec[], rest?: Codec): Codec;
   object(required: readonly PropertyCodec<Codec>[], optional: readonly PropertyCodec<Codec>[]): Codec;
-  /** A codec that is not complete yet, for types that contain themselves. */
+  /** A codec that is not complete yet, for types that contain themselves or form long chains. */
   later(get: () => Codec): Codec;
 }
 
@@ -43,6 +43,7 @@ export class CodecComposer<Codec> {
   readonly #types: NamedTypes;
   /** `undefined` while a codec is being composed. */
   readonly #codecs = new Map<Schema, Codec | undefined>();
+  #depth = 0;
 
   constructor(factory: CodecFactory<Codec>, types: NamedTypes) {
     this.#factory = factory;
@@ -53,9 +54,12 @@ export class CodecComposer<Codec> {
     const schema = resolveSchema(type, this.#types);
     const codec = this.#codecs.get(schema);
     if (codec !== undefined) return codec;
-    if (this.#codecs.has(schema)) return this.#factory.later(() => this.get(schema));
+    if (this.#codecs.has(schema) || this.#depth > MAX_ARGUMENT_DEPTH)
+      return this.#factory.later(() => this.get(schema));
     this.#codecs.set(schema, undefined);
+    this.#depth++;
     const composed = this.#compose(schema);
+    this.#depth--;
     this.#codecs.set(schema, composed);
     return composed;
   }
@@ -100,6 +104,7 @@ export class CodecComposer<Codec> {
       case 'union':
         return this.#composeUnion(canonicalOptions(schema, this.#types));
       case 'unknown':
+      case 'template':
       case 'reference':
         throw new InvariantViolation(`values of type ${schema.kind} have no positional encoding`);
       default:

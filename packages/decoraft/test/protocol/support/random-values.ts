@@ -232,6 +232,8 @@ export function randomValue(random: Random, schema: Schema, types: NamedTypes, d
     }
     case 'reference':
       return randomValue(random, getNamedType(types, schema.name), types, depth - 1);
+    case 'template':
+      return schema.texts.join('1');
     case 'unknown':
       return pick<unknown>(random, [1, 'a', null]);
     default:

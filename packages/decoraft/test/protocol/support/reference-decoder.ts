@@ -67,6 +67,7 @@ class ReferenceReader {
   #value(schema: Schema): unknown {
     switch (schema.kind) {
       case 'unknown':
+      case 'template':
         return this.#refuse('what has no type does not travel by position');
       case 'void':
         return undefined;

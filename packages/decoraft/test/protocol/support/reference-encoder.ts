@@ -111,6 +111,7 @@ class ReferenceWriter {
   #value(schema: Schema, value: unknown): void {
     switch (schema.kind) {
       case 'unknown':
+      case 'template':
         throw new PositionalMismatch();
       case 'void':
         return this.#fit(value === undefined);
