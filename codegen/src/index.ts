@@ -9,7 +9,8 @@
  *   search.
  * - `model.ts` and `type-model.ts`: plain data that `check/`, `emit/` and `lock/` work on. Compiler types
  *   stay in `read/`.
- * - `read/`: syntax tree → model. `read/purity/` finds code that differs between replicas.
+ * - `read/`: syntax tree → model. `read/types/` reads types, and `schemas.ts` makes them checks.
+ *   `read/purity/` finds code that differs between replicas.
  * - `check/`: model → problems (`problem.ts`). `emit/`: model → text.
  * - `lock/`: `decoraft.lock.json`, and how classes changed since it was written.
  * - `read/fingerprint/` hashes the code that can affect a state, and `releases/` keeps that code, with the help of

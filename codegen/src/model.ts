@@ -53,7 +53,7 @@ export interface MachineModel extends DecoratedClass {
   readonly code: CodeModel;
   /** Code that may differ between replicas; each place once. */
   readonly impurities: readonly ImpurityModel[];
-  /** Changes of state that are reachable from queries. */
+  /** Code that only works in a command, but is reachable from elsewhere. */
   readonly effects: readonly EffectModel[];
   /** `decoraft-allow` comments in its file and in functions that it reaches. */
   readonly allowances: readonly AllowanceModel[];
@@ -139,8 +139,6 @@ export interface StateModel {
   readonly hooks: ReadonlyMap<HookName, HookModel>;
   /** The result of its own `snapshot()`; for a generator, an array of the chunks. */
   readonly snapshot: TypeModel | undefined;
-  /** Named types used by its fields. */
-  readonly definitions: Definitions;
   /** All instance fields except events: own ones, then inherited ones. */
   readonly fields: readonly FieldModel[];
   /** Members decorated with @derived that are not instance fields, or are also operations. */
@@ -159,7 +157,7 @@ export interface FieldModel {
   readonly name: string;
   readonly position: Position;
   /**
-   * The type stored in the lock; its named types are in `StateModel.definitions`. `undefined` if the field is
+   * The type stored in the lock. `undefined` if the field is
    * not part of the state.
    */
   readonly type: TypeModel | undefined;
@@ -274,9 +272,9 @@ export interface ParameterModel {
   readonly isDestructured: boolean;
 }
 
-/** A change of state in a query. */
+/** A change of state in a query, or a use of the context outside of a command. */
 export interface EffectModel extends ReachedModel {
-  readonly kind: 'assigns' | 'mutates' | 'calls-command' | 'notifies' | 'schedules';
+  readonly kind: 'assigns' | 'mutates' | 'calls-command' | 'notifies' | 'schedules' | 'reads-context';
 }
 
 /** Reasons why code may differ between replicas. */

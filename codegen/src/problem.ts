@@ -46,6 +46,7 @@ export const PROBLEM_CODES = [
   'stream-parameter',
   'input-mismatch',
   'query-changes-state',
+  'context-outside-command',
   'impure-clock',
   'impure-random',
   'impure-timer',
@@ -94,8 +95,8 @@ export const PROBLEM_CODES = [
   'was-not-first',
   'was-taken',
   'type-any',
-  'type-unknown',
   'type-unchecked',
+  'type-partly-checked',
   'type-never',
   'type-unresolved',
   'type-function',
@@ -104,10 +105,7 @@ export const PROBLEM_CODES = [
   'type-promise',
   'type-library',
   'type-parameter',
-  'type-empty-object',
-  'type-mixed-index',
-  'type-tuple-rest',
-  'type-unnamed-brand',
+  'type-rest-parameter',
   'type-too-deep',
   'type-not-exported',
 ] as const;
@@ -119,6 +117,7 @@ const WARNINGS: ReadonlySet<ProblemCode> = new Set<ProblemCode>([
   'allow-unused',
   'input-mismatch',
   'type-unchecked',
+  'type-partly-checked',
 ]);
 
 /** A problem without its severity, which follows from the code. */

@@ -1,7 +1,14 @@
 import { compareText } from 'decoraft/internal/base';
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path/posix';
-import { FileSystemRefreshResult, Project, type ProjectOptions, type SourceFile, ts } from 'ts-morph';
+import {
+  FileSystemRefreshResult,
+  Project,
+  type ProjectOptions,
+  type ResolutionHostFactory,
+  type SourceFile,
+  ts,
+} from 'ts-morph';
 import { RELEASE } from './bundler.js';
 import { type ImportExtension, INDEX_FILE_NAMES } from './emit/imports.js';
 import { GENERATED_MARK } from './emit/source-text.js';
@@ -24,6 +31,22 @@ const DEFAULT_OPTIONS: ts.CompilerOptions = {
   types: [],
 };
 
+/**
+ * Under NodeNext, ts-morph resolves every import like `require`, which finds other types of a package, or none.
+ * That stays the second attempt, because tsx allows imports without extensions.
+ */
+const resolutionHost: ResolutionHostFactory = (host, getOptions) => ({
+  resolveModuleNames(names, importer) {
+    const options = getOptions();
+    const resolveAs = (name: string, mode?: ts.ResolutionMode) =>
+      ts.resolveModuleName(name, importer, options, host, undefined, undefined, mode).resolvedModule;
+    const format = ts.getImpliedNodeFormatForFile(importer, undefined, host, options);
+    return names.map(
+      (name) => (format === ts.ModuleKind.ESNext && resolveAs(name, format)) || resolveAs(name),
+    );
+  },
+});
+
 /** A compiler project for user files with the same options. Files are parsed on demand. */
 export class UserProject {
   readonly project: Project;
@@ -35,7 +58,7 @@ export class UserProject {
 
   /** @param tsconfig Absolute path; throws if it does not exist. */
   constructor(tsconfig: string | undefined) {
-    const shared: ProjectOptions = { skipAddingFilesFromTsConfig: true };
+    const shared: ProjectOptions = { skipAddingFilesFromTsConfig: true, resolutionHost };
     this.project =
       tsconfig === undefined
         ? new Project({ ...shared, compilerOptions: { ...DEFAULT_OPTIONS, ...REQUIRED_OPTIONS } })

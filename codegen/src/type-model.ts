@@ -1,9 +1,9 @@
 import { unreachable } from 'decoraft/internal/base';
+import { describeSchema, type TemplateSchema } from 'decoraft/internal/protocol';
 
 /** Why a type cannot cross the wire, or cannot be read. */
 export type TypeFault =
   | 'any'
-  | 'unknown'
   | 'never'
   | 'unresolved'
   | 'function'
@@ -11,36 +11,47 @@ export type TypeFault =
   | 'class'
   | 'promise'
   | 'library'
+  | 'added-property'
   | 'type-parameter'
-  | 'empty-object'
-  | 'mixed-index'
-  | 'tuple-rest'
+  | 'rest-parameter'
   | 'too-deep';
 
-type PrimitiveName = 'string' | 'number' | 'boolean' | 'bigint' | 'null' | 'undefined' | 'void';
+export type Keyword =
+  | 'string'
+  | 'number'
+  | 'boolean'
+  | 'bigint'
+  | 'null'
+  | 'undefined'
+  | 'void'
+  | 'never'
+  | 'unknown'
+  | 'object'
+  | '{}';
 
 /**
  * A type as plain data: enough to print it, and to derive the schema that a server checks. Holds no compiler
  * objects.
  */
 export type TypeModel =
-  | { readonly kind: 'primitive'; readonly name: PrimitiveName }
+  | { readonly kind: 'keyword'; readonly name: Keyword }
   | { readonly kind: 'date' }
   | { readonly kind: 'bytes' }
   | { readonly kind: 'literal'; readonly value: string | number | boolean | bigint }
-  /** A template literal type; the server checks only that the value is a string. */
-  | { readonly kind: 'template'; readonly text: string }
+  | TemplateSchema
   | { readonly kind: 'array'; readonly element: TypeModel; readonly isReadonly: boolean }
   | {
       readonly kind: 'tuple';
       readonly elements: readonly TupleElementModel[];
-      readonly rest?: TupleRestModel;
       readonly isReadonly: boolean;
     }
-  | { readonly kind: 'record'; readonly value: TypeModel }
   | { readonly kind: 'map'; readonly key: TypeModel; readonly value: TypeModel; readonly isReadonly: boolean }
   | { readonly kind: 'set'; readonly element: TypeModel; readonly isReadonly: boolean }
-  | { readonly kind: 'object'; readonly properties: readonly PropertyModel[] }
+  | {
+      readonly kind: 'object';
+      readonly properties: readonly PropertyModel[];
+      readonly indexes?: readonly IndexModel[];
+    }
   | { readonly kind: 'union'; readonly options: readonly TypeModel[] }
   /** A named type; `definition` is its key in `Definitions`. */
   | { readonly kind: 'named'; readonly definition: string; readonly typeArguments: readonly TypeModel[] }
@@ -51,22 +62,32 @@ export type TypeModel =
       readonly member: string;
       readonly value: string | number;
     }
-  /** `string & { … }`: differs from `type` only at compile time. */
-  | { readonly kind: 'brand'; readonly type: TypeModel }
-  /** Marked `Unchecked` by the user; `type` is `undefined` for plain `Unchecked`. */
-  | { readonly kind: 'unchecked'; readonly type: TypeModel | undefined }
-  /** A type that cannot be sent; `text` is the compiler's name for it. */
-  | { readonly kind: 'unsupported'; readonly fault: TypeFault; readonly text: string };
+  /**
+   * A type that nodes check as the wider `type`, such as a brand. `unchecked` names the difference if values
+   * can show it: `the case of letters`.
+   */
+  | { readonly kind: 'widened'; readonly type: TypeModel; readonly unchecked?: string }
+  /** Marked `Unchecked` by the user; clients see `type`. */
+  | { readonly kind: 'unchecked'; readonly type: TypeModel }
+  /** A type that cannot be sent; `text` is the compiler's name for it, or for its part at `steps`. */
+  | {
+      readonly kind: 'unsupported';
+      readonly fault: TypeFault;
+      readonly text: string;
+      readonly steps?: string;
+    };
 
 export interface TupleElementModel {
   readonly type: TypeModel;
   readonly isOptional: boolean;
+  /** If true, `type` is that of each of any number of elements. */
+  readonly isRest: boolean;
   readonly label: string | undefined;
 }
 
-interface TupleRestModel {
-  readonly type: TypeModel;
-  readonly label: string | undefined;
+export interface IndexModel {
+  readonly key: TypeModel;
+  readonly value: TypeModel;
 }
 
 export interface PropertyModel {
@@ -101,15 +122,18 @@ export type Origin =
 export interface Definition {
   /** The declared name, without type arguments. */
   readonly name: string;
+  /** The namespaces around it, the outermost first. `origin` then provides that one. */
+  readonly namespaces: readonly string[];
   readonly origin: Origin;
   readonly isEnum: boolean;
+  /** Unsupported if no checked value has this type, so that it was never read. */
   readonly structure: TypeModel;
 }
 
 export type Definitions = ReadonlyMap<string, Definition>;
 
 /** Part of the type of a parameter that accepts `undefined`. */
-export const UNDEFINED: TypeModel = { kind: 'primitive', name: 'undefined' };
+export const UNDEFINED: TypeModel = { kind: 'keyword', name: 'undefined' };
 
 /**
  * Returns a readable name for a type: for messages, operation tables, and to sort union options independently
@@ -118,7 +142,7 @@ export const UNDEFINED: TypeModel = { kind: 'primitive', name: 'undefined' };
 export function getTypeName(type: TypeModel, definitions: Definitions): string {
   const name = (inner: TypeModel): string => getTypeName(inner, definitions);
   switch (type.kind) {
-    case 'primitive':
+    case 'keyword':
       return type.name;
     case 'date':
       return 'Date';
@@ -127,22 +151,24 @@ export function getTypeName(type: TypeModel, definitions: Definitions): string {
     case 'literal':
       return typeof type.value === 'bigint' ? `${type.value}n` : JSON.stringify(type.value);
     case 'template':
+      return describeSchema(type);
     case 'unsupported':
-      return type.text;
+      return /^\w+/.exec(type.text)?.[0] ?? type.fault;
     case 'array':
       return type.element.kind === 'union' ? `(${name(type.element)})[]` : `${name(type.element)}[]`;
-    case 'tuple': {
-      const rest = type.rest ? [`...${name(type.rest.type)}[]`] : [];
-      return `[${[...type.elements.map((element) => name(element.type)), ...rest].join(', ')}]`;
-    }
-    case 'record':
-      return `Record<string, ${name(type.value)}>`;
+    case 'tuple':
+      return `[${type.elements.map((each) => `${each.isRest ? '...' : ''}${name(each.type)}${each.isOptional ? '?' : ''}`).join(', ')}]`;
     case 'map':
       return `Map<${name(type.key)}, ${name(type.value)}>`;
     case 'set':
       return `Set<${name(type.element)}>`;
-    case 'object':
-      return `{ ${type.properties.map((property) => `${property.name}: ${name(property.type)}`).join('; ')} }`;
+    case 'object': {
+      const properties = type.properties.map(
+        (each) => `${each.name}${each.isOptional ? '?' : ''}: ${name(each.type)}`,
+      );
+      const indexes = (type.indexes ?? []).map(({ key, value }) => `[key: ${name(key)}]: ${name(value)}`);
+      return `{ ${[...properties, ...indexes].join('; ')} }`;
+    }
     case 'union':
       return type.options.map(name).join(' | ');
     case 'named': {
@@ -154,8 +180,7 @@ export function getTypeName(type: TypeModel, definitions: Definitions): string {
     case 'enum-member':
       return `${definitions.get(type.definition)?.name ?? ''}.${type.member}`;
     case 'unchecked':
-      return type.type ? name(type.type) : 'unknown';
-    case 'brand':
+    case 'widened':
       return name(type.type);
     default:
       return unreachable(type);
@@ -170,37 +195,41 @@ export interface TypePart {
   readonly declaredAt?: string | undefined;
 }
 
-/** Returns the types nested directly in a type. Does not resolve named types. */
+/** Returns the types that nodes check directly within a type. Does not resolve named types. */
 export function getTypeParts(type: TypeModel): readonly TypePart[] {
   switch (type.kind) {
     case 'array':
     case 'set':
       return [{ type: type.element, step: '[]' }];
-    case 'tuple': {
-      const rest = type.rest ? [{ type: type.rest.type, step: '[]' }] : [];
-      return [...type.elements.map((element, at) => ({ type: element.type, step: `[${at}]` })), ...rest];
-    }
-    case 'record':
-      return [{ type: type.value, step: '[key]' }];
+    case 'tuple':
+      return type.elements.map((element, at) => ({
+        type: element.type,
+        step: element.isRest ? '[]' : `[${at}]`,
+      }));
     case 'map':
       return [
         { type: type.key, step: ' (key)' },
         { type: type.value, step: ' (value)' },
       ];
     case 'object':
-      return type.properties.map(({ declaredAt, name, type: part }) => ({
-        type: part,
-        step: `.${name}`,
-        declaredAt,
-      }));
+      return [
+        ...type.properties.map(({ declaredAt, name, type: part }) => ({
+          type: part,
+          step: `.${name}`,
+          declaredAt,
+        })),
+        ...(type.indexes ?? []).flatMap(({ key, value }) => [
+          { type: key, step: ' (key)' },
+          { type: value, step: '[key]' },
+        ]),
+      ];
     case 'union':
       return type.options.map((option) => ({ type: option, step: '' }));
+    case 'widened':
+      return [{ type: type.type, step: '' }];
     case 'named':
-      return type.typeArguments.map((argument) => ({ type: argument, step: ' (type argument)' }));
-    case 'brand':
     case 'unchecked':
-      return type.type ? [{ type: type.type, step: '' }] : [];
-    case 'primitive':
+    case 'keyword':
     case 'date':
     case 'bytes':
     case 'literal':
@@ -213,70 +242,36 @@ export function getTypeParts(type: TypeModel): readonly TypePart[] {
   }
 }
 
-/** Whether a type has a part that cannot be sent. Does not resolve named types. */
-export function hasFault(type: TypeModel): boolean {
-  return type.kind === 'unsupported' || getTypeParts(type).some((part) => hasFault(part.type));
+/** Follows names and brands to the structure of a type. */
+export function resolveType(type: TypeModel, definitions: Definitions): TypeModel {
+  if (type.kind === 'named') return resolveType(definitions.get(type.definition)!.structure, definitions);
+  return type.kind === 'widened' ? resolveType(type.type, definitions) : type;
 }
 
-/** A part of a type that a client can only import by name. */
-export interface UnwritablePart {
-  readonly steps: string;
-  /** `undefined` for a brand without a name. */
-  readonly named: { readonly key: string; readonly name: string; readonly obstacle: string } | undefined;
-}
+/** Nobody would read a longer type. A recursive one without a name also ends here. */
+const MAX_WRITTEN_PARTS = 2_000;
 
-/**
- * Returns the parts of a type that keep a client from writing it. A client writes an importable name,
- * whatever that contains, and the structure of any other name.
- */
-export function findUnwritableParts(
-  type: TypeModel,
-  definitions: Definitions,
-  steps = '',
-): readonly UnwritablePart[] {
-  if (type.kind === 'brand') return [{ steps, named: undefined }];
-  if (type.kind === 'named' || type.kind === 'enum-member') {
-    const key = type.definition;
-    const definition = definitions.get(key);
-    if (definition?.origin.kind === 'not-exported') {
-      const obstacle = getInlineObstacle(key, definition, definitions);
-      return obstacle
-        ? [{ steps, named: { key, name: definition.name, obstacle } }]
-        : findUnwritableParts(definition.structure, definitions, steps);
-    }
+/** Whether a client can write exactly this type: the names that it can import, and the structure of others. */
+export function isWritable(type: TypeModel, definitions: Definitions): boolean {
+  const all = [type];
+  for (const next of all) {
+    const parts = getWrittenParts(next, definitions);
+    if (!parts || all.length + parts.length > MAX_WRITTEN_PARTS) return false;
+    all.push(...parts);
   }
-  return getTypeParts(type).flatMap((part) => findUnwritableParts(part.type, definitions, steps + part.step));
+  return true;
 }
 
-/** Returns why a type cannot be written inline and must be imported by name; `undefined` if it can. */
-export function getInlineObstacle(
-  key: string,
-  definition: Definition,
-  definitions: Definitions,
-): string | undefined {
-  if (definition.isEnum) return 'an enum';
-  if (definition.structure.kind === 'brand') return 'a branded type';
-  return isRecursive(key, definitions) ? 'recursive' : undefined;
-}
-
-function isRecursive(definition: string, definitions: Definitions): boolean {
-  const found = new Set<string>();
-  const visit = (key: string): void => {
-    const structure = definitions.get(key)?.structure;
-    for (const next of structure ? findDefinitions(structure) : []) {
-      if (found.has(next)) continue;
-      found.add(next);
-      visit(next);
-    }
-  };
-  visit(definition);
-  return found.has(definition);
-}
-
-function findDefinitions(type: TypeModel): readonly string[] {
-  if (type.kind === 'enum-member') return [type.definition];
-  const within = getTypeParts(type).flatMap((part) => findDefinitions(part.type));
-  return type.kind === 'named' ? [type.definition, ...within] : within;
+function getWrittenParts(type: TypeModel, definitions: Definitions): readonly TypeModel[] | undefined {
+  if (type.kind === 'named' || type.kind === 'enum-member') {
+    const { isEnum, origin, structure } = definitions.get(type.definition)!;
+    if (origin.kind !== 'not-exported') return type.kind === 'named' ? type.typeArguments : [];
+    return isEnum ? undefined : [structure];
+  }
+  // The compiler treats one declaration with such members differently from an intersection.
+  const isMixed = type.kind === 'object' && type.indexes && type.indexes.length + type.properties.length > 1;
+  if (isMixed || type.kind === 'widened' || type.kind === 'unsupported') return undefined;
+  return type.kind === 'unchecked' ? [type.type] : getTypeParts(type).map((part) => part.type);
 }
 
 /** Creates a flat union without duplicates; a single option is returned as it is. */
@@ -284,14 +279,16 @@ export function createUnion(options: readonly TypeModel[]): TypeModel {
   const flat = options.flatMap((option) => (option.kind === 'union' ? option.options : [option]));
   const unique = new Map(flat.map((option) => [getTypeKey(option), option]));
   const [only, ...others] = unique.values();
-  return only && others.length === 0 ? only : { kind: 'union', options: [...unique.values()] };
+  return others.length > 0
+    ? { kind: 'union', options: [...unique.values()] }
+    : (only ?? { kind: 'keyword', name: 'never' });
 }
 
 /** Removes the `undefined` that the compiler adds to optional parameters and properties. */
 export function withoutUndefined(type: TypeModel): TypeModel {
   if (type.kind !== 'union') return type;
   return createUnion(
-    type.options.filter((option) => option.kind !== 'primitive' || option.name !== 'undefined'),
+    type.options.filter((option) => option.kind !== 'keyword' || option.name !== 'undefined'),
   );
 }
 
@@ -299,6 +296,6 @@ export function withoutUndefined(type: TypeModel): TypeModel {
 export function getTypeKey(type: TypeModel): string {
   return JSON.stringify(type, (key, value: unknown) => {
     if (key === 'declaredAt') return undefined;
-    return typeof value === 'bigint' ? `${value}n` : value;
+    return typeof value === 'bigint' || typeof value === 'number' ? [typeof value, String(value)] : value;
   });
 }

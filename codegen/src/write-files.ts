@@ -19,7 +19,7 @@ import { emitServiceClient } from './emit/service-client.js';
 import type { NamedClass } from './model.js';
 import type { GeneratedFile, GenerateResult } from './project.js';
 import type { Build } from './releases/plan.js';
-import { type Definition, findUnwritableParts, getInlineObstacle } from './type-model.js';
+import { type Definition, type Definitions, isWritable } from './type-model.js';
 
 /**
  * Adds index files to the generated files, and finds orphans.
@@ -71,21 +71,23 @@ export function emitClass(
  * path.
  */
 export function forOtherPackage(model: NamedClass): NamedClass {
-  const { definitions } = model;
+  // The second round finds the types that would contain themselves.
+  return { ...model, definitions: inlineOwnTypes(model, inlineOwnTypes(model, model.definitions)) };
+}
+
+function inlineOwnTypes({ definitions }: NamedClass, assumed: Definitions): Definitions {
   const moved = Array.from(definitions, ([key, definition]): [string, Definition] => {
     const { origin } = definition;
     if ((origin.kind !== 'file' && origin.kind !== 'package') || origin.path === undefined)
       return [key, definition];
     const { exportedName, path } = origin;
-    const isInline =
-      getInlineObstacle(key, definition, definitions) === undefined &&
-      findUnwritableParts(definition.structure, definitions).length === 0;
+    const isInline = !definition.isEnum && isWritable(definition.structure, assumed);
     return [
       key,
       { ...definition, origin: isInline ? { kind: 'not-exported' } : { kind: 'file', path, exportedName } },
     ];
   });
-  return { ...model, definitions: new Map(moved) };
+  return new Map(moved);
 }
 
 /**

@@ -115,7 +115,7 @@ const RESERVED = new Set(['do', 'if', 'in', 'is', 'as', 'for', 'let', 'new', 'tr
 const leaf: fc.Arbitrary<TypeModel> = fc.oneof(
   fc
     .constantFrom('string', 'number', 'boolean', 'bigint', 'null', 'undefined' as const)
-    .map((name): TypeModel => ({ kind: 'primitive', name: name as 'string' })),
+    .map((name): TypeModel => ({ kind: 'keyword', name: name as 'string' })),
   word.map((value): TypeModel => ({ kind: 'literal', value })),
   fc.constantFrom<TypeModel>({ kind: 'date' }, { kind: 'bytes' }),
 );
@@ -126,7 +126,11 @@ const { type } = fc.letrec<{ type: TypeModel }>((tie) => ({
     { maxDepth: 4, depthSize: 'medium' },
     leaf,
     fc.record({ kind: fc.constant('array' as const), element: tie('type'), isReadonly: fc.boolean() }),
-    fc.record({ kind: fc.constant('record' as const), value: tie('type') }),
+    tie('type').map((value): TypeModel => ({
+      kind: 'object',
+      properties: [],
+      indexes: [{ key: { kind: 'keyword', name: 'string' }, value }],
+    })),
     fc.record({ kind: fc.constant('set' as const), element: tie('type'), isReadonly: fc.boolean() }),
     fc.record({
       kind: fc.constant('map' as const),
@@ -152,7 +156,12 @@ const { type } = fc.letrec<{ type: TypeModel }>((tie) => ({
       })),
     fc.array(tie('type'), { maxLength: 4 }).map((elements): TypeModel => ({
       kind: 'tuple',
-      elements: elements.map((element) => ({ type: element, isOptional: false, label: undefined })),
+      elements: elements.map((element) => ({
+        type: element,
+        isOptional: false,
+        isRest: false,
+        label: undefined,
+      })),
       isReadonly: false,
     })),
   ),
@@ -206,7 +215,7 @@ function getMachine(members: readonly MemberModel[]): MachineModel & { readonly 
     allowances: [],
     evolution: NO_EVOLUTION,
     code: NO_CODE,
-    state: { snapshot: undefined, hooks: new Map(), fields: [], strayDerived: [], definitions: new Map() },
+    state: { snapshot: undefined, hooks: new Map(), fields: [], strayDerived: [] },
     definitions: new Map(),
   };
 }

@@ -59,3 +59,14 @@ describe('generated files have the module kind of their source', () => {
     ]);
   });
 });
+
+test('an ES module has the types that a package exports for `import`', () => {
+  const workspace = new Workspace({
+    'package.json': '{ "type": "module" }',
+    'node_modules/ids/package.json': '{ "exports": { "import": "./new.d.mts", "require": "./old.d.cts" } }',
+    'node_modules/ids/new.d.mts': 'export type Id = bigint;',
+    'node_modules/ids/old.d.cts': 'export type Id = number;',
+    'one.machine.ts': `import type { Id } from 'ids';\n${machine('One', 'Id')}`,
+  });
+  expect(getText(run(workspace), 'one.table.ts')).toContain('get(): bigint');
+});

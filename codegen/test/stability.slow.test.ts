@@ -15,7 +15,7 @@ const SENSITIVE = [
   'intersections_of_objects_become_one',
   'mapped_types_become_objects',
   'members_of_enums_keep_their_names',
-  'patterns_of_strings_are_strings',
+  'templates_are_checked',
 ];
 
 describe('equal sources produce equal output', () => {

@@ -52,8 +52,6 @@ it('the generator reports each cause once', () => {
   expect([...problems, ...warnings].map(({ code, message }) => `${code}: ${message}`)).toEqual([
     'type-library: parameter _one.url is of type URL, which cannot be sent',
     expect.stringMatching(/^type-class: parameter _name is an instance of class ObjectSchema/),
-    'type-unnamed-brand: parameter _ids.user is a branded type without a name',
-    expect.stringMatching(/^type-not-exported: parameter _tree .* recursive/),
     expect.stringMatching(/^input-mismatch: .*_day: a Date in the parameter, a string in its input$/),
     expect.stringMatching(/^input-mismatch: .*_count: a number in its output, a string in the parameter$/),
   ]);

@@ -1,4 +1,4 @@
-/** Each method has one mistake for the generator to report. */
+/** Each method has one mistake for the generator to report, except those with types that merely lack a name. */
 import { cmd, StateMachine } from 'decoraft';
 import * as v from 'valibot';
 import { z } from 'zod';

@@ -40,7 +40,7 @@ function checkClass(model: ClassModel): readonly Finding[] {
   for (const member of model.members) {
     if (!hasReadableTypes(model.kind, member)) continue;
     const isPromise = model.kind === 'machine' && isAsync(member);
-    types.check(isPromise ? { ...member, result: { kind: 'primitive', name: 'void' } } : member);
+    types.check(isPromise ? { ...member, result: { kind: 'keyword', name: 'void' } } : member);
   }
   const problems = [
     ...checkDeclaration(model),
@@ -209,10 +209,14 @@ function checkFileNames(
   });
 }
 
-/** Codes that a `decoraft-allow` comment can allow. The author is then responsible for equal replicas. */
-const ALLOWABLE: ReadonlySet<string> = new Set(
-  PROBLEM_CODES.filter((code) => code.startsWith('impure-') || code === 'query-changes-state'),
-);
+/** Codes that a `decoraft-allow` comment can allow. The author is then responsible for the effects. */
+const ALLOWABLE: ReadonlySet<string> = new Set([
+  ...PROBLEM_CODES.filter((code) => code.startsWith('impure-')),
+  'query-changes-state',
+  'context-outside-command',
+  'type-unchecked',
+  'type-partly-checked',
+]);
 
 /**
  * Removes allowed problems, and reports unused and incomplete comments. One comment may apply to several

@@ -4,7 +4,7 @@ import {
   type Schema,
   type TypedSchema,
 } from 'decoraft/internal/protocol';
-import { Schemas } from '../emit/operations.js';
+import { Schemas } from '../schemas.js';
 import type { ClassModel, MemberModel } from '../model.js';
 import type { Finding } from '../problem.js';
 import { createUnion, type Definitions, type TypeModel, UNDEFINED } from '../type-model.js';
@@ -46,7 +46,7 @@ export function checkInputs({ definitions, name = '' }: ClassModel, member: Memb
   });
 }
 
-/** @param other Stands for the types that have no schema, such as `unknown`, so that they fit. */
+/** @param other Stands for the types that have no schema, such as `any`, so that they fit. */
 function toSchema(type: TypeModel, definitions: Definitions, other: Schema): TypedSchema {
   const schemas = new Schemas(definitions, () => other);
   return { schema: schemas.of(type), types: schemas.types() };

@@ -16,15 +16,26 @@ export function checkPurity({ impurities, name = '' }: MachineModel): readonly F
   });
 }
 
-/** Reports changes of state in queries. */
+/** Reports code that only works in a command. */
 export function checkEffects({ effects, name = '' }: MachineModel): readonly Finding[] {
-  return effects.map((effect) => ({
-    code: 'query-changes-state',
-    position: effect.position,
-    subject: `${name}.${effect.entry.name}`,
-    message: `is a query but ${EFFECT_MESSAGES[effect.kind]}: \`${effect.text}\`${describePath(name, effect)}`,
-    remedy: 'A query runs on a single node. Make it a @cmd, or change a copy.',
-  }));
+  return effects.map((effect) => {
+    const { entry, kind, position, text } = effect;
+    const place = { position, subject: `${name}.${entry.name}` };
+    const detail = `${EFFECT_MESSAGES[kind]}: \`${text}\`${describePath(name, effect)}`;
+    if (entry.role === 'query' && kind !== 'reads-context') {
+      const remedy = 'A query runs on a single node. Make it a @cmd, or change a copy.';
+      return { code: 'query-changes-state', ...place, message: `is a query but ${detail}`, remedy };
+    }
+    return {
+      code: 'context-outside-command',
+      ...place,
+      message: `is not a command, so it fails when it ${detail}`,
+      remedy:
+        entry.role === 'query'
+          ? 'Store the value in a field when a command runs, or make this a @cmd.'
+          : 'Move this to a command.',
+    };
+  });
 }
 
 const EFFECT_MESSAGES: Readonly<Record<EffectModel['kind'], string>> = {
@@ -33,6 +44,7 @@ const EFFECT_MESSAGES: Readonly<Record<EffectModel['kind'], string>> = {
   'calls-command': 'calls a command',
   notifies: 'notifies listeners',
   schedules: 'sets or cancels a timer',
+  'reads-context': 'reads the context',
 };
 
 /**

@@ -1,6 +1,6 @@
 import type { ClassModel, MemberModel } from '../model.js';
 import type { Finding, Position, ProblemCode } from '../problem.js';
-import { findUnwritableParts, getTypeParts, type TypeFault, type TypeModel } from '../type-model.js';
+import { getTypeParts, isWritable, resolveType, type TypeFault, type TypeModel } from '../type-model.js';
 
 interface FaultMessage {
   readonly code: ProblemCode;
@@ -9,19 +9,14 @@ interface FaultMessage {
   readonly remedy: string;
 }
 
+const MARK = "put the whole type into `Unchecked<…>` in the signature, imported from 'decoraft'";
+
 /** Messages for types that cannot be arguments, results or event values. */
 const TYPE_FAULTS: Readonly<Record<TypeFault, FaultMessage>> = {
   any: {
     code: 'type-any',
     describe: () => 'is `any`, which cannot be validated',
-    remedy:
-      "Write the type of the data, or a union if there are several. To skip validation, use `Unchecked`, imported from 'decoraft'.",
-  },
-  unknown: {
-    code: 'type-unknown',
-    describe: () => 'is `unknown`, which cannot be validated',
-    remedy:
-      "Write the type of the data, or a union if there are several. To skip validation, use `Unchecked`, imported from 'decoraft'.",
+    remedy: `Write the type of the data, or \`unknown\`. If you cannot edit it, ${MARK}.`,
   },
   never: {
     code: 'type-never',
@@ -37,7 +32,8 @@ const TYPE_FAULTS: Readonly<Record<TypeFault, FaultMessage>> = {
   function: {
     code: 'type-function',
     describe: () => 'is a function, which cannot be sent',
-    remedy: 'Send data that describes the action. To notify clients, declare an event with @sub.',
+    remedy:
+      'Send data that describes the action, or leave the property out with `Omit`. To notify clients, declare an event with @sub.',
   },
   symbol: {
     code: 'type-symbol',
@@ -48,8 +44,7 @@ const TYPE_FAULTS: Readonly<Record<TypeFault, FaultMessage>> = {
     code: 'type-class',
     describe: (text) =>
       `is an instance of class ${text.replace(/<.{40,}/, '<…>')}: it would arrive without its methods`,
-    remedy:
-      'Send plain data, described by an interface, and create the instance where it is used. For a schema, write the type that it infers: `z.infer<typeof schema>`.',
+    remedy: `Send plain data, described by an interface, and create the instance where it is used. For a schema, write the type that it infers: \`z.infer<typeof schema>\`. If your values never have this part, ${MARK}.`,
   },
   promise: {
     code: 'type-promise',
@@ -59,33 +54,28 @@ const TYPE_FAULTS: Readonly<Record<TypeFault, FaultMessage>> = {
   library: {
     code: 'type-library',
     describe: (text) => `is of type ${text}, which cannot be sent`,
-    remedy: 'Use primitives, bigint, Date, Uint8Array, Map, Set, arrays or plain objects.',
+    remedy: `Use primitives, bigint, Date, Uint8Array, Map, Set, arrays or plain objects. For other typed arrays, or a part that your values never have, ${MARK}.`,
+  },
+  'added-property': {
+    code: 'type-library',
+    describe: (text) =>
+      `is of type ${text}, which adds a property to a built-in class: it would arrive without it`,
+    remedy: 'Put both into a plain object: `{ items: Item[]; total: number }`.',
   },
   'type-parameter': {
     code: 'type-parameter',
     describe: (text) => `is ${text}, which depends on a type parameter without a concrete type`,
     remedy: 'Make the class abstract, and extend it with a concrete type: `class Users extends Store<User>`.',
   },
-  'empty-object': {
-    code: 'type-empty-object',
-    describe: (text) => `is \`${text}\`, which has no properties to validate`,
-    remedy: 'Declare the properties, or write `Record<string, …>` for arbitrary keys.',
-  },
-  'mixed-index': {
-    code: 'type-mixed-index',
-    describe: () => 'has both named properties and an index signature',
-    remedy:
-      'Move the arbitrary keys to a separate property: `{ name: string; more: Record<string, string> }`.',
-  },
-  'tuple-rest': {
-    code: 'type-tuple-rest',
-    describe: () => 'is a tuple with elements after its rest element',
-    remedy: 'Move the rest element to the end, or use an object.',
+  'rest-parameter': {
+    code: 'type-rest-parameter',
+    describe: () => 'is a rest parameter whose arguments have no fixed positions',
+    remedy: 'Remove the `...`, and pass the arguments as one array.',
   },
   'too-deep': {
     code: 'type-too-deep',
     describe: () => 'refers to itself with new type arguments each time, so it has no end',
-    remedy: 'Make the type refer to itself with the same type arguments.',
+    remedy: `Make the type refer to itself with the same type arguments, or ${MARK}.`,
   },
 };
 
@@ -99,6 +89,8 @@ interface TypePath {
   readonly steps: string;
   /** Identifies the declaration of the last property of the path. */
   readonly declaredAt?: string | undefined;
+  /** Whether the value comes from a caller, and no `input` schema checks it. */
+  readonly needsCheck?: boolean;
 }
 
 /** A type with more faults, such as a query of an ORM, needs to be replaced as a whole. */
@@ -110,10 +102,8 @@ const MAX_FAULTS_PER_TYPE = 3;
  */
 export class TypeChecks {
   readonly #model: ClassModel;
-  readonly #visited = new Set<string>();
-  readonly #causes = new Set<string>();
+  readonly #causes = new Set<unknown>();
   readonly #problems: Finding[] = [];
-  #faults = 0;
   /** How many more faults of the current parameter or result are reported. */
   #allowed = 0;
 
@@ -127,85 +117,83 @@ export class TypeChecks {
 
   check(member: MemberModel): void {
     const subject = `${this.#model.name ?? ''}.${member.name}`;
-    for (const { type, position, name } of member.parameters) {
-      this.#checkWhole(type, { subject, position, start: `parameter ${name}`, steps: '' });
+    for (const [at, { type, position, name }] of member.parameters.entries()) {
+      const needsCheck = !member.inputs.some((input) => input.at === at);
+      this.#checkWhole(type, { subject, position, start: `parameter ${name}`, steps: '', needsCheck });
     }
     const start = member.form === 'method' ? 'the result' : 'the value';
     this.#checkWhole(member.result, { subject, position: member.resultPosition, start, steps: '' });
-    for (const { code, data, position } of member.errors) {
-      if (data) this.#checkWhole(data, { subject, position, start: `the data of error ${code}`, steps: '' });
-    }
+    for (const { code, data, position } of member.errors)
+      if (data)
+        this.#checkErrorData(data, { subject, position, start: `the data of error ${code}`, steps: '' });
   }
 
-  #checkWhole(type: TypeModel, place: TypePath): void {
-    const found = this.#faults;
+  /** No signature has this type, so the client cannot take it from the class. */
+  #checkErrorData(type: TypeModel, place: TypePath): void {
+    this.#checkWhole(type, place);
+    if (this.#allowed < MAX_FAULTS_PER_TYPE || isWritable(type, this.#model.definitions)) return;
+    this.#report(place, {
+      code: 'type-not-exported',
+      message: `${place.start} has a type that the client can neither import nor write out`,
+      remedy: 'Export a name for the whole type, and declare `data` with it: `export type TakenData = …`.',
+    });
+  }
+
+  #checkWhole(whole: TypeModel, root: TypePath): void {
     this.#allowed = MAX_FAULTS_PER_TYPE;
-    this.#check(type, place);
-    if (this.#faults > found) return;
-    // One exported name for the whole type replaces all its brands.
-    const parts = findUnwritableParts(type, this.#model.definitions);
-    const brand = parts.find(({ named }) => !named);
-    if (brand) this.#reportUnnamedBrand({ ...place, steps: brand.steps });
-    for (const { named, steps } of parts) {
-      if (!named || !this.#isFirst(named.key)) continue;
-      this.#report(place, {
-        code: 'type-not-exported',
-        message: `${place.start}${steps} uses ${named.name}, which is ${named.obstacle} and not exported, so the client cannot import it`,
-        remedy: `Export it where it is declared. If it is inferred or comes from a package, export a name for the whole type: \`export type User = z.infer<typeof user>\`.`,
-      });
+    const resolved = resolveType(whole, this.#model.definitions);
+    if (resolved.kind === 'keyword' && resolved.name === 'never')
+      this.#reportFault({ kind: 'unsupported', fault: 'never', text: 'never' }, root);
+    // Breadth first, so that each problem has its shortest path.
+    const pending = [{ type: whole, place: root }];
+    for (const { place, type } of pending) {
+      if (type.kind === 'unsupported') this.#reportFault(type, place);
+      else if (place.needsCheck) this.#warn(type, place);
+      if (type.kind === 'named' && this.#isFirst(`${type.definition} ${place.needsCheck ?? false}`))
+        pending.push({ type: this.#model.definitions.get(type.definition)!.structure, place });
+      for (const { declaredAt = place.declaredAt, step, type: part } of getTypeParts(type))
+        pending.push({ type: part, place: { ...place, declaredAt, steps: place.steps + step } });
     }
   }
 
-  #check(type: TypeModel, place: TypePath): void {
-    if (type.kind === 'unchecked') this.#warn(place);
-    if (type.kind === 'unsupported') return this.#reportFault(type, place);
-    if (type.kind === 'named') {
-      const found = this.#faults;
-      const definition = this.#model.definitions.get(type.definition);
-      if (definition && !this.#visited.has(type.definition)) {
-        this.#visited.add(type.definition);
-        this.#check(definition.structure, place);
-      }
-      // Problems of type arguments were usually reported within the named type, and a client only writes
-      // those of a name that it imports.
-      if (this.#faults > found || definition?.origin.kind === 'not-exported') return;
-    }
-    for (const { declaredAt = place.declaredAt, step, type: part } of getTypeParts(type))
-      this.#check(part, { ...place, declaredAt, steps: place.steps + step });
-  }
-
-  #isFirst(cause: string): boolean {
+  #isFirst(cause: unknown): boolean {
     return this.#causes.size < this.#causes.add(cause).size;
   }
 
-  #reportUnnamedBrand(place: TypePath): void {
-    this.#report(place, {
-      code: 'type-unnamed-brand',
-      message: `${place.start}${place.steps} is a branded type without a name`,
-      remedy:
-        'Export a name for it, or for the whole type: `export type UserId = string & { readonly __brand: "UserId" }`, `export type User = z.infer<typeof user>`.',
-    });
-  }
-
-  #reportFault({ fault, text }: TypeModel & { readonly kind: 'unsupported' }, place: TypePath): void {
-    this.#faults++;
-    // The path within an endless type is not helpful.
-    const { declaredAt, steps } = fault === 'too-deep' ? { steps: '' } : place;
-    const causes = declaredAt === undefined ? [] : [declaredAt, ...(fault === 'class' ? [text] : [])];
+  #reportFault(type: TypeModel & { readonly kind: 'unsupported' }, place: TypePath): void {
+    const { fault, steps = '', text } = type;
+    const causes =
+      place.declaredAt === undefined ? [type] : [place.declaredAt, ...(fault === 'class' ? [text] : [])];
     const isKnown = causes.map((cause) => this.#isFirst(cause)).includes(false);
     if (isKnown || this.#allowed-- <= 0) return;
     const { code, describe, remedy } = TYPE_FAULTS[fault];
-    this.#report(place, { code, message: `${place.start}${steps} ${describe(text)}`, remedy });
+    this.#report(place, { code, message: `${place.start}${place.steps}${steps} ${describe(text)}`, remedy });
   }
 
-  #warn({ subject, position, start, steps }: TypePath): void {
-    this.#problems.push({
-      code: 'type-unchecked',
-      subject,
-      position,
-      message: `${start}${steps} is marked \`Unchecked\`: nodes accept any value that can be encoded, and arguments of commands stay in the log`,
-      remedy: 'Validate the value before you store it, and declare its type once it is known.',
-    });
+  #warn(type: TypeModel, place: TypePath): void {
+    const [start, remedy] = [place.start + place.steps, 'Give the parameter an `input` schema'];
+    const report = (code: ProblemCode, message: string): void => {
+      const allow = `, or check it in the method and write \`// decoraft-allow ${code}: REASON\` above its line`;
+      this.#report(place, {
+        code,
+        message,
+        remedy: `${remedy}${this.#model.kind === 'machine' ? allow : ''}.`,
+      });
+    };
+    if (type.kind === 'unchecked')
+      report(
+        'type-unchecked',
+        `${start} is marked \`Unchecked\`: nodes accept any value that can be encoded, and arguments of commands stay in the log`,
+      );
+    if (
+      type.kind === 'widened' &&
+      type.unchecked &&
+      this.#isFirst(`${place.subject} ${place.start} ${type.unchecked}`)
+    )
+      report(
+        'type-partly-checked',
+        `${start} accepts more values than its type: nodes do not check ${type.unchecked}`,
+      );
   }
 
   #report({ subject, position }: TypePath, message: Pick<Finding, 'code' | 'message' | 'remedy'>): void {

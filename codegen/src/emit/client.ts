@@ -98,7 +98,7 @@ export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }
     runtime.unsubscribe();
   }
   const live = emitLive(className, members, () => imports.type(client, 'LiveQueries'));
-  const types = new TypeText(machine.definitions, imports);
+  const types = new TypeText(machine, imports);
   const links = hasLinks ? new SourceLinks(machine, imports) : undefined;
   const methods = members.flatMap((member) => [
     '',
@@ -189,8 +189,8 @@ function emitMember(method: Method): readonly string[] {
 function emitCall({ member, types }: Method, verb: 'command' | 'query'): readonly string[] {
   const consistency = member.decorators[0]?.consistency;
   const declared = verb === 'query' && consistency?.kind === 'given' ? [quote(consistency.value)] : [];
-  const parameters = types.emitParameters(member.parameters);
-  const result = types.emitReference('Promise', [member.result]);
+  const parameters = types.emitParameters(member);
+  const result = `Promise<${types.emitResult(member)}>`;
   return [`${propertyName(member.name)}${parameters}: ${result} {`, ...emitBody(member, verb, declared)];
 }
 
@@ -200,11 +200,11 @@ function emitCall({ member, types }: Method, verb: 'command' | 'query'): readonl
  */
 function emitEvent({ member, types, runtime }: Method, documentation: readonly string[]): readonly string[] {
   const listener = freeName('listener', member.parameters);
-  const subscription = types.emitReference(runtime.subscription(), [member.result]);
+  const subscription = `${runtime.subscription()}<${types.emitResult(member)}>`;
   const promise = `Promise<${runtime.unsubscribe()}>`;
-  const listenerType = `(value: ${types.emit(member.result)}) => void`;
+  const listenerType = `(value: ${types.emitResult(member)}) => void`;
   const emitHead = (...more: readonly string[]): string =>
-    propertyName(member.name) + types.emitParameters(member.parameters, ...more);
+    propertyName(member.name) + types.emitParameters(member, ...more);
   return [
     ...documentation,
     `${emitHead()}: ${subscription};`,

@@ -107,17 +107,12 @@ export class SourceLinks {
   }
 
   toClass(): string {
-    return `{@link ${this.#className()}}`;
+    return `{@link ${this.#imports.classType(this.#model)}}`;
   }
 
   /** To the class where the name of a member is none that a link could have. */
   toMember(name: string): string {
-    return IDENTIFIER.test(name) ? `{@link ${this.#className()}.${name}}` : this.toClass();
-  }
-
-  #className(): string {
-    const { name, exportedName = name, sourcePath } = this.#model;
-    return this.#imports.type(this.#imports.getSpecifier(sourcePath), exportedName, name);
+    return IDENTIFIER.test(name) ? `{@link ${this.#imports.classType(this.#model)}.${name}}` : this.toClass();
   }
 }
 

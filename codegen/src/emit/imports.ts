@@ -1,6 +1,8 @@
 import { compareText } from 'decoraft/internal/base';
 import { isAbsolute } from 'node:path';
 import { dirname, relative } from 'node:path/posix';
+import type { NamedClass } from '../model.js';
+import { propertyName } from './source-text.js';
 
 interface Imported {
   readonly exportedName: string;
@@ -11,12 +13,15 @@ interface Imported {
 /** Global names that generated code uses, so that imports need an alias. */
 const GLOBALS = [
   'AsyncIterable',
+  'Awaited',
   'Date',
   'Map',
+  'Parameters',
   'Promise',
   'ReadonlyMap',
   'ReadonlySet',
   'Record',
+  'ReturnType',
   'Set',
   'Uint8Array',
 ];
@@ -70,6 +75,11 @@ export class Imports {
     return this.#use(from, { exportedName, wanted, isType: true });
   }
 
+  /** Imports the type of a decorated class, and returns its local name. */
+  classType({ name, exportedName = name, sourcePath }: NamedClass): string {
+    return this.type(sourcePath, exportedName, name);
+  }
+
   #use(
     from: string,
     { exportedName, wanted, isType }: { exportedName: string; wanted: string; isType: boolean },
@@ -108,7 +118,7 @@ function emitImport(specifier: string, names: readonly Imported[]): string {
 }
 
 function renamed({ exportedName, localName }: Imported): string {
-  return exportedName === localName ? localName : `${exportedName} as ${localName}`;
+  return exportedName === localName ? localName : `${propertyName(exportedName)} as ${localName}`;
 }
 
 function sortKey({ exportedName }: Imported): string {

@@ -1,10 +1,9 @@
-import { compareText, InvariantViolation, stableHash, unreachable } from 'decoraft/internal/base';
+import { InvariantViolation, stableHash } from 'decoraft/internal/base';
 import {
   formatTable,
   type Operation,
   type OperationTable,
   type ParameterSchema,
-  type Schema,
   type ServiceMethod,
   type ServiceTable,
 } from 'decoraft/internal/protocol';
@@ -17,7 +16,7 @@ import {
   type NamedService,
   type ParameterModel,
 } from '../model.js';
-import { type Definitions, getTypeName, type TypeModel } from '../type-model.js';
+import { Schemas } from '../schemas.js';
 import { relativePath } from './imports.js';
 import { emitLiteral, header, propertyName, WIDTH } from './source-text.js';
 
@@ -88,127 +87,6 @@ function createParameter({ name, type, isOptional }: ParameterModel, schemas: Sc
   return { name, schema: schemas.of(type), optional: isOptional };
 }
 
-/** Aliases of these types are replaced by the type itself. */
-const NAMELESS: ReadonlySet<string> = new Set<TypeModel['kind']>([
-  'primitive',
-  'literal',
-  'template',
-  'brand',
-  'date',
-  'bytes',
-  'named',
-  'unchecked',
-]);
-
-/** Converts types to schemas, and collects the named types that these refer to. */
-export class Schemas {
-  readonly #definitions: Definitions;
-  /** Names in the table by the keys of their definitions. */
-  readonly #names = new Map<string, string>();
-  readonly #types = new Map<string, Schema>();
-
-  readonly #ofUnsupported: (type: TypeModel & { readonly kind: 'unsupported' }) => Schema;
-
-  /** @param ofUnsupported Converts types that cannot be sent. By default they throw. */
-  constructor(
-    definitions: Definitions,
-    ofUnsupported: (type: TypeModel & { readonly kind: 'unsupported' }) => Schema = throwUnsupportedType,
-  ) {
-    this.#definitions = definitions;
-    this.#ofUnsupported = ofUnsupported;
-  }
-
-  types(): Readonly<Record<string, Schema>> {
-    return Object.fromEntries([...this.#types].toSorted(([left], [right]) => compareText(left, right)));
-  }
-
-  of(type: TypeModel): Schema {
-    switch (type.kind) {
-      case 'primitive':
-        return { kind: type.name === 'undefined' ? 'void' : type.name };
-      case 'date':
-      case 'bytes':
-        return { kind: type.kind };
-      case 'literal':
-      case 'enum-member':
-        return { kind: 'literal', value: type.value };
-      case 'template':
-        return { kind: 'string' };
-      case 'array':
-      case 'set':
-        return { kind: type.kind, element: this.of(type.element) };
-      case 'tuple':
-        return this.#tuple(type);
-      case 'record':
-        return { kind: 'record', value: this.of(type.value) };
-      case 'map':
-        return { kind: 'map', key: this.of(type.key), value: this.of(type.value) };
-      case 'object': {
-        const properties = type.properties.map(({ name, type: property, isOptional }) => ({
-          name,
-          schema: this.of(property),
-          optional: isOptional,
-        }));
-        return { kind: 'object', properties };
-      }
-      case 'union':
-        return createUnionSchema(type.options.map((option) => this.of(option)));
-      case 'named':
-        return this.#named(type);
-      case 'unchecked':
-        return { kind: 'unknown' };
-      case 'brand':
-        return this.of(type.type);
-      case 'unsupported':
-        return this.#ofUnsupported(type);
-      default:
-        return unreachable(type);
-    }
-  }
-
-  #tuple({ elements, rest }: TypeModel & { readonly kind: 'tuple' }): Schema {
-    const positions = elements.map(({ type, isOptional }) => ({
-      schema: this.of(type),
-      optional: isOptional,
-    }));
-    return { kind: 'tuple', elements: positions, ...(rest ? { rest: this.of(rest.type) } : {}) };
-  }
-
-  #named(type: TypeModel & { readonly kind: 'named' }): Schema {
-    const structure = this.#definitions.get(type.definition)?.structure ?? type;
-    if (NAMELESS.has(structure.kind)) return this.of(structure);
-    const known = this.#names.get(type.definition);
-    if (known !== undefined) return { kind: 'reference', name: known };
-    const name = this.#freeName(getTypeName(type, this.#definitions));
-    this.#names.set(type.definition, name);
-    this.#types.set(name, this.of(structure));
-    return { kind: 'reference', name };
-  }
-
-  /** Types of different files may have the same name, or that of a built-in type. */
-  #freeName(wanted: string): string {
-    const taken = new Set([...BUILT_IN, ...this.#names.values()]);
-    // In a table, ` = ` ends the name of a type.
-    const plain = wanted.replaceAll(/\s*=\s*/g, '=');
-    let name = plain;
-    for (let number = 2; taken.has(name); number++) name = `${plain}${number}`;
-    return name;
-  }
-}
-
-const BUILT_IN = ['Date', 'Map', 'Record', 'Set', 'Uint8Array'];
-
-function throwUnsupportedType({ text }: TypeModel & { readonly kind: 'unsupported' }): Schema {
-  throw new InvariantViolation(`${text} has no schema: the checks should have rejected it`);
-}
-
-function createUnionSchema(options: readonly Schema[]): Schema {
-  return {
-    kind: 'union',
-    options: options.flatMap((option) => (option.kind === 'union' ? option.options : [option])),
-  };
-}
-
 /** The name of the constant in a table's file. */
 export const TABLE_NAME = 'TABLE';
 
@@ -237,7 +115,7 @@ export function emitTableLiteral(model: NamedClass, version: number | undefined)
 /** Breaks a statement after `|`, `,` and `;` into lines of at most 110 columns where possible. */
 function wrap(statement: string): readonly string[] {
   const lines = [''];
-  for (const part of statement.match(/(?:"(?:[^"\\]|\\.)*"|[^"|,;])+[|,;]?/g) ?? []) {
+  for (const part of statement.match(/(?:"(?:[^"\\]|\\.)*"|[^"|,;])+[|,;]*/g) ?? []) {
     if ((lines.at(-1) + part).length > WIDTH) lines.push(` ${part}`);
     else lines[lines.length - 1] += part;
   }

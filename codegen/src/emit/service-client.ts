@@ -24,7 +24,7 @@ export function emitServiceClient(
   const errors = getErrorNames(service.name, service.members);
   const imports = new Imports(file, [className, ...(errors ? [errors.errors, errors.guard] : [])]);
   const head = emitClassHead(service, { className, base: 'ServiceClient', imports });
-  const types = new TypeText(service.definitions, imports);
+  const types = new TypeText(service, imports);
   const links = hasLinks ? new SourceLinks(service, imports) : undefined;
   const methods = service.members.flatMap((member) => [
     '',
@@ -47,8 +47,8 @@ export function emitServiceClient(
 }
 
 function emitMethod(member: MemberModel, types: TypeText): readonly string[] {
-  const parameters = types.emitParameters(member.parameters);
-  const result = types.emitReference(member.isStream ? 'AsyncIterable' : 'Promise', [member.result]);
+  const parameters = types.emitParameters(member);
+  const result = `${member.isStream ? 'AsyncIterable' : 'Promise'}<${types.emitResult(member)}>`;
   const source = member.parameters.filter(({ isStream }) => isStream).map(({ name }) => name);
   return [
     `${propertyName(member.name)}${parameters}: ${result} {`,

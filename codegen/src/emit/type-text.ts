@@ -1,29 +1,52 @@
 import { InvariantViolation, unreachable } from 'decoraft/internal/base';
-import type { ParameterModel } from '../model.js';
-import {
-  type Definition,
-  type Definitions,
-  getInlineObstacle,
-  type PropertyModel,
-  type TypeModel,
-} from '../type-model.js';
+import { describeSchema } from 'decoraft/internal/protocol';
+import type { MemberModel, NamedClass } from '../model.js';
+import { isWritable, type Origin, type PropertyModel, type TypeModel } from '../type-model.js';
 import type { Imports } from './imports.js';
-import { emitLiteral, propertyName } from './source-text.js';
+import { emitLiteral, propertyName, quote } from './source-text.js';
 
-/** Emits types for one file: by name if the name can be imported, otherwise in full. */
+/**
+ * Emits the types of a client: by name if the name can be imported, otherwise in full. Where neither gives
+ * exactly the same type, takes it from the class: `Parameters<Shop['buy']>[0]`.
+ */
 export class TypeText {
-  readonly #definitions: Definitions;
+  readonly #model: NamedClass;
   readonly #imports: Imports;
 
-  constructor(definitions: Definitions, imports: Imports) {
-    this.#definitions = definitions;
+  constructor(model: NamedClass, imports: Imports) {
+    this.#model = model;
     this.#imports = imports;
   }
 
-  emit(model: TypeModel): string {
+  /** `(first: string, last?: number)`. */
+  emitParameters(member: MemberModel, ...more: readonly string[]): string {
+    const parameters = member.parameters.map(({ isOptional, isRest, isStream, name, type }, at) => {
+      const head = `${isRest ? '...' : ''}${name}${isOptional ? '?' : ''}`;
+      if (!isWritable(type, this.#model.definitions))
+        return `${head}: Parameters<${this.#emitMember(member)}>[${at}]${isRest ? '[]' : ''}`;
+      if (isStream) return `${head}: AsyncIterable<${this.#emit(type)}>`;
+      return `${head}: ${isRest ? `${this.#emitElement(type)}[]` : this.#emit(type)}`;
+    });
+    return `(${[...parameters, ...more].join(', ')})`;
+  }
+
+  /** Emits the type of a result, of the items of a stream, or of the values of an event. */
+  emitResult(member: MemberModel): string {
+    if (isWritable(member.result, this.#model.definitions)) return this.#emit(member.result);
+    const returned = `ReturnType<${this.#emitMember(member)}>`;
+    if (member.form === 'event') return `Parameters<${returned}['notify']>[0]`;
+    if (this.#model.kind === 'machine') return returned;
+    return `Awaited<${returned}>${member.isStream ? ' extends AsyncIterable<infer Item> ? Item : never' : ''}`;
+  }
+
+  #emitMember({ name }: MemberModel): string {
+    return `${this.#imports.classType(this.#model)}[${quote(name)}]`;
+  }
+
+  #emit(model: TypeModel): string {
     const type = this.#visible(model);
     switch (type.kind) {
-      case 'primitive':
+      case 'keyword':
         return type.name;
       case 'date':
         return 'Date';
@@ -32,101 +55,78 @@ export class TypeText {
       case 'literal':
         return emitLiteral(type.value);
       case 'template':
-        return type.text;
+        return describeSchema(type);
       case 'union':
-        return type.options.map((option) => this.emit(option)).join(' | ');
+        return type.options.map((option) => this.#emit(option)).join(' | ');
       case 'array':
         return `${type.isReadonly ? 'readonly ' : ''}${this.#emitElement(type.element)}[]`;
       case 'tuple':
         return this.#emitTuple(type);
-      case 'record':
-        return `Record<string, ${this.emit(type.value)}>`;
       case 'map':
-        return this.emitReference(type.isReadonly ? 'ReadonlyMap' : 'Map', [type.key, type.value]);
+        return this.#emitReference(type.isReadonly ? 'ReadonlyMap' : 'Map', [type.key, type.value]);
       case 'set':
-        return this.emitReference(type.isReadonly ? 'ReadonlySet' : 'Set', [type.element]);
+        return this.#emitReference(type.isReadonly ? 'ReadonlySet' : 'Set', [type.element]);
       case 'object':
-        if (type.properties.length === 0) return 'Record<string, never>';
+        if (type.indexes?.[0])
+          return this.#emitReference('Record', [type.indexes[0].key, type.indexes[0].value]);
         return `{ ${type.properties.map((property) => this.emitProperty(property)).join('; ')} }`;
       case 'named':
-        return this.emitReference(this.#getName(type.definition), type.typeArguments);
-      case 'enum-member':
-        return `${this.#getName(type.definition)}.${type.member}`;
+        return this.#emitReference(this.#getName(type.definition), type.typeArguments);
+      case 'enum-member': {
+        const [name, member] = [this.#getName(type.definition), propertyName(type.member)];
+        return member === type.member ? `${name}.${member}` : `(typeof ${name})[${member}]`;
+      }
       case 'unchecked':
-        return 'unknown';
-      case 'brand':
-        return this.emit(type.type);
+      case 'widened':
       case 'unsupported':
-        throw new InvariantViolation(
-          `a ${type.kind} type cannot be emitted: the checks should have rejected it`,
-        );
+        throw new InvariantViolation(`a type that is ${type.kind} cannot be written`);
       default:
         return unreachable(type);
     }
   }
 
-  /** `Promise<…>`. */
-  emitReference(name: string, typeArguments: readonly TypeModel[]): string {
+  #emitReference(name: string, typeArguments: readonly TypeModel[]): string {
     return typeArguments.length === 0
       ? name
-      : `${name}<${typeArguments.map((type) => this.emit(type)).join(', ')}>`;
+      : `${name}<${typeArguments.map((type) => this.#emit(type)).join(', ')}>`;
   }
 
+  /** Its type must be writable. */
   emitProperty({ isOptional, isReadonly, name, type }: PropertyModel): string {
     const key = `${propertyName(name)}${isOptional ? '?' : ''}`;
-    return `${isReadonly ? 'readonly ' : ''}${key}: ${this.emit(type)}`;
-  }
-
-  /** `(first: string, last?: number)`. */
-  emitParameters(parameters: readonly ParameterModel[], ...more: readonly string[]): string {
-    return `(${[...parameters.map((parameter) => this.#emitParameter(parameter)), ...more].join(', ')})`;
-  }
-
-  #emitParameter({ name, type, isOptional, isRest, isStream }: ParameterModel): string {
-    if (isStream) return `${name}: ${this.emitReference('AsyncIterable', [type])}`;
-    if (isRest) return `...${name}: ${this.#emitElement(type)}[]`;
-    return `${name}${isOptional ? '?' : ''}: ${this.emit(type)}`;
+    return `${isReadonly ? 'readonly ' : ''}${key}: ${this.#emit(type)}`;
   }
 
   /** Emits a type in front of `[]` or `?`, in parentheses if necessary. */
   #emitElement(element: TypeModel): string {
     const type = this.#visible(element);
     const isReadonly = (type.kind === 'array' || type.kind === 'tuple') && type.isReadonly;
-    return type.kind === 'union' || isReadonly ? `(${this.emit(type)})` : this.emit(type);
+    return type.kind === 'union' || isReadonly ? `(${this.#emit(type)})` : this.#emit(type);
   }
 
-  #emitTuple({ elements, isReadonly, rest }: TypeModel & { readonly kind: 'tuple' }): string {
-    const items = elements.map(({ type, isOptional, label }) => {
-      if (label !== undefined) return `${label}${isOptional ? '?' : ''}: ${this.emit(type)}`;
-      return isOptional ? `${this.#emitElement(type)}?` : this.emit(type);
+  #emitTuple({ elements, isReadonly }: TypeModel & { readonly kind: 'tuple' }): string {
+    const items = elements.map(({ type, isOptional, isRest, label }) => {
+      if (isRest) return `...${label === undefined ? '' : `${label}: `}${this.#emitElement(type)}[]`;
+      if (label !== undefined) return `${label}${isOptional ? '?' : ''}: ${this.#emit(type)}`;
+      return isOptional ? `${this.#emitElement(type)}?` : this.#emit(type);
     });
-    if (rest)
-      items.push(`...${rest.label === undefined ? '' : `${rest.label}: `}${this.#emitElement(rest.type)}[]`);
     return `${isReadonly ? 'readonly ' : ''}[${items.join(', ')}]`;
   }
 
   /** The type as it is written: a name that cannot be imported is replaced by its definition. */
   #visible(type: TypeModel): TypeModel {
-    if (type.kind === 'unchecked' && type.type) return this.#visible(type.type);
-    if (type.kind !== 'named' || this.#isWrittenByName(type.definition)) return type;
-    return this.#visible(this.#definitions.get(type.definition)!.structure);
-  }
-
-  /** A reference also names types that cannot be imported. The checks keep these out of clients. */
-  #isWrittenByName(key: string): boolean {
-    const definition = this.#definitions.get(key);
-    return (
-      definition?.origin.kind !== 'not-exported' ||
-      getInlineObstacle(key, definition, this.#definitions) !== undefined
-    );
+    if (type.kind === 'unchecked') return this.#visible(type.type);
+    const definition = type.kind === 'named' ? this.#model.definitions.get(type.definition) : undefined;
+    return definition?.origin.kind === 'not-exported' ? this.#visible(definition.structure) : type;
   }
 
   #getName(key: string): string {
-    const definition = this.#definitions.get(key);
-    return definition ? this.#import(definition) : '';
+    const { name, namespaces, origin } = this.#model.definitions.get(key)!;
+    const [outermost, ...members] = [...namespaces, name];
+    return [this.#import(outermost, origin), ...members].join('.');
   }
 
-  #import({ name, origin }: Definition): string {
+  #import(name: string, origin: Origin): string {
     switch (origin.kind) {
       case 'file':
         return this.#imports.type(this.#imports.getSpecifier(origin.path), origin.exportedName, name);

@@ -1,6 +1,7 @@
 import { compareText } from 'decoraft/internal/base';
 import {
   type Code,
+  findReferencedNames,
   LOCK_FILE_NAME,
   type Migration,
   type Operation,
@@ -211,38 +212,4 @@ export function withOpaqueTypes(schemas: readonly Schema[], types: Types): Types
 
 function createOpaqueSchema(name: string): Schema {
   return { kind: 'literal', value: `the type ${name}` };
-}
-
-export function findReferencedNames(schemas: readonly Schema[], types: Types): ReadonlySet<string> {
-  const names = new Set<string>();
-  const pending = [...schemas];
-  for (const schema of pending) {
-    if (schema.kind === 'reference') {
-      if (names.has(schema.name)) continue;
-      names.add(schema.name);
-      const target = Object.hasOwn(types, schema.name) ? types[schema.name] : undefined;
-      if (target) pending.push(target);
-    } else pending.push(...getParts(schema));
-  }
-  return names;
-}
-
-export function getParts(schema: Schema): readonly Schema[] {
-  switch (schema.kind) {
-    case 'array':
-    case 'set':
-      return [schema.element];
-    case 'tuple':
-      return [...schema.elements.map((element) => element.schema), ...(schema.rest ? [schema.rest] : [])];
-    case 'record':
-      return [schema.value];
-    case 'map':
-      return [schema.key, schema.value];
-    case 'object':
-      return schema.properties.map((property) => property.schema);
-    case 'union':
-      return schema.options;
-    default:
-      return [];
-  }
 }

@@ -1,14 +1,14 @@
 /** The types of a machine's fields, for the lock and for nodes. */
 import type { Schema, StateTypes } from 'decoraft/internal/protocol';
-import { Schemas } from '../emit/operations.js';
+import { Schemas } from '../schemas.js';
 import type { NamedMachine } from '../model.js';
-import type { TypeModel } from '../type-model.js';
+import { getTypeName, type TypeModel } from '../type-model.js';
 import { typeText } from './lock-text.js';
 import { getReferencedTypes, type LockedClass, type LockedField, OWN_SNAPSHOT } from './lock.js';
 
 /** Returns `undefined` if the class has its own `snapshot()`, or no fields. */
 export function createStateTypes(model: NamedMachine): StateTypes | undefined {
-  const schemas = new Schemas(model.state.definitions, createOpaqueSchema);
+  const schemas = new Schemas(model.definitions, createOpaqueSchema);
   const fields = getFields(model, schemas);
   return fields.length > 0 && !model.state.snapshot ? toStateTypes(fields, schemas.types()) : undefined;
 }
@@ -28,14 +28,9 @@ export function getFields({ state }: NamedMachine, schemas: Schemas): readonly L
   return state.fields.flatMap(({ name, type }) => (type ? [{ name, schema: schemas.of(type) }] : []));
 }
 
-/**
- * Types that snapshots can contain but clients cannot send are stored by the compiler's name, without import
- * paths.
- */
-export function createOpaqueSchema({ fault, text }: TypeModel & { readonly kind: 'unsupported' }): Schema {
-  if (fault === 'any' || fault === 'unknown') return { kind: 'unknown' };
-  if (fault === 'never') return { kind: 'union', options: [] };
-  // Only some compiler versions print the buffer type of a typed array.
-  const name = text.replaceAll(/import\([^)]*\)\./g, '').replace(/^(\w+Array|ArrayBuffer)<.*>$/, '$1');
-  return { kind: 'reference', name };
+/** Types that snapshots can contain but nodes cannot check are stored by their bare name. */
+export function createOpaqueSchema(type: TypeModel & { readonly kind: 'unsupported' }): Schema {
+  return type.fault === 'any'
+    ? { kind: 'unknown' }
+    : { kind: 'reference', name: getTypeName(type, new Map()) };
 }

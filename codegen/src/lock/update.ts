@@ -1,7 +1,8 @@
 import { getErrorMessage, stableHash } from 'decoraft/internal/base';
 import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, relative, resolve } from 'node:path/posix';
-import { createOperation, createServiceMethod, Schemas } from '../emit/operations.js';
+import { createOperation, createServiceMethod } from '../emit/operations.js';
+import { Schemas } from '../schemas.js';
 import { getFirstName, isRetired, type MemberModel, type NamedClass } from '../model.js';
 import type { Finding } from '../problem.js';
 import { readLock } from './lock-text.js';
@@ -83,9 +84,7 @@ function createUnreadableLock(path: string, error: unknown): Finding {
  * @param root The directory of the lock.
  */
 export function toCurrentClass(model: NamedClass, root: string): CurrentClass {
-  const state = model.kind === 'machine' ? model.state : undefined;
-  const definitions = new Map([...(state?.definitions ?? []), ...model.definitions]);
-  const schemas = new Schemas(definitions, createOpaqueSchema);
+  const schemas = new Schemas(model.definitions, createOpaqueSchema);
   const operations = model.members.map((member) => toLockedOperation(model.kind, member, schemas));
   const fields = model.kind === 'machine' ? getFields(model, schemas) : [];
   return {
@@ -98,7 +97,9 @@ export function toCurrentClass(model: NamedClass, root: string): CurrentClass {
     types: schemas.types(),
     model,
     positions: new Map(
-      [...model.members, ...(state?.fields ?? [])].map(({ name, position }) => [name, position]),
+      [...model.members, ...(model.kind === 'machine' ? model.state.fields : [])].map(
+        ({ name, position }) => [name, position],
+      ),
     ),
   };
 }

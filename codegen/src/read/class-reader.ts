@@ -35,7 +35,7 @@ export class ClassReader {
     this.#library = new Library(project);
     this.#locate = locateFrom(cwd);
     this.#members = new MemberReader(this.#imports, this.#locate);
-    this.#state = new StateReader(this.#imports, this.#library, this.#members, this.#locate);
+    this.#state = new StateReader(this.#imports, this.#members, this.#locate);
     this.#purity = new PurityReader(project, cwd);
     this.#fingerprints = new FingerprintReader(project);
   }
@@ -91,7 +91,7 @@ export class ClassReader {
       definitions: types.definitions,
     };
     if (kind === 'service') return { kind, ...model, derived: this.#state.readDerived(chain) };
-    const state = this.#state.read(declaration, chain, createReader());
+    const state = this.#state.read(declaration, chain, types);
     const derived = new Set(state.fields.filter(({ isDerived }) => isDerived).map((field) => field.name));
     return {
       kind,

@@ -2,7 +2,7 @@
 import { type Decorator, Node, type Type } from 'ts-morph';
 import type { InputModel } from '../model.js';
 import type { Locate } from './positions.js';
-import type { TypeContext } from './types/type-reader.js';
+import type { TypeContext } from './types/context.js';
 
 /** @param createReader Returns a new reader: clients and tables do not contain these types. */
 export function readInputs(

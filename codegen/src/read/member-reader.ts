@@ -24,7 +24,7 @@ import type {
   ParameterModel,
 } from '../model.js';
 import type { Position } from '../problem.js';
-import { createUnion, type TypeModel, UNDEFINED } from '../type-model.js';
+import { createUnion, resolveType, type TypeModel, UNDEFINED } from '../type-model.js';
 import {
   getMemberName,
   type PublicMember,
@@ -35,7 +35,7 @@ import type { DecoraftImports } from './decoraft-imports.js';
 import { readInputs } from './input-reader.js';
 import type { Locate } from './positions.js';
 import { argumentNodes, type Library, writtenAs } from './types/type-names.js';
-import { readOptional, type TypeContext } from './types/type-reader.js';
+import { readOptional, type TypeContext } from './types/context.js';
 
 const DECORATORS: ReadonlySet<string> = new Set<DecoratorName>(['cmd', 'qry', 'sub', 'rpc']);
 
@@ -277,7 +277,7 @@ export interface SignatureModel {
 /** For members that are neither methods nor events. */
 const NO_SIGNATURE: SignatureModel = {
   parameters: [],
-  result: { kind: 'primitive', name: 'void' },
+  result: { kind: 'keyword', name: 'void' },
   isStream: false,
 };
 
@@ -356,7 +356,8 @@ function readParameter(
   const type = types.getType(symbol);
   const node = declaration.getTypeNode();
   const position = locate(declaration);
-  if (declaration.isRestParameter()) return readRest(declaration.getName(), types.read(type, node), position);
+  if (declaration.isRestParameter())
+    return readRest(declaration.getName(), types.read(type, node), position, types);
   const isOptional = declaration.hasQuestionToken() || declaration.hasInitializer();
   return [
     {
@@ -386,22 +387,25 @@ function readWritten(
  * Reads a rest parameter. `...items: Item[]` stays one; `...pair: [key: string, value?: number]` becomes two
  * parameters.
  */
-function readRest(name: string, type: TypeModel, position: Position): readonly ParameterModel[] {
+function readRest(
+  name: string,
+  whole: TypeModel,
+  position: Position,
+  { definitions }: TypeContext,
+): readonly ParameterModel[] {
   const rest = { name, position, isOptional: false, isRest: true, isStream: false, isDestructured: false };
+  const type = resolveType(whole, definitions);
   if (type.kind === 'array') return [{ ...rest, type: type.element }];
-  if (type.kind !== 'tuple') return [{ ...rest, type }];
-  const elements = type.elements.map((element, at) => ({
-    name: element.label ?? `${name}${at + 1}`,
-    position,
-    type: element.type,
-    isOptional: element.isOptional,
-    isRest: false,
-    isStream: false,
-    isDestructured: false,
+  if (type.kind === 'unsupported') return [{ ...rest, type }];
+  if (type.kind === 'unchecked' && type.type.kind === 'array')
+    return [{ ...rest, type: { ...type, type: type.type.element } }];
+  if (type.kind !== 'tuple' || type.elements.slice(0, -1).some(({ isRest }) => isRest))
+    return [{ ...rest, type: { kind: 'unsupported', fault: 'rest-parameter', text: name } }];
+  return type.elements.map(({ label, ...element }, at) => ({
+    ...rest,
+    ...element,
+    name: label ?? (element.isRest ? name : `${name}${at + 1}`),
   }));
-  return type.rest
-    ? [...elements, { ...rest, name: type.rest.label ?? name, type: type.rest.type }]
-    : elements;
 }
 
 /**
@@ -435,7 +439,7 @@ function readEventType(
   if (!parameters || !value) return undefined;
   return {
     parameters: normalizeOptionalParameters(
-      readRest('parameter', types.read(parameters, undefined), locate(call)),
+      readRest('parameter', types.read(parameters, undefined), locate(call), types),
     ),
     result: types.read(value, undefined),
     isStream: false,

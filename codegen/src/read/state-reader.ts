@@ -8,8 +8,6 @@ import {
   type ParameterDeclaration,
   type PropertyDeclaration,
   ts,
-  type Type,
-  type Symbol as TypeScriptSymbol,
 } from 'ts-morph';
 import type {
   DecoratorName,
@@ -19,7 +17,6 @@ import type {
   LiteralModel,
   ScheduleModel,
   ServiceModel,
-  StateFaultModel,
   StateModel,
   StrayDerivedModel,
 } from '../model.js';
@@ -33,19 +30,12 @@ import {
 } from './class-chain.js';
 import type { DecoraftImports } from './decoraft-imports.js';
 import type { Locate } from './positions.js';
-import {
-  getElementType,
-  getUnbranded,
-  hasSymbolKey,
-  isClassSymbol,
-  type Library,
-} from './types/type-names.js';
-import type { TypeContext } from './types/type-reader.js';
+import { findNonData } from './types/non-data.js';
+import type { TypeContext } from './types/context.js';
 
 export const NO_STATE: StateModel = {
   hooks: new Map(),
   snapshot: undefined,
-  definitions: new Map(),
   fields: [],
   strayDerived: [],
 };
@@ -63,18 +53,15 @@ type FieldNode = PropertyDeclaration | ParameterDeclaration;
 /** Reads the state of a machine that snapshots contain. */
 export class StateReader {
   readonly #imports: DecoraftImports;
-  readonly #library: Library;
   readonly #members: PublicMemberReader;
   readonly #locate: Locate;
 
-  constructor(imports: DecoraftImports, library: Library, members: PublicMemberReader, locate: Locate) {
+  constructor(imports: DecoraftImports, members: PublicMemberReader, locate: Locate) {
     this.#imports = imports;
-    this.#library = library;
     this.#members = members;
     this.#locate = locate;
   }
 
-  /** @param types A reader for the state only: named types of clients are collected separately. */
   read(machine: ClassDeclaration, { classes }: ClassChain, types: TypeContext): StateModel {
     const fields = new Map<string, FieldModel>();
     const members = classes.flatMap((declaration) => declaration.getMembers());
@@ -84,7 +71,6 @@ export class StateReader {
       fields.set(key, this.#readField(node, { machine, types, derived }));
     }
     return {
-      definitions: types.definitions,
       hooks: this.#readHooks(members),
       snapshot: readSnapshotType(findMethod(members, 'snapshot'), types),
       fields: [...fields.values()],
@@ -133,11 +119,16 @@ export class StateReader {
       isDeclared: Node.isPropertyDeclaration(node) && node.hasDeclareKeyword(),
       isHidden,
       isDerived,
-      fault: isHidden ? undefined : this.#findFault(node, name, machine),
+      fault: isHidden ? undefined : this.#findFault(node, name, machine, types),
     };
   }
 
-  #findFault(node: FieldNode, name: string, machine: ClassDeclaration): FieldModel['fault'] {
+  #findFault(
+    node: FieldNode,
+    name: string,
+    machine: ClassDeclaration,
+    types: TypeContext,
+  ): FieldModel['fault'] {
     const nameNode = node.getNameNode();
     if (Node.isComputedPropertyName(nameNode)) {
       // Names from string constants are as good as literals.
@@ -147,7 +138,7 @@ export class StateReader {
     const symbol = machine.getType().getProperty(name);
     // With the type arguments that the class passes to its base classes.
     const type = symbol ? symbol.getTypeAtLocation(machine) : node.getType();
-    return findStateFault(type, machine, this.#library);
+    return findNonData(type, types, 'all');
   }
 
   #findDerivedDecorator(node: ClassMemberTypes): Decorator | undefined {
@@ -203,125 +194,6 @@ function readFieldType(
   const isWidened = !node.getTypeNode() && !Node.isAsExpression(node.getInitializer()) && !inferred.isUnion();
   const type = types.read(isWidened ? inferred.getBaseTypeOfLiteralType() : inferred, node.getTypeNode());
   return node.hasQuestionToken() ? createUnion([type, UNDEFINED]) : type;
-}
-
-/** Library classes that snapshots can store, in addition to Map, Set, Date and Uint8Array. */
-const BUFFER_TYPES: ReadonlySet<string> = new Set([
-  'ArrayBuffer',
-  'ArrayBufferLike',
-  'Int8Array',
-  'Uint8ClampedArray',
-  'Int16Array',
-  'Uint16Array',
-  'Int32Array',
-  'Uint32Array',
-  'Float32Array',
-  'Float64Array',
-  'BigInt64Array',
-  'BigUint64Array',
-]);
-
-/** Limits types that refer to themselves with new type arguments each time. */
-const DEPTH_LIMIT = 24;
-
-/** A type nested in the type of a field, and the path that leads to it. */
-interface FieldTypePath {
-  readonly type: Type;
-  readonly steps: string;
-  readonly depth: number;
-}
-
-/**
- * Returns the first nested type that snapshots cannot store. Types that do not tell (`unknown`, `any`,
- * `object`, an open type parameter) are accepted: registering the machine checks the values.
- *
- * @param from The node from which property types are resolved.
- */
-export function findStateFault(type: Type, from: Node, library: Library): StateFaultModel | undefined {
-  const seen = new Set<ts.Type>();
-  const pending: FieldTypePath[] = [{ type, steps: '', depth: 0 }];
-  for (const place of pending) {
-    if (seen.has(place.type.compilerType) || place.depth > DEPTH_LIMIT) continue;
-    seen.add(place.type.compilerType);
-    const fault = getStateFault(place.type, library);
-    if (fault) return { fault, text: getTypeText(place.type), steps: place.steps };
-    pending.push(...getParts(place, from, library));
-  }
-  return undefined;
-}
-
-function getStateFault(type: Type, library: Library): StateFaultModel['fault'] | undefined {
-  if ((type.getFlags() & ts.TypeFlags.ESSymbolLike) !== 0) return 'symbol';
-  if (!type.isObject() || getElementType(type) || type.isTuple()) return undefined;
-  const symbol = type.getSymbol();
-  const libraryType = symbol && library.findType(symbol);
-  if (libraryType === 'promise' || libraryType === 'function') return libraryType;
-  if (symbol && libraryType === 'other') return isPlainData(type, symbol) ? undefined : 'library';
-  if (libraryType !== undefined) return undefined;
-  if (symbol && isClassSymbol(symbol)) return 'class';
-  if (type.getCallSignatures().length + type.getConstructSignatures().length > 0) return 'function';
-  return type.getProperties().some(hasSymbolKey) ? 'symbol' : undefined;
-}
-
-/** Whether a library type is a buffer, or describes a plain object instead of an instance. */
-function isPlainData(type: Type, symbol: TypeScriptSymbol): boolean {
-  if (BUFFER_TYPES.has(symbol.getName())) return true;
-  const isConstructed = (symbol.getFlags() & (ts.SymbolFlags.Variable | ts.SymbolFlags.Class)) !== 0;
-  // Iterable types have a symbol as a key.
-  const isSymbolic = type.getProperties().some(hasSymbolKey);
-  return !isConstructed && !isSymbolic;
-}
-
-function getParts(place: FieldTypePath, from: Node, library: Library): readonly FieldTypePath[] {
-  const { type, steps } = place;
-  const part = (of: Type, step: string): FieldTypePath => ({
-    type: of,
-    steps: steps + step,
-    depth: place.depth + 1,
-  });
-  if (type.isUnion()) return type.getUnionTypes().map((option) => part(option, ''));
-  if (type.isIntersection()) {
-    const unbranded = getUnbranded(type);
-    return unbranded ? [part(unbranded, '')] : getProperties(type, from, part);
-  }
-  if (!type.isObject()) return [];
-  const element = getElementType(type);
-  if (element) return [part(element, '[]')];
-  if (type.isTuple()) return type.getTupleElements().map((one, at) => part(one, `[${at}]`));
-  const symbol = type.getSymbol();
-  switch (symbol && library.findType(symbol)) {
-    case 'map':
-    case 'readonly-map':
-      return type.getTypeArguments().map((one, at) => part(one, at === 0 ? ' (key)' : ' (value)'));
-    case 'set':
-    case 'readonly-set':
-      return type.getTypeArguments().map((one) => part(one, '[]'));
-    case 'date':
-    case 'bytes':
-      return [];
-    default:
-      return symbol && library.has(symbol) && BUFFER_TYPES.has(symbol.getName())
-        ? []
-        : getProperties(type, from, part);
-  }
-}
-
-function getProperties(
-  type: Type,
-  from: Node,
-  part: (of: Type, step: string) => FieldTypePath,
-): readonly FieldTypePath[] {
-  const named = type
-    .getProperties()
-    .map((property) => part(property.getTypeAtLocation(from), `.${property.getName()}`));
-  const indexed = [type.getStringIndexType(), type.getNumberIndexType()].flatMap((one) =>
-    one ? [part(one, '[key]')] : [],
-  );
-  return [...named, ...indexed];
-}
-
-function getTypeText(type: Type): string {
-  return type.getText(undefined, ts.TypeFormatFlags.None);
 }
 
 /** As at run time, the nearest definition in the class chain counts. */

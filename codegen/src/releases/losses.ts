@@ -6,11 +6,11 @@ import {
   findChangedParts,
   findFieldChanges,
   findResultDifferences,
+  getSchemaParts,
   type Migration,
   type Schema,
 } from 'decoraft/internal/protocol';
 import {
-  getParts,
   hasOwnSnapshot,
   type LockedClass,
   type LockedMachine,
@@ -74,22 +74,25 @@ function findLostProperties(
   older: LockedClass,
   to: readonly Schema[],
   now: LockedClass,
-  seen = new Set<Schema>(),
 ): readonly string[] {
-  const targets = flatten(to, now);
-  const kept = targets.flatMap(getProperties);
-  const sources = flatten(from, older).filter((schema) => !seen.has(schema));
-  for (const schema of sources) seen.add(schema);
-  const isOpen =
-    targets.some(({ kind }) => kind === 'unknown') ||
-    (kept.length === 0 && targets.some(({ kind }) => kind === 'record'));
-  const paths = (isOpen ? [] : sources.flatMap(getProperties)).flatMap(({ name, schema }) => {
-    const same = kept.filter((property) => property.name === name).map((property) => property.schema);
-    return (same.length === 0 ? [''] : findLostProperties([schema], older, same, now, seen)).map(
-      (path) => `.${name}${path}`,
-    );
-  });
-  return [...new Set(paths)];
+  const [seen, lost] = [new Set<Schema>(), new Set<string>()];
+  const pending = [{ from, to, path: '' }];
+  for (const next of pending) {
+    const targets = flatten(next.to, now);
+    const kept = targets.flatMap(getProperties);
+    const sources = flatten(next.from, older).filter((schema) => !seen.has(schema));
+    for (const schema of sources) seen.add(schema);
+    const isOpen =
+      targets.some(({ kind }) => kind === 'unknown') ||
+      (kept.length === 0 && targets.some(({ kind }) => kind === 'record'));
+    for (const { name, schema } of isOpen ? [] : sources.flatMap(getProperties)) {
+      const same = kept.filter((property) => property.name === name).map((property) => property.schema);
+      const path = `${next.path}.${name}`;
+      if (same.length === 0) lost.add(path);
+      else pending.push({ from: [schema], to: same, path });
+    }
+  }
+  return [...lost];
 }
 
 const getProperties = (schema: Schema) => (schema.kind === 'object' ? schema.properties : []);
@@ -99,7 +102,8 @@ function flatten(schemas: readonly Schema[], { types }: LockedClass): readonly S
   const all = new Set(schemas);
   for (const schema of all) {
     if (schema.kind === 'reference' && Object.hasOwn(types, schema.name)) all.add(types[schema.name]!);
-    if (schema.kind !== 'object') for (const part of getParts(schema)) all.add(part);
+    for (const part of getSchemaParts(schema.kind === 'object' ? { ...schema, properties: [] } : schema))
+      all.add(part);
   }
   return [...all];
 }

@@ -9,12 +9,13 @@ export const WithZod: typeof Source = defineOperations(Source, TABLE, {
     fields: {
       users: "Map<string, { id: string; name: string; nickname?: string; manager: string | null; role: 'admin' | 'user'; level: Level; born: Date; tags: string[]; scores: Record<string, number>; limits: { day?: bigint; week?: bigint }; place: [number, number]; seen: Map<string, Set<number>>; contact: string | { phone: string }; extra: JSONType; none: {} }>",
       categories: 'Category[]',
-      route: '{ x: number }[] | undefined',
+      route: 'Path | undefined',
     },
     types: {
       Category: '{ name: string; children: Category[] }',
       JSONType: 'string | number | boolean | null | JSONType[] | Record<string, JSONType>',
       Level: '1 | 2',
+      Path: '{ x: number }[]',
     },
   },
   code: {

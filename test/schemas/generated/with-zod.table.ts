@@ -6,14 +6,15 @@ export const TABLE = `
 machine WithZod
 sub onShape(id: string): { kind: "circle"; radius: number } | { kind: "square"; side: number }
 cmd add(user: User): string
-cmd file(root: Category, route: { x: number }[]): void
+cmd file(root: Category, route: Path): void
 qry describe(draft: Draft, brief: { name: string; role: "admin" | "user" }, pair: { a: string;
   b: number }): string
 type Category = { name: string; children: Category[] }
-type Draft = { note: string; name: string; nickname?: string; manager: string | null; role: "admin" | "user";
-  tags: string[]; place: [number, number]; born: Date; level: Level }
+type Draft = { name: string; nickname?: string; manager: string | null; role: "admin" | "user"; level: Level;
+  born: Date; tags: string[]; place: [number, number]; note: string }
 type JSONType = string | number | boolean | null | JSONType[] | Record<string, JSONType>
 type Level = 1 | 2
+type Path = { x: number }[]
 type User = { id: string; name: string; nickname?: string; manager: string | null; role: "admin" | "user";
   level: Level; born: Date; tags: string[]; scores: Record<string, number>; limits: { day?: bigint;
   week?: bigint }; place: [number, number]; seen: Map<string, Set<number>>; contact: string |

@@ -122,7 +122,7 @@ export class PurityReader {
       .map(({ node, visited }) => ({ visited, impurity: { kind: 'shared', node } }));
   }
 
-  /** Traverses again from queries only: commands may do what queries may not. */
+  /** Traverses again from the entries that run outside of a command. */
   #readEffects(
     machine: Classes,
     entries: readonly Entry[],
@@ -130,20 +130,28 @@ export class PurityReader {
     options: TraversalOptions,
   ): readonly EffectModel[] {
     const own = { commands: getNames('cmd', publicMembers), events: getNames('sub', publicMembers) };
-    const traversal = new CallGraphTraversal(machine, {
-      ...options,
-      shouldSkip: (reference) =>
-        reference.kind !== 'own' && reference.kind !== 'super' ? false : own.commands.has(reference.name),
-    });
-    traversal.traverse(entries.filter(({ model }) => model.role === 'query'));
-    return traversal.visitedCode.flatMap((visited) =>
-      visited.thisClasses[0] === machine[0]
-        ? findEffects(visited, own, this.#changes).map(({ kind, node }) => ({
-            kind,
-            ...this.#describe(node, visited),
-          }))
-        : [],
+    const search = (roots: readonly Entry[], shouldSkip: TraversalOptions['shouldSkip']) => {
+      const traversal = new CallGraphTraversal(machine, { ...options, shouldSkip });
+      traversal.traverse(roots);
+      return traversal.visitedCode
+        .filter(({ thisClasses }) => thisClasses[0] === machine[0])
+        .flatMap((visited) =>
+          findEffects(visited, own, this.#changes).map((effect) => ({ ...effect, visited })),
+        );
+    };
+    const inQueries = search(
+      entries.filter(({ model }) => model.role === 'query'),
+      (reference) =>
+        (reference.kind === 'own' || reference.kind === 'super') && own.commands.has(reference.name),
     );
+    // These may change the state, and may create functions for commands to call.
+    const inSetUp = search(entries.filter(isSetUp), ({ node }) => isInCallback(node)).filter(
+      ({ kind, node }) => (kind === 'reads-context' || kind === 'schedules') && !isInCallback(node),
+    );
+    return [...inQueries, ...inSetUp].map(({ kind, node, visited }) => ({
+      kind,
+      ...this.#describe(node, visited),
+    }));
   }
 
   #createImpurity({ impurity: { kind, node }, visited }: Found): ImpurityModel {
@@ -199,6 +207,12 @@ function* getEntries(machine: Classes, publicMembers: readonly PublicMember[]): 
     for (const code of getHooks(machine, name)) yield createEntry({ role: 'hook', name }, code);
   }
 }
+
+function isSetUp({ model: { name, role } }: Entry): boolean {
+  return role === 'constructor' || (role === 'hook' && name !== 'sessionEnded');
+}
+
+const isInCallback = (node: ts.Node): boolean => ts.findAncestor(node, ts.isArrowFunction) !== undefined;
 
 /** Returns the commands and hooks that write to the fields outside of a transaction. */
 function getUncheckedCode(machine: ClassDeclaration, entries: readonly Entry[]): ReadonlySet<ts.Node> {
@@ -333,13 +347,14 @@ interface Effect {
 
 /**
  * Finds side effects in code that a query reaches: changes to `this` or to values taken from it, directly or
- * in a called function; calls of commands; notifications; timers.
+ * in a called function; calls of commands; notifications; timers; uses of the context.
  */
 function findEffects({ code }: VisitedCode, own: OwnMembers, changes: MutationFinder): readonly Effect[] {
   const effects = new Map<ts.Node, EffectModel['kind']>();
   const visit = (node: ts.Node): void => {
     if (isType(node) || ts.isDecorator(node) || hasOwnThis(node)) return;
     if (node.kind === ts.SyntaxKind.ThisKeyword) {
+      if (readsContext(node.parent)) return void effects.set(node.parent, 'reads-context');
       for (const change of changes.find(node)) {
         // Changes in the machine's own methods are reported in these methods.
         if (!isOwnCall(change)) effects.set(change, ts.isCallExpression(change) ? 'mutates' : 'assigns');
@@ -351,6 +366,15 @@ function findEffects({ code }: VisitedCode, own: OwnMembers, changes: MutationFi
   };
   ts.forEachChild(code, visit);
   return [...effects].map(([node, kind]) => ({ kind, node }));
+}
+
+/** Whether the parent of a `this` is `this.context` or `{ context } = this`. */
+function readsContext(node: ts.Node): boolean {
+  if (ts.isPropertyAccessExpression(node) || ts.isElementAccessExpression(node))
+    return getPropertyName(node) === 'context';
+  const bindings =
+    ts.isVariableDeclaration(node) && ts.isObjectBindingPattern(node.name) ? node.name.elements : [];
+  return bindings.some(({ name, propertyName = name }) => propertyName.getText() === 'context');
 }
 
 function getCallEffect({ expression }: ts.CallExpression, own: OwnMembers): EffectModel['kind'] | undefined {

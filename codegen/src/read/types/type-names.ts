@@ -7,7 +7,7 @@ import {
   type TypeNode,
   type Symbol as TypeScriptSymbol,
 } from 'ts-morph';
-import type { Origin } from '../../type-model.js';
+import type { Definition, Origin } from '../../type-model.js';
 
 /** Library types that can be sent, and those that are rejected with a specific message. */
 export type LibraryType =
@@ -48,13 +48,18 @@ export class Library {
       .some((declaration) => program.isSourceFileDefaultLibrary(declaration.getSourceFile().compilerNode));
   }
 
-  /** Returns `undefined` for user types. Node's classes count as library types. */
+  /** Returns `undefined` for user types, and for interfaces that only describe data. Node's classes count as library types. */
   findType(symbol: TypeScriptSymbol): LibraryType | undefined {
     // Results of the library's mapped types, such as `Partial` and `Pick`.
     if (symbol.hasFlags(ts.SymbolFlags.TypeLiteral)) return undefined;
-    if (this.has(symbol)) return LIBRARY_TYPES.get(symbol.getName()) ?? 'other';
     const isClass = (symbol.getFlags() & (ts.SymbolFlags.Variable | ts.SymbolFlags.Class)) !== 0;
-    return isClass && isFromNode(symbol) ? 'other' : undefined;
+    if (!this.has(symbol)) return isClass && isFromNode(symbol) ? 'other' : undefined;
+    const hasMethods = () =>
+      symbol
+        .getDeclaredType()
+        .getProperties()
+        .some((each) => each.hasFlags(ts.SymbolFlags.Method));
+    return LIBRARY_TYPES.get(symbol.getName()) ?? (isClass || hasMethods() ? 'other' : undefined);
   }
 }
 
@@ -74,10 +79,7 @@ interface PackageName {
   readonly path?: string;
 }
 
-/**
- * Finds where a named type can be imported from. Types that are reachable only through an exported namespace
- * count as not exported.
- */
+/** Finds where a named type can be imported from. */
 export class Origins {
   readonly #exports = new Map<SourceFile, ReadonlyMap<ts.Symbol, string>>();
   readonly #imports = new Map<SourceFile, ReadonlyMap<ts.Symbol, PackageName>>();
@@ -87,7 +89,15 @@ export class Origins {
    * @param users Files that use the type. If one of them imports it from a package, generated files use the
    *   same specifier.
    */
-  find(symbol: TypeScriptSymbol, users: readonly SourceFile[]): Origin {
+  find(symbol: TypeScriptSymbol, users: readonly SourceFile[]): Pick<Definition, 'namespaces' | 'origin'> {
+    const origin = this.#findOwn(symbol, users);
+    const namespace = origin.kind === 'not-exported' && findNamespace(symbol);
+    if (!namespace) return { origin, namespaces: [] };
+    const outer = this.find(namespace, users);
+    return { origin: outer.origin, namespaces: [...outer.namespaces, getDeclaredName(namespace)] };
+  }
+
+  #findOwn(symbol: TypeScriptSymbol, users: readonly SourceFile[]): Origin {
     for (const user of users) {
       const found = this.#getPackageImports(user).get(symbol.compilerSymbol);
       if (found) return { kind: 'package', ...found };
@@ -121,6 +131,21 @@ export class Origins {
     }
     return imports;
   }
+}
+
+/** Returns the namespace that exports a symbol. */
+function findNamespace(symbol: TypeScriptSymbol): TypeScriptSymbol | undefined {
+  const parent = symbol.getDeclarations()[0]?.getFirstAncestor(Node.isModuleDeclaration);
+  // Only a name has the symbol that merges all declarations.
+  const namespace = parent?.getFirstChildByKind(ts.SyntaxKind.Identifier)?.getSymbol();
+  return namespace?.getExport(symbol.getName()) === symbol ? namespace : undefined;
+}
+
+/** Returns the declared name: the symbol of a default export is named `default`. */
+export function getDeclaredName(symbol: TypeScriptSymbol): string {
+  if (symbol.getName() !== 'default') return symbol.getName();
+  const declaration = symbol.getDeclarations().find((node) => Node.hasName(node));
+  return declaration && Node.hasName(declaration) ? declaration.getName() : symbol.getName();
 }
 
 /** Resolves the aliases that imports and exports create. */
@@ -282,39 +307,12 @@ function nameOfAlias(type: Type, library: Library): TypeName | undefined {
 
 function nameOfDeclaration(type: Type, library: Library): TypeName | undefined {
   const symbol = type.getSymbol();
-  if (!symbol || library.findType(symbol)) return undefined;
-  const isDeclared = (symbol.getFlags() & (ts.SymbolFlags.Interface | ts.SymbolFlags.Enum)) !== 0;
+  if (!symbol || library.has(symbol) || library.findType(symbol)) return undefined;
+  // `typeof Color` is an object with the symbol of the enum.
+  const isDeclared =
+    (symbol.getFlags() & (type.isObject() ? ts.SymbolFlags.Interface : ts.SymbolFlags.Enum)) !== 0;
   if (!isDeclared || isClassSymbol(symbol)) return undefined;
   return { symbol, typeArguments: toArguments(type.getTypeArguments()) };
-}
-
-/**
- * Returns the element type of an array. Libraries declare JSON with `interface Items extends Array<Item> {}`,
- * which counts as an array unless it adds a property.
- */
-export function getElementType(type: Type): Type | undefined {
-  if (type.isArray()) return type.getArrayElementType();
-  const base = type.isInterface() ? type.getBaseTypes().find((each) => each.isArray()) : undefined;
-  return base?.getProperties().length === type.getProperties().length
-    ? base.getArrayElementType()
-    : undefined;
-}
-
-/**
- * Returns the part of an intersection that exists at run time: a primitive, or the only part that is not a
- * brand. Schema libraries brand objects and arrays with a symbol as a key. `undefined` for other
- * intersections.
- */
-export function getUnbranded(type: Type): Type | undefined {
-  const parts = type.getIntersectionTypes();
-  const real = parts.filter(
-    (part) => part.getProperties().length === 0 || !part.getProperties().every(hasSymbolKey),
-  );
-  return parts.find((part) => !part.isObject()) ?? (real.length === 1 ? real[0] : undefined);
-}
-
-export function hasSymbolKey(property: TypeScriptSymbol): boolean {
-  return property.getEscapedName().startsWith('__@');
 }
 
 export function isClassSymbol(symbol: TypeScriptSymbol): boolean {

@@ -11,7 +11,7 @@ export const Leases: typeof Source = defineOperations(Source, TABLE, {
       lastFence: 'number',
     },
     types: {
-      Held: '{ timer: number; holder: string; fence: number }',
+      Held: '{ holder: string; fence: number; timer: number }',
     },
   },
   code: {

@@ -10,10 +10,10 @@ cmd set(sender: Sender, key: string, text: string): Written
 cmd compareAndSet(sender: Sender, key: string, expected: string, text: string): Written
 qry read(key: string): Found
 qry witnessed(): Witness[]
-type Change = { key: string; client: string; number: number; index: number; version: number; sum: number;
-  text: string }
-type Found = { index: number; version: number; sum: number; text: string }
+type Change = { version: number; sum: number; text: string; key: string; client: string; number: number;
+  index: number }
+type Found = { version: number; sum: number; text: string; index: number }
 type Sender = { client: string; number: number }
 type Witness = { client: string; last: number; skipped: number[]; twice: number[]; late: number[] }
-type Written = { isDone: boolean; index: number; version: number; sum: number; text: string }
+type Written = { version: number; sum: number; text: string; isDone: boolean; index: number }
 `;

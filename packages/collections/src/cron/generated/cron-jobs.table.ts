@@ -23,15 +23,15 @@ type CronPlan = { schedule: CronSchedule; dueMs: number; runMs: number | undefin
 type CronRecord = { dueMs: number; attempt: number; startedAtMs: number; endedAtMs: number;
   outcome: "succeeded" | "failed" | "interrupted" | "skipped"; error?: string }
 type CronSchedule = { pattern: string; timeZone: string }
-type CronStatus = { history: CronRecord[]; nextDueMs: number | undefined; isPaused: boolean;
-  running: CronAttempt | undefined; pattern: string; timeZone: string }
+type CronStatus = { pattern: string; timeZone: string; nextDueMs: number | undefined; isPaused: boolean;
+  running: CronAttempt | undefined; history: CronRecord[] }
 type CronStep = { kind: "unknown"; nowMs: number } | { kind: "wait"; nowMs: number; untilMs: number |
   undefined } | { kind: "plan"; nowMs: number; dueMs: number; schedule: CronSchedule } | { kind: "run";
   nowMs: number; attempt: CronAttempt; nextDueMs: number | undefined }
-type CronSummary = { name: string; last: CronRecord | undefined; lastSkippedAtMs: number | undefined;
-  isTriggered: boolean; recent: { records: number; failed: number; skipped: number }; totals: CronTotals;
-  nextDueMs: number | undefined; isPaused: boolean; running: CronAttempt | undefined; pattern: string;
-  timeZone: string }
+type CronSummary = { pattern: string; timeZone: string; nextDueMs: number | undefined; isPaused: boolean;
+  running: CronAttempt | undefined; name: string; last: CronRecord | undefined; lastSkippedAtMs: number |
+  undefined; isTriggered: boolean; recent: { records: number; failed: number; skipped: number };
+  totals: CronTotals }
 type CronTotals = { succeeded: number; failed: number; interrupted: number; skipped: number }
 type ListOptions = { search?: string | undefined; after?: string | undefined; limit?: number }
 type Listing<CronSummary> = { summaries: CronSummary[]; hasMore: boolean }

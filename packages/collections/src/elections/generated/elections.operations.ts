@@ -11,7 +11,7 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
     },
     types: {
       PermitClaim: '{ waiter: number; requestId: number; permits: number; value?: string }',
-      PermitHolder: '{ token: number; sinceMs: number; waiter: number; requestId: number; permits: number; value?: string }',
+      PermitHolder: '{ waiter: number; requestId: number; permits: number; value?: string; token: number; sinceMs: number }',
       PermitQueue: '{ permits: number; used: number; holders: Map<string, PermitHolder>; waiting: Map<string, PermitClaim> }',
       PermitQueues: '{ lastToken: number; waiters: Waiters; byName: Map<string, PermitQueue> }',
       Waiter: '{ session: number; requests: Map<number, string> }',

@@ -49,8 +49,8 @@ type Delivered = { id: number; body: Data; receipt: number; keepResult?: boolean
 type Drained = { count: number; throughId: number | undefined }
 type EnqueueRequest = { body: Data; delayMs: number; deduplicationId?: string; options?: ItemOptions }
 type Enqueued = { id: number; isDuplicate: boolean }
-type Failed = { id: number; body: Data; position: number; reason: string; attempts: number;
-  failedAtMs: number }
+type Failed = { reason: string; attempts: number; failedAtMs: number; id: number; body: Data;
+  position: number }
 type ItemOptions = { priority?: number; maxAttempts?: number; keepResult?: boolean }
 type ItemStatus = { id: number; state: PendingState | "completed" | "failed" | "removed"; progress?: Data |
   undefined; result?: Data | undefined; reason?: string }
@@ -59,15 +59,15 @@ type Listing<QueueSummary> = { summaries: QueueSummary[]; hasMore: boolean }
 type Pending = { id: number; body: Data; state: PendingState; attempts: number; enqueuedAtMs: number;
   dueMs?: number; error?: string }
 type PendingState = "ready" | "delayed" | "delivered"
-type PutOptions = { delayMs?: number; priority?: number; maxAttempts?: number; keepResult?: boolean }
+type PutOptions = { priority?: number; maxAttempts?: number; keepResult?: boolean; delayMs?: number }
 type QueueCounts = { ready: number; delayed: number; delivered: number; receivers: number }
 type QueueDeliveryNotice = { requestId: number; kind: "delivered"; items: Delivered[] }
 type QueueSettings = { maxItems: number; maxAttempts: number; deadLetters: string; deduplicationMs: number;
   onSessionEnd: "redeliver" | "wait"; isPaused: boolean; maxInFlight: number; rateLimit: number;
   rateWindowMs: number; maxResults: number }
-type QueueSummary = { name: string; isKnown: boolean; failed: number; deadLetters: number; isPaused: boolean;
-  maxItems: number; oldestReadyMs: number | undefined; activity: Activity | undefined; ready: number;
-  delayed: number; delivered: number; receivers: number }
+type QueueSummary = { ready: number; delayed: number; delivered: number; receivers: number; name: string;
+  isKnown: boolean; failed: number; deadLetters: number; isPaused: boolean; maxItems: number;
+  oldestReadyMs: number | undefined; activity: Activity | undefined }
 type ReceiveRequest = { waiter: number; requestId: number; max: number; visibilityMs: number;
   shouldWait: boolean }
 type ReceiveResponse = { kind: "delivered"; items: Delivered[] } | { kind: "waiting" } | { kind: "empty" } |

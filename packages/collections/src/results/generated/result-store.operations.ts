@@ -16,7 +16,7 @@ export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
     },
     types: {
       Data: 'null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data | undefined> | Map<Data, Data> | Set<Data>',
-      StoredEntry: '{ expiresAtMs: number; bytes: number; fingerprint: string; token: number; lease?: { untilMs: number; attempt: number }; value?: Data | undefined }',
+      StoredEntry: '{ fingerprint: string; token: number; lease?: { untilMs: number; attempt: number }; value?: Data | undefined; expiresAtMs: number; bytes: number }',
     },
   },
   code: {

@@ -18,9 +18,9 @@ rpc transfer(group: string, id: string): void
 rpc holdUpgrades(group: string, isHeld: boolean): void
 rpc endSessions(group: string, principal: string): void
 type CallRecord = { key: string; name: string; args: string; principal: string | undefined; timeMs: number }
-type CommandRecord = { index: number; term: number; session: number | undefined; isMessage: boolean;
-  hasFailed: boolean; result: string; key: string; name: string; args: string; principal: string | undefined;
-  timeMs: number }
+type CommandRecord = { key: string; name: string; args: string; principal: string | undefined; timeMs: number;
+  index: number; term: number; session: number | undefined; isMessage: boolean; hasFailed: boolean;
+  result: string }
 type ErrorCode = "Behind" | "Cancelled" | "ClusterMismatch" | "CommandRejected" | "Corrupted" |
   "DeadlineExceeded" | "DiskFailed" | "DiskFull" | "Indeterminate" | "Internal" | "InvalidArgument" |
   "Moved" | "NoLeader" | "NoSpace" | "NotFound" | "NotLeader" | "NotMember" | "Overloaded" |
@@ -29,7 +29,7 @@ type ErrorCode = "Behind" | "Cancelled" | "ClusterMismatch" | "CommandRejected" 
 type GroupRecord = { name: string; leader: string | undefined; term: number; commitIndex: number;
   members: MemberProgress[]; backupAgeMs: number | undefined; backupUrl: string | undefined;
   problems: string[]; messages: { failed: number; waiting: number } }
-type MemberProgress = { appliedIndex: number | undefined; id: string; address: string; role: MemberRole }
+type MemberProgress = { id: string; address: string; role: MemberRole; appliedIndex: number | undefined }
 type MemberRole = "voter" | "learner" | "joining" | "leaving"
 type MessageError = { code: ErrorCode; message: string }
 type MessageList = { count: number; lastId: number; records: MessageRecord[] }

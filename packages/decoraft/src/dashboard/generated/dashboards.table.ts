@@ -16,9 +16,9 @@ type DashboardRecord = { group: string; machine: string; title: string; descript
 type DashboardTab = { title: string; path: string[]; isCurrent: boolean; count?: number;
   tone?: DashboardTone | undefined }
 type DashboardTone = "good" | "warn" | "bad"
-type FactRecord = { value: Cell; title: string; type?: "text" | "state" | "count" | "time" | "date" |
-  "duration" | "error" | "data" | "session"; tone?: DashboardTone | undefined; tones?: Record<string,
-  DashboardTone> }
+type FactRecord = { title: string; type?: "text" | "state" | "count" | "time" | "date" | "duration" |
+  "error" | "data" | "session"; tone?: DashboardTone | undefined; tones?: Record<string, DashboardTone>;
+  value: Cell }
 type PageRecord = { nowMs: number; isStale: boolean; actions: ActionRecord[]; facts: FactRecord[];
   chart: DashboardChart | undefined; tabs: DashboardTab[]; table: TableRecord | undefined }
 type PageSelection = { path: string[]; after?: string | undefined; search?: string | undefined }

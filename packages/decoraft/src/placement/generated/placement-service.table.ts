@@ -10,14 +10,14 @@ rpc overview(): PlacementOverview
 rpc createGroup(name: string): boolean
 rpc startSplit(name: string): string[]
 rpc setDraining(node: string, isDraining: boolean): void
-type GroupOverview = { leader: string; diskBytes: number; commandsPerSecond: number; problems: string[];
-  backupAgeMs?: number; joining: string[]; leaving: string[]; name: string; split?: SplitRecord;
-  nodes: string[] }
+type GroupOverview = { name: string; nodes: string[]; joining: string[]; leaving: string[];
+  split?: SplitRecord; leader: string; diskBytes: number; commandsPerSecond: number; problems: string[];
+  backupAgeMs?: number }
 type LeaderReport = { name: string; term: number; diskBytes: number; commandsPerSecond: number;
   problems: string[]; backupAgeMs?: number }
 type NodeLabel = { id: string; zone: string }
-type NodeOverview = { address: string; isUp: boolean; isDraining: boolean; votesInMain: boolean;
-  replicas: number; leaders: number; id: string; zone: string }
+type NodeOverview = { id: string; zone: string; address: string; isUp: boolean; isDraining: boolean;
+  votesInMain: boolean; replicas: number; leaders: number }
 type PlacementOverview = { nodes: NodeOverview[]; groups: GroupOverview[] }
 type SplitRecord = { parent: string; from: number; to: number; index: number; isDone: boolean }
 `;

@@ -49,5 +49,5 @@ type MembershipChange = MemberChange | GroupMemberChange | GroupLeaderChange | G
 type MembershipChanges = { version: number; changes: MembershipChange[] }
 type MembershipResponse = { version: number; changed: boolean }
 type MembershipView = { version: number; members: MemberRecord[]; groups: GroupRecord[] }
-type SilentMember = { onlineVersion: number; lastSeenMs: number; id: string; incarnation: number }
+type SilentMember = { id: string; incarnation: number; onlineVersion: number; lastSeenMs: number }
 `;

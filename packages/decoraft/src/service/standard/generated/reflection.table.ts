@@ -6,6 +6,8 @@ export const TABLE = `
 service Reflection
 rpc list(): ReflectedName[]
 rpc describe(name: string): Reflected[]
+type IndexSchema = { key: Schema; value: Schema }
+type ObjectSchema = { kind: "object"; properties: PropertySchema[]; indexes?: IndexSchema[] }
 type Operation = { id: number; name: string; kind: OperationKind; retired?: true;
   parameters: ParameterSchema[]; rest?: ParameterSchema; result: Schema }
 type OperationKind = "cmd" | "qry" | "sub"
@@ -23,11 +25,12 @@ type ReflectedService = { kind: "service"; name: string; id: number; className?:
 type ReflectedSignature = { parameters: ParameterSchema[]; rest?: ParameterSchema; source?: SourceSchema;
   result: Schema }
 type Schema = { kind: "void" | "null" | "boolean" | "number" | "bigint" | "string" | "date" | "bytes" } |
-  { kind: "unknown" } | { kind: "literal"; value: string | number | boolean | bigint } | { kind: "array";
-  element: Schema } | { kind: "tuple"; elements: TupleElement[]; rest?: Schema } | { kind: "record";
-  value: Schema } | { kind: "map"; key: Schema; value: Schema } | { kind: "set"; element: Schema } |
-  { kind: "object"; properties: PropertySchema[] } | { kind: "union"; options: Schema[] } |
-  { kind: "reference"; name: string }
+  { kind: "unknown" } | { kind: "literal"; value: string | number | boolean | bigint } | TemplateSchema |
+  { kind: "array"; element: Schema } | TupleSchema | { kind: "record"; value: Schema } | { kind: "map";
+  key: Schema; value: Schema } | { kind: "set"; element: Schema } | ObjectSchema | { kind: "union";
+  options: Schema[] } | { kind: "reference"; name: string }
 type SourceSchema = { name: string; at: number; item: Schema }
+type TemplateSchema = { kind: "template"; texts: string[]; placeholders: ("string" | "number" | "bigint")[] }
 type TupleElement = { schema: Schema; optional: boolean }
+type TupleSchema = { kind: "tuple"; elements: TupleElement[]; rest?: Schema; trailing?: Schema[] }
 `;
