@@ -65,6 +65,13 @@ for (const { type, 'Compiler options': options, ...cells } of reader.table('Type
   });
 }
 
+void test("Node's own type stripping", async () => {
+  const node = join(root, '../node-24/bin/node');
+  await createProject('.ts', { compilerOptions: { allowImportingTsExtensions: true, noEmit: true } });
+  assert.match((await reader.attempt(`${node} node.ts`)).output, /SyntaxError/);
+  await checkClient((file) => `${node} ${file}.ts`, {}, `${node} --import tsx node.ts`);
+});
+
 for (const { Bundler: bundler, ...cells } of reader.table('Bundlers')) {
   void test(bundler, async () => {
     await createProject('', { compilerOptions: { module: 'preserve', outDir: undefined } });

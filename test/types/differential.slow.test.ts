@@ -1,0 +1,132 @@
+/**
+ * The compiler decides which values have a type, and nodes must agree. `docs/concepts/types.md` lists the
+ * exceptions. `DECORAFT_TEST_SCALE=25` draws 5,000 types, and still finds disagreements in about 20 of them.
+ */
+import { isPlainObject } from 'decoraft/internal/protocol';
+import fc from 'fast-check';
+import { isDeepStrictEqual } from 'node:util';
+import { expect, test } from 'vitest';
+import { seeds } from '../support/seeds.js';
+import { assignLiteral, assignVariable, judge, toLiteral } from './judge.js';
+import { MachineProject } from './machine-project.js';
+import { DECLARATIONS, drawTypes, NOMINAL } from './random-types.js';
+import { generateMachine, type Outcome, REFUSED, sendValues, throughJson } from './send-values.js';
+
+const TYPES = 200;
+const VALUES = 20;
+
+interface Case extends Outcome {
+  readonly type: string;
+  readonly hasWarning: boolean;
+  readonly isLiteral: (value: unknown) => boolean;
+  readonly isVariable: (value: unknown) => boolean;
+}
+
+test.each(seeds(1))(
+  'nodes accept the values that the compiler accepts, and no others: seed %i',
+  async (seed) => {
+    const cases = await run(seed);
+    const verdicts = cases.flatMap((each) =>
+      [judgeSocket, judgeHttp, judgeOpenApi].map((check) => ({ each, verdict: check(each) })),
+    );
+    const counts: Record<string, number> = {};
+    for (const { verdict } of verdicts) counts[verdict] = (counts[verdict] ?? 0) + 1;
+    if (seeds(1).length > 1) console.log(JSON.stringify(counts));
+    const wrong = verdicts.filter(({ verdict }) => verdict.startsWith('WRONG'));
+    const examples = new Map(wrong.map(({ each, verdict }) => [`${verdict}: ${each.type}`, describe(each)]));
+    expect(Object.fromEntries(examples)).toEqual({});
+    for (const verdict of ['unchanged', 'refused', 'lost excess properties'])
+      expect(counts[verdict]).toBeGreaterThan(TYPES / 4);
+  },
+);
+
+async function run(seed: number): Promise<readonly Case[]> {
+  const project = new MachineProject();
+  const types = fc.sample(drawTypes(3), { seed, numRuns: TYPES, unbiased: true });
+  const trials = types.flatMap(({ values }, at) =>
+    fc.sample(values, { seed: seed + at, numRuns: VALUES, unbiased: true }).map((value) => ({ at, value })),
+  );
+  const warned = generateMachine(
+    project,
+    types.map(({ text }) => text),
+  );
+  const outcomes = await sendValues(project, trials);
+  const statements = outcomes.flatMap(({ at, overHttp, overSocket, value }) =>
+    [value, withoutUndefined(value), overSocket, overHttp]
+      .filter((each) => each !== REFUSED)
+      .flatMap((each) => [assignLiteral(`Type${at}`, each), assignVariable(`Type${at}`, each)]),
+  );
+  const aliases = types.map(({ text }, at) => `type Type${at} = ${text};`).join('\n');
+  const accepted = judge(project.directory, NOMINAL.erased + DECLARATIONS + aliases, statements);
+  return outcomes.map((outcome) => ({
+    ...outcome,
+    type: types[outcome.at]!.text,
+    hasWarning: warned.has(outcome.at),
+    isLiteral: (value) => accepted.has(assignLiteral(`Type${outcome.at}`, value)),
+    isVariable: (value) => accepted.has(assignVariable(`Type${outcome.at}`, value)),
+  }));
+}
+
+function describe({ overHttp, overSocket, value }: Case): string {
+  return [value, overSocket, overHttp]
+    .map((each) => (each === REFUSED ? 'refused' : toLiteral(each)))
+    .join(' → ');
+}
+
+function judgeSocket(each: Case): string {
+  const { isLiteral, overSocket, value } = each;
+  if (isLiteral(value) && overSocket === REFUSED && /Record<[^,]*number/.test(each.type))
+    return 'exception: an array or string is not a record';
+  if (isLiteral(value))
+    return isDeepStrictEqual(overSocket, value) ? 'unchanged' : 'WRONG: a valid value is changed or refused';
+  if (overSocket === REFUSED) return 'refused';
+  if (!isPartOf(overSocket, value)) return 'WRONG: more than properties was lost';
+  return isLiteral(overSocket) ? 'lost excess properties' : excuse(each, overSocket);
+}
+
+/** Explains why a command has received a value that is not a valid literal. */
+function excuse({ hasWarning, isVariable, type }: Case, received: unknown): string {
+  if (hasWarning) return 'exception: the generator has warned';
+  const hasStray = toLiteral(received).includes('"extra"') && !/unknown|\{}|object|string[>\],]/.test(type);
+  if (isVariable(received) && !hasStray && /[|&]|Either|Tree/.test(type))
+    return 'exception: another part of the type declares a property';
+  if (/undefined|unknown/.test(type)) return 'exception: absent counts as undefined';
+  return 'WRONG: an invalid value is accepted';
+}
+
+function judgeHttp(each: Case): string {
+  const { isLiteral, overHttp, overSocket, value } = each;
+  if (isDeepStrictEqual(overHttp, overSocket)) return 'HTTP agrees';
+  const isValid =
+    isLiteral(value) && isLiteral(withoutUndefined(value)) && isDeepStrictEqual(overSocket, value);
+  if (isValid && (overHttp === REFUSED || !isDeepStrictEqual(throughJson(overHttp), throughJson(value))))
+    return 'WRONG: HTTP changes or refuses a valid value';
+  return overHttp === REFUSED || isLiteral(overHttp)
+    ? 'exception: another value has the same JSON'
+    : excuse(each, overHttp);
+}
+
+function judgeOpenApi({ fitsOpenApi, overHttp, type }: Case): string {
+  if (fitsOpenApi === (overHttp !== REFUSED)) return 'OpenAPI agrees';
+  if (fitsOpenApi && /Tree<|\[\.\.\.|\$\{[^`]*\$\{/.test(type)) return 'exception: JSON Schema is wider';
+  return `WRONG: OpenAPI ${fitsOpenApi ? 'accepts' : 'refuses'} it`;
+}
+
+/** JSON has no such properties. */
+function withoutUndefined(value: unknown): unknown {
+  if (!isPlainObject(value)) return Array.isArray(value) ? value.map(withoutUndefined) : value;
+  const defined = Object.entries(value).filter(([, part]) => part !== undefined);
+  return Object.fromEntries(defined.map(([name, part]) => [name, withoutUndefined(part)]));
+}
+
+/** Whether a value equals another one, except that it lacks properties. */
+function isPartOf(part: unknown, whole: unknown): boolean {
+  if (isPlainObject(part) && isPlainObject(whole))
+    return Object.entries(part).every(
+      ([name, value]) => Object.hasOwn(whole, name) && isPartOf(value, whole[name]),
+    );
+  if (![Array, Set, Map].some((kind) => part instanceof kind && whole instanceof kind))
+    return isDeepStrictEqual(part, whole);
+  const [left, right] = [part, whole].map((each) => [...(each as Iterable<unknown>)]);
+  return left!.length === right!.length && left!.every((value, at) => isPartOf(value, right![at]));
+}

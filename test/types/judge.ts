@@ -1,0 +1,68 @@
+/** Asks the compiler whether values have types. */
+import { spawnSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+
+const COMPILER = join(import.meta.dirname, '../../node_modules/typescript-7/bin/tsc');
+const FLAGS =
+  '--ignoreConfig --noEmit --strict --skipLibCheck --pretty false --module nodenext --lib esnext --types node';
+
+/** These take their types from the context, so that their elements are checked like any other literal. */
+const HELPERS = `
+declare function set<Item>(items: NoInfer<Item[]>): Set<Item>;
+declare function map<Key, Item>(entries: NoInfer<[Key, Item][]>): Map<Key, Item>;
+`;
+
+/** Returns the first line of each error. */
+export function compile(directory: string, ...files: readonly string[]): readonly string[] {
+  const options = { cwd: directory, encoding: 'utf8', maxBuffer: Infinity } as const;
+  const { stderr, stdout } = spawnSync(process.execPath, [COMPILER, ...FLAGS.split(' '), ...files], options);
+  return (stdout + stderr).split('\n').filter((line) => /^\S/.test(line));
+}
+
+/** Returns those of the statements that compile. Each has one line. */
+export function judge(
+  directory: string,
+  declarations: string,
+  statements: readonly string[],
+): ReadonlySet<string> {
+  const lines = [...new Set(statements)];
+  writeFileSync(join(directory, 'judged.ts'), lines.join('\n') + HELPERS + declarations);
+  const accepted = new Set(lines);
+  for (const error of compile(directory, 'judged.ts')) {
+    const line = lines[Number(/^judged\.ts\((\d+),\d+\): error TS[24]/.exec(error)?.[1]) - 1];
+    if (line === undefined) throw new Error(error);
+    accepted.delete(line);
+  }
+  return accepted;
+}
+
+/** A statement that compiles if the value has the type, without excess properties. */
+export const assignLiteral = (type: string, value: unknown): string =>
+  `{ const value: ${type} = ${toLiteral(value)}; }`;
+
+/** A statement that compiles if the value has the type, whatever else it contains. */
+export const assignVariable = (type: string, value: unknown): string =>
+  `(value: ${toType(value)}): ${type} => value;`;
+
+export function toLiteral(value: unknown): string {
+  if (value instanceof Date) return `new Date(${+value})`;
+  if (value instanceof Uint8Array) return `Uint8Array.of(${value.join()})`;
+  if (value instanceof Set) return `set(${toLiteral([...value])})`;
+  return value instanceof Map ? `map(${toLiteral([...value])})` : toText(value, toLiteral);
+}
+
+function toType(value: unknown): string {
+  if (value instanceof Date || value instanceof Uint8Array) return value.constructor.name;
+  if (value instanceof Set) return `Set<${toType([...value])}[number]>`;
+  return value instanceof Map ? `Map<number, ${toType([...value.values()])}[number]>` : toText(value, toType);
+}
+
+function toText(value: unknown, write: (part: unknown) => string): string {
+  if (typeof value === 'bigint') return `${value}n`;
+  if (typeof value !== 'object' || value === null) return JSON.stringify(value) ?? 'undefined';
+  if (Array.isArray(value)) return `[${value.map(write).join(', ')}]`;
+  return `{ ${Object.entries(value)
+    .map(([name, part]) => `${JSON.stringify(name)}: ${write(part)}`)
+    .join(', ')} }`;
+}
