@@ -248,7 +248,7 @@ export function resolveType(type: TypeModel, definitions: Definitions): TypeMode
   return type.kind === 'widened' ? resolveType(type.type, definitions) : type;
 }
 
-/** Nobody would read a longer type. A recursive one without a name also ends here. */
+/** A longer type is unreadable. A recursive one without a name also ends here. */
 const MAX_WRITTEN_PARTS = 2_000;
 
 /** Whether a client can write exactly this type: the names that it can import, and the structure of others. */

@@ -1,6 +1,6 @@
 /**
  * The compiler decides which values have a type, and nodes must agree. `docs/concepts/types.md` lists the
- * exceptions. `DECORAFT_TEST_SCALE=25` draws 5,000 types, and still finds disagreements in about 20 of them.
+ * exceptions. `DECORAFT_TEST_SCALE=25` draws 5,000 types. About 20 of those still fail.
  */
 import { isPlainObject } from 'decoraft/internal/protocol';
 import fc from 'fast-check';

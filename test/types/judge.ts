@@ -1,4 +1,4 @@
-/** Asks the compiler whether values have types. */
+/** Lets the compiler decide whether values have types. */
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -6,7 +6,7 @@ import type { Imports } from './imports.js';
 import { emitLiteral, propertyName, quote } from './source-text.js';
 
 /**
- * Emits the types of a client: by name if the name can be imported, otherwise in full. Where neither gives
+ * Emits the types of a client: by name if the name can be imported, otherwise in full. Where neither is
  * exactly the same type, takes it from the class: `Parameters<Shop['buy']>[0]`.
  */
 export class TypeText {

@@ -77,11 +77,15 @@ describe('decoraft generate', () => {
   });
 
   test('reports warnings without failing, also with --check', async () => {
-    const text = machine('A', 'Unchecked').replace('{ qry', '{ type Unchecked, qry');
+    const text = machine('A')
+      .replace('get()', 'get(key: Unchecked)')
+      .replace('{ qry', '{ type Unchecked, qry');
     const workspace = new Workspace({ 'a.machine.ts': text });
     const expectedErrors = [
-      expect.stringMatching(/^a\.machine\.ts:4:15 {2}warning type-unchecked {2}A\.get: the result is marked/),
-      expect.stringMatching(/^ {4}Validate the value/),
+      expect.stringMatching(
+        /^a\.machine\.ts:4:12 {2}warning type-unchecked {2}A\.get: parameter key is marked/,
+      ),
+      expect.stringMatching(/^ {4}Give the parameter/),
       'Run `npx decoraft explain type-unchecked` for details.',
       '1 warning.',
       '',

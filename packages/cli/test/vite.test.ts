@@ -74,9 +74,11 @@ describe('vite build', () => {
   });
 
   test('reports warnings without failing', async () => {
-    const text = machine('A', 'Unchecked').replace('{ qry', '{ type Unchecked, qry');
+    const text = machine('A')
+      .replace('get()', 'get(key: Unchecked)')
+      .replace('{ qry', '{ type Unchecked, qry');
     const { messages } = await buildPage(createPage({ 'a.machine.ts': text }));
-    expect(messages).toContain('a.machine.ts:4:15  warning type-unchecked');
+    expect(messages).toContain('a.machine.ts:4:12  warning type-unchecked');
   });
 
   test('searches for machines in the directory of the option cwd', async () => {

@@ -138,7 +138,7 @@ class Selection extends SchemaMatcher {
     return [];
   }
 
-  /** Whether several options name a property, and one gives it only literals, or a template. */
+  /** Whether several options name a property, and one allows only literals, or a template. */
   #isDiscriminant(name: string, options: readonly ObjectSchema[]): boolean {
     const named = options.flatMap(({ properties }) => properties.filter((each) => each.name === name));
     const isLiteral = ({ optional, schema }: PropertySchema): boolean =>
