@@ -182,7 +182,7 @@ describe('an upgrade', () => {
 
   it.each([
     ['that begins during the copy migrates each entity once', false],
-    ['that is held during the copy delays the hand-over until both groups have it', true],
+    ['that is held during the copy reaches neither group until it is released', true],
   ])('%s', async (_title, isHeld) => {
     const { chat } = await cluster.connectToRooms();
     const accounts = AccountClient.entities(chat, 'accounts', PATIENT);
@@ -190,15 +190,16 @@ describe('an upgrade', () => {
     await cluster.splitUntil('copy');
     if (isHeld) await cluster.during((await cluster.findLeader('chat')).holdUpgrades());
     await restartWithNewBuild('abc');
-    await cluster.until('the child has upgraded', () => cluster.node('a', CHILD).versions['accounts'] === 2);
+    const getVersions = () => ['chat', CHILD].map((group) => cluster.node('a', group).versions['accounts']);
+    await cluster.pass(10_000, 50);
+    expect(getVersions()).toEqual([isHeld ? 1 : 2, 1]);
     await cluster.during(accounts.get(MOVES).transfer(STAYS, 5));
     cluster.unblock();
     if (isHeld) {
       await cluster.pass(3_000, 50);
-      expect((await cluster.findLeader('chat')).waiting.map(({ details }) => details)).toContain(
-        'it runs other versions of the entities',
-      );
+      expect(getVersions()).toEqual([1, 1]);
       await cluster.during((await cluster.findLeader('chat')).releaseUpgrades());
+      await cluster.until('the child has upgraded', () => getVersions()[1] === 2);
     }
     await cluster.continueUntil('done');
 
@@ -207,7 +208,7 @@ describe('an upgrade', () => {
     expect(
       await cluster.during(Promise.all([STAYS, MOVES].map((key) => accounts.get(key).getBalance()))),
     ).toEqual([76, 124]);
-    expect(['chat', CHILD].map((group) => cluster.node('a', group).versions['accounts'])).toEqual([2, 2]);
+    expect(getVersions()).toEqual([2, 2]);
     expect(await cluster.findDiverged('chat', CHILD)).toEqual([]);
   });
 });
