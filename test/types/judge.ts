@@ -46,6 +46,8 @@ export const assignVariable = (type: string, value: unknown): string =>
   `(value: ${toType(value)}): ${type} => value;`;
 
 export function toLiteral(value: unknown): string {
+  // The compiler may widen a bare literal to `number`, which fits every member of an enum.
+  if (typeof value === 'number') return `${value} as const`;
   if (value instanceof Date) return `new Date(${+value})`;
   if (value instanceof Uint8Array) return `Uint8Array.of(${value.join()})`;
   if (value instanceof Set) return `set(${toLiteral([...value])})`;
