@@ -171,7 +171,7 @@ export class TypeChecks {
   }
 
   #warn(type: TypeModel, place: TypePath): void {
-    const [start, remedy] = [place.start + place.steps, 'Give the parameter an `input` schema'];
+    const [start, remedy] = [place.start + place.steps, 'Add an `input` schema for it'];
     const report = (code: ProblemCode, message: string): void => {
       const allow = `, or check it in the method and write \`// decoraft-allow ${code}: REASON\` above its line`;
       this.#report(place, {

@@ -6,8 +6,8 @@ import type { Imports } from './imports.js';
 import { emitLiteral, propertyName, quote } from './source-text.js';
 
 /**
- * Emits the types of a client: by name if the name can be imported, otherwise in full. Where neither is
- * exactly the same type, takes it from the class: `Parameters<Shop['buy']>[0]`.
+ * Emits the types of a client: by name if the name can be imported, otherwise in full. If neither form is
+ * exact, the client takes the type from the class: `Parameters<Shop['buy']>[0]`.
  */
 export class TypeText {
   readonly #model: NamedClass;

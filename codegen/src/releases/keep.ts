@@ -69,6 +69,7 @@ export function keepDrafts(builds: readonly Build[]): readonly string[] {
 function writeDraft(path: string, { text }: KeptCode): void {
   const files = [
     { path: `${dirname(path)}/.gitignore`, text: '*\n' },
+    // A draft is the output of a bundler, which the linters of users must skip.
     { path: `${path}.cjs`, text: `/* eslint-disable */\n${toCommonJs(text)}` },
     { path: `${path}.txt`, text },
   ];

@@ -34,6 +34,7 @@ export function createKeptCode(locked: LockedMachine, module: string): KeptCode 
   const entry = lockText({ classes: [locked] })
     .trimEnd()
     .replaceAll(/^/gm, ENTRY);
+  // Bundled code has lost its types, and the checksum forbids the edits that a linter would demand.
   const rest = `\n// @ts-nocheck\n/* eslint-disable */\n${entry}\n\n${module}`;
   return { ...locked, text: `${HEAD}\n// Checksum: ${getChecksum(rest)}${rest}` };
 }

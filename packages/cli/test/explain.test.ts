@@ -9,7 +9,7 @@ describe('decoraft explain', () => {
     expect(output).toMatch(/^type-any\n\nA parameter, result or event value has the type `any`/);
     expect(output).toContain('Wrong:');
     expect(output).toContain('Right:');
-    expect(output).not.toContain('type-unknown');
+    expect(output).not.toContain('type-unchecked');
   });
 
   test('explains changes that check reports', async () => {

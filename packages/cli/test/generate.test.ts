@@ -85,7 +85,7 @@ describe('decoraft generate', () => {
       expect.stringMatching(
         /^a\.machine\.ts:4:12 {2}warning type-unchecked {2}A\.get: parameter key is marked/,
       ),
-      expect.stringMatching(/^ {4}Give the parameter/),
+      expect.stringMatching(/^ {4}Add an `input` schema for it/),
       'Run `npx decoraft explain type-unchecked` for details.',
       '1 warning.',
       '',
