@@ -18,6 +18,7 @@ import {
   type OpenApiResult,
   readImportExtensions,
   sharesAliases,
+  type SourceGroup,
   UserProject,
 } from './project.js';
 import { ClassReader } from './read/class-reader.js';
@@ -55,12 +56,9 @@ export function createGenerator(options: GenerateOptions): Generator {
 }
 
 /** The sources that share compiler options. */
-interface OpenProject {
+interface OpenProject extends SourceGroup {
   readonly project: UserProject;
-  readonly tsconfig: string | undefined;
   readonly cache: GeneratorCache;
-  /** Absolute, sorted. */
-  readonly sources: readonly string[];
 }
 
 /** Projects by compiler options. Reuses open projects whose options are unchanged. */
@@ -70,14 +68,15 @@ function openProjects(
 ): ReadonlyMap<string, OpenProject> {
   const configured = groupByConfiguration(findSources(options), options);
   return new Map(
-    configured.map(({ key, tsconfig, sources }) => {
+    configured.map((group) => {
+      const { key, tsconfig } = group;
       const known = before.get(key);
       known?.project.refresh();
       const { project, cache } = known ?? {
         project: new UserProject(tsconfig),
         cache: new GeneratorCache(),
       };
-      return [key, { project, tsconfig, cache, sources }];
+      return [key, { ...group, project, cache }];
     }),
   );
 }
@@ -223,7 +222,11 @@ interface ReadClasses {
 }
 
 /** Skips files with syntax errors, except for reporting these errors. */
-function readClasses({ project, cache, sources }: OpenProject, { cwd }: GenerateOptions): ReadClasses {
+function readClasses(
+  { ambient, project, cache, sources }: OpenProject,
+  { cwd }: GenerateOptions,
+): ReadClasses {
+  project.open(ambient);
   const files = project.open(sources);
   const inputs = project.inputs();
   const reader = new ClassReader(project.project, cwd);

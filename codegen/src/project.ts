@@ -182,6 +182,8 @@ export interface SourceGroup {
   readonly key: string;
   /** Absolute paths, in the order given. */
   readonly sources: readonly string[];
+  /** The `.d.ts` files of their configurations that may declare global types, which no source imports. */
+  readonly ambient: readonly string[];
 }
 
 /**
@@ -198,9 +200,13 @@ export function groupByConfiguration(
   const groups = new Map<string, SourceGroup>();
   for (const source of sources) {
     const tsconfig = named ?? configurations.find(source);
-    const key = tsconfig === undefined ? '' : configurations.read(tsconfig).key;
-    const { sources: others = [], ...known } = groups.get(key) ?? { tsconfig, key };
-    groups.set(key, { ...known, sources: [...others, source] });
+    const { ambient = [], key = '' } = tsconfig === undefined ? {} : configurations.read(tsconfig);
+    const known = groups.get(key) ?? { tsconfig, key, sources: [], ambient };
+    groups.set(key, {
+      ...known,
+      sources: [...known.sources, source],
+      ambient: [...new Set([...known.ambient, ...ambient])],
+    });
   }
   return [...groups.values()];
 }
@@ -246,8 +252,15 @@ interface Configuration {
   /** The directories that `include` searches. */
   readonly directories: readonly string[];
   readonly files: ReadonlySet<string>;
+  readonly ambient: readonly string[];
   /** Paths of referenced configurations. */
   readonly references: readonly string[];
+}
+
+/** False for a file that only refers to the types of a tool, which may take seconds to load. */
+function isAmbient(path: string): boolean {
+  if (!/\.d\.[cm]?ts$/.test(path) || path.includes('/generated/')) return false;
+  return /^\s*(?:declare|interface|type) /m.test(ts.sys.readFile(path) ?? '');
 }
 
 /** Finds and parses `tsconfig.json` files; caches them for one run. */
@@ -281,6 +294,7 @@ class Configurations {
       options: parsed.options,
       directories: Object.keys(parsed.wildcardDirectories ?? {}),
       files: new Set(parsed.fileNames),
+      ambient: parsed.fileNames.filter(isAmbient),
       references: (parsed.projectReferences ?? []).map((reference) =>
         ts.resolveProjectReferencePath(reference),
       ),

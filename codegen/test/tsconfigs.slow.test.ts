@@ -23,6 +23,15 @@ test('a source without a tsconfig.json is read with default options', () => {
   expect(getValue(run(workspace), 'a.table.ts')).toBe('number');
 });
 
+test('the global types of the project are known', () => {
+  const workspace = new Workspace({
+    'tsconfig.json': tsconfig({}),
+    'globals.d.ts': 'interface Item { value: bigint }',
+    'a.machine.ts': machine('A', 'Item'),
+  });
+  expect(getValue(run(workspace), 'a.table.ts')).toBe('bigint');
+});
+
 describe('each source is read with its own tsconfig.json', () => {
   test('in a single run for several packages', () => {
     const workspace = new Workspace({
