@@ -26,6 +26,9 @@ const ROWS: readonly (readonly string[])[] = [
   ['Access', '3'],
   ['Access', '4', NOTHING],
   ['Bits', '5'],
+  ['Bits', '0x80000000 | 1'],
+  ['Date', 'new Date(8.64e15)'],
+  ['{ kind: 1 } | { kind: 1; a: 1 } | Record<string, Date>', '{ kind: 1, b: new Date(0) }'],
   ['Size', '384', NOTHING],
   ['typeof Size', '{ S: 128, M: 256, L: 512 }'],
   ['{ a: 1 } & { __brand: "A" }', '{ a: 1 }'],
@@ -46,7 +49,7 @@ const ROWS: readonly (readonly string[])[] = [
 const DECLARATIONS = `
   export enum Access { Read = 1 << 0, Write = 1 << 1 }
   enum Size { S = 128, M = 256, L = 512 }
-  enum Bits { A = 1, B = 2, C = 4 }
+  enum Bits { A = 1, B = 2, C = 4, D = 0x80000000 }
   enum Counted { A = 1, B = 2, C = 3, D = 4, E = 5 }
   export namespace Shop { export enum Locale { 'en-US' = 'en', Swiss = 'de', None = '' } }
   type Id = string & { readonly __brand: 'Id' };

@@ -89,12 +89,15 @@ export function readEnum(symbol: TypeScriptSymbol): TypeModel {
 function findFlags(members: readonly EnumMember[]): readonly number[] {
   const values = members.map((member) => member.getValue());
   if (!values.every((value) => typeof value === 'number')) return [];
-  const bits = Array.from({ length: 32 }, (_, at) => 1 << at).filter((bit) => values.includes(bit));
+  const bits = Array.from({ length: 32 }, (_, at) => 1 << at).filter(
+    (bit) => values.includes(bit) || values.includes(bit >>> 0),
+  );
   const texts = members.map((member) => member.getInitializer()?.getText());
   if (texts.some((text) => text && /<<|\||^0b/.test(text))) return bits;
   const mask = bits.reduce((all, bit) => all | bit, 0);
-  const areCombinations = !texts.includes(undefined) && values.every((value) => (value & mask) === value);
-  const combined = values.filter((value) => value !== 0 && !bits.includes(value));
+  const areCombinations =
+    !texts.includes(undefined) && values.every((value) => (value & ~mask) === 0 && Number.isInteger(value));
+  const combined = values.filter((value) => value !== 0 && !bits.includes(value | 0));
   const isCounting =
     [1, 2, 3, 4].every((value) => values.includes(value)) &&
     (values.includes(5) || Math.max(...values) === 4);

@@ -23,6 +23,7 @@ import {
   toObjectSchema,
 } from './schema-parts.js';
 import { argumentsSchema, describeExpectedType, describeSchema } from './schema-text.js';
+import { fitsTemplate } from './templates.js';
 
 /**
  * Finds the option that corresponds to an option of the other union, to explain their difference. Must be
@@ -222,7 +223,7 @@ const getSchema = ({ optional, schema }: Member): Schema => (optional ? orUndefi
 
 function fitsLeaf(older: ConcreteSchema, newer: ConcreteSchema): boolean {
   if (older.kind === 'literal') return matchesSchema(newer, {}, older.value);
-  if (newer.kind === 'template') return describeSchema(older) === describeSchema(newer);
+  if (newer.kind === 'template') return older.kind === 'template' && fitsTemplate(older, newer);
   return getBaseKind(older) === newer.kind;
 }
 

@@ -107,7 +107,7 @@ class Selection extends SchemaMatcher {
     let possible = isWeak && !this.#convert ? [] : others;
     for (const { name, value } of declared) {
       const agreeing = possible.filter((option) =>
-        getPropertySchemas(option, name).every((schema) => this.#mayAgree(schema, value)),
+        option.properties.every((each) => each.name !== name || this.#mayAgree(each.schema, value)),
       );
       if (agreeing.length < possible.length && this.#isDiscriminant(name, [...matching, ...others]))
         possible = agreeing;

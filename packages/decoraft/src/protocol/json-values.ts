@@ -2,7 +2,7 @@
 import { countKey, DecoraftError, getBytes, isDeeperThan, MAX_ARGUMENT_DEPTH } from '../base/index.js';
 import { bytesToKey, keyToBytes } from './canonical-encoding.js';
 import { dropUndeclared } from './drop-undeclared.js';
-import { SchemaMatcher } from './match-schema.js';
+import { Memo, SchemaMatcher } from './match-schema.js';
 import {
   type ConcreteSchema,
   getBaseKind,
@@ -68,7 +68,6 @@ export function fromJson(json: unknown, schema: Schema, types: NamedTypes): unkn
 }
 
 const FROM_ARRAY: ReadonlySet<Schema['kind']> = /* @__PURE__ */ new Set(['array', 'set', 'tuple', 'map']);
-const FROM_OBJECT: ReadonlySet<Schema['kind']> = /* @__PURE__ */ new Set(['object', 'record']);
 
 interface Reading {
   readonly value: unknown;
@@ -79,8 +78,9 @@ interface Reading {
 class JsonReader {
   readonly #types: NamedTypes;
   readonly #matcher: SchemaMatcher;
-  /** With the values that were read as a union. Without them, each level would double the time. */
-  readonly #schemas = new Map<Schema, { options: readonly ConcreteSchema[]; read: Map<unknown, Reading> }>();
+  readonly #options = new Memo<readonly ConcreteSchema[]>();
+  /** The values that were read as a union. Without them, each level would double the time. */
+  readonly #readings = new Memo<Reading>();
   /** Whether a part was read as one of several kinds of objects or arrays. */
   #hasChosen = false;
   /** Counts the parts that fit no option. A collection is only read up to the first. */
@@ -102,26 +102,24 @@ class JsonReader {
   read(json: unknown, given: Schema | undefined): unknown {
     if (!given) return json;
     const schema = resolveSchema(given, this.#types);
-    let known = this.#schemas.get(schema);
-    if (!known)
-      this.#schemas.set(schema, (known = { options: getUnionOptions(schema, this.#types), read: new Map() }));
+    const all = this.#options.get(schema, undefined, () => getUnionOptions(schema, this.#types));
     if (typeof json !== 'object' || json === null) {
       if (this.#countUndeclared(schema, json) === 0) return json;
-      const readings = new Set(known.options.map((option) => fromPrimitive(json, option)));
+      const readings = new Set(all.map((option) => fromPrimitive(json, option)));
       return this.preferMatch([...readings.add(json)], schema);
     }
-    const kinds = Array.isArray(json) ? FROM_ARRAY : FROM_OBJECT;
-    const options = known.options.filter(({ kind }) => kinds.has(kind));
+    const options = Array.isArray(json)
+      ? all.filter(({ kind }) => FROM_ARRAY.has(kind))
+      : (this.#matcher.getContainers(schema, json) ?? []);
     if (options.length < 2) return options[0] ? this.#readContainer(json, options[0]) : json;
     if (this.#countUndeclared(schema, json) === 0) return json;
     this.#hasChosen = true;
-    const reading = known.read.get(json) ?? this.#readBest(json, options);
-    known.read.set(json, reading);
+    const reading = this.#readings.get(schema, json, () => this.#readBest(json, options));
     if (reading.undeclared === Infinity) this.#failures++;
     return reading.value;
   }
 
-  #readBest(json: object, options: readonly ConcreteSchema[]): Reading {
+  #readBest(json: object, options: readonly Schema[]): Reading {
     const failures = this.#failures;
     let best: Reading | undefined;
     for (const option of options) {
@@ -152,7 +150,7 @@ class JsonReader {
     return typeof match === 'number' ? match : Infinity;
   }
 
-  #readContainer(json: object, schema: ConcreteSchema): unknown {
+  #readContainer(json: object, schema: Schema): unknown {
     if (Array.isArray(json)) return this.#readArray(json, schema);
     const object = toObjectSchema(schema)!;
     const readIndexed = this.#readUntilFailure();
@@ -163,7 +161,7 @@ class JsonReader {
     return Object.fromEntries(Object.entries(json).map(([key, value]) => [key, readProperty(key, value)]));
   }
 
-  #readArray(json: readonly unknown[], schema: ConcreteSchema): unknown {
+  #readArray(json: readonly unknown[], schema: Schema): unknown {
     const read = this.#readUntilFailure();
     if (schema.kind === 'array') return json.map((element) => read(element, schema.element));
     if (schema.kind === 'tuple')
@@ -203,6 +201,6 @@ function fromText(text: string, kind: string): unknown {
 
 /** A day, or a time with its offset (RFC 3339). `Date` would accept 30 February, and use the zone of the node. */
 function isDateText(text: string): boolean {
-  const day = /^(\d{4}-\d\d-\d\d)(?:T[\d:.]+(?:Z|[+-]\d\d:\d\d))?$/i.exec(text)?.[1];
-  return day !== undefined && !Number.isNaN(Date.parse(text)) && new Date(day).toISOString().startsWith(day);
+  const day = /^((?:\d{4}|[+-]\d{6})-\d\d-\d\d)(?:T[\d:.]+(?:Z|[+-]\d\d:\d\d))?$/i.exec(text)?.[1];
+  return day !== undefined && !Number.isNaN(Date.parse(text)) && new Date(day).toJSON()?.startsWith(day);
 }

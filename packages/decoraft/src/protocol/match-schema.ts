@@ -35,6 +35,10 @@ type ContainerKind = 'array' | 'object' | 'map' | 'set';
 interface UnionOptions {
   readonly others: readonly Schema[];
   readonly containers: Readonly<Record<ContainerKind, readonly Schema[]>>;
+  /** A property for which each object requires one literal, and the objects by that literal. */
+  readonly tag:
+    | { readonly name: string; readonly options: ReadonlyMap<unknown, readonly Schema[]> }
+    | undefined;
 }
 
 const optionsByTable = new WeakMap<NamedTypes, WeakMap<Schema, UnionOptions>>();
@@ -91,11 +95,16 @@ export class SchemaMatcher {
     }
   }
 
-  /** Returns the options that are the same kind of container as `value`; `undefined` if it matches without its parts. */
+  /**
+   * Returns the options that are the same kind of container as `value`, and have its tag if any has; `undefined`
+   * if it matches without its parts.
+   */
   getContainers(schema: Schema, value: unknown): readonly Schema[] | undefined {
-    const { containers, others } = this.#getOptions(schema);
+    const { containers, others, tag } = this.#getOptions(schema);
     for (const option of others) if (matchesLeaf(option, value)) return undefined;
     const kind = getContainerKind(value);
+    if (kind === 'object' && tag)
+      return tag.options.get((value as Properties)[tag.name]) ?? containers.object;
     return kind ? containers[kind] : [];
   }
 
@@ -272,5 +281,28 @@ function sortOptions(all: readonly Schema[]): UnionOptions {
     set: select('set'),
   };
   const withParts = new Set(Object.values(containers).flat());
-  return { containers, others: all.filter((option) => !withParts.has(option)) };
+  return {
+    containers,
+    others: all.filter((option) => !withParts.has(option)),
+    tag: findTag(containers.object),
+  };
+}
+
+function findTag(objects: readonly Schema[]): UnionOptions['tag'] {
+  const literals = objects.map((object) => new Map(listLiterals(object)));
+  const name = [...(literals[0]?.keys() ?? [])].find((each) => literals.every((own) => own.has(each)));
+  if (name === undefined) return undefined;
+  const options = new Map<unknown, readonly Schema[]>();
+  for (const [at, own] of literals.entries())
+    options.set(own.get(name), [...(options.get(own.get(name)) ?? []), objects[at]!]);
+  return { name, options };
+}
+
+/** Returns the required properties that have one value, which JSON can express. */
+function listLiterals(object: Schema): readonly (readonly [string, unknown])[] {
+  return (object.kind === 'object' ? object.properties : []).flatMap(({ name, optional, schema }) =>
+    schema.kind === 'literal' && typeof schema.value !== 'bigint' && !optional
+      ? [[name, schema.value] as const]
+      : [],
+  );
 }

@@ -20,6 +20,16 @@ export function matchesTemplate({ placeholders, texts }: TemplateSchema, value: 
   return fills(placeholders.at(-1), rest);
 }
 
+/** Whether `newer` surely accepts all strings of `older`: it has wider placeholders, or only a shorter start and end. */
+export function fitsTemplate(older: TemplateSchema, { placeholders, texts }: TemplateSchema): boolean {
+  if (placeholders.join() === 'string')
+    return older.texts[0]!.startsWith(texts[0]!) && older.texts.at(-1)!.endsWith(texts[1]!);
+  return (
+    JSON.stringify(older.texts) === JSON.stringify(texts) &&
+    placeholders.every((each, at) => each === 'string' || each === older.placeholders[at])
+  );
+}
+
 function fills(placeholder: string | undefined, text: string): boolean {
   if (placeholder === 'number') return text !== '' && Number.isFinite(Number(text));
   return placeholder === 'string' || BIGINT_PLACEHOLDER.test(text);

@@ -12,6 +12,8 @@ const toTyped = (text: string) => ({ schema: parseSchema(text), types: {} });
 
 it.each([
   ['`a-${number}`', 'string'],
+  ['`a-${number}`', '`a${string}`'],
+  ['`${number}-${number}`', '`${string}-${number}`'],
   ['"a-1"', '`a-${number}`'],
   ['{ [key: number]: 1 }', 'Record<string, 1>'],
   ['{ [key: `x-${string}`]: 1 }', '{ [key: `x-${string}`]: number }'],
@@ -48,3 +50,19 @@ it.each([
   };
   expect(countReads(12)).toBe(countReads(4));
 });
+
+it.each(['kind', 'other'])(
+  'a list in JSON is read equally often for any number of tags, with the property %s',
+  (name) => {
+    const countReads = (length: number): number => {
+      let reads = 0;
+      const schema = parseSchema(
+        `(${Array.from({ length }, (_, at) => `{ kind: ${at}; at: Date }`).join(' | ')})[]`,
+      );
+      const element = { [name]: length - 1, at: '2030-01-01', excess: 1 };
+      fromJson([element, new Proxy(element, { ownKeys: () => (reads++, Object.keys(element)) })], schema, {});
+      return reads;
+    };
+    expect(countReads(50)).toBe(countReads(2));
+  },
+);
