@@ -34,8 +34,8 @@ afterEach(closeAll);
 afterAll(() => server.close());
 
 /** Opens a page with the test program and waits until it runs. */
-async function openTestPage(context: TestContext): Promise<Page> {
-  const page = later(await Page.open(chromiumFor(context), server.origin));
+async function openTestPage(context: TestContext, flags?: readonly string[]): Promise<Page> {
+  const page = later(await Page.open(chromiumFor(context), server.origin, flags));
   await until('the program runs', async () => (await page.evaluate('typeof globalThis.page')) === 'object');
   return page;
 }
@@ -83,22 +83,28 @@ describe('a page in Chromium', () => {
     const page = await openTestPage(context);
     const cluster = later(await ProcessCluster.start({ more: { origins: ['https://app.example.org'] } }));
     const leader = await cluster.leader();
-    expect(await page.evaluate(`page.refusal(${JSON.stringify(leader.address)})`)).toBe('Unavailable');
+    expect(await page.evaluate(`page.refusal(${JSON.stringify(leader.address)})`)).toMatch(
+      /^Unavailable: .*`origins`/,
+    );
     await expect.poll(() => leader.output).toContain(server.origin);
   });
 
-  it('connects over TLS with a token', async (context) => {
-    const page = await openTestPage(context);
+  it.for([
+    ['over TLS', 'wss://', ['--ignore-certificate-errors'], /^Unauthenticated/],
+    ['to loopback without a trusted certificate', '', [], /trusts its TLS certificate/],
+  ] as const)('connects %s with a token', async ([, scheme, flags, refusal], context) => {
+    const page = await openTestPage(context, flags);
     const secret = createSecret();
     const options = { id: 'a', dataDir: ':memory:', peers: await freePeers(['a']), secret, logger: silent };
     const { address } = later(
       await startNode({ ...options, machines: { users: new KeyValue() }, origins: [server.origin] }),
     );
     await page.evaluate(
-      `page.connect(['${address}'], '${await createToken({ secret, id: 'ada', roles: ['backend'] })}')`,
+      `page.connect(['${scheme}${address}'], '${await createToken({ secret, id: 'ada', roles: ['backend'] })}')`,
     );
     await page.evaluate('page.write(1, 2)');
     expect(await page.evaluate('page.read()')).toBe('2');
+    expect(await page.evaluate(`page.refusal('wss://${address}')`)).toMatch(refusal);
     await page.evaluate('page.close()');
   });
 

@@ -77,12 +77,11 @@ export class Page {
     socket.on('message', (data: Buffer) => this.#receive(JSON.parse(data.toString()) as Answer));
   }
 
-  static async open(chromium: string, url: string): Promise<Page> {
+  static async open(chromium: string, url: string, flags: readonly string[] = []): Promise<Page> {
     const profile = mkdtempSync(join(tmpdir(), 'decoraft-chromium-'));
-    // Nodes of tests have no public certificate.
     const options = [
       ...QUIET,
-      '--ignore-certificate-errors',
+      ...flags,
       `--user-data-dir=${profile}`,
       '--remote-debugging-port=0',
       'about:blank',

@@ -478,7 +478,7 @@ describe('the console in Chromium', () => {
     const { address } = await start({ secret, isRevoked: () => isRevoked });
     // Chromium resolves this name to loopback, but the node treats it like any other name.
     const url = `https://${address.replace('127.0.0.1', 'db.localhost')}/console`;
-    const page = later(await Page.open(chromium, url));
+    const page = later(await Page.open(chromium, url, ['--ignore-certificate-errors']));
     const { fill, press, see } = operate(page);
     expect(await text(await request(`${address}/console/token`, { 'decoraft-console': '1' }))).toBe('');
     for (const role of ['editor', 'admin']) {

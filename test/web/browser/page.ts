@@ -29,7 +29,7 @@ const page = {
       await connect([address], { connectTimeoutMs: 1_000 });
       return 'connected';
     } catch (error) {
-      return DecoraftError.from(error).code;
+      return DecoraftError.from(error).message;
     }
   },
 };

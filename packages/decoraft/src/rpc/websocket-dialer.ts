@@ -6,6 +6,7 @@ import {
   type Dialer,
   type DialOptions,
   formatAddress,
+  isLoopback,
   parseAddress,
 } from './connection.js';
 import type { DialCredentials } from './credentials.js';
@@ -95,8 +96,8 @@ export interface WebSocketDialerOptions {
 
 /**
  * Connects over WebSockets, to `host:port` (with TLS if there are credentials) or to any `ws:` or `wss:` URL.
- * Unless a certificate is involved, servers in this process are reached without a
- * socket: see {@link WebSocketDialerOptions.shortcut}.
+ * An `http:` page reaches loopback without TLS. Unless a certificate is involved, servers in this process are
+ * reached without a socket: see {@link WebSocketDialerOptions.shortcut}.
  */
 export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
   const { shortcut = options.WebSocket === undefined, WebSocket: Constructor = PlatformWebSocket } = options;
@@ -118,7 +119,7 @@ export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
           'Unavailable',
           'this platform has no WebSocket; pass one to webSocketDialer()',
         );
-      const url = toUrl(address, credentials ? 'wss' : 'ws');
+      const url = toUrl(address, credentials !== undefined);
       const isPlain = url.startsWith('ws:');
       if (isPlain && needsTls)
         throw new DecoraftError('InvalidArgument', `${address} is not encrypted; remove ws://`);
@@ -129,6 +130,7 @@ export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
             : {};
         return await open(
           new Constructor(url, [], { ...webSocketOptions(limits), ...tls }),
+          url,
           events,
           dialOptions,
         );
@@ -157,18 +159,27 @@ function isRefused(thrown: unknown): boolean {
   return code === 'ECONNREFUSED' || (cause !== undefined && isRefused(cause));
 }
 
-function toUrl(address: string, scheme: string): string {
-  return /^wss?:\/\//.test(address) ? address : `${scheme}://${formatAddress(parseAddress(address))}`;
+function toUrl(address: string, hasCredentials: boolean): string {
+  if (/^wss?:\/\//.test(address)) return address;
+  const parsed = parseAddress(address);
+  // Browsers do not trust the cluster's authority, and a node accepts plain text on loopback.
+  const isLocalPage = getPageOrigin()?.startsWith('http:') && isLoopback(parsed.host);
+  return `${hasCredentials && !isLocalPage ? 'wss' : 'ws'}://${formatAddress(parsed)}`;
+}
+
+function getPageOrigin(): string | undefined {
+  return (globalThis as { readonly location?: { readonly origin?: string } }).location?.origin;
 }
 
 function open(
   socket: WebSocketLike,
+  url: string,
   events: ConnectionEvents,
   { limits, signal }: DialOptions,
 ): Promise<Connection> {
   if (socket.binaryType !== 'nodebuffer') socket.binaryType = 'arraybuffer';
   return new Promise((resolve, reject) => {
-    let message = describeRefusedConnection();
+    let message = describeRefusedConnection(url);
     let cause: unknown;
     let connection: WebSocketConnection | undefined;
     const cancel = () => socket.close();
@@ -193,11 +204,14 @@ function open(
   });
 }
 
-/** Browsers hide the reason from the page. Suggests the most likely one, apart from a server that is down. */
-function describeRefusedConnection(): string {
-  const { location } = globalThis as { readonly location?: { readonly origin?: string } };
-  if (location?.origin === undefined) return 'the connection was refused';
-  return `the connection was refused; if the server is running, add ${location.origin} to its \`origins\``;
+/** Browsers hide the reason from the page. Lists the possible ones, in the order in which they occur. */
+function describeRefusedConnection(url: string): string {
+  const origin = getPageOrigin();
+  if (origin === undefined) return 'the connection was refused';
+  const tls = url.startsWith('wss:')
+    ? `that this browser trusts its TLS certificate (open https://${new URL(url).host}/livez)`
+    : 'that it does not require TLS (wss://)';
+  return `the connection was refused; check that the server is running, ${tls}, and that ${origin} is in its \`origins\``;
 }
 
 function receive(socket: WebSocketLike, events: ConnectionEvents, { data }: WebSocketEventLike): void {
