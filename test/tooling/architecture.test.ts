@@ -141,6 +141,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'reflect-metadata': ['state-machine', 'rpc'],
   '@peculiar/x509': ['rpc'],
   react: ['react'],
+  '@noble/ciphers': ['state-machine'],
   jose: ['rpc'],
   'node:tls': ['rpc'],
   // Hashes of files and uploads, encrypted backups, and the comparison of the monitor token.

@@ -83,7 +83,7 @@ const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
   random: {
     describe: 'returns a different value on every replica',
     remedy: {
-      command: 'Use `this.context.random()`: seeded by the log entry, equal on every replica.',
+      command: 'Use `this.context.random()` or `randomUUID()`: unpredictable, and equal on every replica.',
       query: 'Pass it as an argument, or store a value of `this.context.random()` in a command.',
       hook: 'In `sessionEnded`, use `this.context.random()`. Other hooks may only use the state.',
       constructor:

@@ -75,6 +75,7 @@ export {
   sleep,
   systemClock,
   systemRandom,
+  secureRandom,
   ThrottledLogger,
   type Timer,
   VirtualClock,

@@ -87,6 +87,15 @@ export type Random = () => number;
 
 export const systemRandom: Random = () => Math.random();
 
+const ENTROPY = /* @__PURE__ */ new Uint32Array(1_024);
+let entropyLeft = 0;
+
+/** Each number has 32 bits from the system's cryptographic generator. */
+export const secureRandom: Random = () => {
+  if (entropyLeft === 0) entropyLeft = crypto.getRandomValues(ENTROPY).length;
+  return ENTROPY[--entropyLeft]! / 2 ** 32;
+};
+
 /** Returns the same sequence for the same seed on every platform (mulberry32). Not cryptographic. */
 export function seededRandom(seed: number): Random {
   let state = seed >>> 0;

@@ -1,4 +1,11 @@
-import { ByteReader, ByteWriter, DecoraftError, type Principal, unreachable } from '../base/index.js';
+import {
+  ByteReader,
+  ByteWriter,
+  DecoraftError,
+  type Principal,
+  type Random,
+  unreachable,
+} from '../base/index.js';
 import {
   type GroupLimits,
   type MachineDefinition,
@@ -459,29 +466,39 @@ export function readMany<Item>(reader: ByteReader, readItem: () => Item): readon
   return items;
 }
 
-/** An entry is this byte, the time, 0 or else 1 and a principal, and the proposal. */
-const ENTRY_FORMAT = 3;
-const HEADER_BYTES = 9;
+/** An entry is this byte, the time, the seed, 0 or else 1 and a principal, and the proposal. */
+const ENTRY_FORMAT = 4;
+const SEED_BYTES = 16;
+const HEADER_BYTES = 9 + SEED_BYTES;
 const NO_PRINCIPAL = /* @__PURE__ */ Uint8Array.of(0);
 
 /** A proposal in the log, with the time assigned by the leader. */
 export interface TimestampedProposal {
   /** Milliseconds since 1970 on the leader's clock. */
   readonly time: number;
+  /** The secret from which the commands at this entry derive their random numbers. */
+  readonly seed: Uint8Array;
   /** The client that made the proposal, if the leader has authenticated it. */
   readonly principal?: Principal;
   readonly proposal: Proposal;
 }
 
-/** Adds format, time and principal to a proposal. The client's bytes are logged unchanged. */
+/**
+ * Adds format, time, seed and principal to a proposal. The client's bytes are logged unchanged.
+ *
+ * @param random The source of the seed. Only tests omit it.
+ */
 export function encodeTimestampedProposal(
   time: number,
   proposal: Uint8Array,
   principal?: Principal,
+  random: Random = () => 0,
 ): Uint8Array {
   const caller = principal ? writePrincipal(new ByteWriter(64).u8(1), principal).finish() : NO_PRINCIPAL;
   const writer = new ByteWriter(HEADER_BYTES + caller.length + proposal.length);
-  return writer.u8(ENTRY_FORMAT).f64(time).raw(caller).raw(proposal).finish();
+  writer.u8(ENTRY_FORMAT).f64(time);
+  for (let at = 0; at < SEED_BYTES; at += 4) writer.u32(Math.floor(random() * 2 ** 32));
+  return writer.raw(caller).raw(proposal).finish();
 }
 
 /** @throws DecoraftError `Corrupted` for an unknown format; `InvalidArgument` for a malformed proposal. */
@@ -491,9 +508,9 @@ export function decodeTimestampedProposal(data: Uint8Array): TimestampedProposal
   if (format !== ENTRY_FORMAT) {
     throw new DecoraftError('Corrupted', `unknown log entry format ${format}`);
   }
-  const time = reader.f64();
-  if (reader.u8() === 0) return { time, proposal: decodeProposal(reader.rest()) };
-  return { time, principal: readPrincipal(reader), proposal: decodeProposal(reader.rest()) };
+  const [time, seed] = [reader.f64(), reader.raw(SEED_BYTES)];
+  if (reader.u8() === 0) return { time, seed, proposal: decodeProposal(reader.rest()) };
+  return { time, seed, principal: readPrincipal(reader), proposal: decodeProposal(reader.rest()) };
 }
 
 /** Returns the time of an encoded {@link TimestampedProposal}, without decoding the rest. */

@@ -24,6 +24,7 @@ export interface HeapGauge extends SpaceGauge {
  */
 export interface HostPorts {
   readonly clock: Clock;
+  /** Cryptographic in production: it seeds the random numbers of commands. */
   readonly random: Random;
   readonly logger: Logger;
   readonly heap: HeapGauge;

@@ -13,12 +13,14 @@ import { createClosedError, createNotLeaderError, toProposalError } from '../com
 import type { GroupMeters } from '../common/group-meters.js';
 import type { LogClock } from '../common/log-clock.js';
 import type { NodeView } from '../common/node-view.js';
+import type { HostPorts } from '../common/ports.js';
 import type { Leadership } from './leadership.js';
 import type { PendingProposals } from './pending-proposals.js';
 
 interface ProposerOptions {
   readonly node: Pick<NodeView, 'id' | 'leaderAddress'>;
   readonly raft: Raft;
+  readonly ports: Pick<HostPorts, 'random'>;
   readonly proposals: PendingProposals;
   readonly leadership: Pick<Leadership, 'transfer'>;
   readonly logClock: LogClock;
@@ -46,8 +48,9 @@ export class Proposer {
    * in a log.
    */
   proposeStamped(proposal: Uint8Array, caller?: Caller): Promise<Applied> {
+    const { logClock, ports } = this.#options;
     return this.proposeData(
-      encodeTimestampedProposal(this.#options.logClock.now(), proposal, caller?.principal),
+      encodeTimestampedProposal(logClock.now(), proposal, caller?.principal, ports.random),
       caller?.account,
     );
   }

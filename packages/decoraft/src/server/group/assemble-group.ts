@@ -9,7 +9,7 @@ import {
   type Logger,
   PendingWaits,
   systemClock,
-  systemRandom,
+  secureRandom,
 } from '../../base/index.js';
 import { CommandHistory } from '../../console/index.js';
 import {
@@ -166,7 +166,7 @@ function createPorts(options: GroupOptions, service: number): HostPorts & { chan
   const {
     clock = systemClock,
     logger = stderrLogger(),
-    random = systemRandom,
+    random = secureRandom,
     soon = afterEventLoopTurn,
   } = options;
   const ownLogger = createChildLogger(logger, { node, group });

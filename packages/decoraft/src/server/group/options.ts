@@ -71,6 +71,7 @@ export interface RaftServiceOptions {
   /** Connects to other nodes; uses WebSockets by default. */
   readonly transport?: Dialer;
   readonly clock?: Clock;
+  /** Also seeds `context.random()`, so it must be cryptographic outside of tests. The default is. */
   readonly random?: Random;
   readonly logger?: Logger;
   /** See {@link NodePorts.soon}; `setImmediate` by default. */

@@ -7,7 +7,7 @@ import {
   processWorkers,
   SHUTDOWN_TIMEOUT_MS,
   systemClock,
-  systemRandom,
+  secureRandom,
 } from '../../base/index.js';
 import { offerProgram } from '../../replay/index.js';
 import { hasAuthentication } from '../../rpc/server/index.js';
@@ -97,7 +97,7 @@ async function assembleWithSystem(options: NodeOptions & Placement): Promise<Dec
     { ...description, backup, insecure, monitorToken, onFatal, secret, ...(placement && { placement }) },
     {
       clock: systemClock,
-      random: systemRandom,
+      random: secureRandom,
       logger,
       storage: (sizes) =>
         dataDir === IN_MEMORY ? memoryStorage() : durableStorage(dataDir, { ...sizes, logger }),

@@ -50,10 +50,12 @@ export interface CommandContext {
    */
   readonly principal: Principal;
   /**
-   * Returns a number in [0, 1). Seeded by the entry and, if they run the command, by the timer or ended
-   * session.
+   * Returns a number in [0, 1), with 53 bits that no client can predict. The leader logs a secret seed with each
+   * entry, so only readers of the log or of a continuous backup can. In tests and simulations, the values repeat.
    */
   readonly random: Random;
+  /** Returns a UUID of version 4 (RFC 9562), from the same source: for IDs, invitations and other secrets. */
+  readonly randomUUID: () => string;
 }
 
 /** The arguments of `StateMachine.schedule`. */

@@ -216,10 +216,11 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     const { index } = entry;
     if (this.#started?.index !== index) {
       this.#assertNext(index);
-      const { time, principal, proposal } = decodeEntry(entry);
+      const { time, principal, proposal, seed } = decodeEntry(entry);
       if (proposal.kind === 'agree-machines') this.upgrades.assertApplicable(proposal);
       this.#principal = principal;
       this.advanceTime(time);
+      this.commands.begin(entry, this.#time, seed);
       this.#started = { index, work: new Pausable(this.#run(entry, proposal)) };
     }
     const applied = this.#started.work.resume(shouldPause);
@@ -428,7 +429,6 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   *#run(entry: LogEntry, proposal: Proposal): Steps<Applied> {
     this.effects.reset();
-    this.commands.begin(entry, this.#time);
     const { kind } = proposal;
     const limit = kind === 'advance-time' || kind === 'deliver' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
     // The entry that ends an import moves the log time, which its commands would not see.

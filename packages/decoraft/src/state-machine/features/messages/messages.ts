@@ -170,7 +170,7 @@ export class Messages implements Feature, Delivery {
     const sender = this.#format({ machine, key });
     const message = { machine, operation, args, key, sender, timeMs, timer, chain: 0, hops: 0, principal };
     const isFirst = !mailboxes.findTimers(message);
-    const failure = isFirst ? this.#attempt(message, `${machine}/${timer}/${key}`) : undefined;
+    const failure = isFirst ? this.#attempt(message) : undefined;
     if (isFirst && !failure) return;
     const letter = this.#toLetter({ ...message, args: new Uint8Array(args) });
     const mailbox = mailboxes.add(letter);
@@ -227,21 +227,21 @@ export class Messages implements Feature, Delivery {
 
   /** Returns false if the letter has to wait. It stays first meanwhile, before any that it sends to itself. */
   #runFirst(mailbox: Mailbox): boolean {
-    const { id, message } = mailbox.letters.first!;
-    const failure = this.#attempt(message, `message/${id}`);
+    const { message } = mailbox.letters.first!;
+    const failure = this.#attempt(message);
     if (failure) this.#handleFailure(mailbox, failure);
     else this.state.mailboxes.shift(mailbox);
     return !failure?.isPassing;
   }
 
-  #attempt(message: Message, name: string): DeliveryFailure | undefined {
+  #attempt(message: Message): DeliveryFailure | undefined {
     const { commands, machines } = this.#core;
     const used = this.capacity.deadLetterFraction;
     // A command that is not rolled back cannot wait after it has thrown. It has a reserve, and then waits before.
     const hasReserve = used >= 1 && machines.find(message.machine)?.active.isTransactional === false;
     if (hasReserve && used >= 2) return { error: NO_ROOM, isPassing: true };
     this.#running = message;
-    const failure = commands.deliver(message, name);
+    const failure = commands.deliver(message);
     this.#running = undefined;
     return failure?.isPassing === false && used >= 1 && !hasReserve
       ? { error: NO_ROOM, isPassing: true }

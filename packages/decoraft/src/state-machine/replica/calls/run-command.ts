@@ -1,4 +1,4 @@
-import { DecoraftError, NO_BYTES, type Principal, stableHash } from '../../../base/index.js';
+import { DecoraftError, NO_BYTES, type Principal } from '../../../base/index.js';
 import {
   type Call,
   type EventPosition,
@@ -44,6 +44,9 @@ export type CommandListener = (call: Call, position: CommandPosition, outcome: O
 
 type CommandBody = (bound: BoundOperation, args: Uint8Array, position: CommandPosition) => Uint8Array;
 
+/** For runs whose results are discarded. */
+const TRIAL_SEED = new Uint8Array(16);
+
 /** The error of a message or timer. */
 export interface DeliveryFailure {
   readonly error: MessageError;
@@ -77,7 +80,8 @@ export interface CommandListeners {
 export class CommandRunner {
   readonly #options: CommandRunnerOptions;
   readonly #scheduling: SchedulingGroup;
-  #entry: Pick<CommandPosition, 'index' | 'term' | 'time' | 'ordinals'> = {
+  #entry: Pick<CommandPosition, 'index' | 'term' | 'time' | 'seed' | 'ordinals'> = {
+    seed: TRIAL_SEED,
     index: 0,
     term: 0,
     time: 0,
@@ -126,8 +130,8 @@ export class CommandRunner {
   }
 
   /** Starts an entry: sets the position for its commands. */
-  begin({ index, term }: LogEntry, time: number): void {
-    this.#entry = { index, term, time, ordinals: { next: 0 } };
+  begin({ index, term }: LogEntry, time: number, seed: Uint8Array): void {
+    this.#entry = { index, term, time, seed, ordinals: { next: 0 } };
     this.#count = 0;
   }
 
@@ -171,15 +175,11 @@ export class CommandRunner {
     return outcome;
   }
 
-  /**
-   * Runs a message, or the command of a due timer. Returns `undefined` if it has succeeded.
-   *
-   * @param name Unique within the entry; seeds the random numbers.
-   */
-  deliver(message: Message, name: string): DeliveryFailure | undefined {
+  /** Runs a message, or the command of a due timer. Returns `undefined` if it has succeeded. */
+  deliver(message: Message): DeliveryFailure | undefined {
     const { codec, dispatcher, listeners } = this.#options;
     const cause = message.timer === undefined ? 'message' : 'timer';
-    const position = this.nextPosition(undefined, message.principal, cause, this.#createSeed(name));
+    const position = this.nextPosition(undefined, message.principal, cause);
     let bound: BoundOperation | undefined;
     let hasStarted = false;
     try {
@@ -266,8 +266,7 @@ export class CommandRunner {
       observer: dispatcher.observers.cmd?.(machine, 'sessionEnded'),
       run: (self) => codec.encode(callSessionEnded(self, session, limit) ? 'more' : undefined),
     };
-    const seed = this.#createSeed(`end/${machine.id}/${session}${key === undefined ? '' : `/${key}`}`);
-    const position = this.nextPosition(session, principal, 'session-end', seed);
+    const position = this.nextPosition(session, principal, 'session-end');
     try {
       const { result } = machines
         .getInstances(machine.id)
@@ -284,13 +283,8 @@ export class CommandRunner {
   }
 
   /** Takes the position of the next command at this entry. */
-  nextPosition(
-    session?: SessionId,
-    principal?: Principal,
-    cause: CommandCause = 'client',
-    seed?: number,
-  ): CommandPosition {
-    const { index, ordinals, term, time } = this.#entry;
+  nextPosition(session?: SessionId, principal?: Principal, cause: CommandCause = 'client'): CommandPosition {
+    const { index, ordinals, seed, term, time } = this.#entry;
     this.#obstacle = undefined;
     return { index, ordinal: this.#count++, ordinals, term, time, cause, seed, session, principal };
   }
@@ -299,11 +293,7 @@ export class CommandRunner {
   peekPosition(session: SessionId, principal: Principal | undefined): CommandPosition {
     const { index, term, time } = this.#entry;
     const next = { index: index + 1, term, time: time + 1, ordinal: 0, ordinals: { next: 0 } };
-    return { ...next, cause: 'client', seed: this.#createSeed('trial'), session, principal };
-  }
-
-  #createSeed(what: string): number {
-    return stableHash(`${this.#entry.index}/${this.#entry.term}/${what}`);
+    return { ...next, cause: 'client', seed: TRIAL_SEED, session, principal };
   }
 
   /** Runs a command, updates the live queries that it affects, and publishes its events. */

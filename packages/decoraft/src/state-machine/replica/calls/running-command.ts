@@ -1,8 +1,9 @@
-import { ANONYMOUS, DecoraftError, type Principal, seededRandom } from '../../../base/index.js';
+import { ANONYMOUS, DecoraftError, type Principal } from '../../../base/index.js';
 import type { SessionId } from '../../../protocol/index.js';
 import type { CommandContext, Running, TimerScheduler } from '../../api/machine.js';
 import type { CommandCause } from '../delivery.js';
 import type { RegisteredMachine } from '../machines/registration.js';
+import { createRandom } from './random.js';
 
 /** The position and identity of a running command. */
 export interface CommandPosition {
@@ -14,8 +15,8 @@ export interface CommandPosition {
   readonly cause: CommandCause;
   readonly session: SessionId | undefined;
   readonly principal: Principal | undefined;
-  /** The seed of its random numbers. A client's command has none: its position is the seed. */
-  readonly seed: number | undefined;
+  /** See `TimestampedProposal.seed`. */
+  readonly seed: Uint8Array;
   /** Numbers the events of an entry across all commands that run at it. */
   readonly ordinals: { next: number };
 }
@@ -45,9 +46,6 @@ export interface CommandExecution {
   /** Whether the command has destroyed its entity. */
   readonly isDestroyed: boolean;
 }
-
-/** Keeps the seeds of one batch far from those of nearby entries: 2³² divided by the golden ratio. */
-const SEED_STRIDE = 0x9e3779b9;
 
 /** One attempt to run a command, as its machine sees it. */
 export class RunningCommand implements Running {
@@ -85,7 +83,7 @@ export class RunningCommand implements Running {
     // A copy, because a command may store or change it.
     const { id, roles } = position.principal ?? ANONYMOUS;
     const principal = { id, roles: [...roles] };
-    const seed = position.seed ?? index * 31 + term + ordinal * SEED_STRIDE;
-    return { index, ordinal, term, time, session, principal, random: seededRandom(seed) };
+    const { random, randomUUID } = createRandom(position.seed, index, ordinal);
+    return { index, ordinal, term, time, session, principal, random, randomUUID };
   }
 }
