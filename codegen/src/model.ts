@@ -250,7 +250,7 @@ export interface DecoratorModel {
   readonly consistency: OptionModel<string>;
   /** The original name of a renamed operation. */
   readonly was: OptionModel<string>;
-  readonly retired: OptionModel<boolean>;
+  readonly internal: OptionModel<boolean>;
 }
 
 /** An option of a decorator. */
@@ -344,8 +344,8 @@ export function getOperationId(member: MemberModel): number {
   return stableHash(getFirstName(member));
 }
 
-/** Whether the operation exists only to replay old log entries. */
-export function isRetired({ decorators }: MemberModel): boolean {
-  const retired = decorators[0]?.retired;
-  return retired?.kind === 'given' && retired.value;
+/** Whether the operation is hidden from clients. */
+export function isInternal({ decorators }: MemberModel): boolean {
+  const internal = decorators[0]?.internal;
+  return internal?.kind === 'given' && internal.value;
 }

@@ -33,8 +33,8 @@ export const ROWS: readonly Row[] = [
     changes: ['code-not-kept Store', 'command-removed Store.drop'],
   },
   {
-    claim: 'removing a retired command breaks the log',
-    before: `${PUT} @cmd({ retired: true }) drop(): void {}`,
+    claim: 'removing an internal command breaks the log',
+    before: `${PUT} @cmd({ internal: true }) drop(): void {}`,
     after: PUT,
     changes: ['code-not-kept Store', 'command-removed Store.drop'],
   },
@@ -101,12 +101,12 @@ export const ROWS: readonly Row[] = [
   {
     claim: 'retiring an operation breaks clients',
     before: PUT,
-    after: '@cmd({ retired: true }) put(key: string): void {}',
-    changes: ['operation-retired Store.put'],
+    after: '@cmd({ internal: true }) put(key: string): void {}',
+    changes: ['operation-internal Store.put'],
   },
   {
-    claim: 'a retired operation may be revived',
-    before: '@cmd({ retired: true }) put(key: string): void {}',
+    claim: 'an internal operation may be revived',
+    before: '@cmd({ internal: true }) put(key: string): void {}',
     after: PUT,
     changes: ['operation-revived Store.put'],
   },

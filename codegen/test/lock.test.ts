@@ -118,7 +118,7 @@ const operation: LockedOperation = {
   kind: 'cmd',
   parameters: [],
   result: { kind: 'void' },
-  isRetired: false,
+  isInternal: false,
   names: [],
 };
 
@@ -130,7 +130,10 @@ describe('the text of a lock', () => {
         name: 'Store',
         source: 'src/store.machine.ts',
         version: 2,
-        operations: [operation, { ...operation, id: 2, name: 'set', isRetired: true, names: ['add', 'let'] }],
+        operations: [
+          operation,
+          { ...operation, id: 2, name: 'set', isInternal: true, names: ['add', 'let'] },
+        ],
         fields: [{ name: 'b', schema: { kind: 'reference', name: 'B' } }],
         types: { B: { kind: 'string' }, prototype: { kind: 'null' } },
         code: {
@@ -163,7 +166,7 @@ describe('the text of a lock', () => {
 
   test('has a line for each operation', () => {
     expect(lockText(lock)).toContain(
-      '        { "id": 2, "kind": "cmd", "signature": "set(): void", "was": ["add", "let"], "retired": true }\n',
+      '        { "id": 2, "kind": "cmd", "signature": "set(): void", "was": ["add", "let"], "internal": true }\n',
     );
   });
 

@@ -50,7 +50,7 @@ test('values of all fixture types pass through a server unchanged, and values of
       const publish = (...args: readonly unknown[]) =>
         cluster.command({ machine: name, operation: PUBLISH_OPERATION.id, name: PUBLISH, args }, {});
       let count = 0;
-      for (const operation of machine.table.operations.filter(({ retired }) => retired !== true)) {
+      for (const operation of machine.table.operations.filter(({ internal }) => internal !== true)) {
         const pair = { machine, echo, client, operation, publish };
         count += operation.kind === 'sub' ? await listen(pair) : await call(pair);
         count += await callWrong(pair);

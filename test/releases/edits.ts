@@ -217,9 +217,9 @@ export const EDITS: readonly Edit[] = [
       ["'ada'", "['ada']"],
     ],
     'deferred-command-changed',
-    '@cmd({ retired: true })',
+    '@cmd({ internal: true })',
     ['remind', 'remindAll'],
-    add('@cmd({ retired: true }) remind(who: string): void { this.remindAll([who]); }'),
+    add('@cmd({ internal: true }) remind(who: string): void { this.remindAll([who]); }'),
   ),
   refused(
     'a new required property of an event',

@@ -186,8 +186,8 @@ export function checkEvolution(machine: MachineModel): readonly Finding[] {
 /** Options that are not an object literal are reported once, with `consistency`. */
 function checkOptions({ name = '' }: MachineModel, member: MemberModel): readonly Finding[] {
   return member.decorators.flatMap((decorator) => {
-    const { consistency, retired, was } = decorator;
-    return [was, retired]
+    const { consistency, internal, was } = decorator;
+    return [was, internal]
       .filter((option) => option.kind === 'unreadable')
       .filter((option) => !isSame(option, consistency))
       .map((option) => createUnreadableOption(`${name}.${member.name}`, decorator, option.text));
@@ -204,7 +204,7 @@ function createUnreadableOption(subject: string, { position }: DecoratorModel, t
     position,
     subject,
     message: `has an option that the generator cannot read: ${text}`,
-    remedy: "Write a literal: `{ was: 'firstName' }` or `{ retired: true }`.",
+    remedy: "Write a literal: `{ was: 'firstName' }` or `{ internal: true }`.",
   };
 }
 

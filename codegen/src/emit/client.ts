@@ -1,7 +1,7 @@
 import { InvariantViolation, unreachable } from 'decoraft/internal/base';
 import {
   type ErrorModel,
-  isRetired,
+  isInternal,
   type MemberModel,
   type NamedClass,
   type NamedMachine,
@@ -83,7 +83,7 @@ interface Runtime {
  */
 export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }: ClientOptions): string {
   const className = `${machine.name}Client`;
-  const members = machine.members.filter((member) => !isRetired(member));
+  const members = machine.members.filter((member) => !isInternal(member));
   const errors = getErrorNames(machine.name, members);
   const imports = new Imports(file, [className, ...(errors ? [errors.errors, errors.guard] : [])]);
   const { client } = machine.runtime;

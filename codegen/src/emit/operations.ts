@@ -9,7 +9,7 @@ import {
 } from 'decoraft/internal/protocol';
 import {
   getOperationId,
-  isRetired,
+  isInternal,
   type MemberModel,
   type NamedClass,
   type NamedMachine,
@@ -48,7 +48,7 @@ export function createOperation(member: MemberModel, schemas: Schemas): Operatio
     id: getOperationId(member),
     name: member.name,
     kind,
-    ...(isRetired(member) ? { retired: true } : {}),
+    ...(isInternal(member) ? { internal: true } : {}),
     ...createArguments(member, schemas),
     result: schemas.of(member.result),
   };

@@ -221,8 +221,8 @@ function compareOperation(name: string, was: TypedOperation, is: TypedOperation)
   }
   return [
     ...(was.name === is.name ? [] : [change('operation-renamed')]),
-    ...(is.isRetired && !was.isRetired ? [change('operation-retired')] : []),
-    ...(was.isRetired && !is.isRetired ? [change('operation-revived')] : []),
+    ...(is.isInternal && !was.isInternal ? [change('operation-internal')] : []),
+    ...(was.isInternal && !is.isInternal ? [change('operation-revived')] : []),
     ...compareArguments(was, is, change),
     ...compareResults(was, is, change),
   ];
@@ -301,7 +301,7 @@ function describeOperation(operation: LockedOperation): string {
   const isMachineOperation = operation.kind === 'cmd' || operation.kind === 'qry' || operation.kind === 'sub';
   const options = [
     ...operation.names.slice(0, 1).map((name) => `was: '${name}'`),
-    ...(operation.isRetired ? ['retired: true'] : []),
+    ...(operation.isInternal ? ['internal: true'] : []),
   ];
   const decorator = isMachineOperation ? `@${operation.kind}` : '@rpc';
   return `${decorator}${options.length > 0 ? `({ ${options.join(', ')} })` : ''} ${signatureText(operation)}`;

@@ -50,13 +50,13 @@ function classText({ code, fields, kind, name, operations, source, types, versio
 
 function operationsText(operations: readonly LockedOperation[], depth: number): string {
   const lines = operations.map((operation) => {
-    const { id, isRetired, kind, names } = operation;
+    const { id, isInternal, kind, names } = operation;
     const parts = [
       `"id": ${id}`,
       `"kind": ${JSON.stringify(kind)}`,
       `"signature": ${JSON.stringify(signatureText(operation))}`,
       ...(names.length > 0 ? [`"was": [${names.map((name) => JSON.stringify(name)).join(', ')}]`] : []),
-      ...(isRetired ? ['"retired": true'] : []),
+      ...(isInternal ? ['"internal": true'] : []),
     ];
     return `{ ${parts.join(', ')} }`;
   });
@@ -174,14 +174,14 @@ const OPERATION = v.pipe(
     kind: v.picklist(['cmd', 'qry', 'sub', 'unary', 'stream', 'client-stream', 'bidirectional-stream']),
     signature: v.string(),
     was: v.optional(v.array(v.string()), []),
-    retired: v.optional(v.boolean(), false),
+    internal: v.optional(v.boolean(), false),
   }),
-  v.transform(({ id, kind, retired, signature, was }): LockedOperation => ({
+  v.transform(({ id, kind, internal, signature, was }): LockedOperation => ({
     id,
     kind,
     ...parseOrThrow(() => parseSignature(signature), 'has an invalid signature'),
     names: was,
-    isRetired: retired,
+    isInternal: internal,
   })),
 );
 

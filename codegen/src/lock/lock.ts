@@ -68,7 +68,7 @@ export interface LockedOperation {
   /** The stream parameter of a service method. */
   readonly source?: SourceSchema;
   readonly result: Schema;
-  readonly isRetired: boolean;
+  readonly isInternal: boolean;
   /** Known former names, oldest first. */
   readonly names: readonly string[];
 }

@@ -42,15 +42,15 @@ export const RULES = {
   ),
   'query-removed': clients(
     'clients call it',
-    'Keep it, or mark it `@qry({ retired: true })` until no client calls it.',
+    'Keep it, or mark it `@qry({ internal: true })` until no client calls it.',
   ),
   'query-arguments': clients(
     'existing clients send arguments that it no longer accepts',
     'Make new parameters optional, or add a new query.',
   ),
-  'operation-retired': clients(
+  'operation-internal': clients(
     'new calls are rejected',
-    'Retire it only when no client calls it any longer.',
+    'Make it internal only when no client calls it any longer.',
   ),
   'result-changed': clients(
     'existing clients do not understand the new result',
@@ -58,7 +58,7 @@ export const RULES = {
   ),
   'event-value': clients(
     'existing listeners do not understand the new value',
-    'Add a new event, and mark this one `@sub({ retired: true })` when it has no listeners.',
+    'Add a new event, and mark this one `@sub({ internal: true })` when it has no listeners.',
   ),
   'method-removed': clients('clients call it', 'Keep it until no client calls it.'),
   'method-arguments': clients(
@@ -70,7 +70,7 @@ export const RULES = {
   'command-removed': clients('clients call it', 'Keep it until no client calls it.'),
   'event-removed': clients(
     'clients subscribe to it',
-    'Mark it `@sub({ retired: true })`: existing subscriptions continue, and new ones are rejected.',
+    'Mark it `@sub({ internal: true })`: existing subscriptions continue, and new ones are rejected.',
   ),
   'renamed-without-was': clients(
     'clients identify it by the ID of its first name',
@@ -92,7 +92,7 @@ export const RULES = {
   'command-arguments': clients('existing clients send arguments that it no longer accepts', ADD_NEW_COMMAND),
   'event-parameters': clients(
     'existing subscriptions have the previous parameters',
-    'Add a new event, and mark this one `@sub({ retired: true })`.',
+    'Add a new event, and mark this one `@sub({ internal: true })`.',
   ),
 
   'field-discarded': {
@@ -119,11 +119,11 @@ export const RULES = {
   ),
   'deferred-command-changed': log(
     'pending timers or messages call it as it was',
-    'Keep it with `@cmd({ retired: true })`, and give the new command another name.',
+    'Keep it with `@cmd({ internal: true })`, and give the new command another name.',
   ),
   'event-changed': log(
     'undelivered events have the previous type',
-    'Accept both types; or keep it with `@sub({ retired: true })`, and add a new event.',
+    'Accept both types; or keep it with `@sub({ internal: true })`, and add a new event.',
   ),
   'version-lowered': log(
     'a group that has migrated its state cannot go back',

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, relative, resolve } from 'node:path/posix';
 import { createOperation, createServiceMethod } from '../emit/operations.js';
 import { Schemas } from '../schemas.js';
-import { getFirstName, isRetired, type MemberModel, type NamedClass } from '../model.js';
+import { getFirstName, isInternal, type MemberModel, type NamedClass } from '../model.js';
 import type { Finding } from '../problem.js';
 import { readLock } from './lock-text.js';
 import {
@@ -105,12 +105,12 @@ export function toCurrentClass(model: NamedClass, root: string): CurrentClass {
 }
 
 function toLockedOperation(kind: NamedClass['kind'], member: MemberModel, schemas: Schemas): LockedOperation {
-  const { retired: _retired, ...operation } = {
-    retired: undefined,
+  const { internal: _internal, ...operation } = {
+    internal: undefined,
     ...(kind === 'service' ? createServiceMethod(member, schemas) : createOperation(member, schemas)),
   };
   const first = kind === 'service' ? member.name : getFirstName(member);
-  return { ...operation, isRetired: isRetired(member), names: first === member.name ? [] : [first] };
+  return { ...operation, isInternal: isInternal(member), names: first === member.name ? [] : [first] };
 }
 
 /** Adds the former names that the lock knows, after the first name. */

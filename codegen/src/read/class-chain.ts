@@ -285,23 +285,23 @@ function findReturnedExpressions(body: Node | undefined): readonly Node[] {
 /** Reads the options of a decorator, as far as they are literals. */
 export function readDecoratorOptions(
   decorator: Decorator,
-): Pick<DecoratorModel, 'consistency' | 'was' | 'retired'> {
+): Pick<DecoratorModel, 'consistency' | 'was' | 'internal'> {
   return {
     consistency: readOption(decorator, 'consistency', findText),
     was: readOption(decorator, 'was', findText),
-    retired: readOption(decorator, 'retired', findBoolean),
+    internal: readOption(decorator, 'internal', findBoolean),
   };
 }
 
 /**
  * Combines the options of an overriding member's decorator with those of the overridden one: `was` and
- * `retired` are inherited unless set again.
+ * `internal` are inherited unless set again.
  */
 function inheritOptions(own: DecoratorModel, inherited: DecoratorModel): DecoratorModel {
   return {
     ...own,
     was: own.was.kind === 'not-given' ? inherited.was : own.was,
-    retired: own.retired.kind === 'not-given' ? inherited.retired : own.retired,
+    internal: own.internal.kind === 'not-given' ? inherited.internal : own.internal,
   };
 }
 

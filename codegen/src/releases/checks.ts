@@ -77,7 +77,7 @@ function describeLoss({ code, detail, name }: Loss, build: Build, origin: string
     subject: `${build.name}.${member}`,
   };
   const retire = (kind: string): string =>
-    `Keep it as it was, with \`@${kind}({ retired: true })\`, and give the new one another name. If it was only renamed, write \`@${kind}({ was: '${name}' })\`.`;
+    `Keep it as it was, with \`@${kind}({ internal: true })\`, and give the new one another name. If it was only renamed, write \`@${kind}({ was: '${name}' })\`.`;
   const convert = describeMigrate(build, types, IDENTIFIER.test(member) ? member : undefined);
   const drop =
     member === name

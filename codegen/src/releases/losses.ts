@@ -125,7 +125,7 @@ export function findCallLosses(
 /** Returns the undelivered events that the consumers of `now` could not read. */
 export function findEventLosses(older: LockedClass, now: LockedClass): readonly Loss[] {
   return older.operations
-    .filter(({ isRetired, kind }) => kind === 'sub' && !isRetired)
+    .filter(({ isInternal, kind }) => kind === 'sub' && !isInternal)
     .flatMap((was) => {
       const own = findOperation(was, now);
       const [difference] = own ? findResultDifferences(toEvent(was, older), toEvent(own, now)) : [];

@@ -114,7 +114,7 @@ function hasSameState(one: LockedClass, other: LockedClass | undefined): boolean
 function describeOperations({ operations, types }: LockedClass): readonly string[] {
   const logged = operations.filter(({ kind }) => kind !== 'qry');
   return logged
-    .map((each) => `${each.id} ${each.kind} ${each.isRetired} ${operationText(each, types)}`)
+    .map((each) => `${each.id} ${each.kind} ${each.isInternal} ${operationText(each, types)}`)
     .toSorted();
 }
 

@@ -145,8 +145,11 @@ export function createEcho({ table: given, tags }: GeneratedMachine): Echo {
   };
   const prototype = Echoing.prototype as unknown as Record<string, unknown>;
   for (const { kind, name } of table.operations) {
-    const { was, retired } = tags.get(name) ?? {};
-    const options = { ...(was === undefined ? {} : { was }), ...(retired === undefined ? {} : { retired }) };
+    const { was, internal } = tags.get(name) ?? {};
+    const options = {
+      ...(was === undefined ? {} : { was }),
+      ...(internal === undefined ? {} : { internal }),
+    };
     if (kind === 'sub') {
       sub(options)(prototype, name);
       continue;

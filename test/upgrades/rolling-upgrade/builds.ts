@@ -51,7 +51,7 @@ function createTable(changes: Changes): string {
     `cmd put(entry: { amount: number${when('arguments-widened', '; times?: number')} }): number`,
     `cmd touch(): ${when('result-narrowed', 'number', 'number | undefined')}`,
     'cmd fail(): void',
-    `${when('operation-revived', '', 'retired ')}cmd reset(): number`,
+    `${when('operation-revived', '', 'internal ')}cmd reset(): number`,
     `qry read(offset: number${more}): number`,
     `sub onAdded(): ${when('event-value', 'string', 'number')}`,
     'sub onTouched(): number',
@@ -127,7 +127,7 @@ function createSum(changes: Changes): StateMachine {
     }
   }
   decorate(Sum, has('operation-renamed') ? cmd({ was: 'add' }) : cmd, getAddName(changes));
-  decorate(Sum, has('operation-revived') ? cmd : cmd({ retired: true }), 'reset');
+  decorate(Sum, has('operation-revived') ? cmd : cmd({ internal: true }), 'reset');
   if (has('operation-added')) {
     decorate(Sum, cmd, 'double');
     decorate(Sum, qry, 'negated');

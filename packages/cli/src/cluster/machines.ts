@@ -126,7 +126,7 @@ async function readChoices(cluster: Cluster, { group, timeoutMs }: Invocation): 
   }
   return selected.flatMap((machine) =>
     machine.operations
-      .filter(({ retired }) => !retired)
+      .filter(({ internal }) => !internal)
       .map((operation) => ({ name: `${machine.name}.${operation.name}`, machine, operation })),
   );
 }

@@ -202,7 +202,7 @@ async function listMethods(cluster: Cluster) {
   const described = await Promise.all(names.map(({ name }) => reflection.describe(name)));
   return described.flat().flatMap((machine) => {
     if (machine.kind !== 'machine' || machine.group !== cluster.groupName) return [];
-    const callable = machine.operations.filter(({ kind, retired }) => kind !== 'sub' && !retired);
+    const callable = machine.operations.filter(({ kind, internal }) => kind !== 'sub' && !internal);
     return callable.map((operation) => ({ name: `${machine.name}.${operation.name}`, machine, operation }));
   });
 }

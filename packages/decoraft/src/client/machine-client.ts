@@ -84,7 +84,7 @@ export abstract class MachineClient {
     const { table } = new.target;
     const methods = this as unknown as Record<string, BoundMethod | undefined>;
     for (const name of table ? getOperationNames(table) : []) {
-      // Retired operations have no method.
+      // Internal operations have no method.
       const bound: BoundMethod | undefined = methods[name]?.bind(this);
       if (!bound) continue;
       bound.client = this;

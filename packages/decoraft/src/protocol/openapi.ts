@@ -49,9 +49,9 @@ export const LIST_ENTITIES: ApiOperation = {
   description: `Lists the first ${MAX_LISTED_KEYS} keys that start with \`prefix\` and follow \`after\`.`,
 };
 
-/** Leaves out retired operations, and methods that receive a stream. */
+/** Leaves out internal operations, and methods that receive a stream. */
 export function listApiOperations({ operations }: ApiTarget): readonly ApiOperation[] {
-  return operations.filter((operation) => !('retired' in operation) && !('source' in operation));
+  return operations.filter((operation) => !('internal' in operation) && !('source' in operation));
 }
 
 /** `POST` also reads if the arguments have structure, because few generated clients put JSON into a URL. */

@@ -76,7 +76,7 @@ export interface Operation {
   readonly name: string;
   readonly kind: OperationKind;
   /** Only kept for old log entries. New calls are refused. */
-  readonly retired?: true;
+  readonly internal?: true;
   readonly parameters: readonly ParameterSchema[];
   /** Type of each additional argument, if there is a rest parameter. */
   readonly rest?: ParameterSchema;

@@ -40,10 +40,10 @@ export function formatTable(table: OperationTable | ServiceTable): readonly stri
     ];
   }
   const operations = table.operations.map((operation) => {
-    const { id, kind, name, retired } = operation;
+    const { id, kind, name, internal } = operation;
     // An operation that was renamed keeps the ID of its first name.
     const first = id === stableHash(name) ? '' : `#${id} `;
-    return `${retired ? 'retired ' : ''}${kind} ${first}${describeOperation(operation)}`;
+    return `${internal ? 'internal ' : ''}${kind} ${first}${describeOperation(operation)}`;
   });
   const version = table.version === undefined ? '' : ` version ${table.version}`;
   return [`machine ${table.machine}${version}`, ...operations, ...types];
@@ -165,11 +165,11 @@ class Parser {
   }
 
   operation(): OperationTable['operations'][number] {
-    const retired = this.#accept('retired') ? { retired: true as const } : {};
+    const internal = this.#accept('internal') ? { internal: true as const } : {};
     const kind = this.#expect(/cmd|qry|sub/y) as 'cmd' | 'qry' | 'sub';
     const id = this.#accept('#') ? Number(this.#expect(/\d+/y)) : undefined;
     const { name, ...signature } = this.signature();
-    return { id: id ?? stableHash(name), name, kind, ...retired, ...signature };
+    return { id: id ?? stableHash(name), name, kind, ...internal, ...signature };
   }
 
   signature(): Signature {

@@ -24,7 +24,7 @@ const machine: OperationTable = {
       id: stableHash('old'),
       name: 'old',
       kind: 'sub',
-      retired: true,
+      internal: true,
       parameters: [{ ...parameter, optional: true }],
       rest: { name: 'others', schema: union(number, string), optional: false },
       result: array(array(reference('Page<Item>'))),

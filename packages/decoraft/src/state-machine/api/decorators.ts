@@ -35,9 +35,8 @@ export interface InputOptions {
 }
 
 /**
- * Options that keep an operation compatible with existing logs, snapshots and clients. The generator reads
- * them from the source, so `was` and `retired` must be literals. An override inherits the options that it
- * does not set.
+ * The generator reads `was` and `internal` from the source, so they must be literals. An override inherits the
+ * options that it does not set.
  */
 export interface OperationOptions extends RoleOptions {
   /**
@@ -46,10 +45,10 @@ export interface OperationOptions extends RoleOptions {
    */
   readonly was?: string;
   /**
-   * If true, the operation exists only for old logs, timers and messages. Clients do not have it, and new calls are rejected
-   * with `Unimplemented` before anything is logged.
+   * If true, only timers and messages run the command. Clients and OpenAPI do not have it, and a call fails with
+   * `Unimplemented` before anything is logged, whatever the caller's roles. Also closes a query or event to new calls.
    */
-  readonly retired?: boolean;
+  readonly internal?: boolean;
 }
 
 export interface QueryOptions extends OperationOptions, InputOptions {
@@ -184,13 +183,13 @@ const TAGS = 'decoraft:tags';
  */
 function toOptions(options: unknown): Omit<MemberTag, 'kind' | 'member'> {
   const given = Object(options) as Readonly<Record<string, unknown>>;
-  const { was, retired } = given;
+  const { was, internal } = given;
   return {
     // Rejects `undefined` too: a missing constant must not open a method to all callers.
     ...('roles' in given ? { roles: toRoles(given['roles'], 'the option roles') } : {}),
     ...('input' in given ? { input: toInputSchemas(given['input']) } : {}),
     ...(typeof was === 'string' ? { was } : {}),
-    ...(typeof retired === 'boolean' ? { retired } : {}),
+    ...(typeof internal === 'boolean' ? { internal } : {}),
   };
 }
 

@@ -308,7 +308,7 @@ export abstract class StateMachine {
    * method does not accept these arguments.
    *
    * @param delayMs A finite number, at least 0. The timer is due at `context.time + delayMs`.
-   * @param method The name of a public `@cmd` method of this class.
+   * @param method The name of a public `@cmd` method of this class, usually an `internal` one.
    * @param args Its arguments, copied immediately.
    * @returns The timer's ID: store it in a field to {@link cancel} the timer.
    * @throws DecoraftError `InvalidArgument` outside of a command and for an invalid delay, name or argument;
@@ -321,7 +321,7 @@ export abstract class StateMachine {
    *   this.leases.set(name, this.schedule(ttlMs, 'expire', name));
    * }
    *
-   * @cmd expire(name: string): void {
+   * @cmd({ internal: true }) expire(name: string): void {
    *   this.leases.delete(name);
    * }
    * ```
@@ -371,7 +371,8 @@ export abstract class StateMachine {
    * Sends a message to a machine or entity of this group: `this.send(Account, 'accounts',
    * to).deposit(amount)`. The message exists only if the running command succeeds. It runs as a command of its
    * own, usually at the end of the same entry, with the principal of this command and without a session. Roles
-   * are not checked. Its result is discarded. Messages from one sender to one receiver keep their order, also
+   * and {@link access} are not checked, so make its command `internal`.
+   * Its result is discarded. Messages from one sender to one receiver keep their order, also
    * between the parts of a split.
    *
    * A message runs exactly once. While a limit, a machine that is not active yet or a failed migration

@@ -8,7 +8,7 @@ rpc list(): ReflectedName[]
 rpc describe(name: string): Reflected[]
 type IndexSchema = { key: Schema; value: Schema }
 type ObjectSchema = { kind: "object"; properties: PropertySchema[]; indexes?: IndexSchema[] }
-type Operation = { id: number; name: string; kind: OperationKind; retired?: true;
+type Operation = { id: number; name: string; kind: OperationKind; internal?: true;
   parameters: ParameterSchema[]; rest?: ParameterSchema; result: Schema }
 type OperationKind = "cmd" | "qry" | "sub"
 type ParameterSchema = { name: string; schema: Schema; optional: boolean }

@@ -10,7 +10,7 @@ import type { ValueCodec } from '../../api/machine.js';
 import { checkSubscriptionBytes, parseEventParameters, parseEventPrefix } from '../events/event-keys.js';
 import type { MachineRegistry } from '../machines/machine-registry.js';
 import type { RunnableVersion } from '../machines/machine-versions.js';
-import { assertNotRetired } from '../machines/registration.js';
+import { assertNotInternal } from '../machines/registration.js';
 import { addNextContract, findFirstUse } from '../machines/table-changes.js';
 import type { CheckContext, Features, FirstUse } from '../seams.js';
 import { checkSequence, type Sessions } from '../sessions.js';
@@ -149,7 +149,7 @@ export class CallChecker {
 
   /**
    * Finds the operation of a new call. Refuses it, before its arguments are read, if it is not allowed or
-   * retired.
+   * internal.
    */
   admit(
     kind: OperationKind,
@@ -162,8 +162,8 @@ export class CallChecker {
       this.authorize(call, checkAccess, () =>
         bound.readNew(bound.parse(call.args, isApplied ? () => call.args : undefined)),
       );
-    assertNotRetired(bound.machine, bound.operation);
-    assertNotRetired(bound.machine, bound.own);
+    assertNotInternal(bound.machine, bound.operation);
+    assertNotInternal(bound.machine, bound.newest);
     return bound;
   }
 }

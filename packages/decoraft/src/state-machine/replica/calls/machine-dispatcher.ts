@@ -46,7 +46,7 @@ export class MachineDispatcher {
    */
   #bind(kind: OperationKind, call: Call): BoundOperation {
     const { machine: id } = call;
-    const machine = this.#machines.find(id)?.active;
+    const { active: machine, newest } = this.#machines.find(id) ?? {};
     const table = kind === 'qry' || isReservedMachine(id) ? machine : this.#machines.activations.of(id);
     if (!machine || !table)
       throw new DecoraftError(
@@ -59,6 +59,7 @@ export class MachineDispatcher {
       instances: this.#machines.getInstances(id),
       table,
       operation,
+      newest: newest?.operations.get(operation.id),
       codec: this.#codec,
       observer: this.observers[kind]?.(machine, operation.name),
     });

@@ -56,6 +56,7 @@ export interface BoundOperationOptions {
   /** The table that contains the operation. */
   readonly table: CallTable;
   readonly operation: Operation;
+  readonly newest: Operation | undefined;
   readonly codec: ValueCodec;
   readonly observer: CommandObserver | undefined;
 }
@@ -80,14 +81,16 @@ export class BoundOperation implements CommandMethod, CallTarget {
   readonly name: string;
   readonly where: string;
   readonly observer: CommandObserver | undefined;
-  /** The same operation in the class of this build, which may have renamed or retired it. */
+  /** The same operation in the class of this build, which may have renamed it. */
   readonly own: Operation;
+  /** The same operation in the newest class, which may make it internal before the group has upgraded. */
+  readonly newest: Operation;
   readonly #readOptions: Parameters<typeof readCall>[2];
   readonly #codec: ValueCodec;
   /** Set if the method has `input` schemas. */
   readonly #input: Input | undefined;
 
-  constructor({ codec, instances, machine, observer, operation, table }: BoundOperationOptions) {
+  constructor({ codec, instances, machine, newest, observer, operation, table }: BoundOperationOptions) {
     this.instances = instances;
     this.machine = machine;
     this.operation = operation;
@@ -96,6 +99,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
     this.where = `${machine.name}.${operation.name}`;
     this.observer = observer;
     this.own = machine.operations.get(operation.id) ?? operation;
+    this.newest = newest ?? this.own;
     this.#readOptions = { decode: this.#decode, keepsUndeclared: operation.kind !== 'qry' };
     this.#codec = codec;
     // The group may not have activated the latest parameters of this build yet.

@@ -350,15 +350,15 @@ function assertTableUpToDate(
 
 /** Describes how a decorator and the generated table differ, if they do. */
 function describeStaleness(
-  { kind, member, retired = false, was = member }: MemberTag,
+  { kind, member, internal = false, was = member }: MemberTag,
   operation: Operation | undefined,
 ): string | undefined {
   if (operation?.kind !== kind) return `is @${kind} here but not in the generated table`;
   if (operation.id !== operationId(was)) return `does not have the ID of ${was} in the generated table`;
-  if ((operation.retired ?? false) === retired) return undefined;
-  return retired
-    ? 'is retired here but not in the generated table'
-    : 'is retired in the generated table but not here';
+  if ((operation.internal ?? false) === internal) return undefined;
+  return internal
+    ? 'is internal here but not in the generated table'
+    : 'is internal in the generated table but not here';
 }
 
 function mistake(className: string, member: string, message: string): DecoraftError {
@@ -388,17 +388,17 @@ export function validateBuiltInMachine(name: string, instance: StateMachine): Re
 }
 
 /**
- * Rejects new calls of retired operations. Logged commands are still replayed and scheduled ones still run.
+ * Rejects new calls of internal operations. Logged commands are still replayed and scheduled ones still run.
  *
- * @throws DecoraftError `Unimplemented` if the operation is retired.
+ * @throws DecoraftError `Unimplemented` if the operation is internal.
  */
-export function assertNotRetired(
+export function assertNotInternal(
   machine: Pick<RegisteredMachine, 'name'>,
-  { name, retired }: Operation,
+  { name, internal }: Operation,
 ): void {
-  if (retired !== true) return;
+  if (internal !== true) return;
   throw new DecoraftError(
     'Unimplemented',
-    `${machine.name}.${name} is retired: it only replays old logs and accepts no new calls`,
+    `${machine.name}.${name} is internal: clients cannot call it, only timers and messages`,
   );
 }

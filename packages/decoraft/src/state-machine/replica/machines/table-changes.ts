@@ -84,10 +84,10 @@ export function findFirstUse(
   codec: ValueCodec,
 ): string | undefined {
   const operation = own.operations.get(call.operation);
-  if (!operation || operation.retired || operation.kind === 'qry') return undefined;
+  if (!operation || operation.internal || operation.kind === 'qry') return undefined;
   const name = `${own.name}.${operation.name}`;
   const before = activated?.operations.get(call.operation);
-  if (!activated || !before || before.retired) return name;
+  if (!activated || !before || before.internal) return name;
   if (getContractHash(before, activated.types) === getContractHash(operation, own.types)) return undefined;
   try {
     const args = decodeCall(operation.kind, own, call, { codec });

@@ -23,9 +23,9 @@ import { call, jsonCodec, createTable } from './fixtures.js';
 class Store extends StateMachine {
   private readonly keys: string[] = [];
 
-  @sub({ retired: true }) onSet = event<() => string>();
+  @sub({ internal: true }) onSet = event<() => string>();
 
-  @cmd({ retired: true }) set(key: string): void {
+  @cmd({ internal: true }) set(key: string): void {
     this.keys.push(key);
     this.onSet().notify(key);
   }
@@ -34,7 +34,7 @@ class Store extends StateMachine {
     this.keys.push(`${key}!`);
   }
 
-  @qry({ retired: true }) size(): number {
+  @qry({ internal: true }) size(): number {
     return this.keys.length;
   }
 
@@ -54,7 +54,7 @@ const retiring = ['onSet', 'set', 'size'];
 const operations = table.operations.map((operation) => ({
   ...operation,
   ...(operation.name === 'put' ? { id: stableHash('add') } : {}),
-  ...(retiring.includes(operation.name) ? { retired: true as const } : {}),
+  ...(retiring.includes(operation.name) ? { internal: true as const } : {}),
 }));
 defineOperations(Store, { ...table, operations });
 
@@ -76,13 +76,13 @@ const all = (replica: Replica): unknown => {
   return outcome.kind === 'value' ? jsonCodec.decode(outcome.value) : outcome;
 };
 
-describe('a retired operation', () => {
+describe('an internal operation', () => {
   it('rejects new calls before anything is logged', () => {
     const replica = started();
     expect(() => replica.checker.checkProposal(command('set', 'a'))).toThrow(
-      'Unimplemented: things.set is retired',
+      'Unimplemented: things.set is internal',
     );
-    expect(() => replica.checker.checkProposal(subscribe)).toThrow('Unimplemented: things.onSet is retired');
+    expect(() => replica.checker.checkProposal(subscribe)).toThrow('Unimplemented: things.onSet is internal');
     expect(replica.query(call('things', 'size') as never)).toMatchObject({
       kind: 'error',
       code: 'Unimplemented',
@@ -124,8 +124,8 @@ describe('a table older than its class is rejected', () => {
     operations.map((operation) => (operation.name === member ? { ...operation, ...change } : operation));
 
   it.each([
-    ['set', { retired: undefined }, 'Stale.set is retired here but not in the generated table'],
-    ['all', { retired: true }, 'Stale.all is retired in the generated table but not here'],
+    ['set', { internal: undefined }, 'Stale.set is internal here but not in the generated table'],
+    ['all', { internal: true }, 'Stale.all is internal in the generated table but not here'],
     ['put', { id: stableHash('put') }, 'Stale.put does not have the ID of add in the generated table'],
   ])('%s as %o', (member, change, message) => {
     expect(refused(without(member, change) as never)).toThrow(message);
@@ -136,11 +136,11 @@ describe('a table older than its class is rejected', () => {
       @cmd override set(key: string): void {
         super.set(key);
       }
-      @qry({ retired: false }) override size(): number {
+      @qry({ internal: false }) override size(): number {
         return super.size();
       }
     }
-    defineOperations(Same, { ...table, operations: without('size', { retired: undefined }) });
+    defineOperations(Same, { ...table, operations: without('size', { internal: undefined }) });
     expect(() => new ActiveReplica(jsonCodec).register('things', new Same())).not.toThrow();
   });
 });
