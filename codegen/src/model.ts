@@ -47,6 +47,8 @@ export interface BaseFaultModel {
 export interface MachineModel extends DecoratedClass {
   readonly kind: 'machine';
   readonly state: StateModel;
+  /** Whether its static `roles` or `access` may admit users. */
+  readonly admitsUsers: boolean;
   /** Its calls of `this.schedule(…)`. */
   readonly schedules: readonly ScheduleModel[];
   readonly evolution: EvolutionModel;
@@ -251,6 +253,8 @@ export interface DecoratorModel {
   /** The original name of a renamed operation. */
   readonly was: OptionModel<string>;
   readonly internal: OptionModel<boolean>;
+  /** Whether its roles may include users. */
+  readonly admitsUsers: OptionModel<boolean>;
 }
 
 /** An option of a decorator. */

@@ -65,6 +65,7 @@ export const PROBLEM_CODES = [
   'schedule-delay',
   'schedule-method',
   'schedule-arguments',
+  'deferred-command-public',
   'state-private',
   'state-function',
   'state-symbol',
@@ -115,6 +116,7 @@ export type ProblemCode = (typeof PROBLEM_CODES)[number];
 /** Codes that do not prevent generation. */
 const WARNINGS: ReadonlySet<ProblemCode> = new Set<ProblemCode>([
   'allow-unused',
+  'deferred-command-public',
   'input-mismatch',
   'type-unchecked',
   'type-partly-checked',

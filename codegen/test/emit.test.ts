@@ -210,6 +210,7 @@ function getMachine(members: readonly MemberModel[]): MachineModel & { readonly 
     documentation: undefined,
     members,
     schedules: [],
+    admitsUsers: false,
     effects: [],
     impurities: [],
     allowances: [],

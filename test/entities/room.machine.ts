@@ -3,6 +3,7 @@ import { cmd, derived, event, qry, type SessionId, StateMachine, sub, type Timer
 
 /** Uses everything that an entity can have. */
 export class Room extends StateMachine {
+  static override readonly access = 'everybody';
   static override readonly roles = ['member'];
 
   private messages: string[] = [];
@@ -23,6 +24,7 @@ export class Room extends StateMachine {
     if (this.present.delete(session)) this.post('left');
   }
 
+  // decoraft-allow deferred-command-public: tests call it in both ways
   @cmd post(text: string): number {
     this.letters += text.length;
     this.onPosted().notify(text);

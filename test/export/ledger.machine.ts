@@ -9,6 +9,7 @@ export class Ledger extends StateMachine {
   @sub onTagged = event<(tag: string) => Date>();
   @sub({ roles: ['auditor'] }) onAudited = event<() => string>();
 
+  // decoraft-allow deferred-command-public: tests call it in both ways
   @cmd book(text: string): number {
     const number = ++this.count;
     try {

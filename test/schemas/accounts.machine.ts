@@ -30,6 +30,7 @@ export class Accounts extends StateMachine {
     return this.accounts.push(added);
   }
 
+  // decoraft-allow deferred-command-public: tests call it in both ways
   @cmd({ input: probe }) note(text: string): number {
     return this.notes.push(text);
   }

@@ -8,6 +8,7 @@ export class Vault extends StateMachine {
   @sub onWritten = event<(key: string) => string>();
   @sub({ roles: ['editor'] }) onPublished = event<() => string>();
 
+  // decoraft-allow deferred-command-public: tests call it in both ways
   @cmd write(key: string, text: string): string {
     this.writes.push({ text, by: this.context.principal });
     this.onWritten(key).notify(text);

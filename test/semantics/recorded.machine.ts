@@ -23,6 +23,7 @@ export class Journal extends StateMachine {
   }
 
   /** Fails after its changes if `text` is `wrong`. */
+  // decoraft-allow deferred-command-public: tests call it in both ways
   @cmd write(text: string): number {
     const { index, ordinal, principal, random, term, time } = this.context;
     this.lines.push([text, principal.id, index, ordinal, term, time, random()].join(' '));
@@ -46,6 +47,7 @@ export class Journal extends StateMachine {
     for (let at = 0; at < count; at++) this.schedule(delayMs, 'tick');
   }
 
+  // decoraft-allow deferred-command-public: tests call it in both ways
   @cmd tick(): void {
     const { index } = this.context;
     this.ticks.set(index, (this.ticks.get(index) ?? 0) + 1);
@@ -69,6 +71,7 @@ export class Journal extends StateMachine {
 
 /** An entity. Its keys are numbers. */
 export class Purse extends StateMachine {
+  static override readonly access = 'everybody';
   static override readonly roles = ['writer'];
 
   protected sum = 0;
@@ -79,6 +82,7 @@ export class Purse extends StateMachine {
     this.schedule(0, 'add', 0);
   }
 
+  // decoraft-allow deferred-command-public: tests call it in both ways
   @cmd add(amount: number): void {
     this.sum += amount;
     if (this.sum < 0) throw new Error('overdrawn');

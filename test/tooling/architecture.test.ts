@@ -119,7 +119,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'api',
     'state',
     'replica',
-    'features/keys features/entities features/messages',
+    'features/access features/keys features/entities features/messages',
     'features/checks features/named features/space features/split',
   ],
   host: ['common', 'peers', 'snapshots', 'members', 'node', 'duties', 'services'],

@@ -12,6 +12,7 @@ import {
   type ServiceModel,
 } from '../model.js';
 import { type Finding, type Position, PROBLEM_CODES } from '../problem.js';
+import { checkDeferredCommands } from './access-checks.js';
 import {
   checkMember,
   checkScheduledValues,
@@ -32,7 +33,8 @@ export function checkClasses(
   classes: readonly ClassModel[],
   getDirectory: (model: ClassModel) => string,
 ): readonly Finding[] {
-  return [...applyAllowances(classes.flatMap(checkClass), classes), ...checkFileNames(classes, getDirectory)];
+  const findings = [...classes.flatMap(checkClass), ...checkDeferredCommands(classes)];
+  return [...applyAllowances(findings, classes), ...checkFileNames(classes, getDirectory)];
 }
 
 function checkClass(model: ClassModel): readonly Finding[] {
@@ -214,6 +216,7 @@ const ALLOWABLE: ReadonlySet<string> = new Set([
   ...PROBLEM_CODES.filter((code) => code.startsWith('impure-')),
   'query-changes-state',
   'context-outside-command',
+  'deferred-command-public',
   'type-unchecked',
   'type-partly-checked',
 ]);

@@ -82,7 +82,7 @@ export const RULES = {
   ),
   'kind-changed': clients(
     'clients call it as the previous kind',
-    'Use another name for the new operation, and retire this one.',
+    'Use another name for the new operation, and make this one internal.',
   ),
   'parameter-required': clients('existing clients do not send it', 'Make it optional: `name?: Type`.'),
   'parameters-reordered': clients(

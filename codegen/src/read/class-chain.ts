@@ -285,21 +285,43 @@ function findReturnedExpressions(body: Node | undefined): readonly Node[] {
 /** Reads the options of a decorator, as far as they are literals. */
 export function readDecoratorOptions(
   decorator: Decorator,
-): Pick<DecoratorModel, 'consistency' | 'was' | 'internal'> {
+): Pick<DecoratorModel, 'consistency' | 'was' | 'internal' | 'admitsUsers'> {
   return {
     consistency: readOption(decorator, 'consistency', findText),
     was: readOption(decorator, 'was', findText),
     internal: readOption(decorator, 'internal', findBoolean),
+    admitsUsers: readOption(decorator, 'roles', mayNameUsers),
   };
 }
 
+/** See `MachineModel.admitsUsers`. */
+export function readAdmitsUsers({ classes }: ClassChain): boolean {
+  const [roles, access] = ['roles', 'access'].map(
+    (name) => classes.flatMap((each) => each.getStaticMember(name) ?? [])[0],
+  );
+  if (Node.isPropertyDeclaration(roles)) return mayNameUsers(roles.getInitializer());
+  return (
+    access !== undefined &&
+    !(Node.isPropertyDeclaration(access) && findText(access.getInitializer()) === 'everybody')
+  );
+}
+
+function mayNameUsers(roles: Node | undefined): boolean {
+  if (!Node.isArrayLiteralExpression(roles)) return true;
+  return roles
+    .getElements()
+    .map(findText)
+    .some((role) => role !== 'admin' && role !== 'backend');
+}
+
 /**
- * Combines the options of an overriding member's decorator with those of the overridden one: `was` and
+ * Combines the options of an overriding member's decorator with those of the overridden one: `was`, `roles` and
  * `internal` are inherited unless set again.
  */
 function inheritOptions(own: DecoratorModel, inherited: DecoratorModel): DecoratorModel {
   return {
     ...own,
+    admitsUsers: own.admitsUsers.kind === 'not-given' ? inherited.admitsUsers : own.admitsUsers,
     was: own.was.kind === 'not-given' ? inherited.was : own.was,
     internal: own.internal.kind === 'not-given' ? inherited.internal : own.internal,
   };
@@ -320,7 +342,7 @@ function readOption<Value>(
   return value === undefined ? { kind: 'unreadable', text: property.getText() } : { kind: 'given', value };
 }
 
-function findText(node: Node): string | undefined {
+function findText(node: Node | undefined): string | undefined {
   const isText = Node.isStringLiteral(node) || Node.isNoSubstitutionTemplateLiteral(node);
   // An empty string is never a name.
   return isText && node.getLiteralText() !== '' ? node.getLiteralText() : undefined;

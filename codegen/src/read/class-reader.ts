@@ -6,6 +6,7 @@ import {
   getClassChain,
   getPublicMembers,
   type PublicMember,
+  readAdmitsUsers,
   readBaseFault,
 } from './class-chain.js';
 import { DecoraftImports } from './decoraft-imports.js';
@@ -97,6 +98,7 @@ export class ClassReader {
       kind,
       ...model,
       state,
+      admitsUsers: readAdmitsUsers(chain),
       schedules: chain.base ? readSchedules(chain, this.#locate) : [],
       evolution: readEvolution(chain, this.#imports, this.#locate),
       code: chain.base ? this.#fingerprints.read(chain, { ...model, state }) : NO_CODE,
@@ -136,6 +138,7 @@ export class ClassReader {
             kind: 'machine',
             ...model,
             state: NO_STATE,
+            admitsUsers: false,
             schedules: [],
             evolution: NO_EVOLUTION,
             code: NO_CODE,

@@ -76,7 +76,7 @@ function describeLoss({ code, detail, name }: Loss, build: Build, origin: string
     position: build.positions.get(member) ?? build.model.position,
     subject: `${build.name}.${member}`,
   };
-  const retire = (kind: string): string =>
+  const adviseInternal = (kind: string): string =>
     `Keep it as it was, with \`@${kind}({ internal: true })\`, and give the new one another name. If it was only renamed, write \`@${kind}({ was: '${name}' })\`.`;
   const convert = describeMigrate(build, types, IDENTIFIER.test(member) ? member : undefined);
   const drop =
@@ -94,11 +94,11 @@ function describeLoss({ code, detail, name }: Loss, build: Build, origin: string
     },
     'deferred-command-changed': {
       message: `pending timers or messages may call it as ${origin} declares it, but ${detail}`,
-      remedy: retire('cmd'),
+      remedy: adviseInternal('cmd'),
     },
     'event-changed': {
       message: `undelivered events have the type of ${origin}, but ${detail}`,
-      remedy: `Make the type accept the old values too. Or: ${retire('sub')}`,
+      remedy: `Make the type accept the old values too. Or: ${adviseInternal('sub')}`,
     },
   };
   return { ...place, ...texts[code] };

@@ -187,7 +187,7 @@ describe('a queue', () => {
     expect(() => run(ann, 'configure', { maxItems: 0.5 })).toThrow(
       'maxItems must be an integer of at least 0, got 0.5',
     );
-    expect(() => log.command(ann.session, 'runDueTasks')).toThrow('only timers may call this command');
+    expect(() => log.command(ann.session, 'runDueTasks')).toThrow('runDueTasks is internal');
   });
 });
 

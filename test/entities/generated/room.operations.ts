@@ -13,7 +13,7 @@ export const Room: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'e30ce8549149',
+    id: '269063f0ccde',
     release: 1,
     fingerprint: {
       'command close': '8026160ceae0',
@@ -26,11 +26,11 @@ export const Room: typeof Source = defineOperations(Source, TABLE, {
       'field messages': '17b5f9153100',
       'field present': '1820c4e8f66d',
       'field reminder': '4f23d948787b',
-      hooks: 'fd39ba1d2f0d',
+      hooks: 'f11596bfedd2',
     },
   },
   sources: {
-    '../room.machine.ts': '8878995f',
+    '../room.machine.ts': 'f9616041',
   },
 });
 export type Room = Source;

@@ -33,7 +33,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': 'a26a1825',
+    '../recorded.machine.ts': 'e4e0639f',
   },
 });
 export type Journal = Source;

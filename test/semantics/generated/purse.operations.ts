@@ -11,7 +11,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '1b73849db36f',
+    id: 'd3f8895f8097',
     release: 1,
     fingerprint: {
       'command add': 'ef9e5ac326c2',
@@ -19,11 +19,11 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
       'command close': '3b83aa1afe57',
       'command pay': '1a7946b7b052',
       'field sum': '731e8a229f21',
-      hooks: '12412f77198c',
+      hooks: '51c0ae1b253f',
     },
   },
   sources: {
-    '../recorded.machine.ts': 'a26a1825',
+    '../recorded.machine.ts': 'e4e0639f',
   },
 });
 export type Purse = Source;

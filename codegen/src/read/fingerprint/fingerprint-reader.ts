@@ -119,8 +119,31 @@ function listParts(
       (command) => [`command ${getFirstName(command)}`, graph.close(members.find(command.name))] as const,
     ),
     ...fields.map((name) => [`field ${name}`, graph.close(members.find(name))] as const),
-    ['hooks', graph.close(...hooks, initializers, transactional, decorators, graph.listMixins())],
+    [
+      'hooks',
+      graph.close(
+        ...hooks,
+        initializers,
+        transactional,
+        decorators,
+        graph.listMixins(),
+        ...listAccessCode(members, graph),
+      ),
+    ],
   ]);
+}
+
+/** Returns `static access`, and the members that it may use: it receives the machine as an argument. */
+function listAccessCode(members: Members, graph: Graph): readonly (readonly ts.Node[])[] {
+  const code = new Set(members.find('access').filter(isStatic));
+  for (const node of code) {
+    const names = graph.close([node]).units.flatMap((unit) => [...unit.names]);
+    const used = names.includes('*')
+      ? members.listReachable(() => true)
+      : names.flatMap((name) => members.find(name));
+    for (const member of used) code.add(member);
+  }
+  return Array.from(code, (node) => [node]);
 }
 
 function usesThis(node: ts.Node): boolean {

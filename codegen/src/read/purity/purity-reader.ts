@@ -143,7 +143,7 @@ export class PurityReader {
       entries.filter(({ model }) => model.role === 'query'),
       (reference) =>
         (reference.kind === 'own' || reference.kind === 'super') && own.commands.has(reference.name),
-    );
+    ).filter(({ kind, node }) => kind !== 'reads-context' || !readsOnlyPrincipal(node));
     // These may change the state, and may create functions for commands to call.
     const inSetUp = search(entries.filter(isSetUp), ({ node }) => isInCallback(node)).filter(
       ({ kind, node }) => (kind === 'reads-context' || kind === 'schedules') && !isInCallback(node),
@@ -206,6 +206,31 @@ function* getEntries(machine: Classes, publicMembers: readonly PublicMember[]): 
   for (const name of HOOKS) {
     for (const code of getHooks(machine, name)) yield createEntry({ role: 'hook', name }, code);
   }
+  const access = machine.flatMap(({ members }) => members).find(isAccess);
+  if (access) yield createEntry({ role: 'query', name: 'access' }, access);
+}
+
+function isAccess(node: ts.Node): boolean {
+  const isStatic =
+    ts.isClassElement(node) && (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Static) !== 0;
+  return isStatic && node.name?.getText() === 'access';
+}
+
+/** Whether a node uses the third parameter of an access rule, which is the machine. */
+function isRuleState(node: ts.Node, code: ts.Node): boolean {
+  if (!ts.isIdentifier(node) || ts.isParameter(node.parent) || !isAccess(code)) return false;
+  const rule = ts.isPropertyDeclaration(code) ? code.initializer : code;
+  return rule !== undefined && ts.isFunctionLike(rule) && rule.parameters[2]?.name.getText() === node.text;
+}
+
+/** Whether `this.context` is followed by `.principal`, or is destructured into nothing else. */
+function readsOnlyPrincipal({ parent }: ts.Node): boolean {
+  if (ts.isPropertyAccessExpression(parent) || ts.isElementAccessExpression(parent))
+    return getPropertyName(parent) === 'principal';
+  if (!ts.isVariableDeclaration(parent) || !ts.isObjectBindingPattern(parent.name)) return false;
+  return parent.name.elements.every(
+    ({ name, propertyName = name }) => propertyName.getText() === 'principal',
+  );
 }
 
 function isSetUp({ model: { name, role } }: Entry): boolean {
@@ -353,7 +378,7 @@ function findEffects({ code }: VisitedCode, own: OwnMembers, changes: MutationFi
   const effects = new Map<ts.Node, EffectModel['kind']>();
   const visit = (node: ts.Node): void => {
     if (isType(node) || ts.isDecorator(node) || hasOwnThis(node)) return;
-    if (node.kind === ts.SyntaxKind.ThisKeyword) {
+    if (node.kind === ts.SyntaxKind.ThisKeyword || isRuleState(node, code)) {
       if (readsContext(node.parent)) return void effects.set(node.parent, 'reads-context');
       for (const change of changes.find(node)) {
         // Changes in the machine's own methods are reported in these methods.

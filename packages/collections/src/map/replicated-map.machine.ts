@@ -281,10 +281,8 @@ export class ReplicatedMap extends StateMachine {
   }
 
   /** Called by the map's own timer when an entry expires. */
-  @cmd expire(): void {
-    const { session, time } = this.context;
-    if (session !== undefined)
-      throw new DecoraftError('InvalidArgument', 'only the timer of the map may call expire');
+  @cmd({ internal: true }) expire(): void {
+    const { time } = this.context;
     this.expiryTimer = undefined;
     this.nowMs = time;
     this.removeBatch();

@@ -94,10 +94,7 @@ export abstract class QueueTransitions extends StateMachine {
   }
 
   /** Called by the timer of the earliest task. Runs up to 1,000 tasks. */
-  @cmd runDueTasks(): void {
-    if (this.context.session !== undefined) {
-      throw new DecoraftError('PermissionDenied', 'only timers may call this command');
-    }
+  @cmd({ internal: true }) runDueTasks(): void {
     const { time } = this.context;
     try {
       for (let count = 0; count < MAX_BATCH; count++) {

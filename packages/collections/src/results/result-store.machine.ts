@@ -159,10 +159,7 @@ export class ResultStore extends StateMachine {
   }
 
   /** Called by a timer when an entry expires. */
-  @cmd expire(): void {
-    if (this.context.session !== undefined) {
-      throw new DecoraftError('PermissionDenied', 'only timers may call this command');
-    }
+  @cmd({ internal: true }) expire(): void {
     this.nowMs = this.context.time;
     this.expiryTimer = undefined;
     for (const key of getFirst(this.expiries.through(this.nowMs), MAX_EXPIRED_PER_COMMAND)) this.delete(key);

@@ -146,10 +146,7 @@ export class ReplicatedSet extends StateMachine {
   }
 
   /** Called by a timer: sends more notifications of cleared values. */
-  @cmd finishClear(): void {
-    if (this.context.session !== undefined) {
-      throw new DecoraftError('InvalidArgument', 'only the timer of the set may call finishClear');
-    }
+  @cmd({ internal: true }) finishClear(): void {
     this.notifyBatch();
     if (this.cleared.size > 0) this.scheduleBatch();
   }

@@ -332,7 +332,6 @@ describe('a replicated map', () => {
     ['a time to live of 0', 'set', ['a', 1, { ttlMs: 0 }]],
     ['an infinite time to live', 'set', ['a', 1, { ttlMs: Infinity }]],
     ['a negative time to live', 'touch', ['a', -1]],
-    ["a direct call of a timer's command", 'expire', []],
   ])('rejects %s without any change', (_, name, args) => {
     const log = new MachineLog(() => new ReplicatedMap());
     const session = log.open();
@@ -342,6 +341,11 @@ describe('a replicated map', () => {
     expect([log.query('get', 'a'), log.query('size'), log.timers]).toEqual(['kept', 1, 1]);
     log.pass(50);
     expect(log.query('size')).toBe(0);
+  });
+
+  it("rejects a direct call of a timer's command", () => {
+    const log = new MachineLog(() => new ReplicatedMap());
+    expect(() => log.command(log.open(), 'expire')).toThrow('expire is internal');
   });
 
   it.each([0, 1_001, 1.5])('rejects a page of %d entries', (limit) => {

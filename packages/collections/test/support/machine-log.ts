@@ -155,6 +155,7 @@ export class MachineLog {
 
   /** @throws Refused */
   command(session: SessionId, name: string, ...args: readonly unknown[]): unknown {
+    this.#first.checker.admit('cmd', createCall(name, args), undefined);
     return getValue(
       this.#append({ kind: 'command', origin: this.#origin(session), calls: [createCall(name, args)] })
         .outcome,

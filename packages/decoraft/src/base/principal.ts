@@ -84,9 +84,13 @@ export interface RequestedCall extends CallName {
 export type Access = readonly string[] | 'authenticated' | 'node' | undefined;
 
 /**
- * Throws `PermissionDenied` unless the current caller may make the call.
+ * Returns the current caller if it may make the call, and throws `PermissionDenied` otherwise.
  *
  * @param readArguments Called only after the roles have matched: for `authorize`, and to limit the numeric
  *   keys of a user. Its errors are passed on.
  */
-export type CheckAccess = (access: Access, call: CallName, readArguments: () => readonly unknown[]) => void;
+export type CheckAccess = (
+  access: Access,
+  call: CallName,
+  readArguments: () => readonly unknown[],
+) => Principal;

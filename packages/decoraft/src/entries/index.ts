@@ -49,6 +49,7 @@ export {
 export { defineService, rpc, type RpcOptions, RpcService } from '../service/index.js';
 export {
   cmd,
+  type AccessRule,
   type CommandContext,
   type CommandOptions,
   defineOperations,

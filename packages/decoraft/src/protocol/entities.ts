@@ -9,6 +9,8 @@ import type { Operation, OperationTable, ParameterSchema } from './schema.js';
 /** The name of the parameter that holds the key. */
 const KEY = '$key';
 const MAX_KEY_LENGTH = 256;
+/** Keys appear in logs and terminals. */
+const CONTROL = /\p{Cc}/u;
 /** The maximum number of keys in one result of {@link LIST_KEYS}. */
 export const MAX_LISTED_KEYS = 1_000;
 
@@ -38,11 +40,18 @@ export function takesEntityKey({ parameters }: Pick<Operation, 'parameters'>): b
   return parameters[0]?.name === KEY;
 }
 
-/** @throws DecoraftError `InvalidArgument` unless `key` is a string of 1 to 256 characters. */
+/** @throws DecoraftError `InvalidArgument` unless `key` is a string of 1 to 256 characters, none a control character. */
 export function checkEntityKey(machine: string, key: unknown): asserts key is string {
-  if (typeof key === 'string' && key !== '' && key.length <= MAX_KEY_LENGTH && isWellFormed(key)) return;
+  if (
+    typeof key === 'string' &&
+    key !== '' &&
+    key.length <= MAX_KEY_LENGTH &&
+    isWellFormed(key) &&
+    !CONTROL.test(key)
+  )
+    return;
   const given = typeof key === 'string' ? `${JSON.stringify(key.slice(0, 40))} (${key.length})` : typeof key;
-  const message = `${machine}: the key of an entity must be a string of 1 to ${MAX_KEY_LENGTH} characters, got ${given}`;
+  const message = `${machine}: the key of an entity must be a string of 1 to ${MAX_KEY_LENGTH} characters without control characters, got ${given}`;
   throw new DecoraftError('InvalidArgument', message);
 }
 

@@ -29,7 +29,7 @@ export interface Caller {
   readonly principal: Principal;
   /** Counts the usage of the principal; `undefined` if it has no quotas. */
   readonly account: Account | undefined;
-  checkAccess(...permission: Parameters<CheckAccess>): void;
+  checkAccess(...permission: Parameters<CheckAccess>): Principal;
   /** Checks that the certificate of the connection names this node. */
   assertIsNode(id: string): void;
   /** @param action Completes the message "… may not". */

@@ -57,7 +57,7 @@ export interface TestMachineControls {
    */
   $session: SessionId;
   /**
-   * The caller of the next operations, which throw `PermissionDenied` without a declared role. Assigning it
+   * The caller of the next operations, which throw `PermissionDenied` unless roles and `access` allow it. Assigning it
    * also selects a session of that principal. By default `undefined`: as on a node without authentication, no
    * role is checked.
    */
@@ -210,11 +210,12 @@ class MachineDriver implements TestMachineControls {
     this.$session = this.#sessions.get(principal?.id) ?? this.$openSession();
   }
 
-  readonly #checkAccess: CheckAccess = (...permission) => {
-    if (!this.#principal) return;
+  get #checkAccess(): CheckAccess | undefined {
+    if (!this.#principal) return undefined;
     const identity = { principal: this.#principal, node: undefined, expiresAtMs: Infinity };
-    new AuthenticatedCaller(identity, { rules: {}, log: () => undefined }).checkAccess(...permission);
-  };
+    const caller = new AuthenticatedCaller(identity, { rules: {}, log: () => undefined });
+    return (...permission) => caller.checkAccess(...permission);
+  }
 
   get $time(): number {
     return this.#timeMs;
@@ -267,7 +268,7 @@ class MachineDriver implements TestMachineControls {
         event: operation.name,
         parameters: args,
       });
-      replica.checker.checkSubscription(key, this.#checkAccess);
+      if (this.#checkAccess) replica.checker.checkSubscription(key, this.#checkAccess);
       return (this.#events.get(key) ?? []).map((value) => decodeValue(value));
     }
     const declared = checkArguments(operation, types, args, `${machine}.${operation.name}`);

@@ -8,7 +8,7 @@ const POSITION = {
   ordinal: 0,
   term: 1,
   time: 0,
-  seed: 0,
+  seed: new Uint8Array(16),
   cause: 'timer' as const,
   session: undefined,
   principal: undefined,

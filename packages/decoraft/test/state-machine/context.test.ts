@@ -15,7 +15,9 @@ import {
 } from '../../src/state-machine/index.js';
 import { call, jsonCodec, createTable } from './fixtures.js';
 
-type Seen = Omit<CommandContext, 'principal' | 'ordinal' | 'random'> & { readonly random: readonly number[] };
+type Seen = Omit<CommandContext, 'principal' | 'ordinal' | 'random' | 'randomUUID'> & {
+  readonly random: readonly number[];
+};
 
 /** Records the context of its commands, once when called and once when their timer fires. */
 class ContextRecorder extends StateMachine {

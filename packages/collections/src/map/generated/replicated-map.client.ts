@@ -200,14 +200,6 @@ export class ReplicatedMapClient extends MachineClient {
     return this.command('unwatch', [watch]);
   }
 
-  /**
-   * Called by the map's own timer when an entry expires.
-   * @see {@link ReplicatedMap.expire}
-   */
-  expire(): Promise<void> {
-    return this.command('expire', []);
-  }
-
   /** The queries as live queries: the current value, then each change. */
   get live(): LiveQueries<
     ReplicatedMapClient,

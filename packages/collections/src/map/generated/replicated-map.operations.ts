@@ -24,14 +24,14 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '3739078d4c22',
+    id: '15809d4044eb',
     release: 1,
     fingerprint: {
       'command clear': '026802662564',
       'command compareAndSet': '40c412a30374',
       'command delete': 'd1d6040d07ff',
       'command deleteIfVersion': '267cccaa78c9',
-      'command expire': '067353ceb77a',
+      'command expire': '8cd3136334b8',
       'command set': '2c56e4a5e62a',
       'command setIfVersion': '8c6967760489',
       'command touch': '949fa0d78761',
@@ -54,7 +54,7 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': '2290adbc',
     '../map-index.ts': '5fb654b8',
-    '../replicated-map.machine.ts': '7e5b54d8',
+    '../replicated-map.machine.ts': 'd2235b1a',
   },
 });
 export type ReplicatedMap = Source;

@@ -21,7 +21,7 @@ cmd touch(key: string, ttlMs?: number): boolean
 cmd clear(): number
 cmd watch(prefix: string): number
 cmd unwatch(watch: number): boolean
-cmd expire(): void
+internal cmd expire(): void
 type Data = null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data |
   undefined> | Map<Data, Data> | Set<Data>
 type KeyPage = { keys: string[]; next?: string }

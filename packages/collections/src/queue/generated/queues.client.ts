@@ -369,14 +369,6 @@ export class QueuesClient extends MachineClient {
     return this.subscribe('onEnded', [name, id], listener);
   }
 
-  /**
-   * Called by the timer of the earliest task. Runs up to 1,000 tasks.
-   * @see {@link Queues.runDueTasks}
-   */
-  runDueTasks(): Promise<void> {
-    return this.command('runDueTasks', []);
-  }
-
   /** The queries as live queries: the current value, then each change. */
   get live(): LiveQueries<
     QueuesClient,

@@ -37,7 +37,7 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '24e7ebc71408',
+    id: '376dedf3f5d0',
     release: 1,
     fingerprint: {
       'command acknowledge': 'bde03e8ae225',
@@ -57,7 +57,7 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
       'command repeat': 'ab36a766d209',
       'command retryFailed': '1125f887019a',
       'command retryFailedUntil': 'c67403884019',
-      'command runDueTasks': '1ecc709c11a9',
+      'command runDueTasks': '51dfddafbd43',
       'command setProgress': '9ac2e316bf8b',
       'command stopRepeating': '4fa13dc020f2',
       'command unregister': '1062d4419e23',
@@ -87,7 +87,7 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
     '../queue-index.ts': 'd94a08d5',
     '../queue-items.ts': '1b473462',
     '../queue-state.ts': '702f0795',
-    '../queue-transitions.ts': '573c658f',
+    '../queue-transitions.ts': 'a41900ce',
     '../queues.machine.ts': '29507a46',
   },
 });

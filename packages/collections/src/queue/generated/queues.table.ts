@@ -38,7 +38,7 @@ qry getSummary(name: string): QueueSummary
 sub onDelivered(waiter: number): QueueDeliveryNotice
 sub onChanged(name: string): ItemStatus
 sub onEnded(name: string, id: number): ItemStatus
-cmd runDueTasks(): void
+internal cmd runDueTasks(): void
 type Activity = { total: Throughput; minutes: { enqueued: number; completed: number; failed: number;
   startMs: number }[] }
 type Completion = { result?: Data | undefined; forward?: { queue: string; item: Data }[] }

@@ -87,14 +87,6 @@ export class ResultStoreClient extends MachineClient {
     return this.command('clear', []);
   }
 
-  /**
-   * Called by a timer when an entry expires.
-   * @see {@link ResultStore.expire}
-   */
-  expire(): Promise<void> {
-    return this.command('expire', []);
-  }
-
   /** The queries as live queries: the current value, then each change. */
   get live(): LiveQueries<ResultStoreClient, 'get' | 'getUsage'> {
     return this.liveQueries({

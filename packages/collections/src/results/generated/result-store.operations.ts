@@ -20,7 +20,7 @@ export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '0c2c061164b8',
+    id: 'd8821bd1995f',
     release: 1,
     fingerprint: {
       'command abandon': 'bace00911757',
@@ -28,7 +28,7 @@ export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
       'command clear': '72d6d8af0f05',
       'command complete': '46dee7716026',
       'command delete': '7a2c5db47bd2',
-      'command expire': '2a236c1b72f5',
+      'command expire': '0ddc7d942f70',
       'command extend': 'c495132e26f4',
       'command set': '26741414114f',
       'field bytes': '731e8a229f21',
@@ -47,7 +47,7 @@ export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
     '../../support/entry-ends.ts': 'ac4b205b',
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': '2290adbc',
-    '../result-store.machine.ts': '8f423908',
+    '../result-store.machine.ts': 'c6f0ac32',
     '../store-scopes.ts': 'cc0ad0c7',
   },
 });

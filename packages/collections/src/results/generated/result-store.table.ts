@@ -13,7 +13,7 @@ cmd complete(key: string, token: number, value: Data | undefined, policy: StoreP
 cmd abandon(key: string, token: number): void
 cmd delete(key: string): boolean
 cmd clear(): void
-cmd expire(): void
+internal cmd expire(): void
 type ClaimResponse = { kind: "claimed"; token: number; attempt: number } | { kind: "stored"; value: Data |
   undefined } | { kind: "pending" } | { kind: "mismatch" }
 type Data = null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data |

@@ -95,14 +95,6 @@ export class ReplicatedSetClient extends MachineClient {
     return this.command('clear', []);
   }
 
-  /**
-   * Called by a timer: sends more notifications of cleared values.
-   * @see {@link ReplicatedSet.finishClear}
-   */
-  finishClear(): Promise<void> {
-    return this.command('finishClear', []);
-  }
-
   /** The queries as live queries: the current value, then each change. */
   get live(): LiveQueries<ReplicatedSetClient, 'has' | 'size' | 'valuesPage'> {
     return this.liveQueries({

@@ -15,13 +15,13 @@ export const ReplicatedSet: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'ec2814317ce6',
+    id: '08cf62fa8eb5',
     release: 1,
     fingerprint: {
       'command add': 'ab2092ab7c75',
       'command clear': 'f53d3da8235f',
       'command delete': '5efec0878394',
-      'command finishClear': 'd8b267fa4ba1',
+      'command finishClear': 'c531f4b3d7a4',
       'field byKey': '8dd1c3c9f35b',
       'field cleared': '8dd1c3c9f35b',
       hooks: 'c02a0de58fd0',
@@ -30,7 +30,7 @@ export const ReplicatedSet: typeof Source = defineOperations(Source, TABLE, {
   sources: {
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': '2290adbc',
-    '../replicated-set.machine.ts': '42eea1d4',
+    '../replicated-set.machine.ts': 'a0bb1c7d',
   },
 });
 export type ReplicatedSet = Source;

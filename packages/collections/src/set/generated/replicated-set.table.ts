@@ -12,7 +12,7 @@ qry valuesPage(options?: ValuePageOptions): ValuePage
 cmd add(value: Data): boolean
 cmd delete(value: Data): boolean
 cmd clear(): number
-cmd finishClear(): void
+internal cmd finishClear(): void
 type Data = null | boolean | number | bigint | string | Date | Uint8Array | Data[] | Record<string, Data |
   undefined> | Map<Data, Data> | Set<Data>
 type ValuePage = { values: Data[]; hasMore: boolean }

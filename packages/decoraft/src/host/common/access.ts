@@ -74,8 +74,9 @@ export function createNewCallCheck(context: CallContext, group: string): CheckAc
   return (access, name, readArguments) => {
     let args: readonly unknown[] | undefined;
     const readOnce = () => (args ??= limitNumericKeys(readArguments));
-    checkAccess(access, name, readOnce);
+    const principal = checkAccess(access, name, readOnce);
     readOnce();
+    return principal;
   };
 }
 

@@ -111,9 +111,10 @@ export class AuthenticatedCaller implements Caller {
     this.#scope = scope;
   }
 
-  checkAccess(access: Access, call: CallName, readArguments: () => readonly unknown[]): void {
+  checkAccess(access: Access, call: CallName, readArguments: () => readonly unknown[]): Principal {
     const reason = this.#findRefusal(access, call, readArguments);
     if (reason !== undefined) this.refuse(`call ${call.target}.${call.method}: ${reason}`);
+    return this.principal;
   }
 
   #findRefusal(access: Access, call: CallName, readArguments: () => readonly unknown[]): string | undefined {

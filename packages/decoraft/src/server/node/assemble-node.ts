@@ -21,7 +21,7 @@ import type { RaftService } from '../group/raft-service.js';
 import { addMonitor, type Monitor } from '../monitoring/monitor.js';
 import { Declarations } from '../placement/declarations.js';
 import { NodePlacement } from '../placement/node-placement.js';
-import { checkRoles } from './check-roles.js';
+import { checkOpenEntities, checkRoles } from './check-roles.js';
 import { createHttpApi } from './http.js';
 import type { NodeDescription, ServiceRegistration } from './options.js';
 
@@ -222,6 +222,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
     await server.close({ drainMs: DRAIN_MS });
   };
   try {
+    checkOpenEntities(node, listServed());
     await server.listen();
     await startOrJoin(raft, node);
     await placement?.start();

@@ -1,8 +1,21 @@
 import { SUBSCRIPTIONS_NAME } from '../../protocol/index.js';
-import type { RpcServer } from '../../rpc/server/index.js';
-import { getHostedOperations, getRoles } from '../../state-machine/index.js';
+import type { AccessRules, RpcServer } from '../../rpc/server/index.js';
+import { assertAccessDeclared, getHostedOperations, getRoles } from '../../state-machine/index.js';
 import { SubscriptionsMachine } from '../../state-machine/features/named/index.js';
 import type { ServedGroup } from '../group/node-groups.js';
+
+/** Throws like `assertAccessDeclared`, for the roles that the options of the node add. */
+export function checkOpenEntities(
+  { defaultRoles, roles = {} }: AccessRules,
+  groups: Iterable<ServedGroup>,
+): void {
+  for (const [name, machine] of [...groups].flatMap((group) => [...group.machines])) {
+    assertAccessDeclared(
+      machine,
+      (method) => roles[`${name}.${method}`] ?? getRoles(machine, method) ?? roles[name] ?? defaultRoles,
+    );
+  }
+}
 
 /**
  * Returns a warning for each key of the option `roles` that has no effect. These are not errors: a group may

@@ -1,4 +1,4 @@
-import { toRoles } from '../../base/index.js';
+import { EVERY_USER, toRoles } from '../../base/index.js';
 import 'reflect-metadata';
 import {
   type Consistency,
@@ -253,8 +253,9 @@ export function getRoles(instance: object, member: string): readonly string[] | 
   const tag = getMemberTags(instance)
     .flat()
     .find((each) => each.member === member && each.roles);
-  const { name, roles } = instance.constructor as { readonly name: string; readonly roles?: unknown };
-  return tag?.roles ?? (roles === undefined ? undefined : toRoles(roles, `${name}.roles`));
+  const { access, name, roles } = instance.constructor as { name: string; access?: unknown; roles?: unknown };
+  const implied = access === undefined || access === 'everybody' ? undefined : [EVERY_USER];
+  return tag?.roles ?? (roles === undefined ? implied : toRoles(roles, `${name}.roles`));
 }
 
 /** Returns the schemas that a member, or the member that it overrides, declares for its arguments. */

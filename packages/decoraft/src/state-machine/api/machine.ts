@@ -1,6 +1,7 @@
 import { DecoraftError, type Principal, type Random } from '../../base/index.js';
-import type { SessionId, TimerId } from '../../protocol/index.js';
+import type { OperationKind, SessionId, TimerId } from '../../protocol/index.js';
 import { getFirstName } from './decorators.js';
+import { findQueryContext } from './query-context.js';
 
 /** Types that {@link DeepMutable} does not descend into. */
 type Opaque =
@@ -57,6 +58,19 @@ export interface CommandContext {
   /** Returns a UUID of version 4 (RFC 9562), from the same source: for IDs, invitations and other secrets. */
   readonly randomUUID: () => string;
 }
+
+/**
+ * Decides whether a user may touch an entity, see `StateMachine.access`. Must be synchronous and deterministic, and
+ * change nothing. Any result but `true`, and any error, refuses the call.
+ *
+ * @param state The entity just before the call; with its initial fields if it does not exist.
+ */
+export type AccessRule<Machine> = (
+  caller: Principal,
+  key: string,
+  state: Machine,
+  call: { readonly kind: OperationKind; readonly method: keyof Machine & string },
+) => boolean;
 
 /** The arguments of `StateMachine.schedule`. */
 export interface RequestedTimer {
@@ -128,6 +142,29 @@ export abstract class StateMachine {
 
   /** The roles of all operations that declare none, including inherited ones: see `RoleOptions.roles`. */
   static readonly roles: readonly string[] | undefined = undefined;
+
+  /**
+   * The users that may touch an entity of this class. A node refuses entities that users may call without it, and a
+   * single machine with it.
+   *
+   * - `owner`: the user whose ID is the key.
+   * - An {@link AccessRule}: the users that it accepts. After each command, it runs again for all subscribers.
+   * - `everybody`: all users that the {@link roles} allow.
+   *
+   * The first two make `['*']` the default of {@link roles}. Other users receive `PermissionDenied` for commands,
+   * queries and events, and their open streams end with it. Timers, messages and the roles `admin` and `backend` are not
+   * checked. Like an edit of a command, a change takes effect when the group upgrades.
+   *
+   * @example
+   * ```ts
+   * static override readonly access: AccessRule<Room> = (caller, _key, room) => room.members.has(caller.id);
+   * ```
+   */
+  static readonly access:
+    | 'owner'
+    | 'everybody'
+    | ((caller: Principal, key: string, state: never, call: never) => boolean)
+    | undefined = undefined;
 
   /**
    * Whether a command that throws is rolled back. Set it to false only if every command checks all conditions
@@ -276,12 +313,13 @@ export abstract class StateMachine {
   }
 
   /**
-   * Time, randomness and identity for the running command.
+   * Time, randomness and identity for the running command. A query can read only `principal`; the result of
+   * such a live query is computed for each caller.
    *
-   * @throws DecoraftError `InvalidArgument` outside of a command.
+   * @throws DecoraftError `InvalidArgument` anywhere else.
    */
   protected get context(): CommandContext {
-    return this.#getRunning('context').context;
+    return (findQueryContext() as CommandContext | undefined) ?? this.#getRunning('context').context;
   }
 
   /**

@@ -562,7 +562,11 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     try {
       const event = this.dispatcher.resolve('sub', proposal);
       const parameters = event.read(proposal.args);
-      if (event.instances.keys) this.features.ownership.assertHolds(parameters[0] as string);
+      if (event.instances.keys) {
+        const key = parameters[0] as string;
+        this.features.ownership.assertHolds(key);
+        if (this.#principal) this.features.guard?.checkSubscriber(proposal, key, this.#principal);
+      }
       this.effects.addNotices(this.subscriptions.subscribe(id, proposal, parameters));
       return EMPTY_OUTCOME;
     } catch (thrown) {

@@ -3,7 +3,15 @@
  * these interfaces, `Instances`, `Delivery`, `EventSink` and `Section`. They are internal, not an API for plug-ins.
  */
 import type { CheckAccess, Principal } from '../../base/index.js';
-import type { Call, MachineId, Operation, Outcome, Proposal, SessionId } from '../../protocol/index.js';
+import type {
+  Call,
+  MachineId,
+  Operation,
+  Outcome,
+  Proposal,
+  SessionId,
+  SubscribeProposal,
+} from '../../protocol/index.js';
 import type { CommandExecution, CommandRun } from './calls/running-command.js';
 import type { Backlog, Delivery, Message } from './delivery.js';
 import type { EventSink } from './events/event-sink.js';
@@ -27,6 +35,7 @@ export interface Feature {
   readonly section?: Section;
   readonly ownership?: Ownership;
   readonly delivery?: Delivery;
+  readonly guard?: Guard;
   readonly commandVerifier?: CommandVerifier | undefined;
   readonly queryVerifier?: QueryVerifier | undefined;
   /** The log time at which {@link runDue} or {@link runLast} has work. Read for every entry. */
@@ -132,6 +141,18 @@ const OWNS_EVERYTHING: Ownership = {
   mayActivate: () => true,
 };
 
+/** Decides which callers may use the instance of a key. Its checks throw `PermissionDenied`. */
+export interface Guard {
+  /** Checks a call whose roles have matched, as far as the state of this node allows. Runs outside of the log. */
+  admit(call: Omit<Call, 'args'>, caller: Principal, readArguments: () => readonly unknown[]): void;
+  /** Checks the command of a client just before it runs. */
+  checkCommand(instance: RegisteredMachine, name: string, caller: Principal): void;
+  /** Checks a subscription just before it begins. */
+  checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void;
+  /** Called after a command has succeeded, before its events are published. */
+  changed(instance: RegisteredMachine): void;
+}
+
 /** Looks for mistakes in commands, on this node only. */
 export interface CommandVerifier {
   /** Returns or throws what `perform(run)` does. May call `perform` again with a copy of the machine. */
@@ -154,6 +175,7 @@ export class Features {
   ownership = OWNS_EVERYTHING;
   /** Every replica needs a feature that has one. */
   delivery!: Delivery;
+  guard: Guard | undefined;
   commandVerifier: CommandVerifier | undefined;
   queryVerifier: QueryVerifier | undefined;
 
@@ -166,6 +188,7 @@ export class Features {
     if (section) this.sections.push(section);
     if (ownership) this.ownership = ownership;
     if (delivery) this.delivery = delivery;
+    this.guard ??= feature.guard;
     this.commandVerifier ??= commandVerifier;
     this.queryVerifier ??= queryVerifier;
   }

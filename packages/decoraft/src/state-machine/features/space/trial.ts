@@ -54,6 +54,8 @@ function tryOut(
     if (addsData !== undefined || !machine.isTransactional || machine.hasPrivateFields)
       return isNew || addsData;
     machine = instances.read(key);
+    if (instances.keys && position.principal)
+      core.features.guard?.checkCommand(machine, bound.name, position.principal);
     const views = core.views.prepareChange(machine.id);
     const growth = new GrowthObserver(machine.instance);
     const trial = (log = new UndoLog(machine, views ? combineObservers(growth, views) : growth));

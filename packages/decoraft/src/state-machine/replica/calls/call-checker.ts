@@ -1,4 +1,4 @@
-import { type CheckAccess, DecoraftError } from '../../../base/index.js';
+import { type CheckAccess, DecoraftError, type Principal } from '../../../base/index.js';
 import {
   type Call,
   isReservedMachine,
@@ -84,7 +84,7 @@ export class CallChecker {
     { checkAccess, isApplied, kind }: CheckContext,
   ): Checked {
     try {
-      const bound = this.admit(kind, call, checkAccess, isApplied);
+      const { bound } = this.admit(kind, call, checkAccess, isApplied);
       if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
       const declared = bound.check(call.args);
       // A property that this build declares must not be dropped because the group has not used it yet.
@@ -116,18 +116,26 @@ export class CallChecker {
       ?.checkSubscription?.(parseEventParameters(key), checkAccess);
   }
 
-  /** Throws like `checkAccess`; `Unimplemented` if no class has the operation. */
+  /** Returns the caller. Throws like `checkAccess`; `Unimplemented` if no class has the operation. */
   authorize(
-    { machine, operation: id }: Omit<Call, 'args'>,
+    call: Omit<Call, 'args'>,
     checkAccess: CheckAccess,
     readArguments: () => readonly unknown[],
-  ): void {
+  ): Principal {
+    const { features, machines } = this.#options;
+    const { machine, operation: id } = call;
     const own = this.findClass(machine, id);
     const operation = own?.operations.get(id);
     if (!own || !operation)
       throw new DecoraftError('Unimplemented', `machine ${machine} has no operation with id ${id}`);
     const name = { kind: operation.kind, target: own.name, method: operation.name };
-    checkAccess(own.roles.get(id), name, readArguments);
+    const caller = checkAccess(own.roles.get(id), name, readArguments);
+    if (!machines.getInstances(machine).keys) return caller;
+    // The newest class may have wider roles only because it guards its keys, which the active class still decides.
+    const { active } = machines.find(machine)!;
+    if (active !== own && active.roles.has(id)) checkAccess(active.roles.get(id), name, readArguments);
+    features.guard?.admit(call, caller, readArguments);
+    return caller;
   }
 
   /**
@@ -156,14 +164,15 @@ export class CallChecker {
     call: Call,
     checkAccess: CheckAccess | undefined,
     isApplied = false,
-  ): BoundOperation {
+  ): { readonly bound: BoundOperation; readonly caller: Principal | undefined } {
     const bound = this.#options.dispatcher.resolve(kind, call);
-    if (checkAccess)
+    assertNotInternal(bound.machine, bound.operation);
+    assertNotInternal(bound.machine, bound.newest);
+    const caller =
+      checkAccess &&
       this.authorize(call, checkAccess, () =>
         bound.readNew(bound.parse(call.args, isApplied ? () => call.args : undefined)),
       );
-    assertNotInternal(bound.machine, bound.operation);
-    assertNotInternal(bound.machine, bound.newest);
-    return bound;
+    return { bound, caller };
   }
 }

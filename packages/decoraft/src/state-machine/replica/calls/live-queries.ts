@@ -9,6 +9,7 @@
  */
 import { areEqualBytes, getBytes } from '../../../base/index.js';
 import type { Call, MachineId, Outcome } from '../../../protocol/index.js';
+import type { QueryCaller } from '../../api/query-context.js';
 import { type AccessObserver, ALL_KEYS, type Properties } from '../../state/object-graph.js';
 import { hasPrivateState } from '../../state/private-fields.js';
 import { UndoLog } from '../../state/undo-log.js';
@@ -59,7 +60,7 @@ function observeKeys<Result>(observer: typeof keyObserver, work: () => Result): 
 const usesUndoLog = ({ hasPrivateFields, isTransactional }: RegisteredMachine): boolean =>
   isTransactional && !hasPrivateFields;
 
-/** The result of a query, until a command may have changed it. Shared by equal calls. */
+/** The result of a query, until a command may have changed it. Shared by equal calls, unless it has read its caller. */
 export interface WatchedResult {
   readonly outcome: Outcome;
   /** The number of objects and keys that the query has read. Each stays in an index. */
@@ -285,17 +286,19 @@ export class LiveResults {
   /** Returns the result of an equal call if it is still valid, and calls `run` otherwise. */
   watch(
     machine: RegisteredMachine,
-    call: Call,
+    call: Call & { readonly caller: QueryCaller },
     onChange: () => void,
     run: (reads: ReadSet) => Outcome,
   ): WatchedResult {
     let results = this.#machines.get(machine.id);
     if (!results) this.#machines.set(machine.id, (results = new MachineResults()));
     const id = `${call.operation}:${call.args.join()}`;
-    let entry = results.entries.get(id);
+    const getOwnId = (): string => id + JSON.stringify(call.caller.principal);
+    let entry = results.entries.get(id) ?? results.entries.get(getOwnId());
     if (!entry) {
       const reads = new ReadSet();
-      entry = results.add(id, run(reads), reads.keys);
+      const outcome = run(reads);
+      entry = results.add(call.caller.wasRead ? getOwnId() : id, outcome, reads.keys);
       if (machine.key === undefined) results.noteFields(machine.instance);
     }
     entry.listeners.add(onChange);

@@ -301,11 +301,14 @@ export class CommandRunner {
     const { effects, features, listeners, live, subscriptions } = this.#options;
     const { machine } = method;
     if (machine.key === undefined) listeners.beforeChange?.(machine.id, undefined);
+    else if (position.principal && position.cause === 'client')
+      features.guard?.checkCommand(machine, method.name, position.principal);
     const views = this.#options.views.prepareChange(machine.id);
     const watched = live.find(machine.id);
     const execution = watched
       ? watched.runCommand(machine, (writes) => this.#transact(method, args, position, { views, writes }))
       : this.#transact(method, args, position, { views });
+    if (machine.key !== undefined) features.guard?.changed(machine);
     if (execution.isDestroyed) features.delivery.cancelTimers({ machine: machine.id, key: machine.key });
     for (const event of execution.notifications) {
       const at = { index: position.index, ordinal: event.ordinal };

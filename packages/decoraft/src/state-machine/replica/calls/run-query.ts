@@ -7,6 +7,7 @@ import {
   type Outcome,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
+import { QueryCaller } from '../../api/query-context.js';
 import { detachError, toErrorOutcome } from '../entry-result.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Features } from '../seams.js';
@@ -35,7 +36,7 @@ export class QueryRunner {
    */
   run(call: Call, checkAccess?: CheckAccess): Uint8Array {
     const { checker, codec } = this.#options;
-    const bound = checker.admit('qry', call, checkAccess);
+    const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
     const args = bound.readNew(bound.parse(call.args));
     const { instances, observer, operation } = bound;
     if (operation === LIST_KEYS) return codec.encode(instances.keys?.listKeys(...(args as [string, string])));
@@ -43,7 +44,9 @@ export class QueryRunner {
     let result: Uint8Array | undefined;
     observer?.started();
     try {
-      result = this.#verify(machine, operation, () => bound.call(machine, args));
+      result = this.#verify(machine, operation, () =>
+        new QueryCaller(principal).run(() => bound.call(machine, args)),
+      );
       return result;
     } finally {
       observer?.ended(!result);
@@ -55,20 +58,21 @@ export class QueryRunner {
     const { checker, codec, live } = this.#options;
     if (isReservedMachine(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: toKeptOutcome(this.run(call, checkAccess)) };
-    const bound = checker.admit('qry', call, checkAccess);
+    const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
     const args = bound.parse(call.args);
     bound.check(args);
     const { instances, operation } = bound;
     const machine = instances.read(instances.keys && bound.read(args)[0]);
+    const caller = new QueryCaller(principal);
     const query = (self: RegisteredMachine): Uint8Array => {
       try {
-        return bound.run(self, args);
+        return caller.run(() => bound.run(self, args));
       } catch (thrown) {
         // The data of the error counts as read.
         throw detachError(codec, thrown);
       }
     };
-    return live.watch(machine, { ...call, args }, onChange, (reads) => {
+    return live.watch(machine, { ...call, args, caller }, onChange, (reads) => {
       try {
         return toKeptOutcome(this.#verify(machine, operation, () => reads.run(machine, query)));
       } catch (thrown) {

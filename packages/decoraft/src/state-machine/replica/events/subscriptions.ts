@@ -12,7 +12,13 @@ import type { DeliveryNotice } from '../entry-result.js';
 import type { ActivatedOperations, ActivatedVersions } from '../machines/machine-versions.js';
 import { findEventMismatch } from '../machines/table-changes.js';
 import type { AgreedLimits } from '../sessions.js';
-import { eventPrefix, getEventPrefix, parseEventPrefix, subscriptionKey } from './event-keys.js';
+import {
+  eventPrefix,
+  getEventPrefix,
+  parseEventParameters,
+  parseEventPrefix,
+  subscriptionKey,
+} from './event-keys.js';
 import type { EventSink, SinkTopics } from './event-sink.js';
 import { type Subscription, Topic, type TopicSnapshot } from './topic.js';
 
@@ -74,6 +80,8 @@ export class Subscriptions {
   readonly #activations: ActivatedVersions;
   readonly #byId = new Map<SubscriptionId, Subscription>();
   readonly #topics = new Map<string, Topic>();
+  /** By {@link getInstanceId}. */
+  readonly #topicsByInstance = new Map<string, Set<Topic>>();
   /** The number of subscriptions to an event, across all parameters. */
   readonly #countByEvent = new Map<string, number>();
   readonly #bySession = new Map<SessionId, Set<SubscriptionId>>();
@@ -109,8 +117,7 @@ export class Subscriptions {
         `the group has reached its limit of ${limit} subscriptions; end some, or raise the limit \`subscriptions\``,
       );
     }
-    let topic = this.topic(key);
-    if (!topic) this.#topics.set(key, (topic = new Topic(key)));
+    const topic = this.topic(key) ?? this.#addTopic(key);
     const subscription = topic.subscribe(id, session);
     this.#insert(subscription);
     return subscription;
@@ -145,6 +152,7 @@ export class Subscriptions {
     for (const map of [
       this.#byId,
       this.#topics,
+      this.#topicsByInstance,
       this.#countByEvent,
       this.#bySession,
       this.#extraWeights,
@@ -201,6 +209,11 @@ export class Subscriptions {
     let topic = this.#topics.get(key);
     for (const { topics } of this.#sinks) topic ??= topics?.topic(key);
     return topic;
+  }
+
+  /** The topics of a machine whose first parameter is `key`, in no particular order. */
+  topicsOfInstance(machine: MachineId, key: string): Iterable<Topic> {
+    return this.#topicsByInstance.get(`${machine}/${key}`) ?? [];
   }
 
   ended(id: SubscriptionId): EndedSubscription | undefined {
@@ -337,14 +350,32 @@ export class Subscriptions {
   }
 
   *#restoreTopic({ events, key, subscriptions }: TopicSnapshot): Iterable<Subscription> {
-    const topic = new Topic(key);
-    this.#topics.set(key, topic);
+    const topic = this.#addTopic(key);
     for (const { id, session, seen } of subscriptions) {
       const subscription = topic.subscribe(id, session);
       subscription.seen = seen;
       yield subscription;
     }
     for (const { position, value } of events) topic.publish(position, value);
+  }
+
+  #addTopic(key: string): Topic {
+    const topic = new Topic(key);
+    const instance = getInstanceId(key);
+    this.#topics.set(key, topic);
+    this.#topicsByInstance.set(
+      instance,
+      (this.#topicsByInstance.get(instance) ?? new Set<Topic>()).add(topic),
+    );
+    return topic;
+  }
+
+  #removeTopic(topic: Topic): void {
+    if (!this.#topics.delete(topic.key)) return;
+    const instance = getInstanceId(topic.key);
+    const topics = this.#topicsByInstance.get(instance)!;
+    topics.delete(topic);
+    if (topics.size === 0) this.#topicsByInstance.delete(instance);
   }
 
   #insert(subscription: Subscription): void {
@@ -373,7 +404,7 @@ export class Subscriptions {
     this.#byId.delete(id);
     this.#count(subscription, -1);
     topic.unsubscribe(subscription);
-    if (topic.subscriptions.size === 0) this.#topics.delete(topic.key);
+    if (topic.subscriptions.size === 0) this.#removeTopic(topic);
     return subscription;
   }
 
@@ -396,6 +427,12 @@ export class Subscriptions {
     this.#ended.set(subscription.id, subscription);
     this.#own(subscription.session, subscription.id);
   }
+}
+
+/** Returns the machine of a topic, and its first parameter if that may be a key. */
+function getInstanceId(key: string): string {
+  const [first] = parseEventParameters(key);
+  return `${parseEventPrefix(key).machine}/${typeof first === 'string' ? first : ''}`;
 }
 
 function addTo<Key>(counts: Map<Key, number>, key: Key, change: number): void {

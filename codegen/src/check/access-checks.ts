@@ -1,0 +1,27 @@
+import { type ClassModel, getFirstName, isInternal, type MachineModel, type MemberModel } from '../model.js';
+import type { Finding } from '../problem.js';
+
+/** Warns of the commands that a timer or message runs, and that users can also call with arguments of their choice. */
+export function checkDeferredCommands(classes: readonly ClassModel[]): readonly Finding[] {
+  const machines = classes.filter((model) => model.kind === 'machine');
+  const deferred = new Set(machines.flatMap(({ code }) => code.defers));
+  return machines.flatMap((machine) =>
+    machine.members
+      .filter((member) => deferred.has(`${machine.name}.${getFirstName(member)}`) && isOpen(machine, member))
+      .map(({ name, position }): Finding => ({
+        code: 'deferred-command-public',
+        position,
+        subject: `${machine.name}.${name}`,
+        message:
+          'is the target of a timer or message, but users can also call it, at any time and with any arguments',
+        remedy:
+          'Write `@cmd({ internal: true })`, or add `// decoraft-allow deferred-command-public: REASON`.',
+      })),
+  );
+}
+
+function isOpen(machine: MachineModel, member: MemberModel): boolean {
+  const own = member.decorators[0]?.admitsUsers;
+  if (!own || isInternal(member)) return false;
+  return own.kind === 'given' ? own.value : own.kind === 'unreadable' || machine.admitsUsers;
+}

@@ -1,0 +1,44 @@
+import { ANONYMOUS, DecoraftError, type Principal } from '../../base/index.js';
+
+/** A variable, because `this` may be a proxy in a live query, which has no `#` fields. */
+let running: QueryCaller | undefined;
+
+/** The caller of a query. */
+export class QueryCaller {
+  readonly principal: Principal;
+  /** Whether a query has read the principal, so that its result is for this caller only. */
+  wasRead = false;
+
+  constructor(principal = ANONYMOUS) {
+    this.principal = principal;
+  }
+
+  run<Result>(query: () => Result): Result {
+    // oxlint-disable-next-line no-this-alias -- Queries are synchronous.
+    running = this;
+    try {
+      return query();
+    } finally {
+      running = undefined;
+    }
+  }
+}
+
+const QUERY_CONTEXT = /* @__PURE__ */ new Proxy(
+  {},
+  {
+    get(_target, member) {
+      if (member !== 'principal' || !running) {
+        const message = `this.context.${String(member)} is only available while a command runs; a query has only the principal`;
+        throw new DecoraftError('InvalidArgument', message);
+      }
+      running.wasRead = true;
+      return { id: running.principal.id, roles: [...running.principal.roles] };
+    },
+  },
+);
+
+/** Returns `this.context` while a query runs. */
+export function findQueryContext(): object | undefined {
+  return running && QUERY_CONTEXT;
+}

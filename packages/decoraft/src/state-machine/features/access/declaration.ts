@@ -1,0 +1,42 @@
+/** Reads and validates `StateMachine.access`. */
+import { DecoraftError } from '../../../base/index.js';
+import { getEntityOptions } from '../../api/entities.js';
+import type { StateMachine } from '../../api/machine.js';
+import { getOperations } from '../../replica/machines/definition.js';
+
+export const ADVICE =
+  "write `static override readonly access = 'owner'` in the class if the key is the ID of the user, " +
+  "a function `(caller, key, state) => boolean`, or 'everybody'";
+
+/** Whether a role may touch every key. */
+export const isTrusted = (role: string): boolean => role === 'admin' || role === 'backend';
+
+export const getAccess = (machine: StateMachine): (typeof StateMachine)['access'] =>
+  (machine.constructor as typeof StateMachine).access;
+
+/**
+ * @param getRoles Returns the roles that may call a method.
+ * @throws DecoraftError `InvalidArgument` if users may call entities whose class declares no valid access, or if
+ *   a single machine declares one.
+ */
+export function assertAccessDeclared(
+  machine: StateMachine,
+  getRoles: (method: string) => readonly string[] | undefined,
+): void {
+  const problem = findProblem(machine, getRoles);
+  if (problem) throw new DecoraftError('InvalidArgument', `${machine.constructor.name}.access ${problem}`);
+}
+
+function findProblem(...[machine, getRoles]: Parameters<typeof assertAccessDeclared>): string | undefined {
+  const access: unknown = getAccess(machine);
+  if (!getEntityOptions(machine))
+    return access === undefined
+      ? undefined
+      : `needs a key; register the class with entities(${machine.constructor.name})`;
+  if (access === 'owner' || access === 'everybody' || typeof access === 'function') return undefined;
+  if (access !== undefined) return `is ${JSON.stringify(access)}; ${ADVICE}`;
+  const open = getOperations(machine).operations.find(
+    ({ internal, name }) => !internal && getRoles(name)?.every(isTrusted) === false,
+  );
+  return open && `is missing, so a user could call ${open.name} on the entity of another; ${ADVICE}`;
+}

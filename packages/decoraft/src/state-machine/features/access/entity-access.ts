@@ -1,0 +1,123 @@
+/**
+ * # Access per key
+ *
+ * Enforces `StateMachine.access`. A rule that reads the state decides on commands and subscriptions at their place
+ * in the log, on every replica. The leader cannot: it would let a user write after its removal, and refuse a
+ * command that follows `join` in the same batch. So the rule is part of the fingerprint, like a command.
+ */
+import { createRefusal, DecoraftError, forbidContext, type Principal } from '../../../base/index.js';
+import { type Call, LIST_KEYS, type Operation, type SubscribeProposal } from '../../../protocol/index.js';
+import { getRoles } from '../../api/decorators.js';
+import { QueryCaller } from '../../api/query-context.js';
+import { parseEventPrefix } from '../../replica/events/event-keys.js';
+import type { Subscription, Topic } from '../../replica/events/topic.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
+import type { ReplicaCore } from '../../replica/replica-core.js';
+import type { Feature, Guard } from '../../replica/seams.js';
+import { ADVICE, assertAccessDeclared, getAccess, isTrusted } from './declaration.js';
+
+/** An entity. Its instance may be the template of its class, unless that has a rule. */
+type Target = Pick<RegisteredMachine, 'instance' | 'key' | 'name'>;
+type Method = Pick<Operation, 'kind' | 'name'>;
+
+export class EntityAccess implements Feature, Guard {
+  readonly guard: Guard = this;
+  readonly #core: ReplicaCore;
+
+  constructor(core: ReplicaCore) {
+    this.#core = core;
+  }
+
+  /** Only validates the class. */
+  host({ newest: { instance } }: VersionedMachine): undefined {
+    assertAccessDeclared(instance, (method) => getRoles(instance, method));
+  }
+
+  admit(call: Omit<Call, 'args'>, caller: Principal, readArguments: () => readonly unknown[]): void {
+    const { features, machines } = this.#core;
+    const { instance, name } = machines.find(call.machine)!.active;
+    const access = getAccess(instance);
+    if (access === 'everybody' || caller.roles.some(isTrusted) || call.operation === LIST_KEYS.id) return;
+    if (!access)
+      throw createRefusal('PermissionDenied', `the active class of ${name} admits no users; ${ADVICE}`);
+    const method = this.#getMethod(call);
+    if (access !== 'owner' && method.kind === 'cmd') return;
+    const key = readArguments()[0] as string | undefined;
+    if (access === 'owner' || key === undefined)
+      return assertAllowed({ instance, key, name }, method, caller);
+    const instances = machines.getInstances(call.machine);
+    // Subscribers still receive the last events of an entity that is gone.
+    if (method.kind === 'qry' || (features.ownership.holds(key) && instances.keys!.exists(key)))
+      assertAllowed(instances.read(key), method, caller);
+  }
+
+  checkCommand(entity: RegisteredMachine, name: string, caller: Principal): void {
+    assertAllowed(entity, { kind: 'cmd', name }, caller);
+  }
+
+  checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void {
+    const { machines, sessions } = this.#core;
+    if (!hasRule(machines.find(proposal.machine)!.active)) return;
+    assertAllowed(machines.getInstances(proposal.machine).read(key), this.#getMethod(proposal), caller);
+    // For later checks: a renewed token may have brought the role that the rule needs.
+    sessions.get(proposal.origin.session)!.principal = caller;
+  }
+
+  changed(entity: RegisteredMachine): void {
+    if (!hasRule(entity)) return;
+    const { effects, subscriptions } = this.#core;
+    const refused = [...subscriptions.topicsOfInstance(entity.id, entity.key!)]
+      .flatMap((topic) => this.#listRefused(entity, topic))
+      .toSorted((one, other) => one.id - other.id);
+    if (refused.length === 0) return;
+    const message = `the subscriber has lost its access to ${entity.name}[${JSON.stringify(entity.key)}]`;
+    effects.addNotices(subscriptions.end(refused, new DecoraftError('PermissionDenied', message)));
+  }
+
+  #listRefused(entity: Target, topic: Topic): readonly Subscription[] {
+    const event = this.#getMethod(parseEventPrefix(topic.key));
+    return [...topic.subscriptions].filter(({ session }) => {
+      const principal = this.#core.sessions.get(session)?.principal;
+      return principal && findRefusal(entity, event, principal) !== undefined;
+    });
+  }
+
+  /** Prefers the activated name, which is the same on every replica. */
+  #getMethod({ machine, operation }: Omit<Call, 'args'>): Method {
+    const { checker, machines } = this.#core;
+    const activated = machines.activations.of(machine)?.operations.get(operation);
+    return activated ?? checker.findClass(machine, operation)!.operations.get(operation)!;
+  }
+}
+
+const hasRule = ({ instance }: Target): boolean => typeof getAccess(instance) === 'function';
+
+function assertAllowed(entity: Target, method: Method, caller: Principal): void {
+  const reason = findRefusal(entity, method, caller);
+  if (reason === undefined) return;
+  const call = `${entity.name}[${JSON.stringify(entity.key?.slice(0, 100) ?? '*')}].${method.name}`;
+  throw createRefusal('PermissionDenied', `${JSON.stringify(caller.id)} may not call ${call}: ${reason}`);
+}
+
+function findRefusal(
+  { instance, key }: Target,
+  { kind, name }: Method,
+  caller: Principal,
+): string | undefined {
+  const access = getAccess(instance);
+  if (!access || access === 'everybody' || caller.roles.some(isTrusted)) return undefined;
+  if (key === undefined) return 'the events of all keys need the role backend';
+  if (access === 'owner')
+    return key === caller.id ? undefined : 'only its owner may; use the ID of the user as the key';
+  const copy = { id: caller.id, roles: [...caller.roles] };
+  const decide = (): unknown =>
+    Reflect.apply(access, instance.constructor, [copy, key, instance, { kind, method: name }]);
+  try {
+    const verdict = new QueryCaller(caller).run(() => forbidContext('access', decide));
+    return verdict === true ? undefined : 'the access rule of its class has refused it';
+  } catch {
+    // The error may quote the state.
+    return 'the access rule of its class has thrown; make it return true or false';
+  }
+}
