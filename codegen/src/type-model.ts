@@ -126,6 +126,8 @@ export interface Definition {
   readonly namespaces: readonly string[];
   readonly origin: Origin;
   readonly isEnum: boolean;
+  /** The values of an enum, by their names. */
+  readonly members?: Readonly<Record<string, string>>;
   /** Unsupported if no checked value has this type, so that it was never read. */
   readonly structure: TypeModel;
 }

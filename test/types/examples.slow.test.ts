@@ -99,3 +99,14 @@ test('1,500 types that refer to each other are generated, served and compared', 
   expect(project.generate(createSource('number')).problems).toMatchObject([{ code: 'field-changed' }]);
   expect(project.generate(createSource('string | number')).problems).toEqual([]);
 });
+
+test('an enum in the state may grow at its end, but not renumber its members', () => {
+  const project = new MachineProject();
+  const generate = (members: string) =>
+    project.generate(`enum Priority { ${members} }
+      export class Keeper extends StateMachine { tasks: { priority: Priority }[] = []; @cmd keep() {} }`)
+      .problems;
+  expect(generate('Low, High')).toEqual([]);
+  expect(generate('Low, Middle, High')[0]?.message).toContain('Priority.High was 1 and is 2 now');
+  expect(generate('Low, High, Middle')).toEqual([]);
+});

@@ -9,7 +9,7 @@ interface FaultMessage {
   readonly remedy: string;
 }
 
-const MARK = "put the whole type into `Unchecked<…>` in the signature, imported from 'decoraft'";
+const MARK = "put the whole type into `Unchecked<…>` in each signature, imported from 'decoraft'";
 
 /** Messages for types that cannot be arguments, results or event values. */
 const TYPE_FAULTS: Readonly<Record<TypeFault, FaultMessage>> = {
@@ -27,7 +27,8 @@ const TYPE_FAULTS: Readonly<Record<TypeFault, FaultMessage>> = {
     code: 'type-unresolved',
     describe: (text) =>
       text === 'any' ? 'has a type that cannot be resolved' : `uses ${text}, which cannot be resolved`,
-    remedy: 'Make the file compile: check the name, the import and its path, and install missing packages.',
+    remedy:
+      'Make the file compile: check the name, the import and its path, and install missing packages. For a global of a package, list that in `types` of tsconfig.json.',
   },
   function: {
     code: 'type-function',
@@ -54,7 +55,7 @@ const TYPE_FAULTS: Readonly<Record<TypeFault, FaultMessage>> = {
   library: {
     code: 'type-library',
     describe: (text) => `is of type ${text}, which cannot be sent`,
-    remedy: `Use primitives, bigint, Date, Uint8Array, Map, Set, arrays or plain objects. For other typed arrays, or a part that your values never have, ${MARK}.`,
+    remedy: `Use primitives, bigint, Date, Uint8Array (also for a Buffer), Map, Set, arrays or plain objects. For typed arrays such as Float32Array, or a part that your values never have, ${MARK}.`,
   },
   'added-property': {
     code: 'type-library',

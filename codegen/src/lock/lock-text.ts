@@ -204,6 +204,7 @@ const CODE = v.object({
   migrations: v.exactOptional(v.array(MIGRATION)),
   queries: v.string(),
   defers: v.array(v.string()),
+  enums: v.exactOptional(v.record(v.string(), v.record(v.string(), v.string()))),
   releases: v.exactOptional(v.string()),
 });
 

@@ -48,7 +48,11 @@ export interface LockedMigration extends Migration {
   readonly types?: string;
 }
 
+/** For each field, the values of the enums in its type: `{ tasks: { 'Priority.High': '1' } }`. */
+export type StoredEnums = Readonly<Record<string, Readonly<Record<string, string>>>>;
+
 export interface LockedCode extends Code, Pick<CodeModel, 'defers' | 'queries'> {
+  readonly enums?: StoredEnums;
   readonly migrations?: readonly LockedMigration[];
   /** The directory of the releases, relative to the lock, once it exists. Stays when the class is renamed. */
   readonly releases?: string;

@@ -1,6 +1,7 @@
 import { IDENTIFIER } from 'decoraft/internal/base';
 import { hasOwnSnapshot, type LockedMachine } from '../lock/lock.js';
 import type { Finding } from '../problem.js';
+import { findRenumbered } from './enums.js';
 import { findCallLosses, findEventLosses, findStateLosses, type Loss } from './losses.js';
 import { checkMigrations, describeMigrate, RESET } from './migration-checks.js';
 import { type Build, listSteps } from './plan.js';
@@ -57,7 +58,7 @@ export function findLosses(
 function findUnmigrated(older: LockedMachine, build: Build): readonly Loss[] {
   const steps = listSteps(older.version, build);
   if (!steps) return [];
-  const losses = findStateLosses(older, build, steps);
+  const losses = [...findRenumbered(older, build, steps), ...findStateLosses(older, build, steps)];
   if (!steps.some(({ by }) => by)) return losses;
   if (hasOwnSnapshot(older) || hasOwnSnapshot(build)) return [];
   // A method that never names a field does not convert it. Earlier methods were checked at their release.

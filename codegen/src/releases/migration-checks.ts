@@ -178,6 +178,7 @@ export function checkMigrationTypes(
       position: { ...position, ...file.getLineAndColumnAtPos(start!) },
       subject: `${name}.migrate`,
       message: ts.flattenDiagnosticMessageText(messageText, ' '),
-      remedy: 'Read the fields of the old state, and return values that have the types of the new fields.',
+      remedy:
+        'Read the fields of the old state, and return values that have the types of the new fields. Generated state types have plain values in place of brands and enums: cast them, as in `old.id as OrderId`.',
     }));
 }

@@ -5,7 +5,7 @@
  * version of a machine counts only its migrations: a release that changes code alone keeps it.
  *
  * - `plan.ts` places a class after its releases: its number and its ID. `migrations.ts` decides its version.
- * - `losses.ts` finds data that an edit would lose, and `checks.ts` reports it.
+ * - `losses.ts` and `enums.ts` find data that an edit would lose, and `checks.ts` reports it.
  * - `release-file.ts` is the format of releases and drafts, and `keep.ts` writes and prunes them.
  */
 import { type Migration, operationText } from 'decoraft/internal/protocol';
@@ -14,6 +14,7 @@ import { dirname, relative, resolve } from 'node:path/posix';
 import { digest } from '../digest.js';
 import { kebabCase } from '../emit/imports.js';
 import { type LockedClass, type LockedMachine, type LockedMigration } from '../lock/lock.js';
+import { listStoredEnums } from './enums.js';
 import { type CurrentMachine, describeState, findStep, planMigrations } from './migrations.js';
 import {
   getNextNumber,
@@ -68,6 +69,7 @@ export function planBuild(
   const migrations = planMigrations(now, releases, { isReleased, repairsMigration });
   const { fingerprint, id, version } = identify(now, migrations);
   const { defers, queries } = now.model.code;
+  const enums = listStoredEnums(now.model);
   const code = {
     id,
     release: last?.code.id === id ? last.number : getNextNumber(releases),
@@ -78,6 +80,7 @@ export function planBuild(
       now.operations.map((operation) => operationText(operation, now.types)).toSorted(),
     ),
     defers,
+    ...(enums && { enums }),
     ...(last && { releases: relative(root, directory) }),
   };
   return {

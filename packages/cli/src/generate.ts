@@ -73,7 +73,7 @@ export const generateCommand: CliCommand<GenerateFlags> = {
       .option(
         '--no-links',
         'Omit the links that editors follow from a client to its class. Clients import the types of ' +
-          'their classes for these links; without them, a project can compile the clients alone.',
+          'their classes for these links; without them, a project can compile the clients alone, if all types in their signatures are exported from other files.',
       )
       .option(
         '--no-lock',

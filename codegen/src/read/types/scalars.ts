@@ -62,12 +62,22 @@ function toPlaceholder(parts: readonly Type[]): 'string' | 'number' | 'bigint' {
 /** A table lists all combinations of flags. */
 const MAX_CHECKED_FLAGS = 8;
 
-/** Reads the values of an enum. Like the compiler, accepts any number if a member is computed. */
-export function readEnum(symbol: TypeScriptSymbol): TypeModel {
-  const members = symbol
+function listMembers(symbol: TypeScriptSymbol): readonly EnumMember[] {
+  return symbol
     .getDeclarations()
     .filter(Node.isEnumDeclaration)
     .flatMap((declaration) => declaration.getMembers());
+}
+
+/** Returns the constant values of an enum as text, by their names. */
+export function readEnumMembers(symbol: TypeScriptSymbol): Readonly<Record<string, string>> {
+  const constant = listMembers(symbol).filter((member) => member.getValue() !== undefined);
+  return Object.fromEntries(constant.map((member) => [member.getName(), String(member.getValue())]));
+}
+
+/** Reads the values of an enum. Like the compiler, accepts any number if a member is computed. */
+export function readEnum(symbol: TypeScriptSymbol): TypeModel {
+  const members = listMembers(symbol);
   const own = members.flatMap((member) => member.getValue() ?? []).filter((value) => !Number.isNaN(value));
   const computed = own.length < members.length || members.length === 0 ? [NUMBER] : [];
   const flags = findFlags(members);

@@ -19,7 +19,7 @@ import { hasFlags, isUnresolved, withoutNoInfer } from './compiler.js';
 import { createUnsupported, getPlace, type TypeContext } from './context.js';
 import { findNonData } from './non-data.js';
 import { readObject } from './objects.js';
-import { NUMBER, readEnum, readScalar } from './scalars.js';
+import { NUMBER, readEnum, readEnumMembers, readScalar } from './scalars.js';
 import {
   aliasedNode,
   argumentNodes,
@@ -220,7 +220,12 @@ export class TypeReader implements TypeContext {
     const models = typeArguments.map((argument) => this.read(argument.type, argument.node));
     const isEnum = (symbol.getFlags() & ts.SymbolFlags.Enum) !== 0;
     const key = getPlace(symbol.getDeclarations()[0]!) + (isEnum ? '' : this.#getKey(type));
-    const definition = { name: getDeclaredName(symbol), ...this.#findOrigin(symbol, written), isEnum };
+    const definition = {
+      name: getDeclaredName(symbol),
+      ...this.#findOrigin(symbol, written),
+      isEnum,
+      ...(isEnum && { members: readEnumMembers(symbol) }),
+    };
     this.#define(key, definition, () => (isEnum ? readEnum(symbol) : this.#readAliased(symbol, type)));
     return { kind: 'named', definition: key, typeArguments: models };
   }

@@ -91,11 +91,12 @@ function createMismatchError(where: string, outermost: Mismatch, name = ''): Dec
 }
 
 /**
- * Finds the option of a union that has the value's literal properties (`kind: 'circle'`), or the only object
- * type. If there is none, blames the property that distinguishes the options. Returns `undefined` if the
+ * Finds the option of a union that has the value's literal properties (`kind: 'circle'`), or the only container
+ * of its kind. If there is none, blames the property that distinguishes the options. Returns `undefined` if the
  * choice is ambiguous.
  */
 function findIntended({ options = [], value }: Mismatch): Mismatch | undefined {
+  if (options.length === 1 && options[0]!.schema.kind !== 'object' && options[0]!.part) return options[0];
   const objects = options.flatMap(({ schema }) => (schema.kind === 'object' ? [schema] : []));
   if (!isPlainObject(value) || objects.length < options.length) return undefined;
   const [intended, ...others] = objects.filter((each) =>
