@@ -1,4 +1,5 @@
 /** Lets the compiler decide whether values have types. */
+import { isPlainObject } from 'decoraft/internal/protocol';
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -57,6 +58,11 @@ export function toLiteral(value: unknown): string {
 function toType(value: unknown): string {
   if (value instanceof Date || value instanceof Uint8Array) return value.constructor.name;
   if (value instanceof Set) return `Set<${toType([...value])}[number]>`;
+  if (isPlainObject(value)) {
+    // The compiler refuses an object that shares no name with a type whose properties are all optional.
+    const absent = ['a', 'b', 'c', 'd', 'kind'].filter((name) => !(name in value));
+    return `{ ${absent.map((name) => `${name}?: never; `).join('')}${toText(value, toType).slice(1)}`;
+  }
   return value instanceof Map ? `Map<number, ${toType([...value.values()])}[number]>` : toText(value, toType);
 }
 
