@@ -512,6 +512,7 @@ it('authorize receives byte arguments as the command does, not as views of the r
       kind: 'cmd',
       checkAccess: (_access, _call, readArguments) => {
         seen = new Uint8Array((readArguments()[1] as Uint8Array).buffer);
+        return { id: 'ada', roles: [] };
       },
     },
   );
