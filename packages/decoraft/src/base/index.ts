@@ -13,7 +13,7 @@
  * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap, queue and text order.
  * - `context.ts`: values that follow the flow of control, such as the metadata of the current call.
  * - `fair-limiter.ts`: shares limited memory among clients. `pending-waits.ts`: lists and logs long waits.
- * - `numeric-keys.ts`: limits the hash collisions that a caller can cause.
+ * - `input-limits.ts`: limits the hash collisions that a caller can cause.
  * - `principal.ts`: the identity of a caller, and the access that a method requires.
  * - `vector-clock.ts`: tells which of two histories came first. `histogram.ts`: counts durations for metrics.
  */
@@ -59,7 +59,7 @@ export {
 } from './fair-limiter.js';
 export { type Brand, hash128, hash32, Hasher128, stableHash } from './hash.js';
 export { DurationHistogram } from './histogram.js';
-export { countKey, limitNumericKeys } from './numeric-keys.js';
+export { countKey, limitNumericKeys } from './input-limits.js';
 export { compareText, Heap, SequenceMap, WaitQueue, type WaitQueueEntry } from './ordering.js';
 export { parseOptions } from './parse-options.js';
 export { describeWait, type PendingWait, PendingWaits, type Wait, type WaitSource } from './pending-waits.js';
