@@ -86,8 +86,8 @@ export type Access = readonly string[] | 'authenticated' | 'node' | undefined;
 /**
  * Returns the current caller if it may make the call, and throws `PermissionDenied` otherwise.
  *
- * @param readArguments Called only after the roles have matched: for `authorize`, and to limit the numeric
- *   keys of a user. Its errors are passed on.
+ * @param readArguments Called only after the roles have matched: for `authorize`, and to limit the
+ *   arguments of a user. Its errors are passed on.
  */
 export type CheckAccess = (
   access: Access,

@@ -1,7 +1,7 @@
 /**
  * Converts named arguments to positional ones. The node checks their types, after the caller's permission.
  */
-import { DecoraftError, getErrorMessage } from '../base/index.js';
+import { countInput, DecoraftError, getErrorMessage } from '../base/index.js';
 import {
   type ApiOperation,
   fromJson,
@@ -21,6 +21,7 @@ export function readQuery(query: string, operation: ApiOperation, types: NamedTy
     if (texts.has(name)) throw createError(`the URL repeats ${quote(name)}; pass a list as a JSON array`);
     texts.set(name, text);
   }
+  countJson([...texts.values()].join());
   return toPositional(texts, operation, (text, schema) => parseValue(text, schema, types));
 }
 
@@ -45,10 +46,20 @@ export function readJson(
 
 function parseJson(bytes: Uint8Array): unknown {
   try {
-    return JSON.parse(UTF8.decode(bytes));
+    const text = UTF8.decode(bytes);
+    countJson(text);
+    return JSON.parse(text);
   } catch (cause) {
     throw createError(`the body is not valid JSON: ${getErrorMessage(cause)}`);
   }
+}
+
+/** Counts an upper bound of the values: all but the first follow one of these characters. */
+function countJson(text: string): void {
+  const separator = /[[,:]/g;
+  let values = 0;
+  while (separator.test(text)) values++;
+  countInput(text.length, values);
 }
 
 function toPositional<Given>(

@@ -1,4 +1,5 @@
 import {
+  type Access,
   amendError,
   createRefusal,
   DecoraftError,
@@ -29,6 +30,7 @@ import {
   ONCE,
   type OperationId,
   operationId,
+  type OperationKind,
   toJson,
   toKeyedArguments,
 } from '../protocol/index.js';
@@ -36,7 +38,9 @@ import { encodeValue } from '../rpc/index.js';
 import {
   type ApiRequest,
   type ApiResponse,
+  type Intake,
   NodeRequest,
+  type Pass,
   serveFetch,
   serveNode,
 } from '../rpc/server/index.js';
@@ -65,6 +69,8 @@ export interface ServedTarget extends ApiTarget {
   readonly group?: { readonly group: string; readonly limits: GroupLimits };
   /** The ID of a service. */
   readonly id?: number;
+  /** Returns the roles that an operation declares. */
+  readonly getAccess: (operation: ApiOperation) => Access;
 }
 
 export interface HttpApiOptions extends CallersOptions {
@@ -83,6 +89,7 @@ interface Route {
   readonly target: ServedTarget;
   readonly operation: ApiOperation;
   readonly methods: readonly string[];
+  readonly access: Access;
 }
 
 interface Match {
@@ -90,11 +97,16 @@ interface Match {
   readonly entity: string | undefined;
 }
 
-/** A request whose operation and arguments are known. */
-interface ApiCall extends Route {
+/** A request that the gate has counted. */
+interface Exchange {
   readonly request: ApiRequest;
+  readonly pass: Pass;
   readonly caller: Caller;
   readonly cluster: Cluster;
+}
+
+/** A request whose operation and arguments are known. */
+interface ApiCall extends Exchange, Route {
   readonly args: readonly unknown[];
   /** The key of the entity, which is also the first argument. */
   readonly entity: string | undefined;
@@ -108,6 +120,8 @@ const PREFLIGHT_HEADERS = {
 };
 /** The kernel takes a smaller response at once, so it is not counted. */
 const SMALL_BODY_LENGTH = 16_384;
+/** An estimate of the work that is not measured: sockets, TLS and headers. */
+const REQUEST_WORK_MS = 0.2;
 /** Longer than an election, and than the retries of a subscription. */
 const OPEN_MS = 15_000;
 /** A service may take any time until its first item, but refuses a call at once. */
@@ -188,28 +202,20 @@ export class HttpApi implements HttpHandlers {
 
   async #serve(request: ApiRequest, caller: Caller): Promise<ApiResponse> {
     const cluster = await caller.connected;
-    caller.begin();
-    request.onAuthenticated?.();
-    let bodyBytes = 0;
-    let end = (): void => {
-      caller.release(bodyBytes);
-      caller.end();
-    };
-    const countBody = (bytes: number): void => {
-      if (bodyBytes + bytes > caller.maxBodyBytes) throw createTooLargeError(caller.maxBodyBytes);
-      caller.hold(bytes);
-      bodyBytes += bytes;
-    };
+    const pass = await caller.begin();
+    let end = (): void => caller.end(pass);
     let response: ApiResponse;
     try {
-      response = await this.#respond(request, caller, cluster, countBody);
+      if (request.seat) pass.occupy(request.seat);
+      await pass.work(() => pass.account?.spend(REQUEST_WORK_MS));
+      response = await this.#respond({ request, pass, caller, cluster });
     } catch (thrown) {
       response = toProblemResponse(explainCancellation(this.#toPublicError(thrown), caller));
     }
     try {
       const { body } = response;
       if (typeof body === 'string' && body.length <= SMALL_BODY_LENGTH) return response;
-      if (typeof body === 'string') bodyBytes += holdResponse(caller, request, body.length);
+      if (typeof body === 'string') holdResponse(pass, request, body.length);
       // A stream or a large body counts until it is sent.
       if (request.ended.aborted) return response;
       onAbort(request.ended, end);
@@ -220,12 +226,8 @@ export class HttpApi implements HttpHandlers {
     }
   }
 
-  async #respond(
-    request: ApiRequest,
-    caller: Caller,
-    cluster: Cluster,
-    countBody: (bytes: number) => void,
-  ): Promise<ApiResponse> {
+  async #respond(exchange: Exchange): Promise<ApiResponse> {
+    const { cluster, pass, request } = exchange;
     if (request.path === `${API_PATH}/openapi.json`) {
       checkMethod(request, ['GET']);
       // The document needs the permission of the service that lists the same.
@@ -233,28 +235,20 @@ export class HttpApi implements HttpHandlers {
       return { status: 200, headers: JSON_HEADERS, body: this.#getRoutes().document };
     }
     const { entity, route } = this.#getRoutes().find(request) ?? (await this.#findLate(request));
-    const { methods, operation, target } = route;
+    const { access, methods, operation, target } = route;
     checkMethod(request, methods);
-    let args: readonly unknown[];
-    if (request.method === 'GET') {
-      args = await caller.work(() => readQuery(request.query, operation, target.types));
-    } else {
-      if (request.query !== '')
-        throw createRefusal('InvalidArgument', 'POST takes its arguments in the body');
-      const body = {
-        bytes: await request.readBody(countBody),
-        contentType: getHeader(request, 'content-type') ?? '',
-      };
-      args = await caller.work(() => readJson(body, operation, target.types));
-    }
+    const kind = target.group ? (operation.kind as OperationKind) : 'rpc';
+    const intake = pass.admitHead(access, { kind, target: target.name, method: operation.name });
+    let args = await readArguments(exchange, route, intake);
     if (operation === LIST_ENTITIES) args = [args[0] ?? '', args[1] ?? ''];
     if (entity !== undefined) args = [entity, ...args];
     const group = cluster.group(target.group?.group ?? DEFAULT_GROUP);
-    const call = { request, caller, cluster: group, target, operation, methods, args, entity };
+    const call = { ...exchange, ...route, cluster: group, args, entity };
     if (isStream(call)) return openStream(this.#describeStream(call));
     // Starting a call encodes its arguments.
-    const result = await caller.work(() => callOnce(call));
-    return { status: 200, headers: JSON_HEADERS, body: await caller.work(() => toJson(result)) };
+    const result = await pass.work(() => callOnce(call));
+    // A decoded result is not counted, so it must not wait.
+    return { status: 200, headers: JSON_HEADERS, body: pass.measure(() => toJson(result)) };
   }
 
   #getRoutes(): Routes {
@@ -271,9 +265,9 @@ export class HttpApi implements HttpHandlers {
   }
 
   #describeStream(call: ApiCall): StreamOptions {
-    const { args, caller, cluster, entity, operation, request, target } = call;
+    const { args, caller, cluster, entity, operation, pass, request, target } = call;
     const { clock } = this.#options;
-    const common = { caller, clock, ended: request.ended, openMs: OPEN_MS };
+    const common = { caller, pass, clock, ended: request.ended, openMs: OPEN_MS };
     if (operation.kind === 'qry')
       return { ...common, open: (signal) => followQuery(cluster.live(toMachineCall(call)), clock, signal) };
     if (!target.group) {
@@ -302,6 +296,7 @@ class Routes {
         target,
         operation,
         methods: getHttpMethods(operation, target.types),
+        access: target.getAccess(operation),
       });
       const routes = new Map<unknown, Route>();
       for (const each of listApiOperations(target))
@@ -367,6 +362,28 @@ function checkMethod({ method, path }: ApiRequest, methods: readonly string[]): 
   throw new HttpError(405, 'Unimplemented', message, { allow: methods.join(', ') });
 }
 
+async function readArguments(
+  { pass, request }: Exchange,
+  { operation, target: { types } }: Route,
+  intake: Intake,
+): Promise<readonly unknown[]> {
+  if (request.method === 'GET')
+    return pass.work(() => pass.decode(() => readQuery(request.query, operation, types)));
+  if (request.query !== '') throw createRefusal('InvalidArgument', 'POST takes its arguments in the body');
+  const isTooLarge = Number(getHeader(request, 'content-length')) > intake.maxBytes;
+  const bytes = isTooLarge ? undefined : await request.readBody(intake);
+  if (!bytes) {
+    const message = `the body has more than ${intake.maxBytes} bytes; send less, or raise quotas.argumentBytes for a user`;
+    throw new HttpError(413, 'InvalidArgument', message);
+  }
+  const contentType = getHeader(request, 'content-type') ?? '';
+  return pass.work(() => {
+    // The decoded arguments of a user count in place of the body.
+    if (pass.account) pass.release(bytes.length);
+    return pass.decode(() => readJson({ bytes, contentType }, operation, types));
+  });
+}
+
 /** A client that has not requested a stream would wait forever for its end. */
 function isStream({ operation: { kind, name }, request }: ApiCall): boolean {
   if (kind === 'cmd' || kind === 'unary') return false;
@@ -420,23 +437,14 @@ function getService({ cluster, target: { id, name } }: ApiCall) {
   return cluster.service(id === undefined ? name : { id, name });
 }
 
-/** Returns `bytes`. @throws DecoraftError `Overloaded` */
-function holdResponse(caller: Caller, { method }: ApiRequest, bytes: number): number {
+/** @throws DecoraftError `Overloaded` */
+function holdResponse(pass: Pass, { method }: ApiRequest, bytes: number): void {
   try {
-    caller.hold(bytes);
-    return bytes;
+    pass.hold(bytes);
   } catch (thrown) {
     const prefix = `no room for a response of ${bytes} bytes: `;
     throw amendError(DecoraftError.from(thrown), { prefix, mayHaveHappened: method === 'POST' });
   }
-}
-
-function createTooLargeError(maxBytes: number): DecoraftError {
-  return new HttpError(
-    413,
-    'InvalidArgument',
-    `the body has more than ${maxBytes} bytes; send smaller arguments`,
-  );
 }
 
 /** The client inside the node was closed, not the request. */

@@ -2,10 +2,11 @@
  * # JSON over HTTP
  *
  * Translates HTTP requests into the calls of an ordinary client, which is connected to this node in memory
- * with the request's token. So this layer decides no permission, and reaches no replica. Reading order:
+ * with the request's token. So this layer reaches no replica, and leaves permissions and quotas to the gate of
+ * `rpc/`. Reading order:
  *
- * 1. `http-api.ts`: checks the sender, finds the operation, and calls it.
- * 2. `callers.ts`: one client per token, and the quotas of the work that is done here.
+ * 1. `http-api.ts`: checks the sender, finds the operation, passes the gate, and calls it.
+ * 2. `callers.ts`: one client per token.
  * 3. `arguments.ts`: named arguments in a URL or a body. `problems.ts`: errors.
  * 4. `streams.ts`: server-sent events. `subscriptions.ts`: events that resume on any node.
  *

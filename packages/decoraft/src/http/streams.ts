@@ -2,7 +2,7 @@
 import { type Clock, createRefusal, DecoraftError, onAbort, type Timer } from '../base/index.js';
 import type { LiveQuery, LiveSnapshot } from '../client/index.js';
 import { toJson } from '../protocol/index.js';
-import type { ApiResponse } from '../rpc/server/index.js';
+import type { ApiResponse, Pass } from '../rpc/server/index.js';
 import type { Caller } from './callers.js';
 import { formatProblem } from './problems.js';
 
@@ -26,6 +26,7 @@ export interface Message {
 
 export interface StreamOptions {
   readonly caller: Caller;
+  readonly pass: Pass;
   readonly clock: Clock;
   /** See `ApiRequest.ended`. */
   readonly ended: AbortSignal;
@@ -61,24 +62,17 @@ type Read = IteratorResult<readonly Message[], void> | undefined;
 async function* format(
   first: Read,
   reader: TimedReader,
-  { caller, ended, isFinite }: StreamOptions,
+  { ended, isFinite, pass }: StreamOptions,
   stopped: AbortSignal,
 ): AsyncGenerator<string, void> {
-  let heldBytes = 0;
-  const release = (): void => {
-    caller.release(heldBytes);
-    heldBytes = 0;
-  };
-  onAbort(ended, release);
   try {
     for (let read = first; !read?.done; read = await reader.read(HEARTBEAT_MS)) {
       const messages = read?.value ?? [];
-      const text = (await caller.work(() => messages.map(formatMessage).join(''))) || ':\n\n';
+      const text = (await pass.work(() => messages.map(formatMessage).join(''))) || ':\n\n';
       if (stopped.aborted) break;
-      caller.hold(text.length);
-      heldBytes = text.length;
+      pass.hold(text.length);
       yield text;
-      release();
+      pass.release(text.length);
     }
     if (stopped.aborted) throw createEndedError();
     if (isFinite) yield 'event: end\ndata: null\n\n';

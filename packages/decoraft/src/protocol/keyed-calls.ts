@@ -2,7 +2,7 @@
  * A command with an idempotency key is the argument of another command, `once` of a machine that every group
  * has. So key and command share an entry.
  */
-import { DecoraftError, limitNumericKeys } from '../base/index.js';
+import { DecoraftError, InputLimit, limitInput } from '../base/index.js';
 import { checkArguments } from './check-arguments.js';
 import { type MachineId, machineId, type OperationId, operationId } from './ids.js';
 import type { Call } from './log-entries.js';
@@ -51,7 +51,10 @@ const parsed = /* @__PURE__ */ new WeakMap<Uint8Array, KeyedCall>();
 /** Reads a call of {@link ONCE}. @throws DecoraftError `InvalidArgument` */
 export function readKeyedCall({ args }: Call, codec: { decode(bytes: Uint8Array): unknown }): KeyedCall {
   let keyed = parsed.get(args);
-  if (!keyed) parsed.set(args, (keyed = parseKeyedArguments(limitNumericKeys(() => codec.decode(args)))));
+  if (keyed) return keyed;
+  // The permission is not known before this.
+  const given = limitInput(new InputLimit(Infinity, 1 + ONCE.parameters.length), () => codec.decode(args));
+  parsed.set(args, (keyed = parseKeyedArguments(given)));
   return keyed;
 }
 

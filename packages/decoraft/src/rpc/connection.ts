@@ -12,7 +12,7 @@ import type { DialCredentials } from './credentials.js';
 import type { FrameCounter, FrameSink } from './frames.js';
 import type { RpcLimits } from './limits.js';
 import { PartSender } from './parts.js';
-import type { Account } from './security/quotas.js';
+import type { Seat } from './security/seats.js';
 
 /**
  * A connection that carries whole messages in order, in both directions. Implemented over WebSockets and in
@@ -58,13 +58,17 @@ export interface AcceptedConnection extends Connection {
   /** Set if the client has presented a certificate. */
   readonly certificate?: ClientCertificate | undefined;
   /**
-   * Called when the client is authenticated. Until then, a transport may limit the bytes that it reads, and
-   * close the connection in favour of a new one.
+   * Set if the connection has taken its seat before the handshake.
+   *
+   * @internal
+   */
+  readonly seat?: Seat | undefined;
+  /**
+   * Called when the client is authenticated. Until then, a transport may limit the bytes that it reads.
    *
    * @param maxMessageBytes Replaces that limit: the transport need not buffer larger messages.
-   * @param account Counts the work that the transport does for a user.
    */
-  readonly authenticated?: ((maxMessageBytes: number, account?: Account) => void) | undefined;
+  readonly authenticated?: ((maxMessageBytes: number) => void) | undefined;
   /** Stops `message` events until {@link resume}, except for messages already read. */
   pause(): void;
   resume(): void;

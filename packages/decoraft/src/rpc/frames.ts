@@ -200,11 +200,15 @@ export function readFrames(
   received?: FrameCounter,
 ): void {
   const reader = new ByteReader(message);
-  while (handle(readFrame(reader, received)) && reader.remaining > 0) {
-    if (message.length > MAX_BATCH_BYTES) {
-      throw new MalformedBytes(`${message.length} bytes hold more than one frame`);
-    }
-  }
+  while (handle(readNextFrame(reader, received)) && reader.remaining > 0);
+}
+
+/** One step of {@link readFrames}. A message that waits takes far less memory than its decoded frames. */
+export function readNextFrame(reader: ByteReader, received?: FrameCounter): Frame {
+  const bytes = reader.offset + reader.remaining;
+  if (reader.offset > 0 && bytes > MAX_BATCH_BYTES)
+    throw new MalformedBytes(`${bytes} bytes hold more than one frame`);
+  return readFrame(reader, received);
 }
 
 /** An undecoded frame. */

@@ -81,7 +81,13 @@ export interface RpcLimits {
    * @internal
    */
   readonly maxServerBufferedBytes: number;
-  /** Open connections of a server. More are closed at once. */
+  /**
+   * Heap for the decoded arguments and the HTTP bodies of all users. A node sets it to an eighth of its heap.
+   *
+   * @internal
+   */
+  readonly maxUserHeapBytes: number;
+  /** Open connections of a server. One more displaces an idle or unidentified one, or is closed at once. */
   readonly maxConnections: number;
   /**
    * Time limit of the WebSocket handshake, and of the hello exchange after it.
@@ -120,6 +126,7 @@ export const defaultLimits: RpcLimits = {
   maxServerCalls: 65_536,
   maxServerCallBytes: 256 * MEBIBYTE,
   maxServerBufferedBytes: 128 * MEBIBYTE,
+  maxUserHeapBytes: 32 * MEBIBYTE,
   maxConnections: 10_000,
   helloTimeoutMs: 5_000,
   keepAliveIntervalMs: 5_000,

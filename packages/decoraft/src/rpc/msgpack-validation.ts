@@ -1,4 +1,5 @@
 import {
+  countInput,
   DecoraftError,
   MAX_BIGINT_BYTES,
   MAX_VALUE_DEPTH,
@@ -89,6 +90,7 @@ class ValueScanner {
   scan(): readonly number[] | undefined {
     this.#value(0);
     if (this.#at < this.#bytes.length) this.#reject(`${this.#bytes.length - this.#at} bytes too many`);
+    countInput(this.#bytes.length, this.#items);
     return this.#markedTexts;
   }
 

@@ -1,4 +1,11 @@
-import { type Access, type CheckAccess, DecoraftError, type Principal, stableHash } from '../base/index.js';
+import {
+  type Access,
+  type CheckAccess,
+  DecoraftError,
+  type InputLimit,
+  type Principal,
+  stableHash,
+} from '../base/index.js';
 import type { CallOptions, Channel, Metadata } from './channel.js';
 import type { Account } from './security/quotas.js';
 import { decodeValue, encodeValue } from './values.js';
@@ -21,6 +28,20 @@ export interface CallContext {
   readonly principal: Principal;
   /** Checks further permissions; `undefined` on a server without authentication, which allows everything. */
   readonly caller: Caller | undefined;
+  /** @internal */
+  readonly pass: InputMeter;
+}
+
+/**
+ * The part of the gate's `Pass` with which a handler reads further input.
+ *
+ * @internal
+ */
+export interface InputMeter {
+  readonly account: Account | undefined;
+  decode<Result>(read: () => Result, limit: InputLimit): Result;
+  measure<Result>(work: () => Result): Result;
+  release(bytes: number): void;
 }
 
 /** An authenticated caller. Its checks log a refusal and throw `PermissionDenied`. */
@@ -54,7 +75,7 @@ interface MethodBase {
   readonly description?: unknown;
   /** Checked before interceptors and handler. */
   readonly access?: Access;
-  /** Decodes the arguments for the server's `authorize`, which receives the payload otherwise. */
+  /** Decodes the arguments for the quotas of a user, and for `authorize`. By default, the payload is one. */
   readonly readArguments?: (payload: Uint8Array) => readonly unknown[];
 }
 

@@ -2,8 +2,8 @@ import {
   contextVariable,
   DecoraftError,
   getErrorMessage,
+  InputLimit,
   isThenable,
-  limitNumericKeys,
   unreachable,
 } from '../base/index.js';
 import {
@@ -43,7 +43,7 @@ interface Input {
   readonly values: readonly InputParameter[];
   /** The schema of the caller's stream, if any, for one item at position 0. */
   readonly items: readonly InputParameter[];
-  /** The arguments that `authorize` has accepted, by payload, so that the schemas run once for each call. */
+  /** The arguments that the gate has admitted, by payload, so that the schemas run once for each call. */
   readonly authorized: WeakMap<Uint8Array, readonly unknown[]>;
 }
 
@@ -67,22 +67,21 @@ function readInput(service: RpcService, method: ServiceMethod, where: string): I
 async function* readItems(
   { input, method, table, where }: Procedure,
   payloads: AsyncIterable<Uint8Array>,
-  call: CallContext,
+  { pass }: CallContext,
 ): AsyncGenerator<unknown, void> {
   const { item, name } = method.source!;
   let count = 0;
   for await (const payload of payloads) {
     count += 1;
     const place = `${where}: item ${count} of ${name}`;
-    yield withinQuotas(call, () => {
+    // The chunks of a file may fill a message.
+    const limit = new InputLimit(Infinity, pass.account?.quotas.argumentBytes);
+    yield pass.decode(() => {
       const value = checkValue(item, table.types, decodeValue(payload), place);
       return input ? parseInput(input.items, [value], place)[0] : value;
-    });
+    }, limit);
+    pass.release(limit.heapBytes);
   }
-}
-
-function withinQuotas<Result>({ caller }: CallContext, decode: () => Result): Result {
-  return caller?.account ? caller.account.measure(() => limitNumericKeys(decode)) : decode();
 }
 
 /**
@@ -239,7 +238,7 @@ function createMethod(procedure: Procedure): Method {
   };
   const read = (call: CallContext, payload: Uint8Array, payloads?: AsyncIterable<Uint8Array>) => {
     const args =
-      input?.authorized.get(payload) ?? withinQuotas(call, () => decodeArguments(procedure, payload));
+      input?.authorized.get(payload) ?? call.pass.measure(() => decodeArguments(procedure, payload));
     input?.authorized.delete(payload);
     return source && payloads ? args.with(source.at, readItems(procedure, payloads, call)) : args;
   };

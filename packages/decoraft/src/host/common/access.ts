@@ -1,4 +1,4 @@
-import { type Access, type CheckAccess, DecoraftError, limitNumericKeys } from '../../base/index.js';
+import { type Access, type CheckAccess, DecoraftError, InputLimit, limitInput } from '../../base/index.js';
 import { getRootGroup, GROUP_METHOD, type SessionId } from '../../protocol/index.js';
 import type { CallContext, Method } from '../../rpc/index.js';
 import type { Replica } from '../../state-machine/index.js';
@@ -66,14 +66,15 @@ export function createAccessCheck({ caller }: CallContext, group: string): Check
 }
 
 /**
- * Like {@link createAccessCheck}, and also refuses the arguments of a user that could take seconds to decode.
+ * Like {@link createAccessCheck}, and also refuses the arguments of a user that are too costly to decode.
  */
 export function createNewCallCheck(context: CallContext, group: string): CheckAccess | undefined {
   const checkAccess = createAccessCheck(context, group);
   if (!checkAccess || !context.caller?.account) return checkAccess;
+  const { argumentBytes } = context.caller.account.quotas;
   return (access, name, readArguments) => {
     let args: readonly unknown[] | undefined;
-    const readOnce = () => (args ??= limitNumericKeys(readArguments));
+    const readOnce = () => (args ??= limitInput(new InputLimit(argumentBytes), readArguments));
     const principal = checkAccess(access, name, readOnce);
     readOnce();
     return principal;

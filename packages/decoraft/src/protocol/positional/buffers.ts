@@ -1,4 +1,4 @@
-import { DecoraftError, MAX_ARGUMENT_DEPTH, MAX_VALUE_ITEMS } from '../../base/index.js';
+import { countInput, DecoraftError, MAX_ARGUMENT_DEPTH, MAX_VALUE_ITEMS } from '../../base/index.js';
 
 /** The first byte of positional arguments. No MessagePack value starts with it. */
 export const POSITIONAL_MARK = 0xc1;
@@ -112,6 +112,7 @@ export class PositionalReader {
   count(items: number): void {
     this.#items += items;
     if (this.#items > MAX_VALUE_ITEMS) this.throwMalformed(`more than ${MAX_VALUE_ITEMS} items`);
+    countInput(this.bytes.length, this.#items);
   }
 
   /** Checks that no bytes are left. */

@@ -65,6 +65,8 @@ export interface Identity {
   /** In milliseconds since 1970; may be Infinity. */
   readonly expiresAtMs: number;
   readonly token?: TokenInfo | undefined;
+  /** Whether the function `auth` has returned it, whose result may change. */
+  readonly isLookedUp?: boolean | undefined;
 }
 
 /** Returns the reason why the roles of a principal do not allow a call, if they do not. */
@@ -117,13 +119,19 @@ export class AuthenticatedCaller implements Caller {
     return this.principal;
   }
 
-  #findRefusal(access: Access, call: CallName, readArguments: () => readonly unknown[]): string | undefined {
+  /** The part of {@link checkAccess} that needs no arguments. */
+  checkRoles(access: Access, call: CallName): void {
+    const reason = this.#findRefusal(access, call);
+    if (reason !== undefined) this.refuse(`call ${call.target}.${call.method}: ${reason}`);
+  }
+
+  #findRefusal(access: Access, call: CallName, readArguments?: () => readonly unknown[]): string | undefined {
     const { principal } = this;
     const { rules } = this.#scope;
     if (access === 'node') return this.node === undefined ? 'it needs the certificate of a node' : undefined;
     if (access === 'authenticated' || principal.roles.includes('admin')) return undefined;
     const missingRole = findMissingRole(rules, principal, access, call);
-    if (missingRole !== undefined || !rules.authorize) return missingRole;
+    if (missingRole !== undefined || !rules.authorize || !readArguments) return missingRole;
     const args = readArguments();
     try {
       const verdict = assertSynchronous(rules.authorize(principal, { ...call, args }));

@@ -9,7 +9,7 @@ import {
   toPrincipal,
   toRoles,
 } from '../../base/index.js';
-import type { AcceptedConnection, VerifiedCertificate } from '../connection.js';
+import type { ClientCertificate, VerifiedCertificate } from '../connection.js';
 import type { Secret, TlsFiles } from '../credentials.js';
 import {
   type AccessRules,
@@ -37,12 +37,18 @@ export interface Credentials {
   readonly remoteAddress: string;
 }
 
+/** Credentials whose certificate may be invalid. */
+export interface Proof extends Omit<Credentials, 'certificate'> {
+  readonly certificate: ClientCertificate | undefined;
+}
+
 /** A principal, with the time at which its connection ends, in milliseconds since 1970. */
 type Authenticated = Principal & { readonly expiresAtMs?: number };
 
 /**
  * Identifies a client; `undefined` refuses it with `Unauthenticated`. After an error, the client receives
- * `Unavailable` and retries. Called once per connection and renewed token, within `limits.helloTimeoutMs`.
+ * `Unavailable` and retries. Called for each connection and renewed token, and again every five seconds: the
+ * connection ends unless the same principal is returned. Each call has five seconds.
  */
 export type Authenticate = (
   credentials: Credentials,
@@ -128,9 +134,9 @@ export class Authenticator {
   /**
    * @throws DecoraftError `Unauthenticated`; `Unavailable` if `auth` or its provider fails. Both are logged.
    */
-  async authenticate(connection: AcceptedConnection, token: string | undefined): Promise<Identity> {
+  async authenticate(proof: Proof): Promise<Identity> {
     try {
-      const identity = await this.#identify(connection, token);
+      const identity = await this.#identify(proof);
       const reason = this.#findEnd(identity);
       if (reason !== undefined) throw new DecoraftError('Unauthenticated', reason);
       return identity;
@@ -139,7 +145,7 @@ export class Authenticator {
       logRefusal(
         this.#refusals,
         `refused a connection: ${getErrorMessageWithoutCode(error)}`,
-        connection.remoteAddress,
+        proof.remoteAddress,
       );
       throw error;
     }
@@ -185,10 +191,7 @@ export class Authenticator {
     return `${JSON.stringify(principal.id.slice(0, 40))} or its token is revoked; sign in again, or contact the operator`;
   }
 
-  async #identify(
-    { certificate, remoteAddress }: AcceptedConnection,
-    token: string | undefined,
-  ): Promise<Identity> {
+  async #identify({ certificate, remoteAddress, token }: Proof): Promise<Identity> {
     if (certificate && 'problem' in certificate) {
       throw new DecoraftError('Unauthenticated', `the client's certificate ${certificate.problem}`);
     }
@@ -224,7 +227,8 @@ export class Authenticator {
   async #callAuth(auth: Authenticate, credentials: Credentials): Promise<Claims | undefined> {
     const { remoteAddress, token } = credentials;
     try {
-      return await auth(credentials);
+      const found = await auth(credentials);
+      return found && { id: found.id, roles: found.roles, expiresAtMs: found.expiresAtMs, isLookedUp: true };
     } catch (thrown) {
       const message = getErrorMessage(thrown);
       logRefusal(
@@ -257,7 +261,8 @@ function toIdentity(claims: Claims): Identity {
     const principal = toPrincipal(claims);
     if (principal.id.startsWith(RESERVED_PREFIX))
       throw new Error(`IDs that start with ${RESERVED_PREFIX} are reserved; choose another one`);
-    return { principal, node: undefined, expiresAtMs: claims.expiresAtMs ?? Infinity, token: claims.token };
+    const { expiresAtMs, isLookedUp, token } = claims;
+    return { principal, node: undefined, expiresAtMs: expiresAtMs ?? Infinity, token, isLookedUp };
   } catch (cause) {
     throw new DecoraftError('Unauthenticated', getErrorMessageWithoutCode(cause), { cause });
   }

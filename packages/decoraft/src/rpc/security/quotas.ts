@@ -28,10 +28,12 @@ import {
 
 /** The limits of one user on one node. Each is a positive integer, or Infinity. */
 export interface Quotas {
-  /** Open connections. */
+  /** Open connections, including those of HTTP while they carry a request. */
   readonly connections: number;
   /** The size of one request: at least 256 KiB, and at most `limits.maxMessageBytes`. */
   readonly messageBytes: number;
+  /** The encoded arguments of one call, and the number of values in them. `messageBytes` also applies. */
+  readonly argumentBytes: number;
   /** Running requests and streams. */
   readonly calls: number;
   /** Commands and other proposals that are not applied yet. */
@@ -63,6 +65,7 @@ export type QuotasOption =
 export const DEFAULT_QUOTAS: Quotas = {
   connections: 64,
   messageBytes: 1 << 20,
+  argumentBytes: 64 << 10,
   calls: 512,
   commands: 256,
   sessions: 64,
@@ -78,7 +81,10 @@ export const DEFAULT_QUOTAS: Quotas = {
 const MIN_MESSAGE_BYTES = 256 << 10;
 
 /** The quotas of things that a user acquires and releases. */
-export type Resource = Exclude<keyof Quotas, 'messageBytes' | 'sessionTimeoutMs' | 'workMs' | 'logLines'>;
+export type Resource = Exclude<
+  keyof Quotas,
+  'messageBytes' | 'argumentBytes' | 'sessionTimeoutMs' | 'workMs' | 'logLines'
+>;
 
 /** A limit that a user shares with all other callers. */
 export interface SharedLimit {

@@ -215,7 +215,7 @@ export class ServerTls {
 }
 
 /** Equal for a TLS socket and the socket below it. */
-function getSocketKey({ localAddress, remoteAddress, remotePort }: Socket): string {
+export function getSocketKey({ localAddress, remoteAddress, remotePort }: Socket): string {
   return `${localAddress} ${remoteAddress} ${remotePort}`;
 }
 

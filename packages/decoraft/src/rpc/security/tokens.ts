@@ -76,6 +76,8 @@ export interface Claims {
   readonly roles: unknown;
   readonly expiresAtMs?: number | undefined;
   readonly token?: TokenInfo;
+  /** See `Identity`. */
+  readonly isLookedUp?: boolean;
 }
 
 /** @throws DecoraftError `Unauthenticated` */

@@ -1,4 +1,5 @@
 import {
+  ByteReader,
   createDeferred,
   DecoraftError,
   type Deferred,
@@ -21,6 +22,7 @@ import {
   type Hello,
   readFrames,
   readHello,
+  readNextFrame,
   writeBare,
   writeCredit,
   writeHello,
@@ -28,16 +30,15 @@ import {
 } from '../frames.js';
 import { getMaxStreams } from '../limits.js';
 import { isPart, PartJoiner } from '../parts.js';
-import type { AuthenticatedCaller, Identity } from '../security/access.js';
-import type { Authenticator } from '../security/authenticator.js';
+import { Visitor } from '../security/gate.js';
 import type { Account } from '../security/quotas.js';
+import type { Seat } from '../security/seats.js';
 import type { ConnectionInfo } from '../service.js';
 import { Dispatcher, type ServerScope, SHUTTING_DOWN } from './dispatcher.js';
 
-/** Estimates of work that no handler measures: sockets, TLS, and the verification of a token. */
+/** Estimates of work that no handler measures: sockets and TLS. */
 const MESSAGE_WORK_MS = 0.05;
 const BYTE_WORK_MS = 10 / (1 << 20);
-const HELLO_WORK_MS = 2;
 
 /** See `PartSender`. */
 const PART_WINDOW_BYTES = 131_072;
@@ -129,7 +130,9 @@ export class ServerConnection implements ConnectionEvents {
   readonly #parts = new PartJoiner();
   readonly #onClosed: () => void;
   readonly #helloTimer: Timer;
-  /** Both are set after the client's hello. */
+  readonly #seat: Seat;
+  /** All three are set after the client's hello. */
+  #visitor: Visitor | undefined;
   #dispatcher: Dispatcher | undefined;
   #keepAlive: KeepAlive | undefined;
   /**
@@ -137,12 +140,11 @@ export class ServerConnection implements ConnectionEvents {
    */
   #congestion: Deferred<void> | undefined;
   #hasEnded = false;
-  #identity: Identity | undefined;
   #isAuthenticating = false;
   /** Set after the hello of a user. */
   #account: Account | undefined;
-  /** Frames of a user that wait for its quota of work. The connection is paused while there are any. */
-  readonly #inbox = new WaitQueue<Frame>();
+  /** Messages of a user that wait for its quota of work. The connection is paused while there are any. */
+  readonly #inbox = new WaitQueue<ByteReader>();
   #isWaiting = false;
   /** Unsent bytes as last reported to the server. */
   #bufferedBytes = 0;
@@ -153,10 +155,17 @@ export class ServerConnection implements ConnectionEvents {
     this.#info = { id, remoteAddress: connection.remoteAddress };
     this.#onClosed = onClosed;
     this.#batcher = new FrameBatcher(connection, () => this.#checkCongestion());
-    const { helloTimeoutMs } = scope.limits;
+    const { helloTimeoutMs, maxConnections } = scope.limits;
     this.#helloTimer = scope.clock.after(helloTimeoutMs, () =>
       this.end(CloseCode.policyViolation, `no hello within ${helloTimeoutMs} ms`),
     );
+    const displace = (): void =>
+      this.end(CloseCode.tryAgainLater, `the server is at its limit of ${maxConnections} connections`);
+    this.#seat = connection.seat ?? scope.gate.seats.take(connection.remoteAddress, displace);
+  }
+
+  get visitor(): Visitor | undefined {
+    return this.#visitor;
   }
 
   /** Whether no request is pending. */
@@ -204,8 +213,8 @@ export class ServerConnection implements ConnectionEvents {
   closed(code: number): void {
     if (!this.#hasEnded) this.#finish(`the connection closed with ${code}`);
     this.#countBuffered(0);
-    this.#account?.release('connections');
-    if (this.#dispatcher) this.#scope.openConnections -= 1;
+    this.#scope.gate.seats.leave(this.#seat);
+    this.#visitor?.leave();
     this.#onClosed();
   }
 
@@ -239,8 +248,7 @@ export class ServerConnection implements ConnectionEvents {
 
   /** Closes the connection if its principal has expired or is revoked. */
   review(): void {
-    if (this.#hasEnded || !this.#identity) return;
-    const reason = this.#scope.authenticator?.review(this.#identity, this.#info.remoteAddress);
+    const reason = this.#hasEnded ? undefined : this.#visitor?.review();
     if (reason !== undefined) this.end(CloseCode.policyViolation, reason);
   }
 
@@ -259,7 +267,7 @@ export class ServerConnection implements ConnectionEvents {
     const { messageBytes } = account.quotas;
     if (message.length > messageBytes)
       throw new MalformedBytes(`a message of ${message.length} bytes exceeds the quota of ${messageBytes}`);
-    account.measure(() => readFrames(message, (frame) => Boolean(this.#inbox.add(frame)), this.#received));
+    this.#inbox.add(new ByteReader(message));
     if (!this.#isWaiting) this.#handleInbox(account);
     account.spend(MESSAGE_WORK_MS + message.length * BYTE_WORK_MS);
   }
@@ -267,12 +275,12 @@ export class ServerConnection implements ConnectionEvents {
   /** Handles frames as fast as the user's quota allows and its client reads the responses. */
   #handleInbox(account: Account): void {
     try {
-      for (let frame = this.#inbox.first; frame && !this.#hasEnded; frame = this.#inbox.first) {
+      for (let reader = this.#inbox.first; reader && !this.#hasEnded; reader = this.#inbox.first) {
         const ready = this.#whenWritable();
         if (ready) return void this.#resumeAfter(ready, account);
-        this.#inbox.shift();
         this.#keepAlive?.recordActivity();
-        account.measure(this.#handle.bind(this, frame, this.#dispatcher));
+        account.measure(() => this.#handle(readNextFrame(reader, this.#received), this.#dispatcher));
+        if (reader.remaining === 0) this.#inbox.shift();
       }
     } catch (thrown) {
       this.#reject(thrown);
@@ -293,47 +301,38 @@ export class ServerConnection implements ConnectionEvents {
   }
 
   #handleHello(hello: Hello): void {
-    const { authenticator } = this.#scope;
-    if (!authenticator) return this.#open(hello, undefined);
     if (this.#isAuthenticating) throw new MalformedBytes('a client must wait for the response to its hello');
-    this.#authenticate(authenticator, hello).catch((thrown: unknown) => {
+    this.#isAuthenticating = true;
+    (this.#visitor ? this.#renew(hello, this.#visitor) : this.#identify(hello)).catch((thrown: unknown) => {
       const error = DecoraftError.from(thrown);
       writePayload(this.#batcher, 'refuse', 0, encodeError(error, hello.maxMessageBytes));
       this.end(CloseCode.policyViolation, getErrorMessageWithoutCode(error));
     });
   }
 
-  /** Handles the first hello, and those that renew the token. */
-  async #authenticate(authenticator: Authenticator, hello: Hello): Promise<void> {
-    this.#isAuthenticating = true;
-    this.#account?.spend(HELLO_WORK_MS);
-    const identity = await authenticator.authenticate(this.#connection, hello.token);
-    this.#isAuthenticating = false;
-    if (this.#hasEnded) return;
-    const previous = this.#identity;
-    this.#identity = identity;
-    if (!previous) {
-      const { accounts, limits, openConnections } = this.#scope;
-      const caller = authenticator.createCaller(identity, this.#info.remoteAddress, accounts);
-      const { account } = caller;
-      account?.acquire('connections', 1, { shared: { limit: limits.maxConnections, used: openConnections } });
-      account?.spend(HELLO_WORK_MS);
-      this.#account = account;
-      this.#connection.authenticated?.(account?.quotas.messageBytes ?? Infinity, account);
-      this.#open(hello, caller);
-    } else if (JSON.stringify(previous.principal) === JSON.stringify(identity.principal)) {
-      this.#sendHello();
-    } else {
-      // Open streams were authorised for the previous principal.
-      this.end(CloseCode.normal, 'the new token has another ID or other roles; connect again');
-    }
+  async #identify(hello: Hello): Promise<void> {
+    const { certificate, remoteAddress } = this.#connection;
+    const entering = this.#scope.gate.identify(this.#seat, {
+      certificate,
+      remoteAddress,
+      token: hello.token,
+    });
+    const visitor = entering instanceof Visitor ? entering : await entering;
+    if (this.#hasEnded) visitor.leave();
+    else this.#open(hello, visitor);
   }
 
-  #sendHello(): void {
+  async #renew({ token }: Hello, visitor: Visitor): Promise<void> {
+    const isSame = await visitor.renew(token);
+    if (!isSame) this.end(CloseCode.normal, 'the new token has another ID or other roles; connect again');
+    else if (!this.#hasEnded) this.#sendHello(visitor);
+  }
+
+  #sendHello({ caller, expiresAtMs }: Visitor): void {
+    this.#isAuthenticating = false;
     const { clock, limits } = this.#scope;
-    const expiresAtMs = this.#identity?.expiresAtMs ?? Infinity;
     const expiresInMs = expiresAtMs === Infinity ? undefined : Math.max(1, expiresAtMs - clock.now());
-    const maxStreams = getMaxStreams(limits, this.#identity?.node !== undefined);
+    const maxStreams = getMaxStreams(limits, caller?.node !== undefined);
     writeHello(
       this.#batcher,
       { ...limits, maxMessageBytes: this.#maxMessageBytes, maxStreams },
@@ -342,15 +341,17 @@ export class ServerConnection implements ConnectionEvents {
     this.#batcher.flush();
   }
 
-  #open({ maxMessageBytes }: Hello, caller: AuthenticatedCaller | undefined): void {
+  #open({ maxMessageBytes }: Hello, visitor: Visitor): void {
     const { clock, limits } = this.#scope;
     this.#helloTimer.cancel();
-    this.#scope.openConnections += 1;
+    this.#visitor = visitor;
+    this.#account = visitor.caller?.account;
+    this.#connection.authenticated?.(this.#account?.quotas.messageBytes ?? Infinity);
     this.#batcher.open(maxMessageBytes, PART_WINDOW_BYTES);
     this.#dispatcher = new Dispatcher({
       scope: this.#scope,
-      caller,
-      responses: new ResponseWriter(this.#batcher, maxMessageBytes, this.#scope, caller?.account),
+      visitor,
+      responses: new ResponseWriter(this.#batcher, maxMessageBytes, this.#scope, this.#account),
       connection: { ...this.#info, maxResultBytes: maxMessageBytes - FRAME_OVERHEAD_BYTES },
       whenWritable: () => this.#whenWritable(),
     });
@@ -361,7 +362,7 @@ export class ServerConnection implements ConnectionEvents {
       ping: () => writeBare(this.#batcher, 'ping'),
       onDead: (silentMs) => this.end(CloseCode.policyViolation, `silent for ${silentMs} ms`),
     });
-    this.#sendHello();
+    this.#sendHello(visitor);
     if (this.#scope.isDraining) writeBare(this.#batcher, 'goodbye');
   }
 
@@ -393,7 +394,7 @@ export class ServerConnection implements ConnectionEvents {
       case 'pong':
         break;
       case 'hello':
-        if (!this.#identity) throw new MalformedBytes('a client must not send hello after its hello');
+        if (!this.#visitor?.caller) throw new MalformedBytes('a client must not send hello after its hello');
         this.#handleHello(decodeHello(frame));
         break;
       case 'part':

@@ -2,13 +2,13 @@ import {
   ANONYMOUS,
   CALL_METADATA,
   type Clock,
+  countInput,
   DeadlineTimer,
   DecoraftError,
   type FairLimiter,
   getErrorMessage,
   hasCode,
   type LimiterClientId,
-  limitNumericKeys,
   type Logger,
   MalformedBytes,
   type Principal,
@@ -18,9 +18,8 @@ import {
 import { decodeMetadata, type Metadata, NO_METADATA } from '../channel.js';
 import type { RequestFrame } from '../frames.js';
 import { getMaxStreams, type RpcLimits } from '../limits.js';
-import type { AuthenticatedCaller } from '../security/access.js';
-import type { Authenticator } from '../security/authenticator.js';
-import { type Account, type Accounts, withoutReserve } from '../security/quotas.js';
+import type { Gate, Pass, Visitor } from '../security/gate.js';
+import { type Account, withoutReserve } from '../security/quotas.js';
 import type { CallContext, Caller, ConnectionInfo, Method } from '../service.js';
 import type { ResponseWriter } from './connection.js';
 import type { HandlerWrapper } from './rpc-server.js';
@@ -38,16 +37,12 @@ export const SHUTTING_DOWN = 'the server is shutting down; retry on another one'
 /** Shared by all connections of a server. */
 export interface ServerScope {
   readonly registry: ServiceRegistry;
-  /** `undefined` if the server accepts every client. */
-  readonly authenticator: Authenticator | undefined;
-  readonly accounts: Accounts;
+  readonly gate: Gate;
   readonly limits: RpcLimits;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Rate-limited, for failures of callers without an account. */
   readonly failureLogger: Logger;
-  /** Connections whose hello was accepted, until they have closed. */
-  openConnections: number;
   /** Limits the running requests of all connections. */
   readonly limiter: FairLimiter;
   /** Whether new requests are refused because the server is closing. */
@@ -65,7 +60,7 @@ export interface ServerScope {
 export interface DispatcherOptions {
   readonly scope: ServerScope;
   readonly responses: ResponseWriter;
-  readonly caller: AuthenticatedCaller | undefined;
+  readonly visitor: Visitor;
   readonly connection: ConnectionInfo;
   /** See {@link StreamSenderPort.whenWritable}. */
   readonly whenWritable: () => Promise<void> | undefined;
@@ -87,7 +82,7 @@ const METHOD_KIND = {
 export class Dispatcher {
   readonly #scope: ServerScope;
   readonly #responses: ResponseWriter;
-  readonly #caller: AuthenticatedCaller | undefined;
+  readonly #visitor: Visitor;
   readonly #connection: ConnectionInfo;
   readonly #whenWritable: () => Promise<void> | undefined;
   readonly #deadlines: DeadlineTimer;
@@ -100,13 +95,13 @@ export class Dispatcher {
   #callCount = 0;
   #streamCount = 0;
 
-  constructor({ scope, caller, responses, connection, whenWritable }: DispatcherOptions) {
-    this.#caller = caller;
+  constructor({ scope, visitor, responses, connection, whenWritable }: DispatcherOptions) {
+    this.#visitor = visitor;
     this.#scope = scope;
     this.#responses = responses;
     this.#connection = connection;
     this.#whenWritable = whenWritable;
-    this.#limiter = new ConnectionLimiter(scope, connection.id, caller?.account);
+    this.#limiter = new ConnectionLimiter(scope, connection.id, visitor.caller?.account);
     this.#requestStreams = new IncomingRequestStreams(this.#limiter, responses);
     this.#deadlines = new DeadlineTimer(scope.clock, (nowMs) => this.#expire(nowMs));
   }
@@ -216,14 +211,14 @@ export class Dispatcher {
       throw createWrongKindError(METHOD_KIND[frame.kind], method.kind, fullName);
     }
     const { callerWindowBytes } = this.#scope.limits;
-    const maxStreams = getMaxStreams(this.#scope.limits, this.#caller?.node !== undefined);
+    const maxStreams = getMaxStreams(this.#scope.limits, this.#visitor.caller?.node !== undefined);
     checkBelowLimit('streams', this.#streams.size, this.#streamCount, maxStreams);
-    const nowMs = this.#scope.clock.monotonicMs();
-    const call = this.#createContext(frame, registered, nowMs);
     const acceptsItems = method.kind !== 'stream';
     const bytes = frame.payload.length + (acceptsItems ? callerWindowBytes : 0);
     // Clients must finish their items even after the response, so those streams still count.
     if (acceptsItems) checkBelowLimit('streams of items', 0, this.#requestStreams.size, maxStreams);
+    const nowMs = this.#scope.clock.monotonicMs();
+    const call = this.#createContext(frame, registered, nowMs);
     const release = this.#acquire(registered, call, bytes, nowMs);
     const items = acceptsItems
       ? this.#requestStreams.open(requestId, callerWindowBytes, registered.serviceLimiter)
@@ -269,6 +264,8 @@ export class Dispatcher {
       if (hasCode(thrown, 'PermissionDenied')) return;
       const message = `the handler of ${fullName} failed: ${getErrorMessage(thrown)}`;
       this.#responses.logger.log('error', message, { err: thrown });
+    } finally {
+      call.pass.end();
     }
   }
 
@@ -276,7 +273,7 @@ export class Dispatcher {
    * Interceptors have seen a forwarded call on the first node, and must not refuse the own calls of nodes.
    */
   #selectMethod({ bare, method }: RegisteredMethod): Method {
-    return this.#caller?.node === undefined ? method : bare;
+    return this.#visitor.caller?.node === undefined ? method : bare;
   }
 
   /**
@@ -292,37 +289,35 @@ export class Dispatcher {
 
   /**
    * Reserves room on the server and in the service. Returns a function that releases it. Throws if there is
-   * none.
+   * none. Both end the pass.
    */
   #acquire(
     { duration, serviceLimiter }: RegisteredMethod,
-    { caller }: IncomingCall,
+    { pass }: IncomingCall,
     bytes: number,
     startedMs: number,
   ): () => void {
     const { clock } = this.#scope;
-    const account = caller?.account;
-    const isForwarded = account && caller !== this.#caller;
-    if (isForwarded) assertReady(account);
+    const { account, caller } = pass;
+    const isForwarded = account && caller !== this.#visitor.caller;
     // A forwarded request uses the share of its user, not that of the node's connection.
     const limiter = isForwarded
       ? new ConnectionLimiter(this.#scope, this.#connection.id, account)
       : this.#limiter;
-    serviceLimiter?.acquire(account);
     let isCounted = false;
     try {
-      account?.acquire('calls');
+      serviceLimiter?.acquire(account);
       isCounted = true;
       limiter.acquire(bytes);
     } catch (refusal) {
-      if (isCounted) account?.release('calls');
-      serviceLimiter?.release(startedMs, account);
+      if (isCounted) serviceLimiter?.release(startedMs, account);
+      pass.end();
       throw refusal;
     }
     return () => {
       duration?.record(clock.monotonicMs() - startedMs);
       serviceLimiter?.release(startedMs, account);
-      account?.release('calls');
+      pass.end();
       limiter.release(bytes);
     };
   }
@@ -346,10 +341,9 @@ export class Dispatcher {
     const { clock } = this.#scope;
     const deadlineMs = remainingMs === undefined ? Infinity : (nowMs ?? clock.monotonicMs()) + remainingMs;
     const decoded = metadata ? decodeMetadata(metadata) : NO_METADATA;
-    const call = new IncomingCall(this.#connection, decoded, deadlineMs, clock);
-    call.caller = this.#caller?.resolve(decoded);
-    if (call.caller) checkMethodAccess(call.caller, registered, payload);
-    return call;
+    const pass = this.#visitor.begin(decoded);
+    if (pass.caller) admit(pass, registered, payload);
+    return new IncomingCall(pass, this.#connection, decoded, deadlineMs, clock);
   }
 
   /** Handles a settled handler. Sends the response only if the request is still pending. */
@@ -407,14 +401,17 @@ export class Dispatcher {
 export class IncomingCall implements CallContext {
   readonly connection: ConnectionInfo;
   readonly metadata: Metadata;
-  caller: Caller | undefined;
+  readonly pass: Pass;
+  readonly caller: Caller | undefined;
   /** In monotonic time; Infinity without a deadline. */
   readonly deadlineMs: number;
   readonly #clock: Clock;
   #controller: AbortController | undefined;
   #reason: DecoraftError | undefined;
 
-  constructor(connection: ConnectionInfo, metadata: Metadata, deadlineMs: number, clock: Clock) {
+  constructor(pass: Pass, connection: ConnectionInfo, metadata: Metadata, deadlineMs: number, clock: Clock) {
+    this.pass = pass;
+    this.caller = pass.caller;
     this.connection = connection;
     this.metadata = metadata;
     this.deadlineMs = deadlineMs;
@@ -449,7 +446,7 @@ export class IncomingCall implements CallContext {
 }
 
 /**
- * Carries the error of invalid arguments past `authorize`: after a `SchemaMismatch`, clients try another
+ * Carries the error of invalid arguments past the gate: after a `SchemaMismatch`, clients try another
  * contract.
  */
 class InvalidCall extends Error {}
@@ -499,31 +496,24 @@ function checkBelowLimit(kind: string, pending: number, running: number, limit: 
   );
 }
 
-/**
- * Refuses a forwarded request of a user who must wait: the connection of a node cannot pause for one user.
- */
-function assertReady(account: Account): void {
-  const retryAfterMs = account.getDelayMs();
-  if (retryAfterMs === 0) return;
-  const message = `${JSON.stringify(account.id)} has used its quota of work; retry in ${retryAfterMs} ms`;
-  throw new DecoraftError('Overloaded', message, { data: { retryAfterMs } });
-}
-
 function createWrongKindError(kind: string, actual: string, fullName: string): DecoraftError {
   return new DecoraftError('Unimplemented', `${fullName} is a ${actual} method, but was called as ${kind}`);
 }
 
-function checkMethodAccess(
-  caller: Caller,
-  { fullName, method, service }: RegisteredMethod,
-  payload: Uint8Array,
-): void {
-  caller.checkAccess(method.access, { kind: 'rpc', target: service, method: method.name }, () => {
+/** Ends the pass of a refused call. */
+function admit(pass: Pass, { fullName, method, service }: RegisteredMethod, payload: Uint8Array): void {
+  const readArguments = () => {
+    countInput(payload.length, 1);
     try {
-      const read = () => method.readArguments?.(payload) ?? [payload];
-      return caller.account ? limitNumericKeys(read) : read();
+      return method.readArguments?.(payload) ?? [payload];
     } catch (cause) {
       throw new InvalidCall(fullName, { cause });
     }
-  });
+  };
+  try {
+    pass.admit(method.access, { kind: 'rpc', target: service, method: method.name }, readArguments);
+  } catch (refusal) {
+    pass.end();
+    throw refusal;
+  }
 }

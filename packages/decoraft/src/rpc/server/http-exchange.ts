@@ -2,6 +2,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createDeferred, DecoraftError } from '../../base/index.js';
 import { type ClientCertificate, formatAddress } from '../connection.js';
+import type { Intake } from '../security/gate.js';
+import type { Seat } from '../security/seats.js';
 import type { HttpRequest } from './http-routes.js';
 
 export interface ApiRequest extends HttpRequest {
@@ -10,14 +12,10 @@ export interface ApiRequest extends HttpRequest {
   readonly certificate: ClientCertificate | undefined;
   /** Aborts when the response has been sent, or the client has gone. Created on first use. */
   readonly ended: AbortSignal;
-  /** Must be called once the credentials are accepted. Other sockets then cannot displace this one. */
-  readonly onAuthenticated?: (() => void) | undefined;
-  /**
-   * Reads the body. May be called once.
-   *
-   * @param count Receives the size of each chunk. If it throws, so does this function.
-   */
-  readBody(count: (bytes: number) => void): Promise<Uint8Array>;
+  /** That of its socket, on the server's own port. */
+  readonly seat?: Seat | undefined;
+  /** May be called once. Returns `undefined` above `intake.maxBytes`. Throws like `intake.hold`. */
+  readBody(intake: Intake): Promise<Uint8Array | undefined>;
 }
 
 export interface ApiResponse {
@@ -25,7 +23,7 @@ export interface ApiResponse {
   /** Names are in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   /** The next chunk is requested when the client has taken the previous one. Must end after `ended`. */
-  readonly body: string | AsyncIterable<string>;
+  readonly body: string | Uint8Array | AsyncIterable<string>;
 }
 
 /** Never rejects. */
@@ -35,6 +33,32 @@ export type ApiHandler = (request: ApiRequest) => Promise<ApiResponse>;
 const WRITE_TIMEOUT_MS = 30_000;
 /** The kernel takes a smaller body at once. */
 const SMALL_BODY_LENGTH = 16_384;
+
+/** The heap that a chunk takes. A client can send each byte as one. */
+const CHUNK_BYTES = 256;
+
+class Body {
+  readonly #intake: Intake;
+  readonly #chunks: Uint8Array[] = [];
+  #length = 0;
+
+  constructor(intake: Intake) {
+    this.#intake = intake;
+  }
+
+  /** Returns false if the body is too large. */
+  add(chunk: Uint8Array): boolean {
+    if ((this.#length += chunk.length) > this.#intake.maxBytes) return false;
+    this.#intake.hold(CHUNK_BYTES + chunk.length);
+    this.#chunks.push(chunk);
+    return true;
+  }
+
+  /** Returns the bytes and keeps none. */
+  take(): Uint8Array {
+    return this.#chunks.length === 1 ? this.#chunks.pop()! : Buffer.concat(this.#chunks.splice(0));
+  }
+}
 
 export function getRemoteAddress({ socket }: Pick<IncomingMessage, 'socket'>): string {
   return formatAddress({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 });
@@ -48,7 +72,7 @@ export class NodeRequest implements ApiRequest {
   readonly remoteAddress: string;
   readonly isEncrypted: boolean;
   certificate: ClientCertificate | undefined;
-  onAuthenticated: (() => void) | undefined;
+  seat: Seat | undefined;
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse | undefined;
   #ended: AbortSignal | undefined;
@@ -74,39 +98,40 @@ export class NodeRequest implements ApiRequest {
     return (this.#ended = controller.signal);
   }
 
-  readBody(count: (bytes: number) => void): Promise<Uint8Array> {
+  readBody(intake: Intake): Promise<Uint8Array | undefined> {
     const request = this.#request;
-    return new Promise((resolve, reject) => {
-      if (request.readableEnded) return resolve(getParsedBody(request, count));
-      const chunks: Buffer[] = [];
-      const add = (chunk: Buffer): void => {
-        try {
-          count(chunk.length);
-          chunks.push(chunk);
-        } catch (thrown) {
-          // The rest is dropped, so that the client can read the response.
-          request.off('data', add);
-          reject(thrown);
-        }
-      };
-      const close = (): void => {
-        if (!request.readableEnded) reject(new DecoraftError('Cancelled', 'the client has disconnected'));
-      };
-      if (request.destroyed) return close();
-      request.on('data', add).on('close', close);
-      request.on('end', () => resolve(chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks)));
-    });
+    const body = new Body(intake);
+    const { promise, reject, resolve } = createDeferred<Uint8Array | undefined>();
+    const add = (chunk: Uint8Array): void => {
+      try {
+        if (!body.add(chunk)) resolve(undefined);
+      } catch (thrown) {
+        reject(thrown);
+      }
+    };
+    const end = (): void => resolve(body.take());
+    const close = (): void => {
+      if (!request.readableEnded) reject(new DecoraftError('Cancelled', 'the client has disconnected'));
+    };
+    if (request.readableEnded) {
+      add(getParsedBody(request));
+      end();
+    }
+    if (request.destroyed) close();
+    request.on('data', add).on('end', end).on('close', close);
+    // The rest of a refused body is dropped, so that the client can read the response.
+    return promise.finally(() => request.off('data', add).off('end', end).off('close', close));
   }
 }
 
 /** Returns the body that a middleware such as `express.json()` has already read. */
-function getParsedBody(request: IncomingMessage, count: (bytes: number) => void): Uint8Array {
+function getParsedBody(request: IncomingMessage): Uint8Array {
   const { body = '' } = request as { readonly body?: unknown };
-  const bytes =
-    body instanceof Uint8Array ? body : Buffer.from(typeof body === 'string' ? body : JSON.stringify(body));
-  count(bytes.length);
-  return bytes;
+  if (body instanceof Uint8Array) return body;
+  return Buffer.from(typeof body === 'string' ? body : JSON.stringify(body));
 }
+
+const isWhole = (body: ApiResponse['body']) => typeof body === 'string' || body instanceof Uint8Array;
 
 /** Serves a request of Node's HTTP server. Never throws. */
 export function serveNode(handler: ApiHandler, request: NodeRequest, response: ServerResponse): void {
@@ -119,7 +144,7 @@ function writeResponse(
   response: ServerResponse,
   { body, headers, status }: ApiResponse,
 ): Promise<void> | void {
-  if (typeof body !== 'string') return writeChunks(response.writeHead(status, headers), body);
+  if (!isWhole(body)) return writeChunks(response.writeHead(status, headers), body);
   response.writeHead(status, { ...headers, 'content-length': Buffer.byteLength(body) }).end(body);
   if (body.length > SMALL_BODY_LENGTH) return waitFor(response, 'finish');
 }
@@ -156,16 +181,14 @@ export async function serveFetch(handler: ApiHandler, request: Request): Promise
     isEncrypted: protocol === 'https:',
     certificate: undefined,
     ended: ended.signal,
-    async readBody(count) {
-      const chunks: Uint8Array[] = [];
-      for await (const chunk of (request.body ?? []) as AsyncIterable<Uint8Array>) {
-        count(chunk.length);
-        chunks.push(chunk);
-      }
-      return Buffer.concat(chunks);
+    async readBody(intake) {
+      const received = new Body(intake);
+      for await (const chunk of (request.body ?? []) as AsyncIterable<Uint8Array>)
+        if (!received.add(chunk)) return undefined;
+      return received.take();
     },
   });
-  if (typeof body !== 'string') return new Response(toStream(body, end), { status, headers });
+  if (!isWhole(body)) return new Response(toStream(body, end), { status, headers });
   end();
   return new Response(body || null, { status, headers });
 }

@@ -42,7 +42,13 @@ export function isProxied({ headers }: Pick<HttpRequest, 'headers'>): boolean {
   return ['forwarded', 'x-forwarded-for', 'x-real-ip'].some((name) => name in headers);
 }
 
-/** Handlers of plain HTTP requests by path. */
+const HEADERS = {
+  'content-type': 'text/plain; charset=utf-8',
+  'cache-control': 'no-store',
+  connection: 'close',
+};
+
+/** Handlers of plain HTTP requests by path. Their callers remain strangers to the gate. */
 export class HttpRoutes {
   /** See `RpcServer.acceptOwnPages`. */
   acceptsOwnPage: ((request: HttpRequest) => boolean) | undefined;
@@ -74,8 +80,12 @@ export class HttpRoutes {
     return origin === own && this.acceptsOwnPage?.(request) === true;
   }
 
-  /** Never rejects. */
-  async respond(request: HttpRequest): Promise<HttpResponse> {
+  readonly handle: ApiHandler = async (request) => {
+    const { body, headers, status } = await this.#respond(request);
+    return { status, body, headers: { ...HEADERS, ...headers } };
+  };
+
+  async #respond(request: HttpRequest): Promise<HttpResponse> {
     const { method, path } = request;
     const handler = this.#handlers.get(path);
     if (!handler) {

@@ -9,7 +9,9 @@
  * 4. `service-registry.ts`: registered services, their limits and interceptors.
  * 5. `websocket-listener.ts`: the only user of Node's HTTP server and `ws`.
  * 6. `http-routes.ts`, `http-exchange.ts`: plain HTTP on the same port.
- * 7. `../security/`: `server-security.ts` combines TLS (`keys.ts`, `certificates.ts`, `server-tls.ts`,
+ * 7. `../security/`: `gate.ts` identifies, counts and admits the callers of every transport, and `seats.ts`
+ *    limits their connections.
+ * 8. There, `server-security.ts` combines TLS (`keys.ts`, `certificates.ts`, `server-tls.ts`,
  *    `client-tls.ts`) and authentication (`authenticator.ts`, `tokens.ts`). `access.ts` decides on every
  *    call, and `quotas.ts` counts what each user costs.
  *
@@ -34,6 +36,7 @@ export {
   hasAuthentication,
   type SecurityOptions,
 } from '../security/authenticator.js';
+export type { Intake, Pass, Visitor } from '../security/gate.js';
 export { createSecret, getPin } from '../security/keys.js';
 export { createToken, type OpenIdOptions, type TokenOptions } from '../security/tokens.js';
 export { type AccessRules, AuthenticatedCaller, type TokenInfo } from '../security/access.js';

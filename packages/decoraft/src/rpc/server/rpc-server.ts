@@ -22,6 +22,7 @@ import { CloseCode } from '../frames.js';
 import { resolveLimits, type RpcLimits } from '../limits.js';
 import { MemoryEndpoint } from '../memory-transport.js';
 import type { SecurityOptions } from '../security/authenticator.js';
+import { Gate, type Visitor } from '../security/gate.js';
 import { type Account, Accounts } from '../security/quotas.js';
 import { ServerSecurity } from '../security/server-security.js';
 import type { CertificateLifetime } from '../security/server-tls.js';
@@ -127,11 +128,14 @@ export class RpcServer {
     checkInterceptors(interceptors);
     this.#registry = new ServiceRegistry(interceptors, clock);
     this.#address = address;
-    this.#routes = new HttpRoutes(logger);
+    this.#routes = new HttpRoutes(new ThrottledLogger(logger, clock));
+    const accounts = new Accounts(options.quotas, clock, new ThrottledLogger(logger, clock));
+    const gate = new Gate(authenticator, accounts, limits);
     const sockets = webSocketListener({
       origins,
       logger,
       routes: this.#routes,
+      seats: gate.seats,
       tls,
       refusals,
       requiresTls: tls !== undefined && !insecure,
@@ -142,10 +146,8 @@ export class RpcServer {
     const handlerWrapper = () => this.#handlerWrapper;
     this.#scope = {
       registry: this.#registry,
-      authenticator,
-      accounts: new Accounts(options.quotas, clock, new ThrottledLogger(logger, clock)),
+      gate,
       failureLogger: new ThrottledLogger(logger, clock),
-      openConnections: 0,
       limits,
       limiter: new FairLimiter({
         maxCount: limits.maxServerCalls,
@@ -196,7 +198,7 @@ export class RpcServer {
 
   /** Returns the usage of a principal on this server; `undefined` if it has no quotas. Do not keep it. */
   getAccount(principal: Principal): Account | undefined {
-    return this.#scope.accounts.get(principal);
+    return this.#scope.gate.accounts.get(principal);
   }
 
   /**
@@ -251,12 +253,12 @@ export class RpcServer {
    * @internal
    */
   connect(
-    client: Pick<AcceptedConnection, 'authenticated' | 'certificate' | 'remoteAddress'>,
+    client: Pick<AcceptedConnection, 'certificate' | 'remoteAddress'>,
     events: ConnectionEvents,
-  ): Connection {
-    return new MemoryEndpoint((connection) => this.#accept(Object.assign(connection, client))).connect(
-      events,
-    );
+  ): { readonly connection: Connection; readonly getVisitor: () => Visitor | undefined } {
+    let accepted: ServerConnection;
+    const endpoint = new MemoryEndpoint((inner) => (accepted = this.#accept(Object.assign(inner, client))));
+    return { connection: endpoint.connect(events), getVisitor: () => accepted.visitor };
   }
 
   /**
@@ -281,7 +283,7 @@ export class RpcServer {
 
   /** Whether clients need a token or a certificate. */
   get authenticates(): boolean {
-    return this.#scope.authenticator !== undefined;
+    return this.#security.authenticator !== undefined;
   }
 
   /** Registered services in the order of registration, for reflection. */
@@ -337,7 +339,7 @@ export class RpcServer {
     );
     this.#security.start(() => {
       for (const connection of this.#connections) connection.review();
-      this.#scope.accounts.removeIdle();
+      this.#scope.gate.accounts.removeIdle();
     });
     return bound;
   }
@@ -368,7 +370,7 @@ export class RpcServer {
     await stopped;
   }
 
-  #accept(connection: AcceptedConnection): ConnectionEvents {
+  #accept(connection: AcceptedConnection): ServerConnection {
     const id = ++this.#connectionCount;
     const accepted = new ServerConnection(this.#scope, connection, id, () =>
       this.#connections.delete(accepted),
@@ -376,10 +378,6 @@ export class RpcServer {
     this.#connections.add(accepted);
     // The connection was being accepted when the listener closed.
     if (this.#hasClosed) accepted.end(CloseCode.goingAway, 'the server has closed');
-    const { maxConnections } = this.#scope.limits;
-    if (this.#connections.size > maxConnections) {
-      accepted.end(CloseCode.tryAgainLater, `the server is at its limit of ${maxConnections} connections`);
-    }
     return accepted;
   }
 

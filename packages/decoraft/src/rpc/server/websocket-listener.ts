@@ -31,11 +31,12 @@ import { CloseCode, truncateCloseReason } from '../frames.js';
 import type { RpcLimits } from '../limits.js';
 import { MemoryEndpoint, registerLocalServer } from '../memory-transport.js';
 import { logRefusal } from '../security/access.js';
-import { getClientCertificate, type ServerTls } from '../security/server-tls.js';
+import type { Seat, Seats } from '../security/seats.js';
+import { getClientCertificate, getSocketKey, type ServerTls } from '../security/server-tls.js';
 import { webSocketOptions } from '../websocket-dialer.js';
 import { buffers } from '../websocket.node.js';
 import { getRemoteAddress, NodeRequest, serveNode } from './http-exchange.js';
-import { type HttpRequest, HttpRoutes } from './http-routes.js';
+import { HttpRoutes } from './http-routes.js';
 
 /** Per period of the logger. */
 const MAX_LOGGED_ORIGINS = 64;
@@ -78,6 +79,8 @@ export interface WebSocketListenerOptions {
   readonly logger: Logger;
   /** Handlers of requests that are not WebSockets; none by default. */
   readonly routes?: HttpRoutes;
+  /** Those of the server's gate. Without them, a connection takes its seat after the handshake. */
+  readonly seats?: Seats;
   readonly tls?: ServerTls | undefined;
   /** Whether WebSockets from other machines need TLS. */
   readonly requiresTls?: boolean;
@@ -92,6 +95,8 @@ const MAX_UNAUTHENTICATED_BYTES = 65_536;
 /** A chunk may also contain the end of the previous message. */
 const SLACK_BYTES = 262_144;
 const BODY_TIMEOUT_MS = 60_000;
+/** Load balancers reuse an idle connection for 60 to 600 s. A request that meets its end fails with 502. */
+const IDLE_TIMEOUT_MS = 620_000;
 const MAX_CONTROL_FRAMES_PER_SECOND = 20;
 /** With Node's default of 511, clients that reconnect together lose packets and wait for a second. */
 const BACKLOG = 4_096;
@@ -105,9 +110,7 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
       const { host, port } = parseAddress(address);
       const server = createHttpServer(limits, options.routes?.api !== undefined);
       if (options.tls) addTls(server, options.tls);
-      const sockets = new SocketLimit(limits.maxConnections);
-      if (options.authenticates) server.on('connection', (socket: Socket) => sockets.add(socket));
-      else server.maxConnections = limits.maxConnections;
+      const findSeat = options.seats && seatSockets(server, options.seats);
       const warnings = new ThrottledLogger(options.logger, systemClock, MAX_LOGGED_ORIGINS);
       const webSockets = new WebSocketServer({
         noServer: true,
@@ -116,7 +119,7 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
       });
       const { routes = new HttpRoutes(options.logger) } = options;
       server.on('request', (request, response) =>
-        routeRequest({ ...options, routes, sockets }, request, response),
+        routeRequest({ ...options, routes }, request, response, findSeat?.(request.socket)),
       );
       server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {
         socket.on('error', () => undefined);
@@ -141,18 +144,15 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
         }
         webSockets.handleUpgrade(request, socket, head, (webSocket) => {
           const remoteAddress = getRemoteAddress(request);
-          const input = options.authenticates && new InputLimit(socket, webSocket);
+          const input = options.authenticates && new MessageLimit(socket, webSocket);
           const security = input && {
             certificate: getClientCertificate(request.socket),
-            authenticated(maxMessageBytes: number): void {
-              sockets.noteAuthenticated(remoteAddress);
-              input.setMaxMessageBytes(maxMessageBytes);
-            },
+            authenticated: (maxMessageBytes: number) => input.setMaxMessageBytes(maxMessageBytes),
           };
           adopt(
             webSocket,
             remoteAddress,
-            (connection) => accept(Object.assign(connection, security)),
+            (connection) => accept(Object.assign(connection, security, { seat: findSeat?.(request.socket) })),
             options,
           );
         });
@@ -202,7 +202,7 @@ function isPrivate(socket: Socket): boolean {
 /**
  * Keeps a client from filling the memory with an incomplete message, and the event loop with control frames.
  */
-class InputLimit {
+class MessageLimit {
   /** Until the client is authenticated. */
   #maxBytes = MAX_UNAUTHENTICATED_BYTES;
   /** Since the last complete message. */
@@ -235,56 +235,35 @@ class InputLimit {
   };
 }
 
-/**
- * Limits the sockets of a server with authentication. At the limit, the oldest socket that is not
- * authenticated makes room, so that idle sockets cannot keep nodes and probes out.
- */
-class SocketLimit {
-  /** By remote address, which is the same for a TLS socket and the socket below it. The oldest first. */
-  readonly #unauthenticated = new Map<string, Socket>();
-  readonly #open = new Set<Socket>();
-  readonly #maxSockets: number;
-
-  constructor(maxSockets: number) {
-    this.#maxSockets = maxSockets;
-  }
-
-  add(socket: Socket): void {
-    const address = getRemoteAddress({ socket });
-    this.#open.add(socket);
-    this.#unauthenticated.set(address, socket);
-    socket.once('close', () => this.#remove(address, socket));
-    if (this.#open.size <= this.#maxSockets) return;
-    const [oldestAddress, oldest] = this.#unauthenticated.entries().next().value!;
-    this.#remove(oldestAddress, oldest);
-    oldest.destroy();
-  }
-
-  /** Returns a function that undoes this, for the end of an HTTP request. */
-  noteAuthenticated(address: string): () => void {
-    const socket = this.#unauthenticated.get(address);
-    this.#unauthenticated.delete(address);
-    return () => void (socket && this.#open.has(socket) && this.#unauthenticated.set(address, socket));
-  }
-
-  #remove(address: string, socket: Socket): void {
-    this.#open.delete(socket);
-    if (this.#unauthenticated.get(address) === socket) this.#unauthenticated.delete(address);
-  }
+/** Seats each socket before its first byte. The result also finds the seat by the TLS socket above it. */
+function seatSockets(server: Server, seats: Seats): (socket: Socket) => Seat | undefined {
+  const byKey = new Map<string, Seat>();
+  server.on('connection', (socket: Socket) => {
+    const key = getSocketKey(socket);
+    const seat = seats.take(getRemoteAddress({ socket }), () => socket.destroy());
+    byKey.set(key, seat);
+    socket.once('close', () => {
+      seats.leave(seat);
+      if (byKey.get(key) === seat) byKey.delete(key);
+    });
+  });
+  return (socket) => byKey.get(getSocketKey(socket));
 }
 
 function createHttpServer(limits: RpcLimits, readsBodies: boolean): Server {
   return createServer({
     headersTimeout: limits.helloTimeoutMs,
     requestTimeout: limits.helloTimeoutMs + (readsBodies ? BODY_TIMEOUT_MS : 0),
+    keepAliveTimeout: IDLE_TIMEOUT_MS,
     connectionsCheckingInterval: 1_000,
   });
 }
 
 function routeRequest(
-  { requiresTls, routes, sockets }: WebSocketListenerOptions & { routes: HttpRoutes; sockets: SocketLimit },
+  { requiresTls, routes }: WebSocketListenerOptions & { routes: HttpRoutes },
   request: IncomingMessage,
   response: ServerResponse,
+  seat: Seat | undefined,
 ): void {
   const parsed = new NodeRequest(request, response);
   const { api } = routes;
@@ -292,26 +271,14 @@ function routeRequest(
     // A pipelined request would run its handler although its response may never be sent.
     response.writeHead(503, { connection: 'close' }).end();
   } else if (!api || !parsed.path.startsWith(api.prefix)) {
-    respond(routes, parsed, response).catch(() => response.destroy());
+    serveNode(routes.handle, parsed, response);
   } else if (requiresTls && !isPrivate(request.socket)) {
     response.writeHead(426, { connection: 'close' }).end('This server requires TLS; use https://.\n');
   } else {
     if (parsed.isEncrypted) parsed.certificate = getCertificate(request.socket);
-    parsed.onAuthenticated = () => response.once('close', sockets.noteAuthenticated(parsed.remoteAddress));
+    parsed.seat = seat;
     serveNode(api.handle, parsed, response);
   }
-}
-
-async function respond(routes: HttpRoutes, request: HttpRequest, response: ServerResponse): Promise<void> {
-  const { status, body, headers } = await routes.respond(request);
-  response.writeHead(status, {
-    'content-type': 'text/plain; charset=utf-8',
-    'content-length': Buffer.byteLength(body),
-    'cache-control': 'no-store',
-    connection: 'close',
-    ...headers,
-  });
-  response.end(body);
 }
 
 function rejectUpgrade(socket: Duplex, status: number, message: string): void {

@@ -1,4 +1,4 @@
-import { type Clock, createDeferred, DecoraftError } from '../../base/index.js';
+import { type Clock, createDeferred, DecoraftError, MAX_INT32 } from '../../base/index.js';
 import { DASHBOARD_SERVICE } from '../../dashboard/index.js';
 import { Dashboards } from '../../dashboard/server.js';
 import type { HttpHandlers } from '../../http/index.js';
@@ -17,6 +17,7 @@ import {
 import { NodeGroups, type ServedGroup } from '../group/node-groups.js';
 import type { NodePorts } from '../group/options.js';
 import { findListedAddress, parsePeers, type Peers } from '../group/peers.js';
+import { processHeap } from '../group/process-heap.js';
 import type { RaftService } from '../group/raft-service.js';
 import { addMonitor, type Monitor } from '../monitoring/monitor.js';
 import { Declarations } from '../placement/declarations.js';
@@ -272,7 +273,7 @@ function createServer(node: NodeDescription, { clock, listener, logger }: NodePo
     clock,
     insecure,
     interceptors,
-    limits,
+    limits: { maxUserHeapBytes: Math.min(MAX_INT32, Math.floor(processHeap.limitBytes / 8)), ...limits },
     listener,
     logger,
     origins,

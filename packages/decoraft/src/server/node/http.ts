@@ -1,8 +1,9 @@
 /** Tells the HTTP API what this node serves. */
 import { HttpApi, type ServedTarget } from '../../http/index.js';
+import type { ApiOperation } from '../../protocol/index.js';
 import { isProxied, type RpcServer } from '../../rpc/server/index.js';
 import { findServiceTable } from '../../service/standard/index.js';
-import { getEntityOptions, getOperations } from '../../state-machine/index.js';
+import { getEntityOptions, getOperationRoles, getOperations } from '../../state-machine/index.js';
 import type { ServedGroup } from '../group/node-groups.js';
 import type { NodePorts } from '../group/options.js';
 import type { RaftService } from '../group/raft-service.js';
@@ -44,13 +45,17 @@ function listTargets(server: RpcServer, groups: readonly ServedGroup[]): readonl
   const machines = groups.flatMap((group) =>
     Array.from(group.machines, ([name, machine]): ServedTarget => {
       const { operations, types } = getOperations(machine);
-      return { name, kind: getEntityOptions(machine) ? 'entities' : 'machine', operations, types, group };
+      const kind = getEntityOptions(machine) ? 'entities' : 'machine';
+      return { name, kind, operations, types, group, getAccess: (each) => getOperationRoles(machine, each) };
     }),
   );
   const services = server.services().flatMap((service): ServedTarget[] => {
     const table = findServiceTable(service);
-    const { id, name } = service;
-    return table ? [{ name, id, kind: 'service', operations: table.methods, types: table.types }] : [];
+    const { id, methods, name } = service;
+    const getAccess = (operation: ApiOperation) => methods.find((each) => each.id === operation.id)?.access;
+    return table
+      ? [{ name, id, kind: 'service', operations: table.methods, types: table.types, getAccess }]
+      : [];
   });
   return [...machines, ...services].filter(({ name }) => !name.startsWith('decoraft.'));
 }

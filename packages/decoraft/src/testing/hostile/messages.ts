@@ -155,8 +155,8 @@ export class HostileMessages {
       remoteAddress: 'hostile:1',
       isEncrypted: true,
       certificate: undefined,
-      async readBody(count) {
-        count(body.length);
+      async readBody(intake) {
+        intake.hold(body.length);
         return new TextEncoder().encode(body);
       },
     };

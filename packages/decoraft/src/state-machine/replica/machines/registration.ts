@@ -129,10 +129,7 @@ export function validateMachine(
     hasPrivateFields,
     addsData: readCommandsThatAddData(instance, tags),
     roles: new Map(
-      table.operations.map((operation) => [
-        operation.id,
-        operation === LIST_KEYS ? ['backend'] : getRoles(instance, operation.name),
-      ]),
+      table.operations.map((operation) => [operation.id, getOperationRoles(instance, operation)]),
     ),
     inputs: new Map(
       table.operations.flatMap((operation) => {
@@ -401,4 +398,12 @@ export function assertNotInternal(
     'Unimplemented',
     `${machine.name}.${name} is internal: clients cannot call it, only timers and messages`,
   );
+}
+
+/** Like `getRoles`, and also covers the list of entities. */
+export function getOperationRoles(
+  instance: StateMachine,
+  { name }: Pick<Operation, 'name'>,
+): readonly string[] | undefined {
+  return name === LIST_KEYS.name ? ['backend'] : getRoles(instance, name);
 }

@@ -1,0 +1,259 @@
+/**
+ * # The gate
+ *
+ * Sockets, HTTP requests and forwarded calls take the same steps. Each needs the result of the one before,
+ * and a handler or an HTTP body is only reached with that of the last.
+ *
+ * 1. `Seats.take` seats a connection, as a stranger that a newer one may displace. Public routes end here.
+ * 2. {@link Gate.identify} verifies its credentials and counts it. {@link Visitor.review} repeats the check.
+ * 3. {@link Visitor.begin} counts a request, for the user whom it is forwarded for, if any.
+ * 4. {@link Pass.admit} checks the permission, and only then reads the arguments, within the user's quotas.
+ *
+ * A request to a group is a batch. The group passes each call in it to `Caller.checkAccess`, as step 4 does.
+ */
+import {
+  type Access,
+  type CallName,
+  createRefusal,
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  InputLimit,
+  limitInput,
+} from '../../base/index.js';
+import { type Metadata, NO_METADATA } from '../channel.js';
+import type { RpcLimits } from '../limits.js';
+import type { AuthenticatedCaller, Identity } from './access.js';
+import type { Authenticator, Proof } from './authenticator.js';
+import { type Account, type Accounts, withoutReserve } from './quotas.js';
+import { type Seat, Seats } from './seats.js';
+
+/** An estimate of the work to verify a token. */
+const IDENTIFY_WORK_MS = 2;
+/** Bounds the memory of strangers while `auth` is slow. */
+const MAX_IDENTIFYING = 1_000;
+/** The function `auth` runs again after this many reviews, and has as many to respond. */
+const REVIEWS_PER_LOOKUP = 5;
+/** A user may hold this much even if the others have taken `limits.maxUserHeapBytes`. */
+const GUARANTEED_BYTES = 262_144;
+
+/** The entrance of one server. */
+export class Gate {
+  readonly seats: Seats;
+  /** `undefined` if the server accepts every client. */
+  readonly authenticator: Authenticator | undefined;
+  readonly accounts: Accounts;
+  readonly limits: RpcLimits;
+  /** The totals of {@link Pass.hold}. */
+  readonly heldBytes = { users: 0, others: 0 };
+  /** The oldest first. */
+  readonly #identifying = new Set<Seat>();
+
+  constructor(authenticator: Authenticator | undefined, accounts: Accounts, limits: RpcLimits) {
+    this.seats = new Seats(limits.maxConnections);
+    this.authenticator = authenticator;
+    this.accounts = accounts;
+    this.limits = limits;
+  }
+
+  /**
+   * Synchronous on a server without authentication.
+   *
+   * @throws DecoraftError `Unauthenticated`, `Unavailable`, `Overloaded`
+   */
+  identify(seat: Seat, proof: Proof): Visitor | Promise<Visitor> {
+    const { authenticator } = this;
+    if (!authenticator) return new Visitor(this, seat, proof, undefined);
+    const [oldest] = this.#identifying.add(seat);
+    if (this.#identifying.size > MAX_IDENTIFYING) {
+      this.#identifying.delete(oldest!);
+      this.seats.displace(oldest!);
+    }
+    return authenticator
+      .authenticate(proof)
+      .finally(() => this.#identifying.delete(seat))
+      .then((identity) => new Visitor(this, seat, proof, identity));
+  }
+}
+
+/** An identified connection. */
+export class Visitor {
+  /** `undefined` on a server without authentication. */
+  readonly caller: AuthenticatedCaller | undefined;
+  /** Must be called once, when the connection has closed. */
+  readonly leave: () => void;
+  readonly #gate: Gate;
+  #proof: Proof;
+  #identity: Identity | undefined;
+  /** Since the last verification. */
+  #reviews = 0;
+  #refusal: string | undefined;
+
+  constructor(gate: Gate, seat: Seat, proof: Proof, identity: Identity | undefined) {
+    this.#gate = gate;
+    this.#proof = proof;
+    this.#identity = identity;
+    this.caller = identity && gate.authenticator!.createCaller(identity, proof.remoteAddress, gate.accounts);
+    this.leave = gate.seats.claim(seat, this.caller?.account);
+    this.caller?.account?.spend(IDENTIFY_WORK_MS);
+  }
+
+  get expiresAtMs(): number {
+    return this.#identity?.expiresAtMs ?? Infinity;
+  }
+
+  /**
+   * Replaces the token. Throws like {@link Gate.identify}.
+   *
+   * @returns False for another ID or other roles. The connection must then end, with its streams.
+   */
+  renew(token: string | undefined): Promise<boolean> {
+    this.caller?.account?.spend(IDENTIFY_WORK_MS);
+    return this.#verify((this.#proof = { ...this.#proof, token }));
+  }
+
+  /** Must be called every second. Returns the reason why the connection must end, if there is one. */
+  review(): string | undefined {
+    if (!this.#identity) return undefined;
+    if (this.#identity.isLookedUp && ++this.#reviews === REVIEWS_PER_LOOKUP) void this.#lookUp();
+    if (this.#reviews > 2 * REVIEWS_PER_LOOKUP) return 'auth() did not respond; connect again';
+    return this.#refusal ?? this.#gate.authenticator!.review(this.#identity, this.#proof.remoteAddress);
+  }
+
+  /** Counts a request until {@link Pass.end}. @throws DecoraftError `Overloaded`, `PermissionDenied` */
+  begin(metadata: Metadata = NO_METADATA): Pass {
+    const caller = this.caller?.resolve(metadata);
+    if (caller?.account && caller !== this.caller) assertReady(caller.account);
+    return new Pass(this.#gate, caller);
+  }
+
+  /** Finds an API key that was deleted, or has lost a role. */
+  async #lookUp(): Promise<void> {
+    try {
+      if (!(await this.#verify(this.#proof))) this.#refusal = 'the ID or roles have changed; connect again';
+    } catch (thrown) {
+      this.#refusal = getErrorMessageWithoutCode(thrown);
+    }
+  }
+
+  async #verify(proof: Proof): Promise<boolean> {
+    const identity = await this.#gate.authenticator!.authenticate(proof);
+    if (JSON.stringify(identity.principal) !== JSON.stringify(this.caller!.principal)) return false;
+    if (proof === this.#proof) [this.#identity, this.#reviews] = [identity, 0];
+    return true;
+  }
+}
+
+/** Refuses a forwarded request of a user who must wait: the connection of a node cannot pause for one user. */
+function assertReady(account: Account): void {
+  const retryAfterMs = account.getDelayMs();
+  if (retryAfterMs === 0) return;
+  const message = `${JSON.stringify(account.id)} has used its quota of work; retry in ${retryAfterMs} ms`;
+  throw new DecoraftError('Overloaded', message, { data: { retryAfterMs } });
+}
+
+/** The permission to receive arguments. */
+export interface Intake {
+  readonly maxBytes: number;
+  /** See {@link Pass.hold}. */
+  hold(bytes: number): void;
+}
+
+/** A counted request, with all that it holds. */
+export class Pass {
+  readonly caller: AuthenticatedCaller | undefined;
+  readonly account: Account | undefined;
+  readonly #gate: Gate;
+  #heldBytes = 0;
+  #releaseSeat: (() => void) | undefined;
+  #hasEnded = false;
+
+  constructor(gate: Gate, caller: AuthenticatedCaller | undefined) {
+    this.#gate = gate;
+    this.caller = caller;
+    this.account = caller?.account;
+    this.account?.acquire('calls');
+  }
+
+  /** Counts the socket of a request that has one to itself. @throws DecoraftError `Overloaded` */
+  occupy(seat: Seat): void {
+    this.#releaseSeat = this.#gate.seats.claim(seat, this.account);
+  }
+
+  /** Admits a call that has arrived whole. Throws `PermissionDenied`, or like {@link decode}. */
+  admit(access: Access, name: CallName, readArguments: () => readonly unknown[]): void {
+    let args: readonly unknown[] | undefined;
+    const readOnce = () => (args ??= this.decode(readArguments));
+    this.caller?.checkAccess(access, name, readOnce);
+    // The other two kinds of access are those of batches.
+    if (this.account && typeof access !== 'string') readOnce();
+  }
+
+  /**
+   * Checks the roles for a call whose arguments have not arrived. It must then travel over the visitor's
+   * connection, which applies the remaining rules.
+   *
+   * @throws DecoraftError `PermissionDenied`
+   */
+  admitHead(access: Access, name: CallName): Intake {
+    this.caller?.checkRoles(access, name);
+    const { argumentBytes = Infinity, messageBytes = Infinity } = this.account?.quotas ?? {};
+    const maxBytes = Math.min(argumentBytes, messageBytes, this.#gate.limits.maxMessageBytes);
+    return { maxBytes, hold: (bytes) => this.hold(bytes) };
+  }
+
+  /**
+   * Decodes input within the quotas of a user, and holds its size in the heap.
+   *
+   * @throws DecoraftError `InvalidArgument`, `Overloaded`
+   */
+  decode<Result>(read: () => Result, limit?: InputLimit): Result {
+    const { account } = this;
+    if (!account) return read();
+    limit ??= new InputLimit(account.quotas.argumentBytes);
+    const result = account.measure(() => limitInput(limit, read));
+    this.hold(limit.heapBytes);
+    return result;
+  }
+
+  /** Runs synchronous work as soon as the user's quota allows. */
+  work<Result>(work: () => Result): Result | Promise<Result> {
+    return this.account?.whenReady()?.then(() => this.work(work)) ?? this.measure(work);
+  }
+
+  measure<Result>(work: () => Result): Result {
+    return this.account ? this.account.measure(work) : work();
+  }
+
+  /** Counts memory until {@link release} or {@link end}. @throws DecoraftError `Overloaded` */
+  hold(bytes: number): void {
+    if (this.#hasEnded) return;
+    const { heldBytes, limits } = this.#gate;
+    if (this.account) {
+      const limit = limits.maxUserHeapBytes;
+      const used = Math.min(heldBytes.users, withoutReserve(limit) - GUARANTEED_BYTES);
+      this.account.acquire('keptBytes', bytes, { shared: { limit, used } });
+    } else if (heldBytes.others > 0 && heldBytes.others + bytes > limits.maxServerCallBytes) {
+      throw createRefusal('Overloaded', `this node holds ${heldBytes.others} bytes of bodies; retry later`);
+    }
+    this.#count(bytes);
+  }
+
+  release(bytes: number): void {
+    if (this.#hasEnded || bytes === 0) return;
+    this.account?.release('keptBytes', bytes);
+    this.#count(-bytes);
+  }
+
+  /** Must be called once. */
+  end(): void {
+    this.release(this.#heldBytes);
+    this.#hasEnded = true;
+    this.#releaseSeat?.();
+    this.account?.release('calls');
+  }
+
+  #count(bytes: number): void {
+    this.#heldBytes += bytes;
+    this.#gate.heldBytes[this.account ? 'users' : 'others'] += bytes;
+  }
+}
