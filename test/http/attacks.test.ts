@@ -31,16 +31,16 @@ it('tokens that are never verified cannot take all connections', { tags: 'slow' 
       ),
     );
   const replies = Array.from({ length: 20 }, (_, at) => get(`bad-${at}`));
-  expect(await replies[17]).toMatchObject({ status: 429 });
+  expect(await replies[11]).toMatchObject({ status: 503 });
   expect(await get('good')).toMatchObject({ status: 200 });
 });
 
 it('anonymous sockets do not displace a stream', async () => {
-  const { node, send } = await start({ secret, limits: { maxConnections: 4 } });
+  const { node, send } = await start({ secret, limits: { maxConnections: 12 } });
   const events = new EventReader(await send('onSold?item=tea', undefined, STREAM));
-  const sockets = Array.from({ length: 8 }, () => connect(Number(node.address.split(':')[1]), '127.0.0.1'));
+  const sockets = Array.from({ length: 24 }, () => connect(Number(node.address.split(':')[1]), '127.0.0.1'));
   for (const socket of sockets) socket.on('error', () => undefined).resume();
-  await once(sockets[3]!, 'close');
+  await once(sockets[12]!, 'close');
   await send('sell', { item: 'tea' });
   await expect.poll(() => events.values, { timeout: 30_000 }).toEqual([1]);
   for (const socket of sockets) socket.destroy();

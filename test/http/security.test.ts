@@ -104,8 +104,7 @@ it('the quotas of a user cover bodies, streams and tokens, and are released', as
   const greet = async (length: number, token = greedy) =>
     (await send('clerk/greet', { name: 'x'.repeat(length) }, token)).status;
   expect([await greet(2 << 20), await greet(60_000)]).toEqual([413, 429]);
-  // The body fits, but not together with the response.
-  expect((await send('clerk/greet', { name: 'x'.repeat(30_000) }, greedy)).body).toMatchObject({
+  expect((await send('shop/print', { bytes: 60_000 }, greedy)).body).toMatchObject({
     status: 429,
     mayHaveHappened: true,
   });

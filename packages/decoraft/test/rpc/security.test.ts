@@ -350,17 +350,17 @@ describe('tokens', () => {
     const auth = vi.fn((): { id: string; roles: string[]; expiresAtMs: number } => ({
       id: 'ada',
       roles,
-      expiresAtMs: clock.now() + 10_000,
+      expiresAtMs: clock.now() + 8_000,
     }));
     const { clock, pinned } = await serve({ auth });
     const channel = await open(pinned, { clock, token: () => 'fresh' });
     for (let calls = 2; calls < 6; calls++) {
-      clock.advance(5_000);
+      clock.advance(4_000);
       await expect.poll(() => auth.mock.calls.length, POLL).toBe(calls);
       await who(channel);
     }
     roles = [];
-    clock.advance(5_000);
+    clock.advance(4_000);
     expect((await channel.closed).message).toContain('other roles');
   });
 
