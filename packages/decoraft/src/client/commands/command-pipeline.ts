@@ -317,12 +317,13 @@ export class CommandPipeline {
     const error = DecoraftError.from(thrown);
     // Permanent errors are rejections before anything was logged.
     command.mayHaveHappened ||= isTransient(error) && mayBeInLog(error);
+    if (command.refusal) return this.#refuse(command, command.refusal);
     const { window } = this.#options;
     if (!this.#mayRetry(command, number)) return;
     command.lastError = error;
     if (!this.#hasTime(command, error)) return this.#reject(command, command.createTimeoutError());
     if (command.origin && command.args?.adapt(error)) return this.#recover(command.origin.sequence);
-    if (!isTransient(error)) return this.#reject(command, command.createFailedError(error));
+    if (!isTransient(error)) return this.#refuse(command, error);
     if (error.code === 'Overloaded') this.#overload = error;
     // Timeouts are also a sign of overload, and commands resent after one are logged twice.
     const isCongestion = error.code === 'Overloaded' || error.code === 'DeadlineExceeded';
@@ -402,6 +403,12 @@ export class CommandPipeline {
         this.#rejectUnlessInFlight(command, command.createFailedError(error));
     }
     if (this.#hasUnsent && !this.#isClosed && !this.#expiry) this.#recover(this.#sentUpTo + 1, error);
+  }
+
+  /** Waits for the other attempts: while one is in flight, the outcome would be `Indeterminate`. */
+  #refuse(command: PendingCommand, error: DecoraftError): void {
+    command.refusal = error;
+    this.#rejectUnlessInFlight(command, command.createFailedError(error));
   }
 
   #rejectUnlessInFlight(command: PendingCommand, error: DecoraftError): void {

@@ -58,6 +58,8 @@ export class PendingCommand {
   /** True if a finished attempt may have reached a log. */
   mayHaveHappened = false;
   lastError: DecoraftError | undefined;
+  /** The permanent error of an attempt that has overtaken earlier ones, which may still succeed. */
+  refusal: DecoraftError | undefined;
   /** Resolved, rejected or cancelled: later replies are ignored. */
   isSettled = false;
   /** Removes the listener from its signal. */
