@@ -16,6 +16,7 @@ import {
   type ApiTarget,
   type Call,
   canonicalEncode,
+  checkArguments,
   checkEntityKey,
   createOpenApi,
   DEFAULT_GROUP,
@@ -240,6 +241,9 @@ export class HttpApi implements HttpHandlers {
     const kind = target.group ? (operation.kind as OperationKind) : 'rpc';
     const intake = pass.admitHead(access, { kind, target: target.name, method: operation.name });
     let args = await readArguments(exchange, route, intake);
+    // Requests share a session, in which each refused command makes all later ones repeat.
+    if (kind === 'cmd')
+      pass.measure(() => checkArguments(operation, target.types, args, `${target.name}.${operation.name}`));
     if (operation === LIST_ENTITIES) args = [args[0] ?? '', args[1] ?? ''];
     if (entity !== undefined) args = [entity, ...args];
     const group = cluster.group(target.group?.group ?? DEFAULT_GROUP);
