@@ -60,12 +60,27 @@ export class Callers {
   }
 }
 
-function readToken({ headers }: ApiRequest): string | undefined {
-  const header = headers['authorization'];
-  if (header === undefined) return undefined;
+function readToken(request: ApiRequest): string | undefined {
+  const header = request.headers['authorization'];
+  if (header === undefined) return readCookie(request);
   const token = /^Bearer +(\S+)$/i.exec(String(header))?.[1];
   if (token !== undefined) return token;
   throw new HttpError(401, 'Unauthenticated', 'send the token as Authorization: Bearer TOKEN');
+}
+
+/**
+ * An `EventSource` cannot set headers, and a URL ends up in logs. Browsers add cookies to the requests of any
+ * page, so this one only opens streams, and only for a page whose origin is the node's or has been checked.
+ */
+function readCookie({ headers, method }: ApiRequest): string | undefined {
+  const { accept, cookie = '', origin, 'sec-fetch-site': site = 'same-origin' } = headers;
+  if (method !== 'GET' || accept !== 'text/event-stream') return undefined;
+  if (origin === undefined && site !== 'same-origin') return undefined;
+  const [first, second] = String(cookie).matchAll(/(?:^|;) *decoraft-token=([^;\s]+)/g);
+  // Another host of the domain may have planted one.
+  if (second)
+    throw new HttpError(401, 'Unauthenticated', 'the cookie decoraft-token is set twice; delete one');
+  return first?.[1];
 }
 
 type Credentials = Pick<ApiRequest, 'certificate' | 'remoteAddress'> & { readonly token: string | undefined };

@@ -171,7 +171,11 @@ export class HttpApi implements HttpHandlers {
       response = toProblemResponse(this.#toPublicError(thrown));
     }
     if (!isListed) return response;
-    const cors = { 'access-control-allow-origin': origin, 'access-control-expose-headers': 'retry-after' };
+    const cors = {
+      'access-control-allow-origin': origin,
+      'access-control-allow-credentials': 'true',
+      'access-control-expose-headers': 'retry-after',
+    };
     return { ...response, headers: { ...response.headers, ...cors, vary: 'origin' } };
   }
 
