@@ -66,7 +66,7 @@ it('finds, shows and retries failed items, also without a console', async () => 
     .toMatch(/^1: .*Failed 3\nerror +mail: 3 failed items\n.*1 problem.$/s);
   expect(await decoraft('queues')).toMatch(/^0: QUEUE +STATE +READY.*\nmail +active +0 +0 +0 +3 /);
   expect(await decoraft('queues mail')).toMatch(
-    /\[Failed 3\].*"Ada" +no such user\\x1b\[2J +1 .*Actions: pause, retry$/s,
+    /\[Failed 3\].*"Ada" +no such user\\u001b\[2J +1 .*Actions: pause, retry$/s,
   );
   expect(await readJson(`queues mail ${id}`)).toMatchObject({
     facts: { State: 'failed', Data: '"Ada"' },

@@ -1,4 +1,4 @@
-import { type Clock, systemClock } from 'decoraft/internal/base';
+import { type Clock, escapeControls, systemClock } from 'decoraft/internal/base';
 import type { Terminal } from './command.js';
 
 const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB'] as const;
@@ -107,12 +107,12 @@ export function formatTable(
 ): readonly string[] {
   if (rows.length === 0) return [];
   const widths = columns.map(({ title }, at) =>
-    Math.max(title.length, ...rows.map((row) => (row[at] ?? '').length)),
+    Math.max(title.length, ...rows.map((row) => escapeControls(row[at] ?? '').length)),
   );
   const formatLine = (cells: readonly string[]): string =>
     columns
       .map(({ align }, at) => {
-        const [cell, width] = [cells[at] ?? '', widths[at] ?? 0];
+        const [cell, width] = [escapeControls(cells[at] ?? ''), widths[at] ?? 0];
         return align === 'right' ? cell.padStart(width) : cell.padEnd(width);
       })
       .join('  ')
@@ -126,10 +126,12 @@ export function alignPairs(pairs: readonly (readonly [name: string, value: strin
   return pairs.map(([name, value]) => `${name.padEnd(width)}  ${value}`);
 }
 
-/** Users may choose IDs and names, and control characters would reach the terminal. */
-export function escapeControls(text: string): string {
-  return text.replaceAll(
-    /\p{Control}/gu,
-    (character) => `\\x${character.charCodeAt(0).toString(16).padStart(2, '0')}`,
-  );
+/** Keeps the text of users from steering the terminal, whichever command prints it. */
+export function createSafeTerminal(terminal: Terminal): Terminal {
+  const escapeLines = (text: string): string => text.replaceAll(/[^\t\n]+/g, escapeControls);
+  return {
+    ...terminal,
+    print: (text) => terminal.print(escapeLines(text)),
+    printError: (text) => terminal.printError(escapeLines(text)),
+  };
 }

@@ -1,13 +1,15 @@
 import { Command, CommanderError } from 'commander';
-import { getErrorMessage } from 'decoraft/internal/base';
+import { escapeControls, getErrorMessage, hasCode } from 'decoraft/internal/base';
 import { type CliCommand, EXIT, type ExitCode, readManifest, type Terminal, UsageError } from './command.js';
+import { createSafeTerminal } from './output.js';
 
 /**
  * Runs `decoraft` with the given command line arguments.
  *
  * @returns The exit code. Never rejects: errors are printed.
  */
-export async function run(line: readonly string[], terminal: Terminal): Promise<ExitCode> {
+export async function run(line: readonly string[], output: Terminal): Promise<ExitCode> {
+  const terminal = createSafeTerminal(output);
   let selected: CliCommand | undefined;
   let exitCode: ExitCode = EXIT.done;
   const program = createProgram(terminal).hook('preSubcommand', async (_, command) => {
@@ -55,7 +57,10 @@ function toUsageError(cause: CommanderError): UsageError {
 
 function formatError(error: unknown, name: string | undefined): string {
   const help = name === undefined ? 'decoraft --help' : `decoraft ${name} --help`;
-  return `decoraft: ${getErrorMessage(error)}${error instanceof UsageError ? `\nTry \`${help}\`.` : ''}`;
+  const message = getErrorMessage(error);
+  // The error of a method may quote the state.
+  const text = hasCode(error, 'CommandRejected') ? escapeControls(message) : message;
+  return `decoraft: ${text}${error instanceof UsageError ? `\nTry \`${help}\`.` : ''}`;
 }
 
 interface CommandEntry {

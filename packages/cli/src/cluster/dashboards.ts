@@ -1,3 +1,4 @@
+import { escapeControls } from 'decoraft/internal/base';
 import type { Command } from 'commander';
 import { type Cluster, DecoraftError } from 'decoraft/client';
 import {
@@ -13,7 +14,7 @@ import {
   type TableRecord,
 } from 'decoraft/internal/dashboard';
 import { EXIT, type ExitCode, UsageError } from '../command.js';
-import { alignPairs, escapeControls, formatCount, formatNumber, formatTable } from '../output.js';
+import { alignPairs, formatCount, formatNumber, formatTable } from '../output.js';
 import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';
 
 const MAX_CELL_WIDTH = 60;

@@ -1,6 +1,7 @@
+import { escapeControls } from 'decoraft/internal/base';
 import type { MessageList, MessageRecord, MessageSelection } from 'decoraft/server';
 import { type ExitCode, UsageError } from '../command.js';
-import { escapeControls, formatNumber } from '../output.js';
+import { formatNumber } from '../output.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
 import { listGroups, visit } from './groups.js';
 

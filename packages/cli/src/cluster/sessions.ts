@@ -1,6 +1,6 @@
 import { type Cluster, CONFIGURATION_NAME, ConfigurationClient, type SessionRecord } from 'decoraft/client';
 import { compareText } from 'decoraft/internal/base';
-import { escapeControls, formatNumber, formatTable } from '../output.js';
+import { formatNumber, formatTable } from '../output.js';
 import { type ExitCode, UsageError } from '../command.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
 import { listRoots, qualify, readRoots, visit } from './groups.js';
@@ -21,7 +21,7 @@ export const sessionsCommand = defineClusterCommand({
     if (principal === undefined) {
       const totals = sumByPrincipal(sessions);
       const rows = totals.map((total) => [
-        escapeControls(total.principal),
+        total.principal,
         formatNumber(total.sessions),
         ...formatUsage(total),
       ]);

@@ -1,3 +1,4 @@
+import { escapeControls } from 'decoraft/internal/base';
 import {
   type Cluster,
   CONFIGURATION_NAME,
@@ -8,7 +9,7 @@ import {
 } from 'decoraft/client';
 import { getRootGroup, isChildGroup } from 'decoraft/internal/protocol';
 import { UsageError } from '../command.js';
-import { escapeControls, formatBytes, formatNumber, formatTable } from '../output.js';
+import { formatBytes, formatNumber, formatTable } from '../output.js';
 import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';
 import { qualify, readRoots } from './groups.js';
 

@@ -1,3 +1,4 @@
+import { escapeControls } from 'decoraft/internal/base';
 import { Option } from 'commander';
 import {
   compareKeys,
@@ -23,7 +24,7 @@ import {
 } from 'decoraft/internal/replay';
 import { formatValue, selectChoice, toCall } from '../cluster/machines.js';
 import { EXIT, type ExitCode, parseText } from '../command.js';
-import { escapeControls, formatCount, formatNumber } from '../output.js';
+import { formatCount, formatNumber } from '../output.js';
 import { loadApp } from './app.js';
 import { findDifference } from './compare-builds.js';
 import {

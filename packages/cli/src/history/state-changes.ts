@@ -1,7 +1,7 @@
+import { escapeControls } from 'decoraft/internal/base';
 import type { MachineId } from 'decoraft/internal/protocol';
 import type { Replay } from 'decoraft/internal/replay';
 import { inspect, isDeepStrictEqual } from 'node:util';
-import { escapeControls } from '../output.js';
 
 const MAX_VALUE_LENGTH = 200;
 /** The value of a property or key that does not exist. */

@@ -111,7 +111,8 @@ export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 
 /**
  * Receives log lines for operators. Must not throw or block. An `Error` is always in the field `err`, where
- * pino and bunyan expect it; all other fields are plain data.
+ * pino and bunyan expect it; all other fields are plain data. Control characters arrive escaped, except for the
+ * line breaks between the frames of a stack, and each text is cut at 2,000 characters.
  *
  * @example
  * ```ts

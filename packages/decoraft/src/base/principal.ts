@@ -1,5 +1,6 @@
 import { isWellFormed } from './bytes.js';
 import { DecoraftError } from './errors.js';
+import { escapeControls } from './safe-text.js';
 
 /** An authenticated user or program. */
 export interface Principal {
@@ -22,17 +23,20 @@ export const ANONYMOUS: Principal = /* @__PURE__ */ Object.freeze({
 const MAX_PRINCIPAL_CHARACTERS = 1_024;
 
 const isName = (value: unknown): value is string =>
-  typeof value === 'string' && value !== '' && isWellFormed(value);
+  typeof value === 'string' && value !== '' && isWellFormed(value) && escapeControls(value) === value;
 
 /**
  * Returns a frozen copy without further fields.
  *
- * @throws DecoraftError `InvalidArgument` unless ID and roles are non-empty strings, at most 1,024 characters
- *   as JSON.
+ * @throws DecoraftError `InvalidArgument` unless ID and roles are non-empty strings without control
+ *   characters, at most 1,024 characters as JSON.
  */
 export function toPrincipal({ id, roles }: { readonly id?: unknown; readonly roles?: unknown }): Principal {
   if (!isName(id))
-    throw new DecoraftError('InvalidArgument', 'the id of a principal must be a non-empty string');
+    throw new DecoraftError(
+      'InvalidArgument',
+      'the id of a principal must be a non-empty string without control characters',
+    );
   const principal = Object.freeze({ id, roles: toRoles(roles, 'the roles of a principal') });
   const { length } = JSON.stringify(principal);
   if (length <= MAX_PRINCIPAL_CHARACTERS) return principal;

@@ -1,5 +1,6 @@
 import {
   type Clock,
+  createSafeLogger,
   createWorkers,
   DecoraftError,
   describeUnfinished,
@@ -177,7 +178,8 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
 
   constructor(parts: ClusterParts) {
     super();
-    const { addresses, clock, group = DEFAULT_GROUP, interceptors, logger, pool, random, readToken } = parts;
+    const { addresses, clock, group = DEFAULT_GROUP, interceptors, pool, random, readToken } = parts;
+    const logger = createSafeLogger(parts.logger);
     this.#closePool = parts.onClosed ?? (() => pool.close());
     this.#groups = new GroupConnections((name) =>
       openGroup({ ...parts, parentWorkers: this.workers }, name, () => this.#groups.remove(name)),
@@ -206,6 +208,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     const seen = this.#lastSeen;
     this.root = new GroupClient({
       ...parts,
+      logger,
       nodes: this.#nodes,
       service,
       ports,

@@ -7,6 +7,7 @@ import {
   onAbort,
   rejectOnAbort,
   sleep,
+  toLogText,
   withTimeout,
 } from '../base/index.js';
 import type { Cluster } from './cluster.js';
@@ -189,7 +190,7 @@ export class Consumer<Event> {
     const message = `${this.#options.what}: ${problem}: ${getErrorMessage(err)}`;
     if (this.#cluster.logger) this.#cluster.logger.log('warn', message, { err });
     // oxlint-disable-next-line no-console -- Without a logger, the failure would be invisible.
-    else console.warn('%s', message);
+    else console.warn('%s', toLogText(message));
   }
 }
 

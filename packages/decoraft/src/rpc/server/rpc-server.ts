@@ -1,6 +1,7 @@
 import {
   type Clock,
   createDeferred,
+  createSafeLogger,
   DecoraftError,
   type DurationHistogram,
   FairLimiter,
@@ -119,7 +120,8 @@ export class RpcServer {
    *   address beyond loopback without `secret`, own certificates or `insecure`.
    */
   constructor(options: RpcServerOptions) {
-    const { address, insecure = false, origins = [], logger = noopLogger, clock = systemClock } = options;
+    const { address, insecure = false, origins = [], clock = systemClock } = options;
+    const logger = createSafeLogger(options.logger ?? noopLogger);
     const limits = resolveLimits(options.limits);
     this.#security = new ServerSecurity(options, limits, clock, logger);
     const { authenticator, refusals, tls } = this.#security;

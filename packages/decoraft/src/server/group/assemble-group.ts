@@ -2,6 +2,7 @@ import {
   afterEventLoopTurn,
   createChildLogger,
   createMemoryTable,
+  createSafeLogger,
   type CreateScratchTable,
   emitSafely,
   type EventEmitter,
@@ -163,12 +164,8 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
 
 function createPorts(options: GroupOptions, service: number): HostPorts & { channels: GroupPeerLinks } {
   const { group, id: node, server, transport } = options;
-  const {
-    clock = systemClock,
-    logger = stderrLogger(),
-    random = secureRandom,
-    soon = afterEventLoopTurn,
-  } = options;
+  const { clock = systemClock, random = secureRandom, soon = afterEventLoopTurn } = options;
+  const logger = createSafeLogger(options.logger ?? stderrLogger());
   const ownLogger = createChildLogger(logger, { node, group });
   return {
     clock,

@@ -1,4 +1,4 @@
-import type { Logger, LogLevel } from '../../base/index.js';
+import { escapeControls, type Logger, type LogLevel } from '../../base/index.js';
 
 const RANK: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
 
@@ -13,7 +13,9 @@ export function stderrLogger(minimum: LogLevel = 'warn'): Logger {
     log(level, message, fields = {}) {
       if (RANK[level] < RANK[minimum]) return;
       const details = Object.entries(fields).map(([key, value]) => ` ${key}=${format(value)}`);
-      process.stderr.write(`${new Date().toISOString()} ${level} ${message}${details.join('')}\n`);
+      process.stderr.write(
+        `${new Date().toISOString()} ${level} ${escapeControls(message + details.join(''))}\n`,
+      );
     },
   };
 }

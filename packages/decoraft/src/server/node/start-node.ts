@@ -1,5 +1,6 @@
 import {
   afterEventLoopTurn,
+  createSafeLogger,
   DecoraftError,
   describeUnfinished,
   getErrorMessageWithoutCode,
@@ -73,7 +74,8 @@ async function withSignals(starting: Promise<DecoraftNode>, options: NodeOptions
 }
 
 async function assembleWithSystem(options: NodeOptions & Placement): Promise<DecoraftNode> {
-  const { dataDir, logger = stderrLogger(), ...description } = options;
+  const { dataDir, logger: given = stderrLogger(), ...description } = options;
+  const logger = createSafeLogger(given);
   const { onFatal = (error) => throwUncaught(offerReset(error, dataDir)) } = options;
   const { secret = options.tls?.ca === undefined ? process.env['DECORAFT_SECRET'] : undefined } = options;
   const { monitorToken = process.env['DECORAFT_MONITOR_TOKEN']?.trim() || undefined } = options;
