@@ -41,7 +41,7 @@ const CONNECT_TIMEOUT_MS = 10_000;
 const SEE_STATUS = 'Run `decoraft status` to see the members and what they wait for.';
 const NEXT_STEPS: NextSteps = {
   Unavailable:
-    'Check the addresses, and that a majority runs: `curl HOST:PORT/readyz` shows the state of a node.',
+    'Check the addresses, and that a majority runs: `curl HOST:PORT/readyz` and the log show the state of a node.',
   Indeterminate: 'The command may have run. Check with `decoraft get` before you repeat it.',
   CommandRejected: 'The method threw this error. Check its arguments and the state.',
   Unimplemented: 'Check --group. `get`, `call` and `watch` also need nodes without `reflection: false`.',

@@ -26,6 +26,7 @@ export interface ClusterKeys {
   /** The private P-256 key of the certificate authority. */
   readonly authorityKey: JsonWebKey;
   readonly tokenKey: Uint8Array;
+  readonly pseudonymKey: Uint8Array;
   /** Identifies the secret in public: see {@link toPin}. */
   readonly pin: string;
 }
@@ -79,6 +80,7 @@ export function deriveKeys(secret: string): ClusterKeys {
   return {
     authorityKey: { ...key, d: scalar.toString('base64url') },
     tokenKey: derive('tokens 1'),
+    pseudonymKey: derive('pseudonyms 1'),
     pin: toPin(createPublicKey({ key, format: 'jwk' })),
   };
 }

@@ -1,3 +1,4 @@
+import { createHmac, randomBytes } from 'node:crypto';
 import {
   type Clock,
   DecoraftError,
@@ -25,6 +26,7 @@ export class ServerSecurity {
   readonly refusals: ThrottledLogger;
   readonly #options: RpcServerOptions;
   readonly #clock: Clock;
+  #pseudonymKey: Uint8Array | undefined;
   #timer: Timer | undefined;
   #refreshing: Promise<void> | undefined;
 
@@ -37,6 +39,7 @@ export class ServerSecurity {
     const refusals = new ThrottledLogger(logger, clock);
     this.#options = options;
     this.#clock = clock;
+    this.#pseudonymKey = keys[0]?.pseudonymKey;
     this.refusals = refusals;
     if (!listener && (keys.length > 0 || files))
       this.tls = new ServerTls({ keys, files, host, limits, clock, refusals });
@@ -67,6 +70,12 @@ export class ServerSecurity {
 
   stop(): void {
     this.#timer?.cancel();
+  }
+
+  /** See `RpcServer.toPseudonym`. */
+  toPseudonym(name: string): string {
+    this.#pseudonymKey ??= randomBytes(32);
+    return `hidden-${createHmac('sha256', this.#pseudonymKey).update(name).digest('hex').slice(0, 12)}`;
   }
 
   /** See `RpcServer.dialAsNode`. */

@@ -213,6 +213,15 @@ export class RpcServer {
     return this.#security.dialAsNode(node, transport);
   }
 
+  /**
+   * Hides a name from strangers. The result is equal on all servers with the same secret.
+   *
+   * @internal
+   */
+  toPseudonym(name: string): string {
+    return this.#security.toPseudonym(name);
+  }
+
   get limits(): RpcLimits {
     return this.#scope.limits;
   }

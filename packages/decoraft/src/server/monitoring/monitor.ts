@@ -9,7 +9,7 @@ import { isClosed } from '../group/group-lifecycle.js';
 import type { GroupStatus } from '../group/group-status.js';
 import { findLeaderProblems } from '../group/leader-problems.js';
 import type { RaftService } from '../group/raft-service.js';
-import { writeGroupMetrics, writeProcessMetrics, writeServerMetrics } from './metrics.js';
+import { maskGroup, writeGroupMetrics, writeProcessMetrics, writeServerMetrics } from './metrics.js';
 import { MetricsWriter, PROMETHEUS_CONTENT_TYPE } from './prometheus.js';
 
 /** Below the second after which a probe of Kubernetes times out by default. */
@@ -57,11 +57,17 @@ export function addMonitor(options: MonitorOptions): Monitor {
   const monitor: Monitor = {
     checkLiveness: () => checkLiveness(options),
     checkReadiness: shareWhilePending(() => checkReadiness(options)),
-    collectMetrics: shareWhilePending(() => collectMetrics(options)),
+    collectMetrics: shareWhilePending(() => collectMetrics(options, (name) => name)),
   };
+  // Without authentication, any caller can list the names anyway.
+  const hidesNames = server.authenticates && options.token === undefined;
+  const collectMasked = shareWhilePending(() => collectMetrics(options, (name) => server.toPseudonym(name)));
   const respond = (request: HttpRequest, problems: readonly string[]): HttpResponse => {
     if (problems.length === 0) return { status: 200, body: 'ok\n' };
-    return { status: 503, body: mayRead(request, options) ? `${problems.join('\n')}\n` : NEEDS_TOKEN };
+    return {
+      status: 503,
+      body: !hidesNames && mayRead(request, options) ? `${problems.join('\n')}\n` : NEEDS_TOKEN,
+    };
   };
   server.route('/livez', (request) => respond(request, monitor.checkLiveness()));
   server.route('/readyz', async (request) => respond(request, await monitor.checkReadiness()));
@@ -70,7 +76,7 @@ export function addMonitor(options: MonitorOptions): Monitor {
       return { status: 401, body: NEEDS_TOKEN, headers: { 'www-authenticate': 'Bearer' } };
     return {
       status: 200,
-      body: await monitor.collectMetrics(),
+      body: await (hidesNames ? collectMasked() : monitor.collectMetrics()),
       headers: { 'content-type': PROMETHEUS_CONTENT_TYPE },
     };
   });
@@ -188,14 +194,16 @@ const isIdle = (raft: RaftService): boolean => raft.isQuiescent && raft.group !=
 const isUneventful = (raft: RaftService): boolean =>
   isIdle(raft) && findLeaderProblems(raft.groupStatus).length === 0;
 
-async function collectMetrics(options: MonitorOptions): Promise<string> {
-  const out = new MetricsWriter();
+async function collectMetrics(options: MonitorOptions, mask: MetricsWriter['mask']): Promise<string> {
+  const out = new MetricsWriter(mask);
   const groups = [...options.groups()];
   const unmeasured = groups.length > MAX_GROUPS_WITH_IDLE ? groups.filter(isUneventful) : [];
   const omitted = new Set(unmeasured.map(({ group }) => groupServiceName(group)));
   const measured = groups.filter(({ group }) => !omitted.has(groupServiceName(group)));
   await Promise.all(
-    measured.map((raft) => writeGroupMetrics(out.with({ group: raft.group }), raft.groupStatus)),
+    measured.map((raft) =>
+      writeGroupMetrics(out.with({ group: maskGroup(out, raft.group) }), raft.groupStatus),
+    ),
   );
   out.gauge('decoraft_groups', 'Groups on this node.', groups.length);
   out.gauge('decoraft_groups_led', 'Groups that it leads.', groups.filter((raft) => raft.isLeader).length);

@@ -6,18 +6,21 @@ type Labels = Readonly<Record<string, string>>;
 
 /** Writes Prometheus' text format. Samples may be added in any order; the text groups them by name. */
 export class MetricsWriter {
+  /** Must be applied to each name that comes from data, such as that of a tenant or a queue. */
+  readonly mask: (name: string) => string;
   /** Lines by metric name. */
   readonly #families: Map<string, string[]>;
   readonly #labels: Labels;
 
-  constructor(labels: Labels = {}, families = new Map<string, string[]>()) {
+  constructor(mask: (name: string) => string, labels: Labels = {}, families = new Map<string, string[]>()) {
+    this.mask = mask;
     this.#labels = labels;
     this.#families = families;
   }
 
   /** Returns a writer that adds samples with further labels to the same text. */
   with(labels: Labels): MetricsWriter {
-    return new MetricsWriter({ ...this.#labels, ...labels }, this.#families);
+    return new MetricsWriter(this.mask, { ...this.#labels, ...labels }, this.#families);
   }
 
   /** Writes nothing if the value is unknown. */

@@ -104,7 +104,8 @@ export interface NodeDescription extends SecurityOptions {
    * Restricts `/metrics` and the reasons of failed probes to requests with
    * `Authorization: Bearer <monitorToken>`. Any random text other than the secret. `startNode` defaults to
    * `DECORAFT_MONITOR_TOKEN`; without one, they are public, unless the `Host` of a plain HTTP request is a
-   * public name other than a member's.
+   * public name other than a member's. A node with authentication then hides the reasons, and the names of
+   * groups, queues and other data.
    */
   readonly monitorToken?: string | undefined;
   /** Address to listen on, if it differs from the node's address in `peers`. */
