@@ -54,6 +54,18 @@ async function start(options: Partial<NodeOptions> = {}) {
   return later(await connect([address], { secret }));
 }
 
+it('metrics name no tenant and no queue without a token', async () => {
+  const groups = { acme: () => ({ machines: { jobs: new Queues() }, membership: true }) };
+  await new Queue<string>((await start({ groups })).group('acme'), 'jobs', 'acme-mail').enqueue('Ada');
+  const scrape = async () => (await fetch(`http://${process.env['DECORAFT_ADDRESSES']}/metrics`)).text();
+  await expect.poll(scrape, { timeout: 30_000 }).toMatch(/group="hidden-\w+",machine="jobs",queue="hidden-/);
+  expect(await scrape()).not.toContain('acme');
+});
+
+it('no command passes control characters to the terminal', async () => {
+  expect(await decoraft('\u001B[2J')).toContain(String.raw`\u001b[2J`);
+});
+
 it('finds, shows and retries failed items, also without a console', async () => {
   const mail = new Queue<string>(await start({ console: false }), 'jobs', 'mail');
   expect(await decoraft('dashboard')).toMatch(/^0: Queues.*Nothing needs attention.$/s);
