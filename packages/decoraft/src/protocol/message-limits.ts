@@ -12,6 +12,7 @@ import { DecoraftError } from '../base/index.js';
  * | metadata of a call                      | `maxMetadataBytes`, 8 KiB   | `InvalidArgument`, not sent                  |
  * | request: command, query or subscription | M of the node − 64 KiB      | `InvalidArgument`, not logged                |
  * | request of a user                       | `quotas.messageBytes`       | `InvalidArgument`, not sent                  |
+ * | arguments of a user                     | `quotas.argumentBytes`      | `InvalidArgument`                            |
  * | arguments of a user's batch of commands | 128 KiB                     | `InvalidArgument`, not logged                |
  * | parameters of a subscription            | 16 KiB                      | `InvalidArgument`, not logged                |
  * | batch of commands or queries            | 256 calls and 128 KiB       | the rest goes into the next request          |
