@@ -1,4 +1,4 @@
-import { type Cluster, DecoraftError, type ErrorCode, NEXT_STEP } from 'decoraft/client';
+import { type Cluster, DecoraftError, type ErrorCode, NEXT_STEP, toLogValue } from 'decoraft/client';
 
 /** Longer JavaScript timers fire immediately. */
 export const MAX_TIMER_MS = 0x7fff_ffff;
@@ -59,7 +59,7 @@ export function describeFailedCall(thrown: unknown): string {
 export function warn({ logger }: Cluster, what: string, err?: unknown): void {
   if (logger) logger.log('warn', err === undefined ? what : `${what}: ${describeError(err)}`, { err });
   // oxlint-disable-next-line no-console -- Without a logger, the failure would be invisible.
-  else console.warn(...(err === undefined ? [what] : ['%s:', what, err]));
+  else console.warn(...(err === undefined ? [what] : ['%s:', what, err]).map(toLogValue));
 }
 
 /** @throws DecoraftError `InvalidArgument` unless all options are integers from 1 to `max`. */

@@ -80,7 +80,7 @@ export {
   type Timer,
   VirtualClock,
 } from './ports.js';
-export { createSafeLogger, escapeControls, toLogText } from './safe-text.js';
+export { createSafeLogger, escapeControls, toLogText, toLogValue } from './safe-text.js';
 export {
   type Access,
   ANONYMOUS,

@@ -29,8 +29,15 @@ export function createSafeLogger(logger: Logger): Logger {
   };
 }
 
-/** Returns `value` itself if all its text is safe, and otherwise a copy. */
-function toLogValue(value: unknown, depth = 0): unknown {
+/**
+ * Prepares text, plain data or an error for a log: escapes control characters, and cuts each text at 2,000
+ * characters. Returns `value` itself if nothing changes, and otherwise a copy.
+ */
+export function toLogValue(value: unknown): unknown {
+  return toSafeValue(value, 0);
+}
+
+function toSafeValue(value: unknown, depth: number): unknown {
   if (typeof value === 'string') return toLogText(value);
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
   if (depth === MAX_LOGGED_DEPTH) return '…';
@@ -39,7 +46,7 @@ function toLogValue(value: unknown, depth = 0): unknown {
     entries.unshift(['name', value.name], ['message', value.message], ['cause', value.cause]);
   const safe = entries
     .slice(0, MAX_LOGGED_ITEMS)
-    .map(([key, item]) => [toLogText(key), toLogValue(item, depth + 1)] as const);
+    .map(([key, item]) => [toLogText(key), toSafeValue(item, depth + 1)] as const);
   if (entries.every(([key, item], at) => key === safe[at]?.[0] && Object.is(item, safe[at][1]))) return value;
   if (Array.isArray(value)) return safe.map(([, item]) => item);
   if (!(value instanceof Error)) return Object.fromEntries(safe);

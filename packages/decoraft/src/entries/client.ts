@@ -13,5 +13,6 @@ export {
   type Logger,
   type LogLevel,
   onAbort,
+  toLogValue,
 } from '../base/index.js';
 export { type Consistency, type SessionId } from '../protocol/index.js';
