@@ -16,6 +16,7 @@ export interface ModuleServer {
 export class DevNodes {
   readonly #server: ModuleServer;
   readonly #entry: string;
+  readonly #secret: string | undefined;
   readonly #print: (line: string) => void;
   #nodes: readonly DecoraftNode[] = [];
   /** Restarts run one after the other. Never rejects. */
@@ -23,10 +24,16 @@ export class DevNodes {
   #isClosed = false;
 
   /** @param entry Absolute path of the module that exports the options of the nodes. */
-  constructor(server: ModuleServer, entry: string, print: (line: string) => void) {
+  constructor(
+    server: ModuleServer,
+    entry: string,
+    secret: string | undefined,
+    print: (line: string) => void,
+  ) {
     this.#print = print;
     this.#server = server;
     this.#entry = entry;
+    this.#secret = secret;
   }
 
   /** Whether the nodes run code from this file. */
@@ -61,7 +68,12 @@ export class DevNodes {
     const origins = (this.#server.resolvedUrls?.local ?? []).map((url) => new URL(url).origin);
     const results = await Promise.allSettled(
       all.map((options: NodeOptions) =>
-        startNode({ handleSignals: false, ...options, origins: [...origins, ...(options.origins ?? [])] }),
+        startNode({
+          handleSignals: false,
+          secret: this.#secret,
+          ...options,
+          origins: [...origins, ...(options.origins ?? [])],
+        }),
       ),
     );
     this.#nodes = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));

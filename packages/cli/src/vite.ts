@@ -15,9 +15,12 @@ import {
   type Problem,
   writeFiles,
 } from '@decoraft/codegen';
+import { createSecret } from 'decoraft/server';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
+import { readEnvFile } from './credentials.js';
 import { describeProblem } from './report.js';
+import { type Middleware, serveTokens } from './vite-login.js';
 import { DevNodes, type ModuleServer } from './vite-nodes.js';
 
 /** The parts of vite that the plugin uses. Declared here so that `@decoraft/cli` does not depend on vite. */
@@ -35,6 +38,7 @@ export interface ViteConfig {
 export interface ViteServer extends ModuleServer {
   /** `null` in vitest and in middleware mode. */
   readonly httpServer: { once(event: 'listening', listener: () => void): unknown } | null;
+  readonly middlewares: { use(middleware: Middleware): unknown };
   readonly watcher: {
     on(event: 'all', listener: (event: string, path: string) => void): unknown;
     add(paths: readonly string[]): unknown;
@@ -116,9 +120,15 @@ export interface DecoraftOptions extends Omit<GenerateOptions, 'cwd'> {
   /**
    * A module, relative to vite's `root`, whose default export is an array of `startNode` options. The dev
    * server runs these nodes, allows its pages to connect, and restarts the nodes with their state when their
-   * code changes.
+   * code changes. Their secret is `DECORAFT_SECRET`, from the environment or from `.env`.
    */
   readonly nodes?: string;
+  /**
+   * IDs to sign in with during development. The dev server responds to `/@decoraft/token/ID` with a token
+   * without roles, valid for a day, but only to its own computer. Without `DECORAFT_SECRET`, the nodes then
+   * get a new secret at each start of the dev server.
+   */
+  readonly users?: readonly string[];
 }
 
 /** Editors write a file in several steps; changes within this time count as one. */
@@ -170,13 +180,15 @@ class Run {
   #error: ViteError | undefined;
   #timer: Timer | undefined;
   readonly #nodesPath: string | undefined;
+  readonly #users: readonly string[] | undefined;
   #nodes: DevNodes | undefined;
   #areNodesOutdated = true;
   #generated = '';
 
-  constructor(config: ViteConfig, { cwd = '.', nodes, ...options }: DecoraftOptions) {
+  constructor(config: ViteConfig, { cwd = '.', nodes, users, ...options }: DecoraftOptions) {
     this.#config = config;
     this.#nodesPath = nodes && resolve(config.root, nodes);
+    this.#users = users;
     this.isBuild = config.command === 'build';
     this.#cwd = resolve(config.root, cwd);
     this.#generator = createGenerator({ lockPath: findLockPath(this.#cwd), ...options, cwd: this.#cwd });
@@ -202,9 +214,11 @@ class Run {
     // Pages opened later show the current problem, too.
     server.ws.on('connection', () => this.#showError(server));
     this.#generateFor(server);
+    let secret = process.env['DECORAFT_SECRET'] ?? readEnvFile(this.#config.root)['DECORAFT_SECRET'];
+    if (this.#users) server.middlewares.use(serveTokens(this.#users, (secret ??= createSecret())));
     server.httpServer?.once('listening', () => {
       if (this.#nodesPath)
-        this.#nodes = new DevNodes(server, this.#nodesPath, (line) => this.#config.logger.info(line));
+        this.#nodes = new DevNodes(server, this.#nodesPath, secret, (line) => this.#config.logger.info(line));
       this.#restartNodes(server);
     });
   }

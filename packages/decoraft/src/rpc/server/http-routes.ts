@@ -30,7 +30,10 @@ export type HttpHandler = (request: HttpRequest) => HttpResponse | Promise<HttpR
  * to loopback (DNS rebinding), but cannot change the `Host` header. Not an authentication: a local proxy may
  * hide its clients.
  */
-export function isLocalRequest({ headers, remoteAddress }: HttpRequest): boolean {
+export function isLocalRequest({
+  headers,
+  remoteAddress,
+}: Pick<HttpRequest, 'headers' | 'remoteAddress'>): boolean {
   if (isProxied({ headers })) return false;
   return [remoteAddress, String(headers['host'])].every((address) =>
     isLoopback(address.replace(/:\d+$/, '').replace(/^\[(?:::ffff:)?(.*)\]$/, '$1')),

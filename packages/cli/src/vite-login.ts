@@ -1,0 +1,26 @@
+/** Stands in for the login of an application while its dev server runs. */
+import { isLocalRequest } from 'decoraft/internal/rpc/server';
+import { createToken, type TokenOptions } from 'decoraft/server';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+
+const TOKEN_PATH = '/@decoraft/token/';
+const TOKEN_TTL_MS = 24 * 3_600_000;
+
+export type Middleware = (
+  request: IncomingMessage,
+  response: ServerResponse,
+  next: (error?: unknown) => void,
+) => void;
+
+/** Serves the tokens of `users`, but not through `vite --host` or a tunnel: no password protects them. */
+export function serveTokens(users: readonly string[], secret: TokenOptions['secret']): Middleware {
+  return ({ headers, socket: { remoteAddress, remotePort }, url }, response, next) => {
+    if (!url?.startsWith(TOKEN_PATH)) return next();
+    const id = users.find((user) => url === TOKEN_PATH + encodeURIComponent(user));
+    if (id === undefined || !isLocalRequest({ headers, remoteAddress: `[${remoteAddress}]:${remotePort}` }))
+      response
+        .writeHead(403)
+        .end('Only the `users` in the Vite configuration get tokens, and only on this computer.');
+    else createToken({ secret, id, ttlMs: TOKEN_TTL_MS }).then((token) => response.end(token), next);
+  };
+}
