@@ -1,4 +1,4 @@
-import { InvalidArgumentError, Option } from 'commander';
+import { InvalidArgumentError } from 'commander';
 import { findLockPath, generate } from '@decoraft/codegen';
 import { createSecret } from 'decoraft/server';
 import { existsSync, mkdirSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
@@ -31,11 +31,9 @@ export const initCommand: CliCommand<InitOptions> = {
         'The name of the new package. Default: the name of the directory.',
         parsePackageName,
       )
-      .addOption(
-        new Option(
-          '--react',
-          'Create a React page with live state instead, which Vite serves together with three nodes.',
-        ).conflicts([...PLATFORMS]),
+      .option(
+        '--react',
+        'Create a React page with live state instead, which Vite serves together with three nodes.',
       )
       .option('--docker', 'Add a Dockerfile, and compose.yaml with three nodes.')
       .option(

@@ -1,5 +1,6 @@
 import { getErrorMessage, stableHash } from 'decoraft/internal/base';
 import { connect, MachineClient } from 'decoraft/internal/client';
+import { createToken } from 'decoraft/server';
 import { readFileSync } from 'node:fs';
 import type { AddressInfo } from 'node:net';
 import { build, createLogger, createServer, type Plugin, type ViteDevServer } from 'vite';
@@ -150,10 +151,12 @@ describe('vite dev', () => {
 });
 
 class TodosClient extends MachineClient {
-  add = (title: string) => this.command('add', [title]);
+  add = (title: string, user = 'ada') => this.command('add', [user, title]);
+  list = (user: string) => this.query('list', [user]);
 }
 
-test('the project of init --react runs three nodes, which get a saved machine and keep their state', async () => {
+/** Creates the project of `init --react`, and starts its dev server. */
+async function startReactProject() {
   const workspace = new Workspace().install();
   expect(await workspace.run('init', '--react')).toMatchObject({ code: 0, errors: '' });
   const edit = (path: string, from: string | RegExp, to: string): void =>
@@ -172,15 +175,41 @@ test('the project of init --react runs three nodes, which get a saved machine an
     root: workspace.root,
     configFile: false,
     customLogger: logger,
-    plugins: [decoraft({ nodes: 'src/dev-nodes.ts' })],
+    plugins: [decoraft({ nodes: 'src/dev-nodes.ts', users: ['ada', 'grace'] })],
     server: { port: 0, host: '127.0.0.1' },
     optimizeDeps: { noDiscovery: true },
   });
   onTestFinished(() => server.close());
   await server.listen();
-  await using cluster = await connect(Object.values(peers), { connectTimeoutMs: 90_000 });
+  const fetchToken = (id: string, headers = {}) =>
+    fetch(`${server.resolvedUrls!.local[0]}@decoraft/token/${id}`, { headers });
+  const signIn = (token?: string) => connect(Object.values(peers), { token, connectTimeoutMs: 90_000 });
+  return { workspace, messages, fetchToken, signIn };
+}
+
+test('the project of init --react keeps two users and a stranger apart, with the secret in .env', async () => {
+  const { fetchToken, signIn, workspace } = await startReactProject();
+  const [secret = ''] = /\w{64}/.exec(workspace.read('.env')) ?? [];
+  await using first = await signIn(await createToken({ secret, id: 'ada' }));
+  await using second = await signIn(await (await fetchToken('grace')).text());
+  const ada = new TodosClient(first, 'todos', { timeoutMs: 90_000 });
+  const grace = new TodosClient(second, 'todos', { timeoutMs: 90_000 });
+  await expect(signIn()).rejects.toMatchObject({ code: 'Unauthenticated' });
+  expect((await fetchToken('eve')).status).toBe(403);
+  expect((await fetchToken('ada', { 'x-forwarded-for': '192.0.2.1' })).status).toBe(403);
+
+  await expect(grace.list('ada')).rejects.toMatchObject({ code: 'PermissionDenied' });
+  await expect(grace.add('spam', 'ada')).rejects.toMatchObject({ code: 'PermissionDenied' });
+  await expect(grace.add('x'.repeat(201), 'grace')).rejects.toThrow('200 characters');
+  await ada.add('mine');
+  expect(await ada.list('ada')).toMatchObject([{ title: 'mine' }]);
+});
+
+test('the project of init --react runs three nodes, which get a saved machine and keep their state', async () => {
+  const { fetchToken, messages, signIn, workspace } = await startReactProject();
+  await using cluster = await signIn(await (await fetchToken('ada')).text());
   const todos = new TodosClient(cluster, 'todos', { timeoutMs: 90_000 });
-  const list = cluster.live({ machine: 'todos', name: 'list', operation: stableHash('list'), args: [] });
+  const list = cluster.live({ machine: 'todos', name: 'list', operation: stableHash('list'), args: ['ada'] });
   list.subscribe(() => undefined);
   await todos.add('old');
 

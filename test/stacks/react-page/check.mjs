@@ -17,9 +17,13 @@ void test('the commands of the front page start an app that shows the messages o
   const page = await Page.open(findChromium(), url);
   context.after(() => page.close());
   const find = (selector) => `document.querySelector('${selector}')`;
-  const waitFor = (selector) => until(selector, () => page.evaluate(`${find(selector)}?.textContent`));
+  // Evaluating fails while the page reloads.
+  const waitFor = (selector) =>
+    until(selector, () => page.evaluate(`${find(selector)}?.textContent`).catch(() => undefined));
   const click = (selector) => page.evaluate(`${find(selector)}.click()`);
 
+  await waitFor('.users');
+  await click('.users button');
   await waitFor('.live');
   await click('form button');
   assert.equal(await waitFor('[role=alert]'), 'Enter a title first.');
@@ -30,6 +34,34 @@ void test('the commands of the front page start an app that shows the messages o
   assert.equal(await page.evaluate(find('[role=alert]')), null);
   await click('li input');
   await waitFor('li :checked + span');
+  for (const [user, shown] of [
+    ['last', 'section .note'],
+    ['first', 'li span'],
+  ]) {
+    await click('.note button');
+    await waitFor('.users');
+    await click(`.users :${user}-child`);
+    await waitFor(shown);
+  }
   await click('li button');
   assert.equal(await waitFor('section .note'), 'Nothing to do yet.');
+});
+
+void test('the app passes its own checks, and its build has no login without a token', async () => {
+  await reader.run('cd ../my-app');
+  await reader.run('npm run check && npm test && VITE_NODES=wss://nodes.example.org npm run build');
+  await reader.run(
+    '. ./.env && grep -rq nodes.example.org dist && ! grep -rqE "@decoraft/token|$DECORAFT_SECRET" dist',
+  );
+});
+
+void test('its node starts as in the Dockerfile, with the name and the peers of a pod', async () => {
+  await reader.run('npm run release && npx tsc --noEmit false --rootDir src --outDir dist');
+  const { pod } = await freePeers(['pod']);
+  const env = { NODE_ENV: 'production', DECORAFT_ID: 'my-app-0', DECORAFT_PEERS: `my-app-0=${pod}` };
+  for (const line of ['node --env-file=.env dist/node.js', 'npm run node']) {
+    const node = reader.start(line, env);
+    await until(line, async () => (await fetch(`http://${pod}/readyz`).catch(() => undefined))?.ok);
+    await node.kill();
+  }
 });

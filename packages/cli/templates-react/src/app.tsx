@@ -1,11 +1,12 @@
 import { useCommand, useLive } from '@decoraft/react';
 import { type SyntheticEvent, useState } from 'react';
 import type { TodosClient } from './generated/todos.client.js';
+import { signOut } from './login.js';
 import type { Todo } from './todos.machine.js';
 
 const STATUS = { loading: 'Loading', live: 'Live', stale: 'Reconnecting', failed: 'Failed' };
 
-export function App({ todos }: { todos: TodosClient }) {
+export function App({ todos, user }: { todos: TodosClient; user: string }) {
   // Renders again whenever any window changes the list.
   const { error, status, value: items } = useLive(todos.list);
   return (
@@ -27,8 +28,8 @@ export function App({ todos }: { todos: TodosClient }) {
         </ul>
       </section>
       <p className="note">
-        Open this page in a second window: both stay in sync. The backend is <code>src/todos.machine.ts</code>
-        .
+        Sign in as {user} in a second window: both stay in sync. The backend is{' '}
+        <code>src/todos.machine.ts</code>. <button onClick={signOut}>Sign out</button>
       </p>
     </>
   );

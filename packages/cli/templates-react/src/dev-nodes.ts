@@ -1,6 +1,11 @@
-import type { NodeOptions } from 'decoraft/server';
+import { entities, type NodeOptions } from 'decoraft/server';
 import { Todos } from './generated/operations.js';
 import { peers } from './peers.js';
 
 /** The nodes that Vite runs in development. They keep their state in `data/`. */
-export default Object.keys(peers).map((id): NodeOptions => ({ id, peers, machines: { todos: new Todos() } }));
+export default Object.keys(peers).map((id): NodeOptions => ({
+  id,
+  peers,
+  console: 'open', // Needs no token on this computer.
+  machines: { todos: entities(Todos) },
+}));

@@ -3,17 +3,17 @@ import { StrictMode } from 'react';
 import { createRoot } from 'react-dom/client';
 import { App } from './app.js';
 import { TodosClient } from './generated/todos.client.js';
+import { getUser, Login } from './login.js';
 import { peers } from './peers.js';
 
-const root = createRoot(document.querySelector('#root')!);
+const addresses: string[] = import.meta.env['VITE_NODES']?.split(',') ?? Object.values(peers);
 
-try {
-  const cluster = await connect(Object.values(peers), { onSessionExpired: 'renew' });
-  root.render(
-    <StrictMode>
-      <App todos={new TodosClient(cluster, 'todos')} />
-    </StrictMode>,
-  );
-} catch (error) {
-  root.render(<p role="alert">{DecoraftError.from(error).plainMessage}</p>);
+async function open() {
+  const user = getUser();
+  if (!user) return <Login />;
+  const cluster = await connect(addresses, { token: user.token, onSessionExpired: 'renew' });
+  return <App user={user.id} todos={TodosClient.entities(cluster, 'todos').get(user.id)} />;
 }
+
+const page = await open().catch((error) => <Login error={DecoraftError.from(error).plainMessage} />);
+createRoot(document.querySelector('#root')!).render(<StrictMode>{page}</StrictMode>);

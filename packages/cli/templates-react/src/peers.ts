@@ -1,4 +1,4 @@
-/** Node addresses by id. All nodes and clients use the same list. */
+/** The addresses of the nodes in development, by ID. */
 export const peers = {
   a: '127.0.0.1:2101',
   b: '127.0.0.1:2102',

@@ -6,10 +6,10 @@ export interface Todo {
   isDone: boolean;
 }
 
-/** A shared list. Every node holds an identical copy of its fields. */
+/** The list of one user. Every node holds an identical copy of its fields. */
 export class Todos extends StateMachine {
-  /** Every user with a token may read and change the list. Name roles here to allow fewer. */
-  static override readonly roles = ['*'];
+  /** Each list has the ID of a user as its key, and only that user may read and change it. */
+  static override readonly access = 'owner';
 
   private readonly items = new Map<number, Todo>();
   private lastId = 0;
@@ -18,6 +18,9 @@ export class Todos extends StateMachine {
   @cmd add(title: string): number {
     // The page shows this message: it is `error.plainMessage` in the client.
     if (title.trim() === '') throw new Error('Enter a title first.');
+    // Users can send anything, so limit all that they store.
+    if (title.length > 200) throw new Error('A title may have 200 characters.');
+    if (this.items.size >= 500) throw new Error('The list is full. Remove an item first.');
     const id = ++this.lastId;
     this.items.set(id, { id, title, isDone: false });
     return id;
