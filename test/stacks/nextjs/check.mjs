@@ -2,6 +2,8 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { parseEnv } from 'node:util';
+import { connect, MachineClient } from 'decoraft/internal/client';
 import { until } from '../../support/node-process.js';
 import { findChromium, Page } from '../../web/chromium.js';
 import { createReader } from '../reader.mjs';
@@ -16,7 +18,7 @@ let next;
 void test('the node starts', async () => {
   await reader.follow('Install');
   await startNode();
-  await reader.follow('One connection for the server', 'A live client component');
+  await reader.follow('Users', 'One connection for the server', 'A live client component');
 });
 
 void test('next dev: a server component, a route handler and hot reloads share one connection', async () => {
@@ -60,6 +62,32 @@ void test('next start: connects once a node is there, and reports a rejected com
 
 void test('next start: a client component is live in Chromium', checkBrowser);
 
+class VisitsClient extends MachineClient {
+  add = (user) => this.command('add', [user, 1]);
+  current = (user) => this.query('current', [user]);
+}
+
+void test("two users and a stranger cannot read, change or break each other's counters", async (context) => {
+  for (const headers of [{}, { cookie: 'key=' }, { cookie: 'key=ada' }]) {
+    for (const path of ['token', 'visits?amount=1']) assert.equal((await post(path, headers)).status, 401);
+    assert.doesNotMatch(await (await fetch(url, { headers })).text(), /<output>/);
+  }
+  const addresses = [`ws://127.0.0.1:${reader.port(2100)}`];
+  await assert.rejects(connect(addresses), { code: 'Unauthenticated' });
+  for (const amount of ['1e999', '1e308', 'x']) assert.equal((await add(amount, 'GRACE')).ok, false);
+  // Each new token has the same ID.
+  for (const count of [1, 2]) {
+    await add(1, 'GRACE');
+    const cluster = await connect(addresses, { token: await (await post('token', as('GRACE'))).text() });
+    context.after(() => cluster.close());
+    const visits = new VisitsClient(cluster, 'visits');
+    assert.equal(await visits.current('grace'), count);
+    await assert.rejects(visits.current('ada'), { code: 'PermissionDenied' });
+    for (const user of ['ada', 'grace']) await assert.rejects(visits.add(user), { code: 'PermissionDenied' });
+  }
+  assert.equal(await readCount(), 5);
+});
+
 async function startNode() {
   [node] = (await reader.follow('The machine and its node')).servers;
   await node.waitFor(/the node listens/);
@@ -70,13 +98,14 @@ async function startNext(heading) {
   await next.waitFor(/Ready in/);
 }
 
-function add(amount) {
-  return fetch(`${url}/api/visits`, { method: 'POST', body: JSON.stringify({ amount }) });
-}
+const getKey = (user) => parseEnv(reader.read('.env'))[`${user}_KEY`];
+const as = (user) => ({ cookie: `key=${getKey(user)}` });
+const post = (path, headers) => fetch(`${url}/api/${path}`, { method: 'POST', headers });
+const add = (amount, user = 'ADA') => post(`visits?amount=${amount}`, as(user));
 
 /** Returns the number in the HTML of the server. */
 async function readCount() {
-  const [, count] = /<output>(\d+)/.exec(await (await fetch(url)).text()) ?? [];
+  const [, count] = /<output>(\d+)/.exec(await (await fetch(url, { headers: as('ADA') })).text()) ?? [];
   assert.ok(count, next.output);
   return Number(count);
 }
@@ -92,6 +121,10 @@ async function checkBrowser() {
   const shows = (count) => async () =>
     (await page.evaluate('document.querySelector("output")?.textContent')) === String(count);
   try {
+    await until('the page shows the login', () => page.evaluate('document.forms[0]?.checkVisibility()'));
+    await page.evaluate(
+      `document.forms[0].key.value = '${getKey('ADA')}'; document.forms[0].requestSubmit()`,
+    );
     await until('the page shows the count', shows(before));
     await page.evaluate('window.isSamePage = true');
     await reader.follow('Try it');
