@@ -1,6 +1,7 @@
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  copyFileSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -174,6 +175,12 @@ it('a token grants its roles', async () => {
   expect(await runExample('secure.ts')).toBe('ada published\nPermissionDenied\n');
 });
 
+it('the cart of the guide keeps two users and a stranger apart', async () => {
+  copyFileSync(inRepository('test/examples/cart-users.txt'), join(folder, 'cart-users.mjs'));
+  await compile('carts.ts');
+  expect(await run(process.execPath, 'cart-users.mjs')).toBe("[ 'tea' ]\n");
+});
+
 it('a machine is tested without a cluster', async () => {
   expect(await run('node', '--import', 'tsx', '--test', 'leases.test.ts')).toContain('pass 1');
 });
@@ -193,6 +200,7 @@ it.each([
   'cache.ts',
   'http.ts',
   'export.ts',
+  'carts.ts',
 ])('%s prints what its comments say', async (file) => {
   const comments = [...(documentedFiles().get(file) ?? '').matchAll(/\/\/ prints: (.*)/g)];
   expect((await runExample(file)).trim().split('\n')).toEqual(comments.map(([, line]) => line));
@@ -261,7 +269,7 @@ it('the low-level API consists of the parts that startNode uses', async () => {
 });
 
 it('a service is called, streams, and reports its health', async () => {
-  expect(await runExample('services.ts')).toBe('hello Ada of acme\n[ 1, 2, 3 ]\n42\nserving\n');
+  expect(await runExample('services.ts')).toBe('hello Ada from shop\n[ 1, 2, 3 ]\n42\nserving\n');
 });
 
 it('a file is sent to a node', async () => {

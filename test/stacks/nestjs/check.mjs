@@ -16,21 +16,21 @@ void test('the cron job reads the machine', () => application.waitFor(/2 in stoc
 
 void test('SIGTERM waits for the running job of the queue', async () => {
   assert.equal((await reader.follow('Try it')).output, '{"left":1}');
-  await application.waitFor(/writing to ada/);
+  await application.waitFor(/writing to the warehouse: 1 left/);
   await application.kill('SIGTERM');
-  assert.match(application.output, /wrote to ada/);
+  assert.match(application.output, /wrote to the warehouse: 1 left/);
   assert.doesNotMatch(application.output, /without waiting|ERROR/);
 });
 
 void test('a restart keeps the stock, and does not repeat the job', async () => {
   await start();
-  assert.deepEqual(await (await order('bob')).json(), { left: 0 });
-  await application.waitFor(/wrote to bob/);
-  assert.doesNotMatch(application.output, /ada/);
+  assert.deepEqual(await (await order()).json(), { left: 0 });
+  await application.waitFor(/wrote to the warehouse: 0 left/);
+  assert.doesNotMatch(application.output, /1 left/);
 });
 
 void test('a rejected command has status 409', async () => {
-  const response = await order('eve');
+  const response = await order();
   assert.equal(response.status, 409);
   assert.match((await response.json()).message, /sold out/);
   await application.kill('SIGINT');
@@ -48,6 +48,6 @@ async function start() {
   await application.waitFor(/successfully started/);
 }
 
-function order(customer) {
-  return fetch(`http://localhost:${reader.port(3000)}/orders/${customer}`, { method: 'POST' });
+function order() {
+  return fetch(`http://localhost:${reader.port(3000)}/orders`, { method: 'POST' });
 }

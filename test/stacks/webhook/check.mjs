@@ -53,4 +53,15 @@ void test('the receiver refuses a forged signature', async () => {
   assert.equal(response.status, 401);
 });
 
+void test("the receiver does not keep a stranger's large or endless body", async () => {
+  for (const body of ['x'.repeat(65_537), new Blob(['without a length']).stream()]) {
+    const response = await fetch(`http://127.0.0.1:${reader.port(3171)}//`, {
+      method: 'POST',
+      body,
+      duplex: 'half',
+    });
+    assert.equal(response.status, 413);
+  }
+});
+
 void test('the recipe compiles', () => reader.run('npx tsc --noEmit'));

@@ -2,7 +2,7 @@ import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 
 /** A replicated key-value store. Every node holds an identical copy of its fields. */
 export class KeyValue extends StateMachine {
-  /** The roles of the tokens that may call it. `['*']` allows every user. Holders of the secret need no role. */
+  /** A caller needs the secret or this role, and reaches all keys. For users, see `access` of entities. */
   static override readonly roles = ['backend'];
 
   private readonly items = new Map<string, string>();
