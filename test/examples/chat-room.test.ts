@@ -2,37 +2,28 @@
  * Tests the machine of `examples/chat` on one node. The pages in `test/examples/chat.process.test.ts` rely on
  * it.
  */
-import { type Cluster, connect } from 'decoraft/client';
-import { type DecoraftNode, entities, startNode } from 'decoraft/server';
+import { connect } from 'decoraft/client';
+import { entities } from 'decoraft/server';
+import { testMachine } from 'decoraft/testing';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { ChatRoom } from '../../examples/chat/src/chat-room.machine.js';
 import { ChatRoomClient } from '../../examples/chat/src/generated/chat-room.client.js';
 import '../../examples/chat/src/generated/operations.js';
-import { freePeers, until } from '../support/node-process.js';
+import { closeAll } from '../support/later.js';
+import { until } from '../support/node-process.js';
+import { DENIED, startWithUsers } from './users.js';
 
-let node: DecoraftNode;
-let clusters: Cluster[];
+let node: Awaited<ReturnType<typeof startWithUsers>>;
 
 beforeEach(async () => {
-  clusters = [];
-  node = await startNode({
-    id: 'a',
-    dataDir: ':memory:',
-    peers: await freePeers(['a']),
-    machines: { rooms: entities(ChatRoom) },
-    logger: { log: () => undefined },
-  });
+  node = await startWithUsers({ rooms: entities(ChatRoom) });
 });
 
-afterEach(async () => {
-  for (const cluster of clusters) await cluster.close();
-  await node.close();
-});
+afterEach(closeAll);
 
-/** A client that has not joined a room. `chat` is the lobby. */
-async function person() {
-  const cluster = await connect([node.address]);
-  clusters.push(cluster);
+/** A client that has not joined a room. `chat` is the lobby. `listRooms` needs the role `backend`. */
+async function person(id: string, ...roles: string[]) {
+  const cluster = await node.signIn(id, ...roles);
   const rooms = ChatRoomClient.entities(cluster, 'rooms', { timeoutMs: 60_000 });
   const listRooms = async (): Promise<readonly string[]> => {
     const keys: string[] = [];
@@ -44,8 +35,8 @@ async function person() {
 
 describe('a chat room', () => {
   it('returns its history in pages, each from oldest to newest', async () => {
-    const { chat, listRooms, rooms } = await person();
-    await chat.join('Ada');
+    const { chat, listRooms, rooms } = await person('Ada', 'backend');
+    await chat.join();
     for (let number = 1; number <= 7; number++) expect(await chat.say(`${number}`)).toBe(number);
     const ids = async (count: number, before?: number): Promise<readonly number[]> =>
       (await chat.history(count, before)).map(({ id }) => id);
@@ -59,12 +50,12 @@ describe('a chat room', () => {
   });
 
   it('lists present members, without those that left or whose session ended', async () => {
-    const [ada, bob, eve] = [await person(), await person(), await person()];
+    const [ada, bob, eve] = [await person('Ada'), await person('Bob'), await person('Eve')];
     const notifications: (readonly string[])[] = [];
     await ada.chat.onPresence((names) => notifications.push(names));
-    await ada.chat.join('Ada');
-    await bob.chat.join('Bob');
-    expect(await eve.chat.join('Eve')).toEqual(['Ada', 'Bob', 'Eve']);
+    await ada.chat.join();
+    await bob.chat.join();
+    expect(await eve.chat.join()).toEqual(['Ada', 'Bob', 'Eve']);
     expect(await bob.chat.leave()).toBe(true);
     expect(await bob.chat.leave()).toBe(false);
     await eve.cluster.close();
@@ -74,29 +65,51 @@ describe('a chat room', () => {
   });
 
   it('is removed when the last member leaves, unless it has messages', async () => {
-    const [ada, bob] = [await person(), await person()];
+    const [ada, bob] = [await person('Ada', 'backend'), await person('Bob')];
     const notifications: (readonly string[])[] = [];
     await ada.chat.onPresence((names) => notifications.push(names));
-    await bob.chat.join('Bob');
-    await bob.rooms.get('kitchen').join('Bob');
+    await bob.chat.join();
+    await bob.rooms.get('kitchen').join();
     await bob.rooms.get('kitchen').say('hello');
     expect(await bob.rooms.get('elsewhere').leave()).toBe(false);
     expect(await ada.listRooms()).toEqual(['kitchen', 'lobby']);
     await bob.cluster.close();
     await expect.poll(ada.listRooms).toEqual(['kitchen']);
-    await ada.chat.join('Ada');
+    await ada.chat.join();
     await expect.poll(() => notifications).toEqual([['Bob'], [], ['Ada']]);
   });
 
-  it('accepts messages only from members, and rejects empty and too long ones', async () => {
-    const { chat, rooms } = await person();
-    await expect(chat.say('hello')).rejects.toThrow('CommandRejected: join lobby');
-    await chat.join('Ada');
-    for (const text of ['', '  ', 'x'.repeat(2_001)]) {
-      await expect(chat.say(text)).rejects.toThrow(`text must have 1 to 2000 characters, got ${text.length}`);
+  it('takes names from tokens, and admits no stranger', async () => {
+    const [ada, bob] = [await person('Ada'), await person('Bob')];
+    await expect(connect([node.address])).rejects.toMatchObject({ code: 'Unauthenticated' });
+    await ada.chat.join();
+    await bob.chat.join();
+    await bob.chat.say('I am Ada');
+    await bob.chat.leave();
+    expect(await bob.chat.history(1)).toMatchObject([{ author: 'Bob' }]);
+    expect(await bob.chat.present()).toEqual(['Ada']);
+    await expect(bob.listRooms()).rejects.toMatchObject(DENIED);
+  });
+
+  it('keeps the messages of others when a user floods it', { tags: 'slow' }, () => {
+    const rooms = testMachine(entities(ChatRoom));
+    const chat = rooms.get('lobby');
+    for (const [id, count] of Object.entries({ Ada: 1, Bob: 401 })) {
+      rooms.$principal = { id, roles: [] };
+      chat.join();
+      for (let sent = 0; sent < count; sent++) chat.say('hello');
     }
-    await expect(chat.join('')).rejects.toThrow('name must have 1 to 40 characters, got 0');
-    await expect(rooms.get('x'.repeat(41)).join('Ada')).rejects.toThrow('room must have 1 to 40 characters');
+    expect(chat.history(10, 5)).toMatchObject([{ id: 1, author: 'Ada' }, { id: 4 }]);
+  });
+
+  it('accepts messages only from members, and rejects empty and too long ones', async () => {
+    const { chat, rooms } = await person('Ada');
+    await expect(chat.say('hello')).rejects.toThrow('CommandRejected: join lobby');
+    await chat.join();
+    for (const text of ['', '  ', 'x'.repeat(501)]) {
+      await expect(chat.say(text)).rejects.toThrow(`text must have 1 to 500 characters, got ${text.length}`);
+    }
+    await expect(rooms.get('x'.repeat(41)).join()).rejects.toThrow('room must have 1 to 40 characters');
     expect(await chat.history(10)).toEqual([]);
   });
 });

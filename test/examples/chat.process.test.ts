@@ -12,6 +12,7 @@ import { freePeers, until } from '../support/node-process.js';
 import { chromiumFor, Page } from '../web/chromium.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 import { closeAll, later } from '../support/later.js';
+import { useSecret } from './users.js';
 
 const example = (path: string): string =>
   fileURLToPath(new URL(`../../examples/chat/${path}`, import.meta.url));
@@ -47,7 +48,6 @@ class Person {
   static async enter(chromium: string, url: string, name: string): Promise<Person> {
     const person = new Person(name, later(await Page.open(chromium, url)));
     await person.sees('the page', async () => (await person.#text('#status')) === 'connected');
-    await person.#submit('enter', 'name', name);
     return person;
   }
 
@@ -105,6 +105,7 @@ const texts = (first: number, last: number): readonly string[] =>
 
 it('the chat example delivers every message to every page once and in order while two servers are killed', async (context) => {
   const chromium = chromiumFor(context);
+  const sign = useSecret();
   const pagePorts = Object.fromEntries(
     Object.entries(await freePeers()).map(([id, address]) => [id, Number(address.split(':')[1])]),
   );
@@ -113,9 +114,11 @@ it('the chat example delivers every message to every page once and in order whil
   );
   await until('all serve the page', () => servers.nodes.every(({ output }) => output.includes('listens on')));
   const first = await servers.leader();
-  const url = (id: string): string => `http://127.0.0.1:${pagePorts[id]}/#lobby`;
-  const ada = await Person.enter(chromium, url('a'), 'Ada');
-  const bob = await Person.enter(chromium, url('b'), 'Bob');
+  const url = (id: string): string => `http://127.0.0.1:${pagePorts[id]}`;
+  for (const path of ['//', '//[', '/%', '/%00.js', '/..%2fserver.js'])
+    expect((await fetch(url('a') + path)).status).toBe(404);
+  const ada = await Person.enter(chromium, `${url('a')}/#${await sign('Ada')}`, 'Ada');
+  const bob = await Person.enter(chromium, `${url('b')}/#${await sign('Bob')}`, 'Bob');
   const people = [ada, bob];
   for (const person of people) {
     await person.sees('both', async () => (await person.present()).join() === 'Ada,Bob');

@@ -58,7 +58,9 @@ export class ProcessCluster {
   }
 
   async connect(addresses: readonly string[] = this.addresses): Promise<Cluster> {
-    const cluster = await connect(addresses, { connectTimeoutMs: 30_000 });
+    // The nodes inherit this variable.
+    const secret = process.env['DECORAFT_SECRET'];
+    const cluster = await connect(addresses, { secret, connectTimeoutMs: 30_000 });
     this.#clusters.push(cluster);
     return cluster;
   }

@@ -271,14 +271,14 @@ describe('the console in Chromium', () => {
     const leases = new LeasesClient(cluster, 'leases', PATIENT);
     await users.set('name', '<img src=x>');
     await leases.acquire('printer', 'ada', 36_000_000);
-    await expect(leases.expire('printer')).rejects.toThrow('only the timer');
+    await expect(leases.renew('printer', 1, -1)).rejects.toThrow('got -1');
     await see(
-      /ada leases.expire\("printer"\) ✕ .*only the timer.*"fence":1.*users.set\("name", "<img src=x>"\) ✓/,
+      /ada leases.renew\("printer", 1, -1\) ✕ .*got -1.*"fence":1.*users.set\("name", "<img src=x>"\) ✓/,
     );
     await press('e');
-    await see(/may call expire\s*$/);
+    await see(/got -1\s*$/);
     await press('2');
-    await see(/leases.expire \S+ . \S+ ms 1 1/);
+    await see(/leases.renew \S+ . \S+ ms 1 1/);
 
     await press('4');
     await fill('main select', 'boards.add');

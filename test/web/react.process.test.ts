@@ -9,6 +9,7 @@ import { prerenderToNodeStream } from 'react-dom/static';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
+import { useSecret } from '../examples/users.js';
 import { freePeers } from '../support/node-process.js';
 import { bundle } from './bundle.js';
 import { chromiumFor, Page } from './chromium.js';
@@ -152,9 +153,12 @@ it('a streaming server render waits for a live value instead of using a cached o
 
 it("two pages of the board show each other's changes while the leader is killed", async (context) => {
   const chromium = chromiumFor(context);
+  const sign = useSecret();
+  const tokens = JSON.stringify({ ada: await sign('ada'), grace: await sign('grace') });
+  const login = `globalThis.fetch = async (path) => new Response(${tokens}[path.split('/').pop()]);`;
   let { code } = await bundle('examples/board/src/main.tsx');
   const server = later(
-    await PageServer.start(() => `document.body.innerHTML = '<div id="root"></div>';${code}`),
+    await PageServer.start(() => `document.body.innerHTML = '<div id="root"></div>';${login}${code}`),
   );
   const cluster = later(
     await ProcessCluster.start({
@@ -163,8 +167,11 @@ it("two pages of the board show each other's changes while the leader is killed"
     }),
   );
   code = code.replaceAll(/127\.0\.0\.1:214(\d)/g, (_, at: string) => cluster.addresses[Number(at)]!);
-  const ada = later(await Page.open(chromium, `${server.origin}?name=Ada`));
-  const grace = later(await Page.open(chromium, `${server.origin}?name=Grace`));
+  const ada = later(await Page.open(chromium, `${server.origin}?user=ada`));
+  await expect.poll(() => ada.evaluate(getTexts('header li'))).toEqual(['ada']);
+  await ada.evaluate("document.forms[3].guests.value = 'grace'; document.forms[3].requestSubmit()");
+  await expect.poll(() => ada.evaluate('document.forms[3].guests.defaultValue')).toBe('grace');
+  const grace = later(await Page.open(chromium, `${server.origin}?user=grace&board=ada`));
   const expectBoth = async (expression: string, expected: unknown): Promise<void> => {
     for (const page of [ada, grace]) await expect.poll(() => page.evaluate(expression)).toEqual(expected);
   };
@@ -179,7 +186,7 @@ it("two pages of the board show each other's changes while the leader is killed"
       document.querySelector('${from}').dispatchEvent(new DragEvent('dragstart', options));
       document.querySelector('${to}').dispatchEvent(new DragEvent('drop', options));
     }`);
-  await expectBoth(`${getTexts('header li')}.sort()`, ['Ada', 'Grace']);
+  await expectBoth(`${getTexts('header li')}.sort()`, ['ada', 'grace']);
   await expectBoth('globalThis.isFirstLoad = true', true);
 
   const leader = await cluster.leader();
@@ -204,5 +211,5 @@ it("two pages of the board show each other's changes while the leader is killed"
   await expectBoth(`[isFirstLoad, ...${getTexts('[role]')}]`, [true, 'Live']);
 
   await grace.evaluate("dispatchEvent(new Event('pagehide'))");
-  await expect.poll(() => ada.evaluate(getTexts('header li'))).toEqual(['Ada']);
+  await expect.poll(() => ada.evaluate(getTexts('header li'))).toEqual(['ada']);
 });

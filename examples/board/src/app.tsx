@@ -1,18 +1,17 @@
 import { useCommand, useConnection, useLive } from '@decoraft/react';
 import type { Cluster } from 'decoraft/client';
 import { type DragEvent, type KeyboardEvent, type ReactNode, useEffect, useRef } from 'react';
-import type { Visitor } from './board.machine.js';
 import { type Card, type Column, COLUMNS, moveCard } from './cards.js';
 import type { BoardClient } from './generated/board.client.js';
 
 interface Props {
   readonly cluster: Cluster;
   readonly board: BoardClient;
-  readonly title: string;
-  readonly visitor: Visitor;
+  readonly owner: string;
+  readonly user: string;
 }
 
-export function App({ board, cluster, title, visitor }: Props): ReactNode {
+export function App({ board, cluster, owner, user }: Props): ReactNode {
   const cards = useLive(board.list);
   const add = useCommand(board.add, {
     optimistic: (update, card) => update(board.live.list(), (all) => [...all, card]),
@@ -56,8 +55,8 @@ export function App({ board, cluster, title, visitor }: Props): ReactNode {
   return (
     <>
       <header>
-        <h1>{title}</h1>
-        <Presence board={board} visitor={visitor} />
+        <h1>{owner}’s board</h1>
+        <Presence board={board} user={user} />
         <p role="status" data-offline={isOffline}>
           {isOffline ? 'Offline' : isSaving ? 'Saving…' : 'Live'}
         </p>
@@ -102,24 +101,42 @@ export function App({ board, cluster, title, visitor }: Props): ReactNode {
           </section>
         ))}
       </main>
+      {user === owner && <Guests board={board} />}
       {error && <p role="alert">{error.plainMessage}</p>}
     </>
   );
 }
 
-function Presence({ board, visitor }: Pick<Props, 'board' | 'visitor'>): ReactNode {
+function Guests({ board }: Pick<Props, 'board'>): ReactNode {
+  const guests = useLive(board.invited).value?.join(' ');
+  const { error, run: share } = useCommand(board.share);
+  return (
+    <form action={(form) => void share((form.get('guests') as string).match(/[^\s,]+/g) ?? [])}>
+      <input
+        key={guests}
+        name="guests"
+        aria-label="Guests"
+        placeholder="+ Share with, such as grace"
+        defaultValue={guests}
+      />
+      {error && <p role="alert">{error.plainMessage}</p>}
+    </form>
+  );
+}
+
+function Presence({ board, user }: Pick<Props, 'board' | 'user'>): ReactNode {
   const { status, value: visitors = [] } = useLive(board.present);
   const { error, run: join } = useCommand(board.join);
   // Also true after the session has expired, for example while a laptop slept. The first join then fails.
-  const isMissing = status === 'live' && !visitors.some(({ id }) => id === visitor.id);
+  const isMissing = status === 'live' && !visitors.includes(user);
   const hasExpired = error?.code === 'SessionExpired';
   useEffect(() => {
-    if (isMissing) void join(visitor);
-  }, [hasExpired, isMissing, join, visitor]);
+    if (isMissing) void join();
+  }, [hasExpired, isMissing, join]);
   return (
     <ul aria-label="Present">
-      {visitors.map(({ id, name }) => (
-        <li key={id}>{name}</li>
+      {visitors.map((id) => (
+        <li key={id}>{id}</li>
       ))}
     </ul>
   );

@@ -1,34 +1,34 @@
-import { cmd, qry, type SessionId, StateMachine } from 'decoraft';
+import { type AccessRule, cmd, qry, type SessionId, StateMachine } from 'decoraft';
 import { type Card, type Column, moveCard } from './cards.js';
 
 const MAX_CARDS = 500;
-const MAX_TITLE_LENGTH = 200;
+const MAX_GUESTS = 50;
+const MAX_TEXT_LENGTH = 200;
 
-export interface Visitor {
-  /** Identifies one open page. */
-  readonly id: string;
-  readonly name: string;
-}
-
-/** One board with its cards and current visitors. Its key is the name of the board. */
+/** The board of one user, who may share it with guests. Its key is the ID of that user. */
 export class Board extends StateMachine {
-  /** With authentication, every user may call it. */
-  static override readonly roles = ['*'];
+  static override readonly access: AccessRule<Board> = (caller, owner, board) =>
+    caller.id === owner || board.guests.has(caller.id);
 
   private cards: readonly Card[] = [];
-  private readonly visitors = new Map<SessionId, Visitor>();
+  private guests = new Set<string>();
+  /** The session of each user who has the board open. */
+  private readonly visitors = new Map<string, SessionId>();
 
   @qry list(): readonly Card[] {
     return this.cards;
   }
 
-  @qry present(): readonly Visitor[] {
-    return [...this.visitors.values()];
+  @qry invited(): readonly string[] {
+    return [...this.guests];
+  }
+
+  @qry present(): readonly string[] {
+    return [...this.visitors.keys()];
   }
 
   @cmd add(card: Card): void {
-    if (card.title.length > MAX_TITLE_LENGTH)
-      throw new Error(`a title may have ${MAX_TITLE_LENGTH} characters`);
+    checkLengths(card.id, card.title);
     if (this.cards.length >= MAX_CARDS) throw new Error(`a board may have ${MAX_CARDS} cards`);
     if (this.cards.some(({ id }) => id === card.id)) throw new Error(`card ${card.id} already exists`);
     this.cards = [...this.cards, card];
@@ -42,13 +42,27 @@ export class Board extends StateMachine {
     this.cards = this.cards.filter((card) => card.id !== id);
   }
 
-  /** Lists the caller as a visitor until its session ends. */
-  @cmd join(visitor: Visitor): void {
-    this.visitors.set(this.context.session!, visitor);
+  /** Replaces the guests. A former guest loses access at once, also in an open page. */
+  @cmd share(guests: readonly string[]): void {
+    if (this.context.principal.id !== this.key) throw new Error(`only ${this.key} may share this board`);
+    if (guests.length > MAX_GUESTS) throw new Error(`a board may have ${MAX_GUESTS} guests`);
+    checkLengths(...guests);
+    for (const former of this.guests) if (!guests.includes(former)) this.visitors.delete(former);
+    this.guests = new Set(guests);
   }
 
-  override sessionEnded(session: SessionId): void {
-    this.visitors.delete(session);
-    if (this.visitors.size === 0 && this.cards.length === 0) this.destroy();
+  /** Lists the caller as a visitor until its session ends. */
+  @cmd join(): void {
+    this.visitors.set(this.context.principal.id, this.context.session!);
   }
+
+  override sessionEnded(ended: SessionId): void {
+    for (const [user, session] of this.visitors) if (session === ended) this.visitors.delete(user);
+  }
+}
+
+/** Users can send anything, so every text that they store has a limit. */
+function checkLengths(...texts: readonly string[]): void {
+  if (texts.some((text) => text.length > MAX_TEXT_LENGTH))
+    throw new Error(`a title or ID may have ${MAX_TEXT_LENGTH} characters`);
 }

@@ -6,5 +6,6 @@ import { peers } from './peers.js';
 export default Object.keys(peers).map((id): NodeOptions => ({
   id,
   peers,
+  console: 'open',
   machines: { boards: entities(Board) },
 }));

@@ -7,12 +7,15 @@ import { peers } from './peers.js';
 
 const root = createRoot(document.querySelector('#root')!);
 const search = new URLSearchParams(location.search);
-const title = search.get('board') || 'Sprint 12';
-const id = crypto.randomUUID();
-const visitor = { id, name: search.get('name') ?? `Guest ${id.slice(0, 3)}` };
+const user = search.get('user') || 'ada';
+const owner = search.get('board') || user;
+// Only the dev server has this route. In production, your backend responds with the signed-in user's token.
+const token = async (): Promise<string> =>
+  (await fetch(`/@decoraft/token/${encodeURIComponent(user)}`)).text();
 
 try {
   const cluster = await connect(Object.values(peers), {
+    token,
     connectTimeoutMs: 60_000,
     onSessionExpired: 'renew',
   });
@@ -22,7 +25,7 @@ try {
   addEventListener('pagehide', ({ persisted }) => void (persisted || cluster.close()));
   root.render(
     <StrictMode>
-      <App cluster={cluster} board={boards.get(title)} title={title} visitor={visitor} />
+      <App cluster={cluster} board={boards.get(owner)} owner={owner} user={user} />
     </StrictMode>,
   );
 } catch (error) {

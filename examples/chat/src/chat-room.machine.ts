@@ -3,6 +3,7 @@ import { cmd, DecoraftError, event, qry, type SessionId, StateMachine, sub } fro
 export interface Message {
   /** Numbers the messages of a room from 1. */
   readonly id: number;
+  /** The ID in the sender's token. */
   readonly author: string;
   readonly text: string;
   /** Log time in milliseconds since 1970. */
@@ -10,19 +11,20 @@ export interface Message {
 }
 
 const MAX_NAME_LENGTH = 40;
-const MAX_TEXT_LENGTH = 2_000;
+const MAX_TEXT_LENGTH = 500;
 /** Maximum number of messages in one page of the history. */
 const MAX_PAGE = 100;
-/** Maximum number of messages per room. Older ones are deleted, because an entity should stay below 1 MB. */
+/** Maximum number of messages per room, because an entity should stay below 1 MB. */
 const MAX_MESSAGES = 400;
 
-/** One chat room with its messages and the people who are present. Its key is the name of the room. */
+/** One public room with its messages and the people who are present. Its key is the name of the room. */
 export class ChatRoom extends StateMachine {
-  /** With authentication, every user may call it. */
+  /** Every signed-in user may read and join every room. */
   static override readonly roles = ['*'];
+  static override readonly access = 'everybody';
 
   private readonly messages: Message[] = [];
-  /** Names by client session. People leave when their session ends. */
+  /** User IDs by client session. People leave when their session ends. */
   private readonly people = new Map<SessionId, string>();
 
   @sub onMessage = event<() => Message>();
@@ -30,11 +32,10 @@ export class ChatRoom extends StateMachine {
   /** Notifies of the names of everyone in the room, whenever they change. */
   @sub onPresence = event<() => readonly string[]>();
 
-  /** Joins the room, or changes the name there. Returns the names of everyone present. */
-  @cmd join(name: string): readonly string[] {
+  /** Joins the room under the caller's own ID. Returns the names of everyone present. */
+  @cmd join(): readonly string[] {
     checkText('room', this.key, MAX_NAME_LENGTH);
-    checkText('name', name, MAX_NAME_LENGTH);
-    this.people.set(this.client(), name);
+    this.people.set(this.client(), this.context.principal.id);
     this.onPresence().notify(this.present());
     return this.present();
   }
@@ -52,26 +53,33 @@ export class ChatRoom extends StateMachine {
       throw new DecoraftError('CommandRejected', `join ${this.key} before you send messages`);
     const message = { id: (this.messages.at(-1)?.id ?? 0) + 1, author, text, time: this.context.time };
     this.messages.push(message);
-    if (this.messages.length > MAX_MESSAGES) this.messages.shift();
+    if (this.messages.length > MAX_MESSAGES) this.makeRoom();
     this.onMessage().notify(message);
     return message.id;
   }
 
   /** Returns the latest messages, or the latest ones before `before`, in ascending order. */
   @qry history(count: number, before?: number): readonly Message[] {
-    // IDs are consecutive.
-    const end = before === undefined ? this.messages.length : before - (this.messages[0]?.id ?? 1);
-    const first = end - Math.min(count, MAX_PAGE);
-    return this.messages.slice(Math.max(0, first), Math.max(0, end));
+    const earlier = this.messages.filter(({ id }) => id < (before ?? Infinity));
+    return earlier.slice(Math.max(0, earlier.length - Math.min(count, MAX_PAGE)));
   }
 
   @qry present(): readonly string[] {
-    return [...this.people.values()].toSorted();
+    return [...new Set(this.people.values())].toSorted();
   }
 
   /** Called when a page was closed, or was disconnected for too long. */
   override sessionEnded(session: SessionId): void {
     this.remove(session);
+  }
+
+  /** Deletes the oldest message of the author with the most, so that a flood cannot erase the history. */
+  private makeRoom(): void {
+    const counts = new Map<string, number>();
+    for (const { author } of this.messages) counts.set(author, (counts.get(author) ?? 0) + 1);
+    const most = Math.max(...counts.values());
+    const oldest = this.messages.findIndex(({ author }) => counts.get(author) === most);
+    this.messages.splice(oldest, 1);
   }
 
   private remove(session: SessionId): boolean {

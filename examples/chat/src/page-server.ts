@@ -22,7 +22,8 @@ export interface PageServerOptions {
 
 export function startPageServer({ addresses, directory, port }: PageServerOptions): Promise<Server> {
   const server = createServer((request, response) => {
-    const { pathname } = new URL(request.url ?? '/', 'http://localhost');
+    // Unlike `new URL`, `URL.parse` does not throw for a path such as `//`.
+    const pathname = URL.parse(request.url ?? '/', 'http://localhost')?.pathname ?? '';
     const answer = (status: number, type: string, body: string | Uint8Array): void => {
       response.writeHead(status, {
         'content-type': type,

@@ -1,5 +1,5 @@
 /**
- * One server: a node of the cluster, and a web server for the page.
+ * One server: a node of the cluster, and a web server for the page. Reads `DECORAFT_SECRET`.
  * `node dist/server.js ID DATA_DIR PEERS_AS_JSON {"pagePorts":{"a":8080,…},"directory":…}`
  */
 import { fileURLToPath } from 'node:url';

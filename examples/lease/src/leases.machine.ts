@@ -49,9 +49,8 @@ export class Leases extends StateMachine {
     return this.held.delete(name);
   }
 
-  /** Called by the lease's own timer. */
-  @cmd expire(name: string): void {
-    if (this.context.session !== undefined) throw new Error('only the timer of a lease may call expire');
+  /** Called by the lease's own timer. No client can call an internal command. */
+  @cmd({ internal: true }) expire(name: string): void {
     const lease = this.held.get(name);
     if (!lease) return;
     this.held.delete(name);

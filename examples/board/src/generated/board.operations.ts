@@ -8,29 +8,31 @@ export const Board: typeof Source = defineOperations(Source, TABLE, {
   state: {
     fields: {
       cards: 'Card[]',
-      visitors: 'Map<number, Visitor>',
+      guests: 'Set<string>',
+      visitors: 'Map<string, number>',
     },
     types: {
       Card: '{ id: string; title: string; column: Column }',
       Column: "'Doing' | 'Done' | 'To do'",
-      Visitor: '{ id: string; name: string }',
     },
   },
   code: {
-    id: '2df6fd30772c',
+    id: 'f27f2d3afd49',
     release: 1,
     fingerprint: {
-      'command add': 'ffb7fd30b4f9',
-      'command join': '8dabc2c06afa',
+      'command add': 'b76789095a65',
+      'command join': 'a3f819625d3c',
       'command move': '2e730ed59c08',
       'command remove': '03ad4dcfe4f1',
+      'command share': '123d080e859a',
       'field cards': '17b5f9153100',
+      'field guests': '1820c4e8f66d',
       'field visitors': '8dd1c3c9f35b',
-      hooks: '53fccf307398',
+      hooks: '00a608cabe36',
     },
   },
   sources: {
-    '../board.machine.ts': '8c25e37a',
+    '../board.machine.ts': 'eb18745c',
     '../cards.ts': '5910ee22',
   },
 });

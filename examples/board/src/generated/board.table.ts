@@ -5,12 +5,13 @@
 export const TABLE = `
 machine Board
 qry list(): Card[]
-qry present(): Visitor[]
+qry invited(): string[]
+qry present(): string[]
 cmd add(card: Card): void
 cmd move(id: string, column: Column, before?: string): void
 cmd remove(id: string): void
-cmd join(visitor: Visitor): void
+cmd share(guests: string[]): void
+cmd join(): void
 type Card = { id: string; title: string; column: Column }
 type Column = "Doing" | "Done" | "To do"
-type Visitor = { id: string; name: string }
 `;

@@ -5,7 +5,7 @@ import type { ChatRoom, Message } from '../chat-room.machine.js';
 import { TABLE } from './chat-room.table.js';
 
 /**
- * One chat room with its messages and the people who are present. Its key is the name of the room.
+ * One public room with its messages and the people who are present. Its key is the name of the room.
  * @see {@link ChatRoom}
  */
 export class ChatRoomClient extends MachineClient {
@@ -36,11 +36,11 @@ export class ChatRoomClient extends MachineClient {
   }
 
   /**
-   * Joins the room, or changes the name there. Returns the names of everyone present.
+   * Joins the room under the caller's own ID. Returns the names of everyone present.
    * @see {@link ChatRoom.join}
    */
-  join(name: string): Promise<readonly string[]> {
-    return this.command('join', [name]);
+  join(): Promise<readonly string[]> {
+    return this.command('join', []);
   }
 
   /**

@@ -15,19 +15,19 @@ export const ChatRoom: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '882ccdff5f85',
+    id: '3c92ed73f7a9',
     release: 1,
     fingerprint: {
-      'command join': '0ece29896fb4',
-      'command leave': '9eeb7f168441',
-      'command say': '40ac6b0b44f6',
+      'command join': '8ae7e6b64e32',
+      'command leave': 'fafdca6f6258',
+      'command say': 'dd9c69a7459e',
       'field messages': '17b5f9153100',
       'field people': '8dd1c3c9f35b',
-      hooks: '08f69a1d619c',
+      hooks: '74e90eda14cb',
     },
   },
   sources: {
-    '../chat-room.machine.ts': '92402b87',
+    '../chat-room.machine.ts': 'dd9e99cc',
   },
 });
 export type ChatRoom = Source;

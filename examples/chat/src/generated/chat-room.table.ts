@@ -6,7 +6,7 @@ export const TABLE = `
 machine ChatRoom
 sub onMessage(): Message
 sub onPresence(): string[]
-cmd join(name: string): string[]
+cmd join(): string[]
 cmd leave(): boolean
 cmd say(text: string): number
 qry history(count: number, before?: number): Message[]

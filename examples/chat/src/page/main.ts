@@ -1,4 +1,4 @@
-/** The page of one room: `/#ROOM`. It only uses the generated client, which chooses a server. */
+/** The page of one room: `/?room=ROOM#TOKEN`. It only uses the generated client, which chooses a server. */
 import { type Cluster, connect, DecoraftError } from 'decoraft/client';
 import type { Message } from '../chat-room.machine.js';
 import { ChatRoomClient } from '../generated/chat-room.client.js';
@@ -8,27 +8,30 @@ import { View } from './view.js';
 const TIMEOUT_MS = 60_000;
 const PAGE = 50;
 
-const room = decodeURIComponent(location.hash.slice(1)) || 'lobby';
+const room = new URLSearchParams(location.search).get('room') || 'lobby';
 const view = new View(room);
+// Takes the token out of the address, which users may share.
+if (location.hash) sessionStorage.setItem('token', location.hash.slice(1));
+history.replaceState(null, '', `/${location.search}`);
+const token = sessionStorage.getItem('token') ?? '';
 const addresses = (await (await fetch('/cluster.json')).json()) as readonly string[];
 // A closed page stays in the list of those present until its session ends.
-const cluster = await connect(addresses, { sessionTimeoutMs: 15_000 });
+const cluster = await connect(addresses, { token, sessionTimeoutMs: 15_000 }).catch((error: unknown) => {
+  view.showStatus(`${DecoraftError.from(error).code}: open a link that npm start has printed`, false);
+  throw error;
+});
 const chat = ChatRoomClient.entities(cluster, 'rooms', { timeoutMs: TIMEOUT_MS }).get(room);
 
 showConnection(cluster);
 view.showStatus('connected', true);
-view.onEnter((name) => void enter(name));
+view.showRoom();
 view.onSay((text) => void say(text));
 view.onOlder(() => void attempt(older));
 addEventListener('hashchange', () => location.reload());
 // Closing the page ends the session at once. After a lost connection, the session times out.
 addEventListener('pagehide', () => void cluster.close());
-
-async function enter(name: string): Promise<void> {
-  view.showRoom();
-  cluster.on('sessionExpired', () => void attempt(() => reopen(name)));
-  await attempt(() => open(name));
-}
+cluster.on('sessionExpired', () => void attempt(reopen));
+await attempt(open);
 
 /** Shows permanent errors. The user must reload the page. */
 async function attempt(work: () => Promise<void>): Promise<void> {
@@ -43,7 +46,7 @@ async function attempt(work: () => Promise<void>): Promise<void> {
  * Subscribes before loading the history, so that no message is missed. Messages received twice are shown
  * once.
  */
-async function open(name: string): Promise<void> {
+async function open(): Promise<void> {
   const messages = chat.onMessage();
   messages.onStatusChanged(({ kind }) => {
     if (kind === 'resuming') view.showStatus('reconnecting', false);
@@ -51,7 +54,7 @@ async function open(name: string): Promise<void> {
   });
   void follow(messages);
   await Promise.all([messages.ready, chat.onPresence((names) => view.showPresent(names))]);
-  view.showPresent(await chat.join(name));
+  view.showPresent(await chat.join());
   for (const message of await chat.history(PAGE)) view.showMessage(message);
 }
 
@@ -68,10 +71,10 @@ async function follow(messages: AsyncIterable<Message>): Promise<void> {
  * Starts a new session after the cluster has ended the old one, because the page was disconnected for too
  * long.
  */
-async function reopen(name: string): Promise<void> {
+async function reopen(): Promise<void> {
   view.showStatus('reconnecting', false);
   await cluster.renewSession();
-  await open(name);
+  await open();
   view.showStatus('connected', true);
 }
 

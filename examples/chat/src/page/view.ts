@@ -15,10 +15,6 @@ export class View {
     return this.#shown[0]?.id;
   }
 
-  onEnter(act: (name: string) => void): void {
-    onSubmit('enter', 'name', act);
-  }
-
   onSay(act: (text: string) => void): void {
     onSubmit('say', 'text', (text) => {
       input('text').value = '';
@@ -31,7 +27,6 @@ export class View {
   }
 
   showRoom(): void {
-    element('enter').hidden = true;
     element('chat').hidden = false;
     input('text').focus();
   }

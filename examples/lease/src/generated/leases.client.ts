@@ -49,14 +49,6 @@ export class LeasesClient extends MachineClient {
     return this.command('release', [name, fence]);
   }
 
-  /**
-   * Called by the lease's own timer.
-   * @see {@link Leases.expire}
-   */
-  expire(name: string): Promise<void> {
-    return this.command('expire', [name]);
-  }
-
   /** @see {@link Leases.holderOf} */
   holderOf(name: string): Promise<string | undefined> {
     return this.query('holderOf', [name]);

@@ -15,11 +15,11 @@ export const Leases: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '8da5c6aded73',
+    id: 'e2605d8ececf',
     release: 1,
     fingerprint: {
       'command acquire': '766099e253ab',
-      'command expire': '5f449d05bc92',
+      'command expire': '846078969075',
       'command release': '170ea303ec97',
       'command renew': '347beb271148',
       'field held': '8dd1c3c9f35b',
@@ -28,7 +28,7 @@ export const Leases: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../leases.machine.ts': '609cdade',
+    '../leases.machine.ts': '5569765e',
   },
 });
 export type Leases = Source;

@@ -8,7 +8,7 @@ sub onExpired(name: string): Lease
 cmd acquire(name: string, holder: string, ttlMs: number): Lease | undefined
 cmd renew(name: string, fence: number, ttlMs: number): boolean
 cmd release(name: string, fence: number): boolean
-cmd expire(name: string): void
+internal cmd expire(name: string): void
 qry holderOf(name: string): string | undefined
 type Lease = { holder: string; fence: number }
 `;
