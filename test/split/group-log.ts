@@ -44,9 +44,10 @@ export const createCall = (name: string, args: readonly unknown[], machine = mac
 /** One replica of a group without a cluster, so that a test chooses each entry and each delivery. */
 export class GroupLog {
   readonly name: string;
-  readonly replica = createReplica();
+  readonly replica: Replica;
 
-  constructor(name = 'chat', parent?: GroupLog) {
+  constructor(name = 'chat', parent?: GroupLog, replica = createReplica()) {
+    this.replica = replica;
     this.name = name;
     if (parent) this.replica.restore(createChildSnapshot(parent.name, parent.replica.appliedIndex + 2 ** 40));
     this.activate(1);
@@ -81,8 +82,7 @@ export class GroupLog {
   }
 
   /** Begins to copy the upper half of the slots. */
-  startSplit(): GroupLog {
-    const child = new GroupLog('chat--2', this);
+  startSplit(child = new GroupLog('chat--2', this)): GroupLog {
     this.append({ kind: 'split', group: child.name, from: SLOT_COUNT / 2 });
     return child;
   }

@@ -87,10 +87,13 @@ export {
   type CallName,
   type CheckAccess,
   EVERY_USER,
+  type LoggedPrincipal,
   type Principal,
+  type StoredQuotas,
   type RequestedCall,
   toPrincipal,
   toRoles,
+  withoutQuotas,
 } from './principal.js';
 export { retry } from './retry.js';
 export { type ClockRelation, type EncodedClock, type VectorClock, vectorClock } from './vector-clock.js';

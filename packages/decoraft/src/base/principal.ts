@@ -13,6 +13,30 @@ export interface Principal {
   readonly roles: readonly string[];
 }
 
+/** The quotas of what one group, or one part of a split group, keeps for a user. */
+export interface StoredQuotas {
+  /** Entities that the user has created. */
+  readonly entities: number;
+  /** Encoded bytes that the user has added to entities. */
+  readonly storedBytes: number;
+  /** Pending and failed timers; one more for each KiB of arguments. */
+  readonly timers: number;
+  /** Pending messages and their dead letters; one more for each KiB of arguments. */
+  readonly messages: number;
+  /** Idempotency keys with their results, at about 400 bytes per key. */
+  readonly resultBytes: number;
+}
+
+/** A principal in the log, or in the replicated state. */
+export interface LoggedPrincipal extends Principal {
+  /** The quotas that the leader had for it; absent if it had none. */
+  readonly quotas?: StoredQuotas;
+}
+
+export function withoutQuotas(principal: LoggedPrincipal | undefined): LoggedPrincipal | undefined {
+  return principal && { id: principal.id, roles: principal.roles };
+}
+
 /** The principal of all callers of a server without authentication. */
 export const ANONYMOUS: Principal = /* @__PURE__ */ Object.freeze({
   id: 'decoraft:anonymous',

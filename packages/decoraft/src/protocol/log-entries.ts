@@ -2,7 +2,7 @@ import {
   ByteReader,
   ByteWriter,
   DecoraftError,
-  type Principal,
+  type LoggedPrincipal,
   type Random,
   unreachable,
 } from '../base/index.js';
@@ -36,6 +36,7 @@ export type Proposal =
   | StateHashesProposal
   | SetGroupLimitsProposal
   | AdvanceTimeProposal
+  | UserTurnsProposal
   | UpgradeMachinesProposal
   | HoldUpgradesProposal
   | ResolveMessagesProposal
@@ -147,6 +148,12 @@ interface AdvanceTimeProposal {
   readonly kind: 'advance-time';
 }
 
+/** Proposed by the leader: the timers, messages and ended sessions of these users may continue. */
+interface UserTurnsProposal {
+  readonly kind: 'user-turns';
+  readonly users: readonly string[];
+}
+
 /**
  * Proposed by the leader: from this entry on, all replicas check calls to these machines against these tables
  * and behave as these versions, even if their code is newer.
@@ -225,6 +232,7 @@ const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
   deliver: 17,
   delivered: 18,
   'resolve-messages': 19,
+  'user-turns': 20,
 }) satisfies Record<Proposal['kind'], number>;
 
 const KIND_BY_CODE: ReadonlyMap<number, Proposal['kind']> = /* @__PURE__ */ new Map(
@@ -286,6 +294,10 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
       writeGroupLimits(writer.u8(Number(proposal.onlyFirst)), proposal.limits);
       return writer.finish();
     case 'advance-time':
+      return writer.finish();
+    case 'user-turns':
+      writer.u32(proposal.users.length);
+      for (const user of proposal.users) writer.text(user);
       return writer.finish();
     case 'agree-machines':
       writer.u8(Number(proposal.onlyFirst)).u32(proposal.machines.length);
@@ -363,6 +375,8 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
       return { kind, onlyFirst: reader.u8() === 1, limits: readGroupLimits(reader) };
     case 'advance-time':
       return { kind };
+    case 'user-turns':
+      return { kind, users: readMany(reader, () => reader.text()) };
     case 'agree-machines':
       return {
         kind,
@@ -479,7 +493,7 @@ export interface TimestampedProposal {
   /** The secret from which the commands at this entry derive their random numbers. */
   readonly seed: Uint8Array;
   /** The client that made the proposal, if the leader has authenticated it. */
-  readonly principal?: Principal;
+  readonly principal?: LoggedPrincipal;
   readonly proposal: Proposal;
 }
 
@@ -491,7 +505,7 @@ export interface TimestampedProposal {
 export function encodeTimestampedProposal(
   time: number,
   proposal: Uint8Array,
-  principal?: Principal,
+  principal?: LoggedPrincipal,
   random: Random = () => 0,
 ): Uint8Array {
   const caller = principal ? writePrincipal(new ByteWriter(64).u8(1), principal).finish() : NO_PRINCIPAL;
@@ -518,12 +532,23 @@ export function readEntryTime(data: Uint8Array): number {
   return new ByteReader(data.subarray(1)).f64();
 }
 
-export function writePrincipal(writer: ByteWriter, { id, roles }: Principal): ByteWriter {
+export function writePrincipal(writer: ByteWriter, { id, quotas, roles }: LoggedPrincipal): ByteWriter {
   writer.text(id).u32(roles.length);
   for (const role of roles) writer.text(role);
-  return writer;
+  if (!quotas) return writer.u8(0);
+  const { entities, messages, resultBytes, storedBytes, timers } = quotas;
+  return writer.u8(1).f64(entities).f64(storedBytes).f64(timers).f64(messages).f64(resultBytes);
 }
 
-export function readPrincipal(reader: ByteReader): Principal {
-  return { id: reader.text(), roles: readMany(reader, () => reader.text()) };
+export function readPrincipal(reader: ByteReader): LoggedPrincipal {
+  const [id, roles] = [reader.text(), readMany(reader, () => reader.text())];
+  if (reader.u8() === 0) return { id, roles };
+  const quotas = {
+    entities: reader.f64(),
+    storedBytes: reader.f64(),
+    timers: reader.f64(),
+    messages: reader.f64(),
+    resultBytes: reader.f64(),
+  };
+  return { id, roles, quotas };
 }

@@ -21,7 +21,7 @@
  * `startNode` cannot choose the nodes of a group, because two kinds of groups would compete for names. A
  * hand-assembled server can, with one `RaftService` for each group.
  */
-export type { Logger, LogLevel, Principal, RequestedCall } from '../base/index.js';
+export type { Logger, LogLevel, Principal, RequestedCall, StoredQuotas } from '../base/index.js';
 export { CONSOLE_SERVICE } from '../console/index.js';
 export {
   type ClockJump,

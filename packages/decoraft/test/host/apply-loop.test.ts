@@ -54,7 +54,7 @@ beforeEach(() => {
     raft: { replicatedIndex: toIndex(0), applied: (at: number) => void reported.push(at) },
     log: new EmptyLog(),
     group: new SlowGroup(new MemberDirectory(), new Replica({ encode: encodeValue, decode: decodeValue })),
-    proposals: { settle: ignore, coveredBySnapshot: ignore, getAccount: () => undefined },
+    proposals: { settle: ignore, coveredBySnapshot: ignore },
     reads: { advance: ignore },
     events: { announce: ignore },
     yieldToEventLoop: () => new Promise((resolve) => turns.push(resolve)),

@@ -59,6 +59,7 @@ const proposals: readonly Proposal[] = [
   },
   { kind: 'state-check', nodes: ['a', 'b'] },
   { kind: 'advance-time' },
+  { kind: 'user-turns', users: ['ada', 'eve'] },
   { kind: 'agree-machines', onlyFirst: true, machines: [] },
   {
     kind: 'agree-machines',

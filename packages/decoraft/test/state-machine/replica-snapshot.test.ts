@@ -284,8 +284,8 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
     },
   );
 
-  it.each([1, 2, 3, 4, 5, 7])('format %i', (format) => {
-    expect(() => held.restore(image.with(0, format))).toThrow(`format ${format} is not supported, only 6`);
+  it.each([1, 2, 3, 4, 5, 6, 8])('format %i', (format) => {
+    expect(() => held.restore(image.with(0, format))).toThrow(`format ${format} is not supported, only 7`);
     expect(held.snapshot()).toEqual(before);
   });
 

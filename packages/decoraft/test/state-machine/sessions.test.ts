@@ -111,7 +111,7 @@ describe('a group with limits', () => {
     const opening = (): Session => sessions.open(second, { kind: 'open-session', timeoutMs: 1 });
     expect(opening).toThrow('Overloaded: the group has reached its limit of 1 sessions');
     sessions.end(id);
-    sessions.removeEnded();
+    sessions.removeEnded(sessions.firstEnded!.id);
     expect(opening().id).toBe(second);
   });
 

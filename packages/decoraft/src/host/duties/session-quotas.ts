@@ -97,7 +97,8 @@ export class SessionQuotas {
     const own = replica.sessions.ofPrincipal(account.id);
     if (proposal.kind === 'open-session') {
       const timeoutMs = Math.min(proposal.timeoutMs, account.quotas.sessionTimeoutMs);
-      return this.#hold(request, 'sessions', { amount: 1, held: own.length }, () => {
+      const held = own.length + replica.sessions.countHeld(account.id);
+      return this.#hold(request, 'sessions', { amount: 1, held }, () => {
         account.spend(SESSION_WORK_MS);
         return append({ ...proposal, timeoutMs });
       });

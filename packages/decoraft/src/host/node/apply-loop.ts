@@ -2,7 +2,6 @@ import { type Clock, createDeferred, type Deferred, unreachable } from '../../ba
 import type { MachineDefinition } from '../../protocol/index.js';
 import type { Configuration, Entry, Index, LogStore, Raft, SnapshotMetadata } from '../../raft/index.js';
 import {
-  type Applied,
   type DeliveryNotice,
   describeUpgrade,
   type Effect,
@@ -39,7 +38,7 @@ export interface ApplyLoopOptions {
   readonly raft: Pick<Raft, 'applied' | 'replicatedIndex'>;
   readonly log: LogStore;
   readonly group: GroupState;
-  readonly proposals: Pick<PendingProposals, 'coveredBySnapshot' | 'getAccount' | 'settle'>;
+  readonly proposals: Pick<PendingProposals, 'coveredBySnapshot' | 'settle'>;
   readonly reads: Pick<LinearizableReads, 'advance'>;
   readonly events: Pick<EventDelivery, 'announce'>;
   readonly listener: ApplyListener;
@@ -183,9 +182,7 @@ export class ApplyLoop {
     let hasConfiguration = false;
     for (const entry of entries) {
       if (this.#isStopped) return;
-      const apply = (): Applied | undefined => group.apply(entry, this.#hasTurnEnded);
-      const account = proposals.getAccount(entry.index);
-      const applied = account ? account.measure(apply) : apply();
+      const applied = group.apply(entry, this.#hasTurnEnded);
       if (!applied) {
         this.#paused ??= createDeferred();
         break;

@@ -1,6 +1,5 @@
 import { createDeferred, createRefusal, type Deferred, SequenceMap } from '../../base/index.js';
 import type { Raft } from '../../raft/index.js';
-import type { Account } from '../../rpc/index.js';
 import type { Applied } from '../../state-machine/index.js';
 import { createUnknownOutcomeError, toProposalError } from '../common/errors.js';
 import type { HostSettings } from '../common/settings.js';
@@ -11,7 +10,6 @@ interface PendingProposal {
   readonly term: number;
   readonly bytes: number;
   readonly deferred: Deferred<Applied>;
-  readonly account?: Account | undefined;
 }
 
 /**
@@ -24,7 +22,6 @@ const MAX_OWN_BYTES = 8 * 1024 * 1024;
 interface QueuedProposal {
   readonly data: Uint8Array;
   readonly deferred: Deferred<Applied>;
-  readonly account: Account | undefined;
 }
 
 /**
@@ -52,7 +49,7 @@ export class PendingProposals {
    * Queues a proposal. Rejects with `NotLeader` or `Overloaded`; `data.appended` says whether the entry may
    * be in a log.
    */
-  add(data: Uint8Array, account?: Account): Promise<Applied> {
+  add(data: Uint8Array): Promise<Applied> {
     const count = this.#queue.length + this.#pending.size;
     if (count > 0 && (count >= this.#maxCount || this.#bytes + data.length > this.#maxBytes)) {
       const message = `${count} proposals of ${this.#bytes} bytes are pending on this node; retry later`;
@@ -60,7 +57,7 @@ export class PendingProposals {
     }
     this.#bytes += data.length;
     const deferred = createDeferred<Applied>();
-    this.#queue.push({ data, deferred, account });
+    this.#queue.push({ data, deferred });
     return deferred.promise;
   }
 
@@ -77,19 +74,13 @@ export class PendingProposals {
       }
       return;
     }
-    for (const [offset, { account, data, deferred }] of queue.entries()) {
+    for (const [offset, { data, deferred }] of queue.entries()) {
       this.#pending.set(result.firstIndex + offset, {
         term: result.term,
         bytes: data.length,
         deferred,
-        account,
       });
     }
-  }
-
-  /** Returns the account of the user that has proposed the entry at `index` on this node, if any. */
-  getAccount(index: number): Account | undefined {
-    return this.#pending.get(index)?.account;
   }
 
   /** Resolves when an entry that the core has already appended is applied. */

@@ -7,7 +7,7 @@ import {
   type Proposal,
 } from '../../protocol/index.js';
 import type { Raft, SingleChange } from '../../raft/index.js';
-import type { Account, Caller } from '../../rpc/index.js';
+import type { Caller } from '../../rpc/index.js';
 import type { Applied } from '../../state-machine/index.js';
 import { createClosedError, createNotLeaderError, toProposalError } from '../common/errors.js';
 import type { GroupMeters } from '../common/group-meters.js';
@@ -47,12 +47,12 @@ export class Proposer {
    * Rejects with `NotLeader`, `Overloaded` or `Unavailable`; `mayHaveHappened` says whether the entry may be
    * in a log.
    */
-  proposeStamped(proposal: Uint8Array, caller?: Caller): Promise<Applied> {
+  proposeStamped(proposal: Uint8Array, caller?: Pick<Caller, 'account' | 'principal'>): Promise<Applied> {
+    const principal = caller?.account
+      ? { ...caller.principal, quotas: caller.account.quotas }
+      : caller?.principal;
     const { logClock, ports } = this.#options;
-    return this.proposeData(
-      encodeTimestampedProposal(logClock.now(), proposal, caller?.principal, ports.random),
-      caller?.account,
-    );
+    return this.proposeData(encodeTimestampedProposal(logClock.now(), proposal, principal, ports.random));
   }
 
   /** {@link proposeStamped} for a proposal made by the leader itself. */
@@ -60,12 +60,12 @@ export class Proposer {
     return this.proposeStamped(encodeProposal(proposal));
   }
 
-  /** Appends an entry as it is. @param account Pays for the time that applying the entry takes. */
-  proposeData(data: Uint8Array, account?: Account): Promise<Applied> {
+  /** Appends an entry as it is. */
+  proposeData(data: Uint8Array): Promise<Applied> {
     const { isStopped, meters, proposals, turnSoon } = this.#options;
     if (isStopped()) return Promise.reject(createClosedError());
     const startsBatch = !proposals.hasQueued;
-    const applied = proposals.add(data, account);
+    const applied = proposals.add(data);
     meters.proposed(applied, startsBatch);
     turnSoon();
     return applied;

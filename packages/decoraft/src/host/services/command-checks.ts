@@ -24,6 +24,7 @@ const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
   'state-hashes',
   'configure',
   'advance-time',
+  'user-turns',
   'agree-machines',
   'hold-upgrades',
   'split',

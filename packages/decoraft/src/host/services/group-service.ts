@@ -19,6 +19,7 @@ import { handleMemberStatus, isNotified, RemovalCheck } from '../duties/removal.
 import { SessionKeeper } from '../duties/session-keeper.js';
 import { SessionQuotas } from '../duties/session-quotas.js';
 import { SpaceQuota, type SpaceUsage } from '../duties/space-quota.js';
+import { UserWork } from '../duties/user-work.js';
 import { encodeFirstProposal } from '../members/first-versions.js';
 import { handleSupportedVersions } from '../members/supported-versions.js';
 import { getStartedNode, type GroupHost } from '../node/group-host.js';
@@ -92,6 +93,7 @@ export class GroupService implements Service {
       disk,
       sessions,
       space,
+      new UserWork(ports.clock, options.getAccount),
       { waits: (node) => groupWaits({ node, channels: ports.channels, admission }) },
       upgrades,
       forwarder,

@@ -23,11 +23,12 @@ import {
   parseOptions,
   type Principal,
   sleep,
+  type StoredQuotas,
   ThrottledLogger,
 } from '../../base/index.js';
 
 /** The limits of one user on one node. Each is a positive integer, or Infinity. */
-export interface Quotas {
+export interface Quotas extends StoredQuotas {
   /** Open connections, including those of HTTP while they carry a request. */
   readonly connections: number;
   /** The size of one request: at least 256 KiB, and at most `limits.maxMessageBytes`. */
@@ -75,6 +76,11 @@ export const DEFAULT_QUOTAS: Quotas = {
   keptBytes: 16 << 20,
   workMs: 100,
   logLines: 10,
+  entities: 10_000,
+  storedBytes: 8 << 20,
+  timers: 1_000,
+  messages: 1_000,
+  resultBytes: 4 << 20,
 };
 
 /** Clients fill a batch of valid calls up to half of this. */
@@ -83,7 +89,7 @@ const MIN_MESSAGE_BYTES = 256 << 10;
 /** The quotas of things that a user acquires and releases. */
 export type Resource = Exclude<
   keyof Quotas,
-  'messageBytes' | 'argumentBytes' | 'sessionTimeoutMs' | 'workMs' | 'logLines'
+  keyof StoredQuotas | 'messageBytes' | 'argumentBytes' | 'sessionTimeoutMs' | 'workMs' | 'logLines'
 >;
 
 /** A limit that a user shares with all other callers. */

@@ -2,7 +2,7 @@
  * The seam for commands without a caller. No client would repeat them, so each runs once, waits, or is kept as
  * failed.
  */
-import type { Principal } from '../../base/index.js';
+import type { LoggedPrincipal } from '../../base/index.js';
 import type { Call, MachineId, TimerId } from '../../protocol/index.js';
 import type { Timer } from './timers.js';
 
@@ -22,7 +22,7 @@ export interface NewMessage extends Call, Address {}
 export interface Message extends NewMessage {
   /** `machine`, or `machine/key`. */
   readonly sender: string;
-  readonly principal: Principal | undefined;
+  readonly principal: LoggedPrincipal | undefined;
   /** The log time at which it was sent or due. */
   readonly timeMs: number;
   readonly timer: TimerId | undefined;
@@ -46,12 +46,12 @@ export interface Delivery {
    */
   assertRoom(receiver: Address, uncommitted: Backlog, cause: CommandCause): void;
   /** Takes the messages of a command that has succeeded. */
-  send(messages: readonly NewMessage[], sender: Address, principal: Principal | undefined): void;
+  send(messages: readonly NewMessage[], sender: Address, principal: LoggedPrincipal | undefined): void;
   /** While this is false, the due timers of the machine must stay where they are. */
   takesTimers(machine: MachineId): boolean;
   /** Takes a timer that is due, and runs it unless it has to wait. */
   fire(timer: Timer, key?: string): void;
-  hasTimer(owner: Address, id: TimerId): boolean;
+  findTimer(owner: Address, id: TimerId): Message | undefined;
   /** Removes a timer that waits; without an ID, all of them. */
   cancelTimers(owner: Address, id?: TimerId): void;
 }

@@ -5,7 +5,7 @@ import {
   DecoraftError,
   hash128,
   NO_BYTES,
-  type Principal,
+  type LoggedPrincipal,
 } from '../../base/index.js';
 import {
   type Call,
@@ -94,7 +94,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   // The replicated state.
   readonly limits = new AgreedLimits();
-  readonly sessions = new Sessions(this.limits);
+  readonly sessions = new Sessions(this.limits, (principal) => this.features.users.mayRun(principal));
   readonly timers = new Timers(this.limits, (machine) => this.features.delivery.takesTimers(machine));
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;
@@ -115,7 +115,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   // The entry being applied.
   readonly effects = new ApplyEffects();
   #started: StartedEntry | undefined;
-  #principal: Principal | undefined;
+  #principal: LoggedPrincipal | undefined;
+  /** Set while its proposal runs. The other work at an entry is not for its principal. */
+  #payer: LoggedPrincipal | undefined;
 
   constructor(codec: ValueCodec, options = {} as Options) {
     const { effects, features, limits, live, sessions, timers, views } = this;
@@ -175,6 +177,11 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     return dueMs;
   }
 
+  /** The principal of the entry being applied. */
+  get principal(): LoggedPrincipal | undefined {
+    return this.#principal;
+  }
+
   /** The index of the last applied entry. */
   get appliedIndex(): number {
     return this.#applied;
@@ -223,7 +230,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       this.commands.begin(entry, this.#time, seed);
       this.#started = { index, work: new Pausable(this.#run(entry, proposal)) };
     }
+    this.features.users.bill(this.#payer);
     const applied = this.#started.work.resume(shouldPause);
+    this.features.users.bill(undefined);
     if (applied) this.#started = undefined;
     return applied;
   }
@@ -430,13 +439,18 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   *#run(entry: LogEntry, proposal: Proposal): Steps<Applied> {
     this.effects.reset();
     const { kind } = proposal;
-    const limit = kind === 'advance-time' || kind === 'deliver' ? WORK_PER_ENTRY : WORK_PER_COMMAND;
+    const limit =
+      kind === 'advance-time' || kind === 'deliver' || kind === 'user-turns'
+        ? WORK_PER_ENTRY
+        : WORK_PER_COMMAND;
     // The entry that ends an import moves the log time, which its commands would not see.
     const { isImporting } = this.features.ownership;
     yield* this.#runDue(limit, kind === 'advance-time');
+    this.features.users.bill((this.#payer = this.#principal));
     const applied = yield* proposal.kind === 'command'
       ? this.#runBatch(proposal, entry)
       : this.#applyProposal(proposal, entry);
+    this.features.users.bill((this.#payer = undefined));
     // Nothing may follow `viewAtEndOfEntry`.
     if (this.#applied < entry.index && !isImporting) {
       for (const feature of this.features.all)
@@ -589,7 +603,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       this.effects.addNotices([{ kind: 'session-over', session: session.id }]);
       // The group that this one imports from has called the machines, and sends their changes.
       if (!this.features.ownership.isImporting && !(yield* this.commands.endSession(session, left))) return;
-      this.sessions.removeEnded();
+      this.sessions.removeEnded(session.id);
       for (const feature of this.features.all) feature.sessionRemoved?.(session.id);
       left -= WORK_PER_SESSION;
     }

@@ -1,6 +1,7 @@
 /**
  * The seams between the core of a replica and its features. A feature imports the core; the core only calls
- * these interfaces, `Instances`, `Delivery`, `EventSink` and `Section`. They are internal, not an API for plug-ins.
+ * these interfaces, `Instances`, `Delivery`, `Users`, `EventSink` and `Section`. They are internal, not an API
+ * for plug-ins.
  */
 import type { CheckAccess, Principal } from '../../base/index.js';
 import type {
@@ -21,6 +22,7 @@ import type { RegisteredMachine } from './machines/registration.js';
 import type { Steps } from './pausable.js';
 import type { Session } from './sessions.js';
 import type { Section } from './snapshot/sections.js';
+import type { Users } from './users.js';
 import type { VersionedMachine } from './machines/versioned-machine.js';
 
 /**
@@ -35,6 +37,7 @@ export interface Feature {
   readonly section?: Section;
   readonly ownership?: Ownership;
   readonly delivery?: Delivery;
+  readonly users?: Users;
   readonly guard?: Guard;
   readonly commandVerifier?: CommandVerifier | undefined;
   readonly queryVerifier?: QueryVerifier | undefined;
@@ -173,8 +176,9 @@ export class Features {
   readonly sinks: EventSink[] = [];
   readonly sections: Section[] = [];
   ownership = OWNS_EVERYTHING;
-  /** Every replica needs a feature that has one. */
+  /** Every replica needs a feature that has one, and one that has {@link users}. */
   delivery!: Delivery;
+  users!: Users;
   guard: Guard | undefined;
   commandVerifier: CommandVerifier | undefined;
   queryVerifier: QueryVerifier | undefined;
@@ -189,6 +193,7 @@ export class Features {
     if (ownership) this.ownership = ownership;
     if (delivery) this.delivery = delivery;
     this.guard ??= feature.guard;
+    if (feature.users) this.users = feature.users;
     this.commandVerifier ??= commandVerifier;
     this.queryVerifier ??= queryVerifier;
   }

@@ -1,4 +1,4 @@
-import { createRefusal, DecoraftError, Heap, type Principal, SequenceMap } from '../../base/index.js';
+import { createRefusal, DecoraftError, Heap, type LoggedPrincipal, SequenceMap } from '../../base/index.js';
 import {
   DEFAULT_GROUP_LIMITS,
   type GroupLimits,
@@ -8,6 +8,7 @@ import {
   type SessionId,
   type SetGroupLimitsProposal,
 } from '../../protocol/index.js';
+import type { Users } from './users.js';
 
 /** The limits that the group has committed. Part of the replicated state: only `apply` changes them. */
 export class AgreedLimits {
@@ -46,7 +47,7 @@ const ENDED_SESSION_TIMEOUT_MS = 0;
 export interface Session {
   readonly id: SessionId;
   /** The principal that opened it. */
-  principal?: Principal;
+  principal?: LoggedPrincipal;
   /** Time without a heartbeat after which it expires; {@link ENDED_SESSION_TIMEOUT_MS} once it has ended. */
   readonly timeoutMs: number;
   /** The client has received, or no longer needs, all replies up to this sequence number; 0 before the first. */
@@ -75,13 +76,17 @@ export class Sessions {
   readonly #byPrincipal = new Map<string, Set<Session>>();
   /** Ended sessions that still hold subscriptions or items in machines. */
   #ended = createIdHeap();
+  /** The ended sessions that wait for the turn of their user instead, by its ID. */
+  readonly #held = new Map<string, SessionId[]>();
+  readonly #mayRun: Users['mayRun'];
 
-  constructor(limits: AgreedLimits) {
+  constructor(limits: AgreedLimits, mayRun: Users['mayRun'] = () => true) {
+    this.#mayRun = mayRun;
     this.#limits = limits;
   }
 
   /** @throws DecoraftError `Overloaded` if the group's limit of sessions is reached. */
-  open(id: SessionId, { isReserved, timeoutMs }: OpenSessionProposal, principal?: Principal): Session {
+  open(id: SessionId, { isReserved, timeoutMs }: OpenSessionProposal, principal?: LoggedPrincipal): Session {
     const { sessions: limit } = this.#limits.current;
     const mayUseReserve = isReserved && (principal?.roles.includes('admin') ?? true);
     if (this.#sessions.size >= limit + (mayUseReserve ? RESERVED_SESSIONS : 0)) {
@@ -94,7 +99,7 @@ export class Sessions {
   }
 
   /** Like {@link open}, whatever the limit: for a session that another group has opened. */
-  insert(id: SessionId, timeoutMs: number, principal: Principal | undefined): Session {
+  insert(id: SessionId, timeoutMs: number, principal: LoggedPrincipal | undefined): Session {
     const session: Session = {
       id,
       timeoutMs: Math.max(timeoutMs, ENDED_SESSION_TIMEOUT_MS + 1),
@@ -144,7 +149,7 @@ export class Sessions {
   }
 
   /** Whether another principal has opened the session. Session IDs are easy to guess. */
-  isForeign(id: SessionId, principal: Principal): boolean {
+  isForeign(id: SessionId, principal: LoggedPrincipal): boolean {
     const session = this.get(id);
     return session !== undefined && session.principal?.id !== principal.id;
   }
@@ -166,6 +171,7 @@ export class Sessions {
     this.#byPrincipal.clear();
     for (const session of this.alive()) this.#addToPrincipal(session);
     this.#ended = createIdHeap();
+    this.#held.clear();
     for (const session of sessions) if (hasEnded(session)) this.#ended.push(session.id);
   }
 
@@ -179,18 +185,34 @@ export class Sessions {
   }
 
   /**
-   * The ended session with the lowest ID. The order depends only on the state, so a restored replica keeps
-   * it.
+   * The ended session with the lowest ID, among those whose principal may run. The order depends only on the
+   * state, so a restored replica keeps it.
    */
   get firstEnded(): Session | undefined {
-    const { first } = this.#ended;
-    return first === undefined ? undefined : this.#sessions.get(first);
+    for (; this.#ended.first !== undefined; this.#ended.take()) {
+      const session = this.#sessions.get(this.#ended.first);
+      if (!session) continue;
+      if (this.#mayRun(session.principal)) return session;
+      const { id: user } = session.principal!;
+      this.#held.set(user, [...(this.#held.get(user) ?? []), session.id]);
+    }
+    return undefined;
   }
 
-  /** Removes {@link firstEnded} after it has released everything. */
-  removeEnded(): void {
-    const id = this.#ended.take();
-    if (id !== undefined) this.#sessions.delete(id);
+  /** Must be called when a user may run again. */
+  resume(user: string): void {
+    for (const id of this.#held.get(user) ?? []) this.#ended.push(id);
+    this.#held.delete(user);
+  }
+
+  /** Returns the number of ended sessions that wait for the turn of a user. */
+  countHeld(user: string): number {
+    return this.#held.get(user)?.length ?? 0;
+  }
+
+  /** Removes an ended session after it has released everything. */
+  removeEnded(id: SessionId): void {
+    this.#sessions.delete(id);
   }
 
   /**

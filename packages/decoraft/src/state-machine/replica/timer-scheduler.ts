@@ -1,4 +1,9 @@
-import { DecoraftError, getErrorMessageWithoutCode, type Principal } from '../../base/index.js';
+import {
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  type LoggedPrincipal,
+  withoutQuotas,
+} from '../../base/index.js';
 import {
   type Call,
   checkArguments,
@@ -10,9 +15,11 @@ import {
   type TimerId,
 } from '../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.js';
-import type { Address, CommandCause, Delivery, NewMessage } from './delivery.js';
+import type { CommandPosition } from './calls/running-command.js';
+import type { Address, Delivery, NewMessage } from './delivery.js';
 import type { CallTable, RegisteredMachine } from './machines/registration.js';
 import type { Timer, Timers, TimerStore } from './timers.js';
+import { getUser, type Users, weighCall } from './users.js';
 
 /** A machine that receives a message, in this group or in another. */
 export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {
@@ -27,8 +34,8 @@ export interface SchedulingGroup {
   readonly findActivated: (machine: MachineId) => CallTable | undefined;
   /** @throws DecoraftError `NotFound` unless the group runs a machine of this name. */
   readonly getReceiver: (name: string) => Receiver;
-  readonly features: { readonly delivery: Delivery };
-  readonly getCause: () => CommandCause;
+  readonly features: { readonly delivery: Delivery; readonly users: Users };
+  readonly getPosition: () => CommandPosition;
   /** See `CommandRunner.#demand`. */
   readonly demand: <Result>(check: () => Result) => Result;
 }
@@ -41,11 +48,13 @@ export class MachineTimerScheduler implements TimerScheduler {
   readonly #machine: RegisteredMachine;
   readonly #group: SchedulingGroup;
   readonly #own: TimerStore;
-  /** The requests of the running command, in order: a timer to add or an ID to cancel. */
-  #requests: (Omit<Timer, 'id'> | TimerId)[] = [];
+  /** The timers that the running command has scheduled, in order. */
+  #added: Omit<Timer, 'id'>[] = [];
   #messages: NewMessage[] = [];
   #messageBytes = 0;
-  #addedCount = 0;
+  /** The weights that the running command adds to the holdings of its user. */
+  #timerWeight = 0;
+  #messageWeight = 0;
   #cancelled: Set<TimerId> | undefined;
 
   /** @param own Holds the timers of an entity. */
@@ -68,24 +77,32 @@ export class MachineTimerScheduler implements TimerScheduler {
       this.#send(to, request);
       return 0 as TimerId;
     }
-    const { getCause, demand } = this.#group;
+    const { demand, features, getPosition } = this.#group;
     const { id, key } = this.#machine;
+    const position = getPosition();
+    // A reserved timer works for all users of a single machine, so it neither counts nor waits for one.
+    const principal =
+      isReserved && key === undefined ? withoutQuotas(position.principal) : position.principal;
     const call = this.#createCall(this.#machine, key, request);
-    const uncommitted = this.#addedCount - (this.#cancelled?.size ?? 0);
-    demand(() => this.#own.assertBelowLimit(uncommitted, getCause(), isReserved ? id : undefined));
-    this.#requests.push({ ...call, dueMs: nowMs + delayMs });
-    return (this.#own.getNextId(id) + this.#addedCount++) as TimerId;
+    const uncommitted = this.#added.length - (this.#cancelled?.size ?? 0);
+    if (principal?.quotas)
+      demand(() => features.users.assertRoom(position, 'timers', this.#timerWeight + weighCall(call)));
+    demand(() => this.#own.assertBelowLimit(uncommitted, position.cause, isReserved ? id : undefined));
+    if (principal?.quotas) this.#timerWeight += weighCall(call);
+    this.#added.push({ ...call, dueMs: nowMs + delayMs, ...(principal && { principal }) });
+    return (this.#own.getNextId(id) + this.#added.length - 1) as TimerId;
   }
 
   cancel(id: TimerId): boolean {
-    const nextId = this.#own.getNextId(this.#machine.id);
-    const isPending =
-      (Number.isInteger(id) && id >= nextId && id < nextId + this.#addedCount) ||
-      this.#own.isPending(this.#machine.id, id) ||
-      this.#group.features.delivery.hasTimer(this.#address, id);
-    if (!isPending || this.#cancelled?.has(id)) return false;
+    const { features, getPosition } = this.#group;
+    if (!Number.isInteger(id) || this.#cancelled?.has(id)) return false;
+    const timer =
+      this.#added[id - this.#own.getNextId(this.#machine.id)] ??
+      this.#own.find(this.#machine.id, id) ??
+      features.delivery.findTimer(this.#address, id);
+    if (!timer) return false;
     (this.#cancelled ??= new Set()).add(id);
-    this.#requests.push(id);
+    if (getUser(timer.principal) === getUser(getPosition().principal)) this.#timerWeight -= weighCall(timer);
     return true;
   }
 
@@ -93,26 +110,26 @@ export class MachineTimerScheduler implements TimerScheduler {
    * The arguments of the running command's messages, and of its timers that do not replace a cancelled one.
    */
   get requestedArguments(): readonly Uint8Array[] {
-    const timers = this.#requests.filter((request) => typeof request === 'object');
-    return [...timers.slice(this.#cancelled?.size), ...this.#messages].map(({ args }) => args);
+    return [...this.#added.slice(this.#cancelled?.size), ...this.#messages].map(({ args }) => args);
   }
 
-  commit(principal: Principal | undefined): void {
+  commit(principal: LoggedPrincipal | undefined): void {
     const { delivery } = this.#group.features;
-    for (const request of this.#requests) {
-      if (typeof request === 'object') this.#own.add(principal ? { ...request, principal } : request);
-      else if (!this.#own.cancel(this.#machine.id, request)) delivery.cancelTimers(this.#address, request);
-    }
+    for (const timer of this.#added) this.#own.add(timer);
+    this.#cancelled?.forEach((id) => {
+      if (!this.#own.cancel(this.#machine.id, id)) delivery.cancelTimers(this.#address, id);
+    });
     if (this.#messages.length > 0) delivery.send(this.#messages, this.#address, principal);
     this.discard();
   }
 
   discard(): void {
-    if (this.#requests.length + this.#messages.length === 0) return;
-    this.#requests = [];
+    if (this.#added.length + this.#messages.length === 0 && !this.#cancelled) return;
+    this.#added = [];
     this.#messages = [];
     this.#messageBytes = 0;
-    this.#addedCount = 0;
+    this.#timerWeight = 0;
+    this.#messageWeight = 0;
     this.#cancelled = undefined;
   }
 
@@ -121,11 +138,16 @@ export class MachineTimerScheduler implements TimerScheduler {
   }
 
   #send({ key, machine }: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
-    const { features, getCause, getReceiver, demand } = this.#group;
+    const { features, getPosition, getReceiver, demand } = this.#group;
     const receiver = demand(() => getReceiver(machine));
     const message = { ...this.#createCall(receiver, key, request), key };
     const uncommitted = { count: this.#messages.length + 1, bytes: this.#messageBytes + message.args.length };
-    demand(() => features.delivery.assertRoom(message, uncommitted, getCause()));
+    const [position, weight] = [getPosition(), this.#messageWeight + weighCall(message)];
+    demand(() => {
+      features.users.assertRoom(position, 'messages', weight);
+      features.delivery.assertRoom(message, uncommitted, position.cause);
+    });
+    this.#messageWeight = weight;
     this.#messages.push(message);
     this.#messageBytes = uncommitted.bytes;
   }

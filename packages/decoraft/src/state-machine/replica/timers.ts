@@ -1,4 +1,4 @@
-import { assertInvariant, DecoraftError, Heap, type Principal } from '../../base/index.js';
+import { assertInvariant, DecoraftError, Heap, type LoggedPrincipal } from '../../base/index.js';
 import {
   DEFAULT_GROUP_LIMITS,
   type MachineId,
@@ -7,6 +7,7 @@ import {
 } from '../../protocol/index.js';
 import { type CommandCause, getAllowance } from './delivery.js';
 import type { AgreedLimits } from './sessions.js';
+import { CallsByUser } from './users.js';
 
 /** A queue is rebuilt when more cancelled timers than this, and more than are waiting, are left in it. */
 const MIN_CANCELLED = 1_024;
@@ -24,11 +25,11 @@ export interface Timer {
   /** Positional arguments, encoded when it was scheduled. */
   readonly args: Uint8Array;
   /** The principal of the command that scheduled it. */
-  principal?: Principal;
+  principal?: LoggedPrincipal;
 }
 
 /** Holds the timers of a machine: {@link Timers}, or an entity. */
-export type TimerStore = Pick<Timers, 'add' | 'assertBelowLimit' | 'cancel' | 'getNextId' | 'isPending'>;
+export type TimerStore = Pick<Timers, 'add' | 'assertBelowLimit' | 'cancel' | 'find' | 'getNextId'>;
 
 /** The pending timers of a machine. */
 export interface PendingMachineTimers {
@@ -51,6 +52,7 @@ interface DueTogether {
  * so they fire on every replica at the same entry.
  */
 export class Timers {
+  byUser = new CallsByUser();
   readonly #limits: AgreedLimits;
   readonly #mayFire: (machine: MachineId) => boolean;
   readonly #byMachine = new Map<MachineId, Schedule>();
@@ -79,8 +81,8 @@ export class Timers {
     return this.#byMachine.get(machine)?.nextId ?? (1 as TimerId);
   }
 
-  isPending(machine: MachineId, id: TimerId): boolean {
-    return this.#byMachine.get(machine)?.waiting.has(id) === true;
+  find(machine: MachineId, id: TimerId): Omit<Timer, 'machine'> | undefined {
+    return this.#byMachine.get(machine)?.waiting.get(id);
   }
 
   /**
@@ -109,14 +111,18 @@ export class Timers {
     schedule.nextId = (id + 1) as TimerId;
     schedule.insert({ ...timer, id });
     this.#count += 1;
+    this.byUser.count(timer, 1);
     return id;
   }
 
   /** Cancels a timer of the given machine. Returns whether it was pending. */
   cancel(machine: MachineId, id: TimerId): boolean {
-    const wasWaiting = this.#byMachine.get(machine)?.remove(id) === true;
-    if (wasWaiting) this.#count -= 1;
-    return wasWaiting;
+    const timer = this.find(machine, id);
+    if (!timer) return false;
+    this.#getSchedule(machine).remove(id);
+    this.#count -= 1;
+    this.byUser.count(timer, -1);
+    return true;
   }
 
   /**
@@ -159,10 +165,12 @@ export class Timers {
   restore(all: readonly PendingMachineTimers[]): void {
     this.#byMachine.clear();
     this.#count = 0;
+    this.byUser = new CallsByUser();
     for (const { machine, nextId, waiting } of all) {
       const schedule = this.#getSchedule(machine);
       schedule.nextId = nextId;
       for (const timer of waiting) schedule.insert(timer);
+      for (const timer of waiting) this.byUser.count(timer, 1);
       this.#count += schedule.waiting.size;
     }
   }
@@ -198,12 +206,10 @@ class Schedule {
     this.#enqueue(timer);
   }
 
-  /** Returns whether the timer was waiting. */
-  remove(id: TimerId): boolean {
-    if (!this.waiting.delete(id)) return false;
+  remove(id: TimerId): void {
+    this.waiting.delete(id);
     if (this.#queued > 2 * this.waiting.size + MIN_CANCELLED) this.#rebuild();
     else this.#skipCancelled();
-    return true;
   }
 
   /** Takes at most `limit` due timers from the queue. They count as waiting until they are removed. */

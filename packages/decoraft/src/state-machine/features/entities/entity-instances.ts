@@ -1,11 +1,14 @@
 import type { MachineId } from '../../../protocol/index.js';
 import type { Instances } from '../../replica/machines/instances.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import { RUNS_PER_TURN, type Users } from '../../replica/users.js';
 import type { EntityStore } from './entity-store.js';
+import { MeteredCommand } from './usage.js';
 
 /** A machine with one instance per key. */
 export function createEntityInstances(
   store: EntityStore,
+  users: Users,
   beforeChange: ((machine: MachineId, key: string) => void) | undefined,
 ): Instances {
   return {
@@ -31,7 +34,15 @@ export function createEntityInstances(
       const entity = store.load(key);
       const machine = store.wake(entity);
       store.prepareChange(entity);
-      const verify = entity.hasHooks ? () => store.verify(entity) : undefined;
+      const { hasHooks, header } = entity;
+      const metered =
+        (header.meter ?? position.principal?.quotas) &&
+        new MeteredCommand({ users, entity, version: store.version, position, argumentBytes: args.length });
+      const verify = (): void => {
+        metered?.verify();
+        if (hasHooks) store.verify(entity);
+        header.meter = metered?.meter;
+      };
       try {
         const execution = execute({ machine, name, observer, run, verify }, args, position);
         const session =
@@ -40,14 +51,15 @@ export function createEntityInstances(
         return execution;
       } catch (thrown) {
         // A rollback may have run the hooks on filled fields.
-        if (verify) entity.machine = undefined;
+        if (hasHooks) entity.machine = undefined;
         throw thrown;
       }
     },
     *endSession(ended, limit, release) {
-      const keys = store.listOfSession(ended.id, limit);
+      const maxKeys = ended.principal?.quotas ? Math.min(limit, RUNS_PER_TURN) : limit;
+      const keys = store.listOfSession(ended.id, maxKeys);
       const share = Math.ceil(limit / keys.length);
-      let hasMore = keys.length === limit;
+      let hasMore = keys.length === maxKeys;
       for (const key of keys) {
         if (store.discardIfMoved(key)) continue;
         if (store.machine.instance.sessionEnded && release(share, key)) hasMore = true;

@@ -7,6 +7,7 @@
  * - `rows.ts`: all records and their indexes, in a scratch table that every restore rebuilds.
  * - `entity.ts`, `entity-cache.ts`: recently used entities, whose rows are written when they leave the cache.
  * - `footprint.ts`: the memory of one entity in the cache.
+ * - `meter.ts`, `usage.ts`: the share of each user in an entity, for its quotas.
  * - `entity-snapshot.ts`: snapshots copy the rows, and encode only changed entities.
  *
  * Replicas sleep and wake an entity at different times, so neither may fail on its own. A command fails if the
@@ -33,6 +34,7 @@ import { EntityCache, type EntityMemory } from './entity-cache.js';
 import { EntityView, type Migration, RestoredEntities } from './entity-snapshot.js';
 import { decodeRecord, type EndedSession } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
+import type { Usage } from './usage.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 
@@ -102,6 +104,11 @@ export class EntityStore {
 
   get machine(): RunnableVersion {
     return this.#options.machine.active;
+  }
+
+  /** The version that the group has activated. */
+  get version(): number {
+    return this.#options.getVersion();
   }
 
   /** The number of entities, of those in the heap, and of those that still have an older version. */
@@ -236,6 +243,11 @@ export class EntityStore {
     entity.footprint.addArguments(argumentBytes);
     this.#cache.recount(entity);
     this.#markChanged(entity);
+  }
+
+  /** Includes the entities that have moved, until they are purged. */
+  getUsage(user: string): Usage {
+    return this.#rows.getUsage(user);
   }
 
   /** Returns the size of a record. */
@@ -497,7 +509,7 @@ export class EntityStore {
 
   #takeTimer(entity: Entity, id: Timer['id']): boolean {
     const { id: machine } = this.machine;
-    if (!entity.isPending(machine, id)) return false;
+    if (!entity.find(machine, id)) return false;
     this.prepareChange(entity);
     entity.cancel(machine, id);
     this.#markChanged(entity);

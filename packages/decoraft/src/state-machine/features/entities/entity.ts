@@ -18,7 +18,7 @@ import {
   restoreMachineState,
 } from '../../state/machine-state.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';
-import { decodeRecord, encodeRecord, type EntityHeader } from './record.js';
+import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer } from './record.js';
 import { type Indexed, NOT_INDEXED } from './rows.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 
@@ -65,6 +65,7 @@ export class Entity implements TimerStore {
       nextTimer: 1 as TimerId,
       endedSessions: [],
       deletedFields: [],
+      meter: undefined,
     };
     this.state = stored?.state;
     this.exists = stored !== undefined;
@@ -85,6 +86,16 @@ export class Entity implements TimerStore {
     const fields = this.#encodeFields(machine);
     header.deletedFields = fields.deletedFields;
     return encodeRecord({ header, state: fields.state });
+  }
+
+  /** Sets {@link state}, so that dropping the instance undoes the next command. The record stays the same. */
+  keepState(): void {
+    this.state ??= decodeRecord(this.encode()).state;
+  }
+
+  /** Returns the size of the key and the encoded fields of the awake entity. */
+  measure(): number {
+    return this.key.length + this.#encodeFields(this.machine!).state.length;
   }
 
   /**
@@ -148,8 +159,8 @@ export class Entity implements TimerStore {
     return this.header.nextTimer;
   }
 
-  isPending(_machine: MachineId, id: TimerId): boolean {
-    return this.header.timers.some((timer) => timer.id === id);
+  find(_machine: MachineId, id: TimerId): EntityTimer | undefined {
+    return this.header.timers.find((timer) => timer.id === id);
   }
 
   add({ args, dueMs, operation, principal }: Omit<Timer, 'id'>): TimerId {

@@ -60,7 +60,7 @@ export class EntityStores implements Feature {
     const sorted = [...this.stores.set(machine.id, store)].toSorted(([left], [right]) => left - right);
     this.stores.clear();
     for (const entry of sorted) this.stores.set(...entry);
-    return createEntityInstances(store, options.beforeChange);
+    return createEntityInstances(store, features.users, options.beforeChange);
   }
 
   get timerCount(): number {

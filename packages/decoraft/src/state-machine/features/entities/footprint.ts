@@ -5,6 +5,7 @@ import type { EntityHeader } from './record.js';
 /** The heap of an empty entity: its instance, events and bookkeeping. */
 const OVERHEAD_BYTES = 1_024;
 export const TIMER_BYTES = 256;
+const SHARE_BYTES = 128;
 /** `#` fields are invisible, so they count with a multiple of their encoding. */
 const HIDDEN_FACTOR = 5;
 
@@ -44,6 +45,9 @@ export class Footprint {
       for (const { args } of header.timers) this.#measuredBytes += TIMER_BYTES + args.length;
     }
     const stateBytes = (state?.buffer.byteLength ?? 0) * (machine?.hasPrivateFields ? HIDDEN_FACTOR : 1);
-    return this.#measuredBytes + this.#addedBytes + this.#argumentBytes + stateBytes;
+    const meterBytes = header.meter
+      ? SHARE_BYTES * (header.meter.shares.length + header.meter.writes.length)
+      : 0;
+    return this.#measuredBytes + meterBytes + this.#addedBytes + this.#argumentBytes + stateBytes;
   }
 }

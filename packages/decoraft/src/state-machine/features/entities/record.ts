@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, DecoraftError, type Principal } from '../../../base/index.js';
+import { ByteReader, ByteWriter, DecoraftError, type LoggedPrincipal } from '../../../base/index.js';
 import {
   type OperationId,
   readPrincipal,
@@ -6,6 +6,7 @@ import {
   type TimerId,
   writePrincipal,
 } from '../../../protocol/index.js';
+import { type Meter, readMeter, writeMeter } from './meter.js';
 
 /** A timer of one entity. Its arguments start with the key. */
 export interface EntityTimer {
@@ -13,12 +14,12 @@ export interface EntityTimer {
   readonly dueMs: number;
   readonly operation: OperationId;
   readonly args: Uint8Array;
-  readonly principal?: Principal;
+  readonly principal?: LoggedPrincipal;
 }
 
 export interface EndedSession {
   readonly id: SessionId;
-  readonly principal?: Principal;
+  readonly principal?: LoggedPrincipal;
 }
 
 /** Everything about an entity except its fields. */
@@ -36,6 +37,7 @@ export interface EntityHeader {
   endedSessions: readonly EndedSession[];
   /** Declared fields that a command has deleted. Other missing fields are newer than the record. */
   deletedFields: readonly string[];
+  meter: Meter | undefined;
 }
 
 /** An entity as it sleeps, and as snapshots contain it. */
@@ -45,7 +47,7 @@ export interface EntityRecord {
   readonly state: Uint8Array;
 }
 
-const FORMAT = 3;
+const FORMAT = 4;
 
 export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   const { deletedFields, endedSessions, failedBehaviour, nextTimer, sessions, timers, version } = header;
@@ -63,6 +65,8 @@ export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   for (const { id, principal } of endedSessions) writeCaller(writer.u53(id), principal);
   writer.u32(deletedFields.length);
   for (const field of deletedFields) writer.text(field);
+  writer.u8(header.meter ? 1 : 0);
+  if (header.meter) writeMeter(writer, header.meter);
   return writer.raw(state).finish();
 }
 
@@ -84,6 +88,7 @@ export function decodeRecord(bytes: Uint8Array): EntityRecord {
     sessions: readList(() => reader.u53() as SessionId),
     endedSessions: readList(() => ({ id: reader.u53() as SessionId, ...readCaller(reader) })),
     deletedFields: readList(() => reader.text()),
+    meter: reader.u8() === 1 ? readMeter(reader) : undefined,
   };
   return { header, state: reader.rest() };
 }
@@ -98,12 +103,12 @@ function readTimer(reader: ByteReader): EntityTimer {
   };
 }
 
-function writeCaller(writer: ByteWriter, principal: Principal | undefined): void {
+function writeCaller(writer: ByteWriter, principal: LoggedPrincipal | undefined): void {
   writer.u8(principal ? 1 : 0);
   if (principal) writePrincipal(writer, principal);
 }
 
-function readCaller(reader: ByteReader): { readonly principal?: Principal } {
+function readCaller(reader: ByteReader): { readonly principal?: LoggedPrincipal } {
   return reader.u8() === 0 ? {} : { principal: readPrincipal(reader) };
 }
 

@@ -1,25 +1,30 @@
 import {
+  ByteReader,
   ByteWriter,
   compareBytes,
   type CreateScratchTable,
+  hash128,
   NO_BYTES,
   type ScratchTable,
 } from '../../../base/index.js';
 import { compareKeys, type SessionId } from '../../../protocol/index.js';
 import { type EntityHeader, getNextDueMs } from './record.js';
+import { compareUsage, type Usage } from './usage.js';
 
-/** The first byte of each row's key. The key of the entity comes last. */
-const [RECORD, DUE_TIME, SESSION, FAILED] = [1, 2, 3, 4];
+/** The first byte of each row's key. The key of the entity, or the ID of the user, comes last. */
+const [RECORD, DUE_TIME, SESSION, FAILED, USAGE] = [1, 2, 3, 4, 5];
 const RECORDS = Uint8Array.of(RECORD);
 const NUMBERED_PREFIX_BYTES = 9;
+/** The key of a row is limited, so a hash stands for the rest of a longer ID. */
+const MAX_USER_BYTES = 256;
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** The parts of a header that have an index. */
-export type Indexed = Pick<EntityHeader, 'failedBehaviour' | 'sessions' | 'timers'>;
-export const NOT_INDEXED: Indexed = { failedBehaviour: 0, sessions: [], timers: [] };
+export type Indexed = Pick<EntityHeader, 'failedBehaviour' | 'meter' | 'sessions' | 'timers'>;
+export const NOT_INDEXED: Indexed = { failedBehaviour: 0, meter: undefined, sessions: [], timers: [] };
 
-/** The records of entities and their indexes by due time, session and failure, all outside of the heap. */
+/** The records of entities and their indexes by due time, session, failure and user, all outside of the heap. */
 export class EntityRows {
   readonly #create: CreateScratchTable;
   #table: ScratchTable | undefined;
@@ -35,8 +40,13 @@ export class EntityRows {
   }
 
   get(key: string): Uint8Array | undefined {
-    const row = toRow(RECORDS, key);
-    return this.#table?.get(row) ?? this.#old?.get(row);
+    return this.#get(toRow(RECORDS, key));
+  }
+
+  getUsage(user: string): Usage {
+    const value = this.#get(toUserRow(user));
+    const reader = value && new ByteReader(value);
+    return { entities: reader?.u53() ?? 0, storedBytes: reader?.u53() ?? 0, timers: reader?.u53() ?? 0 };
   }
 
   set(key: string, record: Uint8Array): void {
@@ -79,6 +89,8 @@ export class EntityRows {
   }
 
   updateIndexes(key: string, before: Indexed, after: Indexed): void {
+    if (before.meter ?? after.meter)
+      for (const [user, change] of compareUsage(before, after)) this.#addUsage(user, change);
     if (before.timers !== after.timers) {
       this.timerCount += after.timers.length - before.timers.length;
       const [fromMs, toMs] = [getNextDueMs(before), getNextDueMs(after)];
@@ -119,6 +131,17 @@ export class EntityRows {
     this.#old?.close();
   }
 
+  #addUsage(user: string, change: Usage): void {
+    const { entities, storedBytes, timers } = this.getUsage(user);
+    const sums = [entities + change.entities, storedBytes + change.storedBytes, timers + change.timers];
+    if (!sums.some(Boolean)) return this.#delete(toUserRow(user));
+    this.#set(toUserRow(user), sums.reduce((writer, sum) => writer.u53(sum), new ByteWriter(24)).finish());
+  }
+
+  #get(row: Uint8Array): Uint8Array | undefined {
+    return this.#table?.get(row) ?? this.#old?.get(row);
+  }
+
   #set(row: Uint8Array, value: Uint8Array): void {
     (this.#table ??= this.#create()).set(row, value);
     this.#old?.delete(row);
@@ -145,6 +168,11 @@ export class EntityRows {
 
 function toRow(prefix: Uint8Array, key: string): Uint8Array {
   return new ByteWriter(prefix.length + key.length).raw(prefix).rawText(key).finish();
+}
+
+function toUserRow(user: string): Uint8Array {
+  const row = toRow(Uint8Array.of(USAGE), user);
+  return row.length <= MAX_USER_BYTES ? row : toRow(row.subarray(0, MAX_USER_BYTES), hash128(row));
 }
 
 /** Big-endian floating-point numbers of at least 0 sort like their bytes. */

@@ -44,9 +44,10 @@ interface Owner {
 export interface KeyedCommand extends KeyedCall {
   readonly principal: string;
   readonly time: number;
+  readonly quotaBytes: number;
 }
 
-/** Keeps each key for a day if there is room. A principal never holds more than is free. */
+/** Keeps each key for a day if there is room. A principal never holds more than is free, or its quota. */
 export class IdempotencyKeys extends StateMachine {
   /** By number, which rises with the time. */
   private kept = new Map<number, Kept>();
@@ -62,7 +63,7 @@ export class IdempotencyKeys extends StateMachine {
   @cmd once(): void {}
 
   /** Removes some keys that have expired, or whose room is needed. */
-  makeRoom({ principal, time }: KeyedCommand): void {
+  makeRoom({ principal, quotaBytes, time }: KeyedCommand): void {
     for (let left = MAX_REMOVALS; left > 0 && this.oldest < this.count; left--) {
       const oldest = this.kept.get(this.oldest);
       const ageMs = MAX_BYTES - this.bytes < LOW_BYTES ? MIN_AGE_MS : MAX_AGE_MS;
@@ -70,7 +71,7 @@ export class IdempotencyKeys extends StateMachine {
       if (oldest) this.removeOldest(oldest.principal);
       this.oldest += 1;
     }
-    for (let left = MAX_REMOVALS; left > 0 && this.isFull(principal); left--) {
+    for (let left = MAX_REMOVALS; left > 0 && this.isFull(principal, quotaBytes); left--) {
       if (this.getWaitMs(principal, time) > 0) break;
       this.removeOldest(principal);
     }
@@ -87,13 +88,13 @@ export class IdempotencyKeys extends StateMachine {
    *   `Overloaded` if there is no room for a new key.
    */
   find(command: KeyedCommand, codec: ValueCodec): Outcome | undefined {
-    const { key, principal, time } = command;
+    const { key, principal, quotaBytes, time } = command;
     const kept = this.kept.get(this.numbers.get(getId(command)) ?? -1);
-    if (!kept && !this.isFull(principal)) return undefined;
+    if (!kept && !this.isFull(principal, quotaBytes)) return undefined;
     if (!kept) {
       const retryAfterMs = Math.max(1, this.getWaitMs(principal, time));
-      const message = `${JSON.stringify(principal)} has used its share of the idempotency keys; retry in ${retryAfterMs} ms`;
-      throw createRefusal('Overloaded', message, { retryAfterMs });
+      const message = `${JSON.stringify(principal)} has used its share of the idempotency keys (quotas.resultBytes); retry in ${retryAfterMs} ms`;
+      throw createRefusal('Overloaded', message, { quota: 'resultBytes', retryAfterMs });
     }
     const first = `the first command with the idempotency key ${JSON.stringify(key)}`;
     if (kept.request !== getRequest(command)) {
@@ -149,8 +150,8 @@ export class IdempotencyKeys extends StateMachine {
     this.bytes += bytes;
   }
 
-  private isFull(principal: string): boolean {
-    return (this.owners.get(principal)?.bytes ?? 0) >= MAX_BYTES - this.bytes;
+  private isFull(principal: string, quotaBytes: number): boolean {
+    return (this.owners.get(principal)?.bytes ?? 0) >= Math.min(quotaBytes, MAX_BYTES - this.bytes);
   }
 
   /** Returns the time until the oldest key of a principal may be removed. */

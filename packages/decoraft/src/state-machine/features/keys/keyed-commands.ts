@@ -1,4 +1,4 @@
-import { ANONYMOUS, NO_BYTES, type Principal } from '../../../base/index.js';
+import { ANONYMOUS, NO_BYTES, type LoggedPrincipal } from '../../../base/index.js';
 import {
   type Call,
   KEYS_MACHINE,
@@ -49,13 +49,14 @@ export class KeyedCommands implements Feature {
   }
 
   /** Runs a command with an idempotency key, or returns the outcome that its first run had. */
-  #runOnce(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
+  #runOnce(call: Call, session: SessionId | undefined, principal: LoggedPrincipal | undefined): Outcome {
     const { codec, commands, dispatcher } = this.#core;
     const position = commands.nextPosition(session, principal);
     try {
       dispatcher.resolve('cmd', call);
       const keyed = readKeyedCall(call, codec);
-      const command = { ...keyed, principal: (principal ?? ANONYMOUS).id, time: position.time };
+      const quotaBytes = principal?.quotas?.resultBytes ?? Infinity;
+      const command = { ...keyed, quotaBytes, principal: (principal ?? ANONYMOUS).id, time: position.time };
       this.change((keys) => keys.makeRoom(command), position);
       const first = this.state.find(command, codec);
       if (first) return first;
@@ -79,7 +80,7 @@ export class KeyedCommands implements Feature {
   }
 
   /** Whether a call has an idempotency key that the principal has used before. Throws for a malformed one. */
-  hasKnownKey(call: Call, principal: Principal = ANONYMOUS): boolean {
+  hasKnownKey(call: Call, principal: LoggedPrincipal = ANONYMOUS): boolean {
     if (call.machine !== KEYS_MACHINE) return false;
     return this.state.has({ key: readKeyedCall(call, this.#core.codec).key, principal: principal.id });
   }

@@ -1,11 +1,11 @@
-import { ByteReader, ByteWriter, type ErrorCode, type WaitQueue } from '../../../base/index.js';
+import { ByteReader, ByteWriter, type ErrorCode } from '../../../base/index.js';
 import type { MessageError } from '../../../protocol/index.js';
 import type { Backlog } from '../../replica/delivery.js';
 import { assertUncorrupted } from '../../replica/snapshot/replica-snapshot.js';
 import type { SectionData } from '../../replica/snapshot/sections.js';
 import { PIECE_BYTES } from '../../state/state-source.js';
 import { type Mailbox, Mailboxes } from './mailboxes.js';
-import { type Letter, readMessage, tally, writeMessage } from './message.js';
+import { getKind, type Letter, readMessage, tally, writeMessage } from './message.js';
 
 /** A message or timer whose command has thrown. */
 export interface DeadLetter extends Letter {
@@ -13,7 +13,7 @@ export interface DeadLetter extends Letter {
 }
 
 /** The first byte of a chunk, which says what its items are. */
-const [READY, WAITING, FAILED, ERRORS] = [1, 2, 3, 4];
+const [READY, WAITING, HELD, FAILED, ERRORS] = [1, 2, 3, 4, 5];
 
 /** The replicated state of messages, and its form in snapshots. */
 export class MessageState {
@@ -37,20 +37,25 @@ export class MessageState {
   addDeadLetter(letter: DeadLetter): void {
     this.deadLetters.set(letter.id, letter);
     tally(this.failed, letter.message, 1);
+    this.mailboxes.byUser[getKind(letter.message)].count(letter.message, 1);
   }
 
   removeDeadLetter({ id, message }: Letter): void {
     this.deadLetters.delete(id);
     tally(this.failed, message, -1);
+    this.mailboxes.byUser[getKind(message)].count(message, -1);
   }
 
   save(): SectionData | undefined {
     if (this.lastId + this.lastChain === 0) return undefined;
-    const [ready, waiting] = [listLetters(this.mailboxes.ready), listLetters(this.mailboxes.waiting)];
+    const ready = listLetters(this.mailboxes.ready.toArray());
+    const waiting = listLetters(this.mailboxes.waiting.toArray());
+    const held = listLetters(this.mailboxes.listHeld());
     const failed = [...this.deadLetters.values()];
     function* writeLetters(): Iterable<Uint8Array> {
       yield* writeChunks(READY, ready, writeLetter);
       yield* writeChunks(WAITING, waiting, writeLetter);
+      yield* writeChunks(HELD, held, writeLetter);
       yield* writeChunks(FAILED, failed, writeLetter);
     }
     return {
@@ -68,8 +73,9 @@ export class MessageState {
     while (reader.remaining > 0) {
       const id = reader.u53();
       if (kind === ERRORS) this.#readError(id, reader);
-      else if (kind === FAILED) this.addDeadLetter({ id, message: readMessage(reader), error: undefined });
-      else this.mailboxes.requeue(this.mailboxes.add({ id, message: readMessage(reader) }), kind === WAITING);
+      else if (kind === FAILED) this.addDeadLetter({ ...readLetter(id, reader), error: undefined });
+      else if (kind === HELD) this.mailboxes.hold(this.mailboxes.add(readLetter(id, reader)));
+      else this.mailboxes.requeue(this.mailboxes.add(readLetter(id, reader)), kind === WAITING);
     }
   }
 
@@ -83,10 +89,15 @@ export class MessageState {
   }
 }
 
-const listLetters = (queue: WaitQueue<Mailbox>): Letter[] =>
-  queue.toArray().flatMap(({ letters }) => letters.toArray());
+const listLetters = (mailboxes: readonly Mailbox[]): Letter[] =>
+  mailboxes.flatMap(({ letters }) => letters.toArray());
 
-const writeLetter = (writer: ByteWriter, { message }: Letter): ByteWriter => writeMessage(writer, message);
+const writeLetter = (writer: ByteWriter, { isAside, message }: Letter): ByteWriter =>
+  writeMessage(writer.u8(isAside ? 1 : 0), message);
+
+function readLetter(id: number, reader: ByteReader): Letter {
+  return { id, isAside: reader.u8() === 1, message: readMessage(reader) };
+}
 
 function* writeChunks<Item extends Letter>(
   kind: number,

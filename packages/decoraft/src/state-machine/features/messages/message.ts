@@ -1,6 +1,7 @@
 import type { ByteReader, ByteWriter } from '../../../base/index.js';
 import {
   type MachineId,
+  type MessageRecord,
   type OperationId,
   readPrincipal,
   type TimerId,
@@ -16,7 +17,12 @@ export interface Letter {
   /** See `MessageRecord.id`. */
   readonly id: number;
   readonly message: Message;
+  /** Whether it has left the mailbox that all senders share: see `Mailboxes.setAside`. */
+  readonly isAside?: boolean;
 }
+
+export const getKind = ({ timer }: Message): MessageRecord['kind'] =>
+  timer === undefined ? 'message' : 'timer';
 
 /** Returns the size that counts towards the limit `messageBytes`. */
 export const weigh = ({ bytes, count }: Backlog): number => bytes + count * OVERHEAD_BYTES;

@@ -5,7 +5,8 @@
  *
  * 1. It **runs**, once. Messages run at the end of the entry that has sent them, or at the next entries.
  * 2. It **waits** for a passing condition, with the later ones for its receiver (`mailboxes.ts`), and is tried
- *    again. `capacity.ts` pushes back on clients long before it makes a message wait.
+ *    again. `capacity.ts` pushes back on clients long before it makes a message wait. A message that waits
+ *    for the turn of its user steps aside, and only delays the later ones of its sender.
  * 3. Its command throws, and it stays as a **dead letter** until an operator retries or discards it
  *    (`selection.ts`). Without room for another dead letter, it waits.
  *
@@ -36,9 +37,9 @@ import type { Section } from '../../replica/snapshot/sections.js';
 import type { Timer } from '../../replica/timers.js';
 import { Capacity, MAX_ERROR_LENGTH } from './capacity.js';
 import type { Mailbox } from './mailboxes.js';
-import type { Letter } from './message.js';
+import { getKind, type Letter } from './message.js';
 import { MessageState } from './message-state.js';
-import { createFilter, getCommand, getKind, listMessages, shorten } from './selection.js';
+import { createFilter, getCommand, listMessages, shorten } from './selection.js';
 
 /** An entry runs this many further messages for each that it has added, so that clients cannot outrun them. */
 const RUNS_PER_ADDED = 100;
@@ -54,6 +55,11 @@ const MAX_WAITING_TIMERS = 50_000;
 const NO_ROOM: MessageError = {
   code: 'Overloaded',
   message: 'there is no room for more dead letters; retry or discard some, or raise the limit `messageBytes`',
+};
+
+const NO_TURN: MessageError = {
+  code: 'Overloaded',
+  message: 'its user waits for its turn; if that lasts, raise quotas.workMs in startNode',
 };
 
 /** Counts of messages and due timers. */
@@ -155,9 +161,10 @@ export class Messages implements Feature, Delivery {
   /** Removes the pending messages and timers of some instances, and returns them in order. */
   extract(isSelected: (key: string) => boolean): readonly Message[] {
     const { mailboxes } = this.state;
-    const all = [...mailboxes.ready.toArray(), ...mailboxes.waiting.toArray()];
+    const all = [...mailboxes.ready.toArray(), ...mailboxes.listStopped()];
     return mailboxes
       .extract(all, ({ message: { key } }) => key !== undefined && isSelected(key))
+      .toSorted((left, right) => left.id - right.id)
       .map(({ message }) => message);
   }
 
@@ -169,7 +176,7 @@ export class Messages implements Feature, Delivery {
     const { mailboxes } = this.state;
     const sender = this.#format({ machine, key });
     const message = { machine, operation, args, key, sender, timeMs, timer, chain: 0, hops: 0, principal };
-    const isFirst = !mailboxes.findTimers(message);
+    const isFirst = !mailboxes.hasEarlier(message) && this.#core.features.users.mayRun(principal);
     const failure = isFirst ? this.#attempt(message) : undefined;
     if (isFirst && !failure) return;
     const letter = this.#toLetter({ ...message, args: new Uint8Array(args) });
@@ -177,17 +184,17 @@ export class Messages implements Feature, Delivery {
     if (failure) this.#handleFailure(mailbox, failure);
   }
 
-  hasTimer(owner: Address, id: TimerId): boolean {
-    const entry = this.state.mailboxes.findTimers(owner)?.timers?.get(id);
-    return entry !== undefined && entry.item.message !== this.#running;
+  findTimer(owner: Address, id: TimerId): Message | undefined {
+    const message = this.state.mailboxes.findTimers(owner)?.get(id)?.[1].item.message;
+    return message === this.#running ? undefined : message;
   }
 
   cancelTimers(owner: Address, id?: TimerId): void {
     const { mailboxes } = this.state;
-    const mailbox = mailboxes.findTimers(owner);
-    if (!mailbox) return;
-    if (id === undefined) mailboxes.extract([mailbox], ({ message }) => message !== this.#running);
-    else mailboxes.remove(mailbox, mailbox.timers!.get(id)!);
+    const timers = mailboxes.findTimers(owner);
+    if (!timers) return;
+    for (const each of id === undefined ? timers.keys() : [id])
+      if (this.findTimer(owner, each)) mailboxes.remove(...timers.get(each)!);
   }
 
   *runLast(limit: number): Steps {
@@ -227,21 +234,33 @@ export class Messages implements Feature, Delivery {
 
   /** Returns false if the letter has to wait. It stays first meanwhile, before any that it sends to itself. */
   #runFirst(mailbox: Mailbox): boolean {
+    const { mailboxes } = this.state;
     const { message } = mailbox.letters.first!;
-    const failure = this.#attempt(message);
-    if (failure) this.#handleFailure(mailbox, failure);
-    else this.state.mailboxes.shift(mailbox);
+    let failure: DeliveryFailure | undefined;
+    if (mailbox.isShared && mailboxes.hasEarlier(message)) mailboxes.setAside(mailbox);
+    else if (!this.#core.features.users.mayRun(message.principal)) this.#hold(mailbox);
+    else if ((failure = this.#attempt(message))) this.#handleFailure(mailbox, failure);
+    else mailboxes.shift(mailbox);
     return !failure?.isPassing;
   }
 
+  /** Lets the first letter of a mailbox wait for the turn of its user. */
+  #hold(mailbox: Mailbox): void {
+    const { mailboxes } = this.state;
+    const own = mailbox.isShared ? mailboxes.setAside(mailbox) : mailbox;
+    own.reason = NO_TURN;
+    mailboxes.hold(own);
+    this.#core.features.users.hold(own.letters.first!.message.principal!);
+  }
+
   #attempt(message: Message): DeliveryFailure | undefined {
-    const { commands, machines } = this.#core;
+    const { commands, features, machines } = this.#core;
     const used = this.capacity.deadLetterFraction;
     // A command that is not rolled back cannot wait after it has thrown. It has a reserve, and then waits before.
     const hasReserve = used >= 1 && machines.find(message.machine)?.active.isTransactional === false;
     if (hasReserve && used >= 2) return { error: NO_ROOM, isPassing: true };
     this.#running = message;
-    const failure = commands.deliver(message);
+    const failure = features.users.runDeferred(message.principal, () => commands.deliver(message));
     this.#running = undefined;
     return failure?.isPassing === false && used >= 1 && !hasReserve
       ? { error: NO_ROOM, isPassing: true }
@@ -253,7 +272,10 @@ export class Messages implements Feature, Delivery {
     const { state } = this;
     const letter = mailbox.letters.first!;
     const error = { code: failure.error.code, message: shorten(failure.error.message, MAX_ERROR_LENGTH) };
-    if (failure.isPassing) {
+    if (failure.isAboveQuota && letter.message.principal?.id !== this.#core.principal?.id) {
+      // The quota may have been raised since. Only an entry of the user shows that.
+      this.#hold(mailbox);
+    } else if (failure.isPassing) {
       if (!mailbox.isWaiting) this.#report('waits', letter, error);
       mailbox.reason = error;
       state.mailboxes.requeue(mailbox, true);
@@ -276,7 +298,7 @@ export class Messages implements Feature, Delivery {
       // A timer has fired: its owner can no longer cancel it, and may have reused its ID.
       if (action === 'retry') for (const { message } of selected) this.post({ ...message, timer: undefined });
     } else if (action === 'discard') {
-      selected = state.mailboxes.extract(state.mailboxes.waiting.toArray(), isSelected);
+      selected = state.mailboxes.extract(state.mailboxes.listStopped(), isSelected);
     }
     return this.#core.codec.encode(selected.length);
   }

@@ -2,20 +2,16 @@
 import {
   MAX_LISTED_MESSAGES,
   type MessageList,
-  type MessageRecord,
   type MessageSelection,
   toJson,
 } from '../../../protocol/index.js';
 import type { Message } from '../../replica/delivery.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Letter } from './message.js';
+import { getKind, type Letter } from './message.js';
 import type { DeadLetter, MessageState } from './message-state.js';
 
 /** The length of the arguments in a list, and in a single record. */
 const [LISTED_LENGTH, SINGLE_LENGTH] = [2_048, 1_000_000];
-
-export const getKind = ({ timer }: Message): MessageRecord['kind'] =>
-  timer === undefined ? 'message' : 'timer';
 
 /** Returns `machine.method`, with the activated names, which are equal on all replicas. */
 export function getCommand({ machines }: ReplicaCore, { machine, operation }: Message): string {
@@ -67,7 +63,7 @@ function keepFirst(letters: readonly DeadLetter[]): DeadLetter[] {
 }
 
 function* listWaiting({ mailboxes }: MessageState): Iterable<DeadLetter> {
-  for (const { letters, reason } of mailboxes.waiting.toArray()) {
+  for (const { letters, reason } of mailboxes.listStopped()) {
     for (let entry = letters.firstEntry; entry; entry = entry.after)
       yield { id: entry.item.id, message: entry.item.message, error: reason };
   }

@@ -28,6 +28,7 @@ import type { Session } from '../sessions.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
 import { MachineTimerScheduler, type SchedulingGroup } from '../timer-scheduler.js';
 import type { Timers, TimerStore } from '../timers.js';
+import { QuotaError } from '../users.js';
 import type { LiveResults } from './live-queries.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
@@ -52,6 +53,8 @@ export interface DeliveryFailure {
   readonly error: MessageError;
   /** Whether a passing condition was the cause. The command has had no effect then. */
   readonly isPassing: boolean;
+  /** Whether a quota of its user was the cause. The command has had no effect then either. */
+  readonly isAboveQuota?: boolean;
 }
 
 export interface CommandRunnerOptions {
@@ -102,7 +105,7 @@ export class CommandRunner {
       findActivated: (machine) => machines.findTable(machine),
       getReceiver: (name) => machines.getReceiver(name),
       features,
-      getCause: () => this.#running!.run.position.cause,
+      getPosition: () => this.#running!.run.position,
       demand: (check) => this.#demand(check),
     };
   }
@@ -192,6 +195,8 @@ export class CommandRunner {
       return undefined;
     } catch (thrown) {
       const error = toErrorOutcome(codec, this.#obstacle ?? thrown);
+      if ((this.#obstacle ?? thrown) instanceof QuotaError && bound?.machine.isTransactional)
+        return { error, isPassing: false, isAboveQuota: true };
       // A valid call only fails before its start if its instance cannot run yet.
       const isPassing = hasStarted ? this.#obstacle !== undefined : bound?.accepts(message.args) === true;
       if (!isPassing) listeners.onCommand?.(message, position, error);
@@ -259,7 +264,7 @@ export class CommandRunner {
     limit: number,
     key?: string,
   ): boolean {
-    const { codec, dispatcher, effects, machines } = this.#options;
+    const { codec, dispatcher, effects, features, machines } = this.#options;
     const method: CommandMethod = {
       machine,
       name: 'sessionEnded',
@@ -268,9 +273,9 @@ export class CommandRunner {
     };
     const position = this.nextPosition(session, principal, 'session-end');
     try {
-      const { result } = machines
-        .getInstances(machine.id)
-        .change(key, this.execute, method, NO_BYTES, position);
+      const { result } = features.users.runDeferred(principal, () =>
+        machines.getInstances(machine.id).change(key, this.execute, method, NO_BYTES, position),
+      );
       return codec.decode(result) === 'more';
     } catch (thrown) {
       const { code, message } = toErrorOutcome(codec, thrown);

@@ -1,4 +1,4 @@
-import { ANONYMOUS, DecoraftError, type Principal } from '../../../base/index.js';
+import { ANONYMOUS, DecoraftError, type LoggedPrincipal } from '../../../base/index.js';
 import type { SessionId } from '../../../protocol/index.js';
 import type { CommandContext, Running, TimerScheduler } from '../../api/machine.js';
 import type { CommandCause } from '../delivery.js';
@@ -14,7 +14,7 @@ export interface CommandPosition {
   readonly time: number;
   readonly cause: CommandCause;
   readonly session: SessionId | undefined;
-  readonly principal: Principal | undefined;
+  readonly principal: LoggedPrincipal | undefined;
   /** See `TimestampedProposal.seed`. */
   readonly seed: Uint8Array;
   /** Numbers the events of an entry across all commands that run at it. */

@@ -25,7 +25,7 @@ import { getSection, type Section } from './sections.js';
  * length each. A machine is the byte 1, its ID, and blocks with a length each; an empty block ends it, so
  * its length need not be known in advance.
  */
-const FORMAT = 6;
+const FORMAT = 7;
 const [END, MACHINE, SECTION_CHUNK, SECTION_TEXTS] = [0, 1, 2, 3];
 
 /** The size of every snapshot chunk except the last. */

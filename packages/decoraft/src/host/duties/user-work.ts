@@ -1,0 +1,101 @@
+import type { Clock, Principal, Timer } from '../../base/index.js';
+import { encodeProposal } from '../../protocol/index.js';
+import type { Account } from '../../rpc/index.js';
+import type { RaftNode } from '../node/raft-node.js';
+import type { Duty } from './duty.js';
+
+/** Users with little deferred work share one entry at this interval. */
+const SHARED_TURN_MS = 1_000;
+/** Keeps that entry far below the smallest limit of a message. */
+const MAX_ID_CHARACTERS = 32_768;
+/** The pause while every urgent user is above its quota, and after an entry has failed. */
+const RETRY_MS = 20;
+/** An estimate of the work of all nodes to replicate a turn, and to queue its messages. */
+const TURN_WORK_MS = 1;
+
+type GetAccount = (principal: Principal) => Account | undefined;
+
+/**
+ * On the leader, charges each user the time of its commands and its deferred work, and appends its next turn
+ * when that time is paid for. See `state-machine/features/quotas/`.
+ */
+export class UserWork implements Duty {
+  readonly #clock: Clock;
+  readonly #getAccount: GetAccount;
+  #leader: RaftNode | undefined;
+  #payer: Account | undefined;
+  #paysSinceMs = 0;
+  /** One turn at a time, so that the commands of clients run between any two. */
+  #isProposing = false;
+  #pause: Timer | undefined;
+  #sharedTurnMs = 0;
+
+  constructor(clock: Clock, getAccount: GetAccount) {
+    this.#clock = clock;
+    this.#getAccount = getAccount;
+  }
+
+  leadershipChanged(node: RaftNode): void {
+    this.#leader = node.isLeader ? node : undefined;
+    node.replica.quotas.onPayer = node.isLeader ? (user) => this.#switchPayer(user) : undefined;
+  }
+
+  applied(): void {
+    const urgent = this.#leader?.replica.quotas.urgent;
+    if (!urgent?.size || this.#isProposing || this.#pause) return;
+    for (const { principal } of urgent) if (this.#hasPaid(principal)) return void this.#giveTurn(principal);
+    this.#retryLater();
+  }
+
+  maintain(node: RaftNode): void {
+    this.applied();
+    const { active, urgent } = node.replica.quotas;
+    if (!node.isLeader || active.size === 0 || this.#clock.monotonicMs() < this.#sharedTurnMs) return;
+    this.#sharedTurnMs = this.#clock.monotonicMs() + SHARED_TURN_MS;
+    const entries: string[][] = [];
+    let characters = 0;
+    for (const [id, user] of active) {
+      if (urgent.has(user) || !this.#hasPaid(user.principal)) continue;
+      (entries[Math.floor((characters += id.length) / MAX_ID_CHARACTERS)] ??= []).push(id);
+    }
+    // The next interval repeats an entry that fails.
+    for (const users of entries)
+      node.proposer.proposeOwn({ kind: 'user-turns', users }).catch(() => undefined);
+  }
+
+  stopped(): void {
+    this.#leader = undefined;
+    this.#pause?.cancel();
+  }
+
+  #switchPayer(user: Principal | undefined): void {
+    const nowMs = this.#clock.monotonicMs();
+    this.#payer?.spend(nowMs - this.#paysSinceMs);
+    this.#payer = user && this.#getAccount(user);
+    this.#paysSinceMs = nowMs;
+  }
+
+  #hasPaid(user: Principal): boolean {
+    return !this.#getAccount(user)?.getDelayMs();
+  }
+
+  /** The entry is the user's own, so it has the current quotas. */
+  async #giveTurn({ id, roles }: Principal): Promise<void> {
+    const principal = { id, roles };
+    const account = this.#getAccount(principal);
+    const turn = encodeProposal({ kind: 'user-turns', users: [id] });
+    account?.spend(TURN_WORK_MS);
+    this.#isProposing = true;
+    await this.#leader!.proposer.proposeStamped(turn, { principal, account }).catch(() => this.#retryLater());
+    this.#isProposing = false;
+    this.applied();
+  }
+
+  #retryLater(): void {
+    if (!this.#leader) return;
+    this.#pause = this.#clock.after(RETRY_MS, () => {
+      this.#pause = undefined;
+      this.applied();
+    });
+  }
+}
