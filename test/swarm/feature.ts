@@ -39,6 +39,7 @@ export interface Part
   extends
     Partial<Pick<SimulationOptions, 'checks' | 'machines' | 'settings'>>,
     Pick<Extension, 'description'> {
+  readonly security?: Pick<SimulationOptions, 'access' | 'principals'>;
   /** Called once for each client. */
   use?(context: WorkloadContext): User;
   /** A step of the operator; called every 100 ms during the faults. */

@@ -145,6 +145,7 @@ export class Swarm {
     let busyUntilMs = 0;
     return {
       ...conditions,
+      ...merge(parts.map(({ security }) => security)),
       thinkMs,
       machines: merge(parts.map(({ machines }) => machines)),
       settings: merge([conditions.settings, ...parts.map(({ settings }) => settings)]),

@@ -14,6 +14,7 @@ import { messages } from './messages.js';
 import { namedSubscriptions } from './named-subscriptions.js';
 import { oddValues } from './odd-values.js';
 import { drains, splits } from './placement.js';
+import { quotas } from './quotas.js';
 import { sessions } from './sessions.js';
 import { singleMachine } from './single-machine.js';
 import { timers } from './timers.js';
@@ -34,6 +35,7 @@ export const FEATURES: readonly Feature[] = [
   idempotencyKeys,
   oddValues,
   limits,
+  quotas,
   fullNodes,
   drains,
   splits,

@@ -1,0 +1,79 @@
+import type { Cluster } from 'decoraft/client';
+import { hasCode } from 'decoraft/internal/base';
+import { choose, type Stage } from 'decoraft/internal/testing';
+import { entities } from 'decoraft/server';
+import { type Contents, Hoard } from '../../security/hoard.js';
+import { call, check, type Feature, listReplicas, sum } from '../feature.js';
+
+const USERS = ['ada', 'eve'];
+const QUOTAS = { entities: 7, timers: 4, messages: 60, workMs: 20 };
+/** Each sends its messages to the next. */
+const RING = ['r0', 'r1', 'r2', 'r3'];
+const BOXES = ['b0', 'b1', 'b2', 'b3', 'b4', 'b5'];
+const LIFE_MS = 1_000;
+
+const getNext = (key: string): string => RING[(RING.indexOf(key) + 1) % RING.length]!;
+
+/** Two users share entities, reach their quotas and wait for turns. Nothing is lost, or stays counted. */
+export const quotas: Feature = {
+  name: 'quotas',
+  needs: ['entities'],
+  create: ({ note }) => ({
+    machines: { hoards: () => entities(Hoard) },
+    security: { principals: [{ id: 'backend', roles: ['admin'] }], access: { quotas: QUOTAS } },
+    use({ random, sleep, spawn }) {
+      async function work(client: Cluster): Promise<void> {
+        const sender = choose(random, RING);
+        const drawBox = () => call(client, 'hoards', choose(random, BOXES));
+        const results = await Promise.allSettled([
+          call(client, 'hoards', sender).run('post', getNext(sender), choose(random, [1, 40, 70])),
+          drawBox().run('addLater', choose(random, [0, 400, 1e9]), 'x', choose(random, [1, 5_000])),
+          drawBox().run(choose(random, ['clear', 'remove'])),
+        ]);
+        for (const result of results)
+          if (result.status === 'rejected' && !hasCode(result.reason, 'Overloaded')) throw result.reason;
+        await client.close();
+      }
+      return {
+        async round() {
+          const token = JSON.stringify({ id: choose(random, USERS), roles: [] });
+          const user = spawn(work, { token, sessionTimeoutMs: 5_000 });
+          await sleep(LIFE_MS);
+          user.kill();
+        },
+      };
+    },
+    operate(stage) {
+      if (listReplicas(stage).some(({ replica }) => replica.quotas.active.size > 0)) note();
+    },
+    async audit(client, stage) {
+      const read = (key: string) => call(client, 'hoards', key).read<Contents>('read');
+      let existing = 0;
+      for (const key of RING) {
+        const [{ sent }, next] = await Promise.all([read(key), read(getNext(key))]);
+        const isComplete =
+          next.received.length === sent && next.received.every((number, at) => number === at + 1);
+        check(
+          isComplete,
+          'turns-keep-order',
+          `${key} has sent ${sent} messages, but ${next.received.join()} ran`,
+        );
+        if (sent + next.sent > 0) existing += 1;
+      }
+      await Promise.all(BOXES.map((key) => call(client, 'hoards', key).run('remove')));
+      const used = (['entities', 'timers', 'messages'] as const)
+        .map((holding) => getUsed(stage, holding))
+        .join();
+      check(
+        used === `${existing},0,0`,
+        'usage-is-exact',
+        `${used} are counted for ${existing} idle entities`,
+      );
+    },
+  }),
+};
+
+function getUsed(stage: Stage, holding: 'entities' | 'messages' | 'timers'): number {
+  const leaders = listReplicas(stage).filter(({ isLeader }) => isLeader);
+  return sum(leaders.flatMap(({ replica }) => USERS.map((user) => replica.quotas.getUsed(user, holding))));
+}
