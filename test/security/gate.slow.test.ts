@@ -21,7 +21,8 @@ import { get } from 'node:http';
 import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { createRequest, EventReader, STREAM } from '../http/support.js';
-import { Profiles } from './generated/operations.js';
+import { LateOrdersClient } from './generated/late-orders.client.js';
+import { LateOrders, Profiles } from './generated/operations.js';
 import { ProfilesClient } from './generated/profiles.client.js';
 import { GROUP, RawUser, toCall } from './raw-user.js';
 import { PATIENT, POLL, SecureCluster } from './secure-cluster.js';
@@ -47,7 +48,7 @@ beforeAll(async () => {
       roles: { 'profiles.take': [], slow: ['*'] },
       quotas: ({ id }) => ({ connections: 8, workMs: id.startsWith('busy') ? 20 : Infinity }),
       get machines() {
-        return { profiles: new Profiles() };
+        return { profiles: new Profiles(), orders: new LateOrders() };
       },
       services: {
         slow: createFunctionService({ wait: () => new Promise<void>((resolve) => waiting.push(resolve)) }),
@@ -203,6 +204,20 @@ describe.each(Object.entries(WAYS))('%s: a user', (way, enter) => {
     );
     expect(cluster.log).not.toMatch(/^forged|\u009B/m);
   });
+});
+
+it('the failed timers of a user write ten short lines, and hide none of another', async () => {
+  for (const [id, count] of [
+    ['forger', 25],
+    ['victim', 1],
+  ] as const) {
+    const { client } = await cluster.connect({ token: await cluster.createToken(id) });
+    const orders = new LateOrdersClient(client, 'orders', PATIENT);
+    await Promise.all(Array.from({ length: count }, () => orders.order(`${id}\n`.repeat(1_000))));
+  }
+  const findLines = (id: string) => cluster.log.split('\n').filter((line) => line.includes(id));
+  await expect.poll(() => findLines('victim').length, POLL).toBe(1);
+  expect(findLines('forger').map(({ length }) => length < 2_500)).toEqual(Array(10).fill(true));
 });
 
 it('a deleted API key loses its streams and calls on every way', async () => {

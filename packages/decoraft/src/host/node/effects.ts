@@ -68,9 +68,11 @@ export class EffectHandler {
    * Logs the failure of a command without a caller. It is the same on every server, so only the leader logs
    * it.
    */
-  #logFailure({ code, kind, message, ...details }: DeliveryFailed | SessionEndFailed | EntityFailed): void {
-    if (this.#parts.node.isLeader)
-      this.#failureLogger.log('warn', `${FAILURES[kind]}: ${code}: ${message}`, details);
+  #logFailure(failure: DeliveryFailed | SessionEndFailed | EntityFailed): void {
+    if (!this.#parts.node.isLeader) return;
+    const { code, kind, message, principal, ...details } = { principal: undefined, ...failure };
+    const logger = (principal && this.#options.getUserLogger?.(principal)) ?? this.#failureLogger;
+    logger.log('warn', `${FAILURES[kind]}: ${code}: ${message}`, details);
   }
 
   /** Called on every server, because each has either switched or not. */

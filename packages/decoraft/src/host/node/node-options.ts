@@ -1,4 +1,4 @@
-import { createChildLogger } from '../../base/index.js';
+import { createChildLogger, type Logger, type Principal } from '../../base/index.js';
 import { MIN_MESSAGE_BYTES } from '../../protocol/index.js';
 import type { Configuration, LogStore, NodeId, RaftOptions } from '../../raft/index.js';
 import type { DivergenceFound, MachineUpgraded, MigrationFailed } from '../../state-machine/index.js';
@@ -54,6 +54,8 @@ export interface RaftNodeOptions {
   readonly meters: GroupMeters;
   /** See `SnapshotSchedulerOptions.limitCompaction`. */
   readonly limitCompaction?: ((through: number) => Promise<number>) | undefined;
+  /** Returns the logger that counts towards the quota of a user; `undefined` for other principals. */
+  readonly getUserLogger?: (principal: Principal) => Logger | undefined;
   /** Called after role, leader or term has changed. */
   readonly onState: (state: NodeState, previous: NodeState) => void;
   /** Called after entries or a snapshot have been applied. Must not throw. */

@@ -130,6 +130,10 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
         priority,
         log,
         shared: links.shared(settings),
+        getUserLogger({ id: user, roles }) {
+          const account = server.getAccount({ id: user, roles });
+          return account && createChildLogger(account.logger, { node: id, group });
+        },
         limitCompaction: backup?.limitCompaction.bind(backup),
       });
     },

@@ -1,4 +1,10 @@
-import { DecoraftError, type ErrorCode, getErrorMessageWithoutCode, NO_BYTES } from '../../base/index.js';
+import {
+  DecoraftError,
+  type ErrorCode,
+  getErrorMessageWithoutCode,
+  NO_BYTES,
+  type Principal,
+} from '../../base/index.js';
 import {
   decodeTimestampedProposal,
   type Outcome,
@@ -105,6 +111,7 @@ export interface DeliveryFailed {
   readonly sender: string;
   readonly command: string;
   readonly key: string | undefined;
+  readonly principal: Principal | undefined;
   readonly code: ErrorCode;
   readonly message: string;
 }

@@ -305,10 +305,10 @@ export class Messages implements Feature, Delivery {
 
   #report(outcome: 'failed' | 'waits', { id, message }: Letter, error: MessageError): void {
     const { effects, visibleIndex: index } = this.#core;
-    const { key, sender } = message;
+    const { key, principal, sender } = message;
     const command = getCommand(this.#core, message);
     effects.addEffects([
-      { kind: `${getKind(message)}-${outcome}`, index, id, sender, command, key, ...error },
+      { kind: `${getKind(message)}-${outcome}`, index, id, sender, command, key, principal, ...error },
     ]);
   }
 
