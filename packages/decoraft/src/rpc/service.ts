@@ -40,7 +40,6 @@ export interface CallContext {
 export interface InputMeter {
   readonly account: Account | undefined;
   decode<Result>(read: () => Result, limit: InputLimit): Result;
-  measure<Result>(work: () => Result): Result;
   release(bytes: number): void;
 }
 

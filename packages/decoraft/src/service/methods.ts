@@ -237,8 +237,8 @@ function createMethod(procedure: Procedure): Method {
     },
   };
   const read = (call: CallContext, payload: Uint8Array, payloads?: AsyncIterable<Uint8Array>) => {
-    const args =
-      input?.authorized.get(payload) ?? call.pass.measure(() => decodeArguments(procedure, payload));
+    const decode = () => decodeArguments(procedure, payload);
+    const args = input?.authorized.get(payload) ?? call.caller?.account?.measure(decode) ?? decode();
     input?.authorized.delete(payload);
     return source && payloads ? args.with(source.at, readItems(procedure, payloads, call)) : args;
   };
