@@ -1,6 +1,7 @@
 import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 
 export class Ledger extends StateMachine {
+  static override readonly access = 'everybody';
   static override readonly roles = ['clerk'];
 
   private count = 0;

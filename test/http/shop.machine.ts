@@ -20,6 +20,7 @@ export const reservations = { isOpen: true };
 
 /** Sells things. */
 export class Shop extends StateMachine {
+  static override readonly access = 'everybody';
   static override readonly roles = ['user'];
 
   private total = 0;

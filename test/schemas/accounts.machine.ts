@@ -22,6 +22,7 @@ const account = z.object({
 });
 
 export class Accounts extends StateMachine {
+  static override readonly access = 'everybody';
   static override readonly roles = ['user'];
   private readonly accounts: z.input<typeof account>[] = [];
   private readonly notes: string[] = [];

@@ -11,7 +11,7 @@ export const ClosingLedger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '374e71479dcf',
+    id: '44455c0fcf41',
     release: 1,
     fingerprint: {
       'command book': '1701a304c766',
@@ -19,11 +19,11 @@ export const ClosingLedger: typeof Source = defineOperations(Source, TABLE, {
       'command close': '7fdaf0b6f510',
       'command tag': '9a369d9d6af9',
       'field count': '731e8a229f21',
-      hooks: 'd08928d98354',
+      hooks: '769d79a75e0b',
     },
   },
   sources: {
-    '../ledger.machine.ts': 'b4d2912c',
+    '../ledger.machine.ts': '79bd0578',
   },
 });
 export type ClosingLedger = Source;

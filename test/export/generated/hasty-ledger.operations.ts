@@ -11,18 +11,18 @@ export const HastyLedger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'abd00ff96e0a',
+    id: '47b32aa2f6c4',
     release: 1,
     fingerprint: {
       'command book': '1701a304c766',
       'command bookLater': '747896fd8c0c',
       'command tag': '9a369d9d6af9',
       'field count': '731e8a229f21',
-      hooks: '4a11b4451426',
+      hooks: 'a08e6732b683',
     },
   },
   sources: {
-    '../ledger.machine.ts': 'b4d2912c',
+    '../ledger.machine.ts': '79bd0578',
   },
 });
 export type HastyLedger = Source;

@@ -11,18 +11,18 @@ export const Ledger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '156a5e4d135c',
+    id: '64164ce2edf7',
     release: 1,
     fingerprint: {
       'command book': '1701a304c766',
       'command bookLater': '747896fd8c0c',
       'command tag': '9a369d9d6af9',
       'field count': '731e8a229f21',
-      hooks: 'd08928d98354',
+      hooks: '769d79a75e0b',
     },
   },
   sources: {
-    '../ledger.machine.ts': 'b4d2912c',
+    '../ledger.machine.ts': '79bd0578',
   },
 });
 export type Ledger = Source;

@@ -20,7 +20,7 @@ export const TextLedger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../ledger.machine.ts': 'b4d2912c',
+    '../ledger.machine.ts': '79bd0578',
   },
 });
 export type TextLedger = Source;

@@ -11,7 +11,7 @@ export const Shop: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '4e4f9f5656ee',
+    id: '12134aa63ea2',
     release: 1,
     fingerprint: {
       'command close': 'f551814f678f',
@@ -21,11 +21,11 @@ export const Shop: typeof Source = defineOperations(Source, TABLE, {
       'command ship': 'e307800ae11b',
       'command vend': '0afc3c0ad212',
       'field total': '731e8a229f21',
-      hooks: 'd08928d98354',
+      hooks: '769d79a75e0b',
     },
   },
   sources: {
-    '../shop.machine.ts': 'aa256135',
+    '../shop.machine.ts': '23fe5972',
   },
 });
 export type Shop = Source;

@@ -8,8 +8,8 @@ export const DETERMINISM: readonly Mutation[] = [
     point: 'C48',
     focus: 'common',
     file: 'packages/decoraft/src/state-machine/replica/calls/running-command.ts',
-    find: 'random: seededRandom(seed) };\n',
-    replace: 'random: seededRandom(Math.floor(Math.random() * 1e9)) };\n',
+    find: 'createRandom(position.seed, index, ordinal)',
+    replace: 'createRandom(position.seed, Math.floor(Math.random() * 1e9), ordinal)',
   },
   {
     name: 'the fingerprint is ignored',

@@ -87,7 +87,7 @@ export const SPLITS: readonly Mutation[] = [
     point: 'C41',
     focus: 'subscribers',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
-    find: '      if (event.instances.keys) this.features.ownership.assertHolds(parameters[0] as string);\n',
+    find: '        this.features.ownership.assertHolds(key);\n',
     replace: '',
   },
   {

@@ -12,7 +12,7 @@ export const Accounts: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '21b44ed55541',
+    id: 'f7618392fc50',
     release: 1,
     fingerprint: {
       'command join': '480bf3e70cb4',
@@ -21,11 +21,11 @@ export const Accounts: typeof Source = defineOperations(Source, TABLE, {
       'command open': 'a6408bd550b8',
       'field accounts': '17b5f9153100',
       'field notes': '17b5f9153100',
-      hooks: 'd08928d98354',
+      hooks: '769d79a75e0b',
     },
   },
   sources: {
-    '../accounts.machine.ts': '8854b11e',
+    '../accounts.machine.ts': '8709821c',
   },
 });
 export type Accounts = Source;

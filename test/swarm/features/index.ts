@@ -1,5 +1,6 @@
 import type { Draws } from '../draws.js';
 import type { Feature } from '../feature.js';
+import { access } from './access.js';
 import { backups } from './backups.js';
 import { collections } from './collections.js';
 import { deadLetters } from './dead-letters.js';
@@ -36,6 +37,7 @@ export const FEATURES: readonly Feature[] = [
   oddValues,
   limits,
   quotas,
+  access,
   fullNodes,
   drains,
   splits,

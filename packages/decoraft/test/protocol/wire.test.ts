@@ -103,8 +103,12 @@ describe('values survive a round trip', () => {
   it('a stamped proposal with its time', () => {
     const [proposal] = proposals;
     if (!proposal) throw new Error('no proposal');
-    const data = encodeTimestampedProposal(1_234.5, encodeProposal(proposal));
-    expect(decodeTimestampedProposal(data)).toEqual({ time: 1_234.5, proposal });
+    const data = encodeTimestampedProposal(1_234.5, encodeProposal(proposal), undefined, () => 1 - 2 ** -32);
+    expect(decodeTimestampedProposal(data)).toEqual({
+      time: 1_234.5,
+      seed: new Uint8Array(16).fill(255),
+      proposal,
+    });
   });
 
   it.each([undefined, '[::1]:2100'])('a response with the leader %s', (leaderAddress) => {

@@ -11,7 +11,6 @@ import {
   DecoraftError,
   NO_BYTES,
   onAbort,
-  type Principal,
   type Timer,
 } from '../../base/index.js';
 import {
@@ -81,8 +80,6 @@ interface LiveQuery {
   result?: WatchedResult | undefined;
   /** The permission that the last run needed. */
   permission?: Parameters<CheckAccess>;
-  /** The caller of the last run. A renewed token may have other roles. */
-  principal?: Principal;
   sent?: Outcome;
   /** The memory of the last result, as counted for the user. */
   keptBytes: number;
@@ -198,9 +195,10 @@ class LiveStream {
    */
   check(): void {
     const checkAccess = createAccessCheck(this.context, this.#host.group);
-    for (const { onChange, permission, principal, result } of this.#queries.values()) {
+    for (const { onChange, permission, result } of this.#queries.values()) {
       try {
-        if (!result || (permission && checkAccess?.(...permission) !== principal)) onChange();
+        if (!result) onChange();
+        else if (permission) checkAccess?.(...permission);
       } catch {
         onChange();
       }
@@ -253,7 +251,7 @@ class LiveStream {
     const watched = replica.watch(
       query.call,
       query.onChange,
-      checkAccess && ((...permission) => (query.principal = checkAccess(...(query.permission = permission)))),
+      checkAccess && ((...permission) => checkAccess(...(query.permission = permission))),
     );
     if (query.result !== watched) query.result?.unwatch(query.onChange);
     query.result = 'unwatch' in watched ? watched : undefined;

@@ -145,7 +145,7 @@ export abstract class StateMachine {
 
   /**
    * The users that may touch an entity of this class. A node refuses entities that users may call without it, and a
-   * single machine with it.
+   * single machine with an owner or a rule.
    *
    * - `owner`: the user whose ID is the key.
    * - An {@link AccessRule}: the users that it accepts. After each command, it runs again for all subscribers.

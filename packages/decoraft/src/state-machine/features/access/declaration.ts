@@ -17,7 +17,7 @@ export const getAccess = (machine: StateMachine): (typeof StateMachine)['access'
 /**
  * @param getRoles Returns the roles that may call a method.
  * @throws DecoraftError `InvalidArgument` if users may call entities whose class declares no valid access, or if
- *   a single machine declares one.
+ *   a single machine declares one that needs a key.
  */
 export function assertAccessDeclared(
   machine: StateMachine,
@@ -30,7 +30,7 @@ export function assertAccessDeclared(
 function findProblem(...[machine, getRoles]: Parameters<typeof assertAccessDeclared>): string | undefined {
   const access: unknown = getAccess(machine);
   if (!getEntityOptions(machine))
-    return access === undefined
+    return access === undefined || access === 'everybody'
       ? undefined
       : `needs a key; register the class with entities(${machine.constructor.name})`;
   if (access === 'owner' || access === 'everybody' || typeof access === 'function') return undefined;

@@ -10,7 +10,7 @@ import { type Call, LIST_KEYS, type Operation, type SubscribeProposal } from '..
 import { getRoles } from '../../api/decorators.js';
 import { QueryCaller } from '../../api/query-context.js';
 import { parseEventPrefix } from '../../replica/events/event-keys.js';
-import type { Subscription, Topic } from '../../replica/events/topic.js';
+import type { Subscription } from '../../replica/events/topic.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
@@ -60,27 +60,32 @@ export class EntityAccess implements Feature, Guard {
     const { machines, sessions } = this.#core;
     if (!hasRule(machines.find(proposal.machine)!.active)) return;
     assertAllowed(machines.getInstances(proposal.machine).read(key), this.#getMethod(proposal), caller);
-    // For later checks: a renewed token may have brought the role that the rule needs.
+    // For later checks: a new token may have brought the role that the rule needs.
     sessions.get(proposal.origin.session)!.principal = caller;
   }
 
   changed(entity: RegisteredMachine): void {
     if (!hasRule(entity)) return;
     const { effects, subscriptions } = this.#core;
-    const refused = [...subscriptions.topicsOfInstance(entity.id, entity.key!)]
-      .flatMap((topic) => this.#listRefused(entity, topic))
-      .toSorted((one, other) => one.id - other.id);
+    const refused = [...this.#findRefused(entity)].toSorted((one, other) => one.id - other.id);
     if (refused.length === 0) return;
     const message = `the subscriber has lost its access to ${entity.name}[${JSON.stringify(entity.key)}]`;
     effects.addNotices(subscriptions.end(refused, new DecoraftError('PermissionDenied', message)));
   }
 
-  #listRefused(entity: Target, topic: Topic): readonly Subscription[] {
-    const event = this.#getMethod(parseEventPrefix(topic.key));
-    return [...topic.subscriptions].filter(({ session }) => {
-      const principal = this.#core.sessions.get(session)?.principal;
-      return principal && findRefusal(entity, event, principal) !== undefined;
-    });
+  /** Decides once per session and event: the caller pays for this, and another user may have 2,000 subscriptions. */
+  *#findRefused(entity: RegisteredMachine): Iterable<Subscription> {
+    const { sessions, subscriptions } = this.#core;
+    const refusals = new Map<string, string | undefined>();
+    for (const topic of subscriptions.topicsOfInstance(entity.id, entity.key!)) {
+      const event = this.#getMethod(parseEventPrefix(topic.key));
+      for (const subscription of topic.subscriptions) {
+        const id = `${subscription.session}/${event.name}`;
+        const principal = sessions.get(subscription.session)?.principal;
+        if (principal && !refusals.has(id)) refusals.set(id, findRefusal(entity, event, principal));
+        if (refusals.get(id) !== undefined) yield subscription;
+      }
+    }
   }
 
   /** Prefers the activated name, which is the same on every replica. */

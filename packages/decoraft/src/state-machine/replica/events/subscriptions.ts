@@ -431,8 +431,13 @@ export class Subscriptions {
 
 /** Returns the machine of a topic, and its first parameter if that may be a key. */
 function getInstanceId(key: string): string {
-  const [first] = parseEventParameters(key);
-  return `${parseEventPrefix(key).machine}/${typeof first === 'string' ? first : ''}`;
+  try {
+    const [first] = parseEventParameters(key);
+    return `${parseEventPrefix(key).machine}/${typeof first === 'string' ? first : ''}`;
+  } catch {
+    // No event has a malformed key, and a restore must not fail halfway.
+    return '';
+  }
 }
 
 function addTo<Key>(counts: Map<Key, number>, key: Key, change: number): void {
