@@ -126,9 +126,10 @@ export function alignPairs(pairs: readonly (readonly [name: string, value: strin
   return pairs.map(([name, value]) => `${name.padEnd(width)}  ${value}`);
 }
 
+const escapeLines = (text: string): string => text.replaceAll(/[^\t\n]+/g, escapeControls);
+
 /** Keeps the text of users from steering the terminal, whichever command prints it. */
 export function createSafeTerminal(terminal: Terminal): Terminal {
-  const escapeLines = (text: string): string => text.replaceAll(/[^\t\n]+/g, escapeControls);
   return {
     ...terminal,
     print: (text) => terminal.print(escapeLines(text)),

@@ -6,7 +6,7 @@
  *
  * 1. `Seats.take` seats a connection, as a stranger that a newer one may displace. Public routes end here.
  * 2. {@link Gate.identify} verifies its credentials and counts it. {@link Visitor.review} repeats the check.
- * 3. {@link Visitor.begin} counts a request, for the user whom it is forwarded for, if any.
+ * 3. {@link Visitor.begin} counts a request; a forwarded one for its original caller.
  * 4. {@link Pass.admit} checks the permission, and only then reads the arguments, within the user's quotas.
  *
  * A request to a group is a batch. The group passes each call in it to `Caller.checkAccess`, as step 4 does.

@@ -12,7 +12,7 @@ export interface ApiRequest extends HttpRequest {
   readonly certificate: ClientCertificate | undefined;
   /** Aborts when the response has been sent, or the client has gone. Created on first use. */
   readonly ended: AbortSignal;
-  /** That of its socket, on the server's own port. */
+  /** The seat of its socket, on the server's own port. */
   readonly seat?: Seat | undefined;
   /** May be called once. Returns `undefined` above `intake.maxBytes`. Throws like `intake.hold`. */
   readBody(intake: Intake): Promise<Uint8Array | undefined>;

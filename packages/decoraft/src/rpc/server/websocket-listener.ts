@@ -79,7 +79,7 @@ export interface WebSocketListenerOptions {
   readonly logger: Logger;
   /** Handlers of requests that are not WebSockets; none by default. */
   readonly routes?: HttpRoutes;
-  /** Those of the server's gate. Without them, a connection takes its seat after the handshake. */
+  /** The seats of the gate. Without them, a connection takes its seat after the handshake. */
   readonly seats?: Seats;
   readonly tls?: ServerTls | undefined;
   /** Whether WebSockets from other machines need TLS. */
