@@ -257,19 +257,6 @@ it('arguments count with their size in the heap, and many users leave room for s
   expect(await update(1_900)).toBe('ok');
 });
 
-it('an invalid command among valid ones is refused, and never indeterminate', async () => {
-  const update = (at: number) => backend.update('x'.repeat(50_000), { name: (at % 2 ? at : 'm') as string });
-  const codes = await Promise.all(
-    Array.from({ length: 16 }, (_, at) =>
-      update(at).then(
-        () => 'ok',
-        ({ code }) => code,
-      ),
-    ),
-  );
-  expect(new Set(codes)).toEqual(new Set(['ok', 'InvalidArgument']));
-});
-
 it('a cookie opens and resumes the streams of permitted pages on any node, and nothing else', async () => {
   const [a, b] = Object.values(cluster.peers) as [string, string];
   const cookie = `theme=dark; decoraft-token=${await cluster.createToken('page')}`;
@@ -301,17 +288,21 @@ it('an idle HTTP connection outlasts those of load balancers', async () => {
 });
 
 it.each([
-  ['strangers', () => ''],
-  ['one user', () => 'authorization: Bearer hog\r\n'],
-  ['twenty users', (at: number) => `authorization: Bearer hog-${at % 20}\r\n`],
-])('unfinished requests of %s lock out neither probes nor backends', async (_, getHeader) => {
+  ['strangers', 0, () => ''],
+  ['one user', 8, () => 'authorization: Bearer hog\r\n'],
+  ['twenty users', 90, (at: number) => `authorization: Bearer hog-${at % 20}\r\n`],
+])('unfinished requests of %s lock out neither probes nor backends', async (_, maxHeld, getHeader) => {
+  const held = new Set<number>();
   const address = cluster.peers['a']!;
   for (let at = 0; at < 120; at++) {
     const socket = connect(Number(address.split(':')[1]), '127.0.0.1').on('error', () => undefined);
     onTestFinished(() => void socket.destroy());
+    held.add(at);
+    socket.on('data', () => held.delete(at)).on('close', () => held.delete(at));
     await once(socket, 'connect');
     socket.write(`POST /api/profiles/post HTTP/1.1\r\nhost: a\r\n${getHeader(at)}content-length: 9\r\n\r\n`);
   }
+  await expect.poll(() => held.size, POLL).toBeLessThanOrEqual(maxHeld);
   const [probe] = await once(get(`http://${address}/livez`, { agent: false }), 'response');
   expect(probe.resume().statusCode).toBe(200);
   await dial(address, await cluster.createToken('root', 'admin'));

@@ -182,3 +182,13 @@ it('rejects a command that cannot be encoded, and continues with the next one', 
   const [next] = await collectAll([issue('next')]);
   expect(next?.end).toBeTypeOf('number');
 });
+
+it('an invalid command is not indeterminate if its second attempt overtakes the first', async () => {
+  await collectAll([issue('0')]);
+  const invalidAfter = (afterMs: number) => ({ code: 'InvalidArgument', afterMs }) as const;
+  group.refusals.push({ code: 'NoLeader', afterMs: 100 }, invalidAfter(1_000), invalidAfter(1));
+  const first = issue('1');
+  await pass(20);
+  const ends = await collectAll([first, issue('2')]);
+  expect(ends.map(({ end }) => end)).toEqual(['InvalidArgument', 'InvalidArgument']);
+});

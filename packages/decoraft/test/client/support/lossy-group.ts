@@ -31,6 +31,8 @@ export class LossyGroup {
   repliesLimit = Infinity;
   /** Number of next requests to lose without an error. */
   requestsToLose = 0;
+  /** The errors of the next requests. */
+  readonly refusals: { readonly code: ErrorCode; readonly afterMs: number }[] = [];
   /** Number of received commands, applied or not. */
   received = 0;
   readonly #clock: VirtualClock;
@@ -90,6 +92,11 @@ export class LossyGroup {
   };
 
   async #exchange(payload: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
+    const planned = this.refusals.shift();
+    if (planned) {
+      await this.#after(planned.afterMs);
+      throw new DecoraftError(planned.code, 'x', { data: { appended: false } });
+    }
     if (this.requestsToLose > 0) {
       this.requestsToLose--;
       await this.#after(timeoutMs);
