@@ -36,8 +36,11 @@ export function Login({ error }: { error?: string }) {
 }
 
 /** Only the dev server has tokens for these users: see `vite.config.ts`. */
+async function signInAs(id: string) {
+  signIn(await (await fetch(`/@decoraft/token/${id}`)).text());
+}
+
 function DevUsers() {
-  const signInAs = async (id: string) => signIn(await (await fetch(`/@decoraft/token/${id}`)).text());
   return (
     <form className="users">
       <button formAction={() => signInAs('ada')}>Try it as Ada</button>
