@@ -10,8 +10,8 @@ import { DecoraftError } from './errors.js';
 /** Collisions are harmless up to this size. */
 const SMALL_SIZE = 64;
 const MAX_KEYS = 1_000;
-/** Between an empty array and an empty Uint8Array. */
-const VALUE_HEAP_BYTES = 128;
+/** The heap that one decoded value takes: between an empty array and an empty Uint8Array. */
+export const VALUE_HEAP_BYTES = 128;
 
 /** Decoding is synchronous, so there is only one limit at a time. */
 let current: InputLimit | undefined;

@@ -1,7 +1,7 @@
 /**
  * Converts named arguments to positional ones. The node checks their types, after the caller's permission.
  */
-import { countInput, DecoraftError, getErrorMessage } from '../base/index.js';
+import { countInput, DecoraftError, getErrorMessage, VALUE_HEAP_BYTES } from '../base/index.js';
 import {
   type ApiOperation,
   fromJson,
@@ -16,12 +16,12 @@ const UTF8 = new TextDecoder('utf-8', { fatal: true });
 
 /** @throws DecoraftError `InvalidArgument` */
 export function readQuery(query: string, operation: ApiOperation, types: NamedTypes): readonly unknown[] {
+  countInput(query.length, 0);
   const texts = new Map<string, string>();
   for (const [name, text] of new URLSearchParams(query)) {
     if (texts.has(name)) throw createError(`the URL repeats ${quote(name)}; pass a list as a JSON array`);
     texts.set(name, text);
   }
-  countJson([...texts.values()].join());
   return toPositional(texts, operation, (text, schema) => parseValue(text, schema, types));
 }
 
@@ -46,20 +46,19 @@ export function readJson(
 
 function parseJson(bytes: Uint8Array): unknown {
   try {
-    const text = UTF8.decode(bytes);
-    countJson(text);
-    return JSON.parse(text);
+    return JSON.parse(UTF8.decode(bytes));
   } catch (cause) {
     throw createError(`the body is not valid JSON: ${getErrorMessage(cause)}`);
   }
 }
 
-/** Counts an upper bound of the values: all but the first follow one of these characters. */
-function countJson(text: string): void {
-  const separator = /[[,:]/g;
+/** Estimates the heap for the values in JSON or a query: each follows one of three characters. */
+export function estimateHeapBytes(input: string | Uint8Array): number {
+  const text = typeof input === 'string' ? input : Buffer.from(input).toString('latin1');
+  const separator = /[[,:]|%5b|%2c|%3a/gi;
   let values = 0;
   while (separator.test(text)) values++;
-  countInput(text.length, values);
+  return values * VALUE_HEAP_BYTES;
 }
 
 function toPositional<Given>(

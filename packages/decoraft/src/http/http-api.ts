@@ -46,7 +46,7 @@ import {
   serveNode,
 } from '../rpc/server/index.js';
 import { REFLECTION_SERVICE } from '../service/standard/index.js';
-import { quote, readJson, readQuery } from './arguments.js';
+import { estimateHeapBytes, quote, readJson, readQuery } from './arguments.js';
 import { type Caller, Callers, type CallersOptions } from './callers.js';
 import { HttpError, toProblemResponse } from './problems.js';
 import { followQuery, openStream, type StreamOptions, toMessages } from './streams.js';
@@ -375,8 +375,12 @@ async function readArguments(
   { operation, target: { types } }: Route,
   intake: Intake,
 ): Promise<readonly unknown[]> {
-  if (request.method === 'GET')
-    return pass.work(() => pass.decode(() => readQuery(request.query, operation, types)));
+  const parse = (input: string | Uint8Array, read: () => readonly unknown[]) =>
+    pass.work(() => {
+      if (pass.account) intake.hold(estimateHeapBytes(input));
+      return pass.decode(read);
+    });
+  if (request.method === 'GET') return parse(request.query, () => readQuery(request.query, operation, types));
   if (request.query !== '') throw createRefusal('InvalidArgument', 'POST takes its arguments in the body');
   const isTooLarge = Number(getHeader(request, 'content-length')) > intake.maxBytes;
   const bytes = isTooLarge ? undefined : await request.readBody(intake);
@@ -385,11 +389,7 @@ async function readArguments(
     throw new HttpError(413, 'InvalidArgument', message);
   }
   const contentType = getHeader(request, 'content-type') ?? '';
-  return pass.work(() => {
-    // The decoded arguments of a user count in place of the body.
-    if (pass.account) pass.release(bytes.length);
-    return pass.decode(() => readJson({ bytes, contentType }, operation, types));
-  });
+  return parse(bytes, () => readJson({ bytes, contentType }, operation, types));
 }
 
 /** A client that has not requested a stream would wait forever for its end. */
