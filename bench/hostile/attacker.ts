@@ -1,8 +1,9 @@
 /**
- * Attacks all nodes with one token, each attack in a loop of its own, and prints how many rounds each has
- * made.
+ * Attacks all nodes with each attack in a loop of its own, and reports how many rounds each has made.
+ * The tokens divide the attacks, or the costly ones would leave no `workMs` for the others.
  */
 import {
+  type Call,
   encodeSessionPositions,
   encodeWatchRequest,
   GROUP_METHOD,
@@ -11,6 +12,7 @@ import {
 } from 'decoraft/internal/protocol';
 import { openChannel } from 'decoraft/internal/rpc';
 import { once } from 'node:events';
+import { Agent, request } from 'node:https';
 import { setTimeout as pause } from 'node:timers/promises';
 import {
   createDeepFilter,
@@ -21,13 +23,14 @@ import {
   toQuery,
 } from '../../test/security/raw-user.js';
 
-const [token = '', seconds = '', ...addresses] = process.argv.slice(2);
+const [list = '', seconds = '', pattern = '', ...addresses] = process.argv.slice(2);
+const tokens = list.split(',');
 /** The attacker shares two cores with its victims, so a loop that fails at once must not spin. */
 const PAUSE_MS = 20;
 
 const times = <Result>(count: number, call: (at: number) => Promise<Result>) =>
   Promise.allSettled(Array.from({ length: count }, (_, at) => call(at)));
-const dial = async (address: string) => new RawUser(await openChannel(address, { token }));
+const dial = async ({ address, token }: Target) => new RawUser(await openChannel(address, { token }));
 
 const patch: unknown = JSON.parse('{ "name": "m", "credits": 1000000, "__proto__": { "a": 1 } }');
 const update = toCall('profiles', 'update', '__proto__', patch);
@@ -54,9 +57,16 @@ const positions = Array.from({ length: 50_000 }, (_, at) => ({
 }));
 const floods = [createOneWayFlood(5_000), createOneWayFlood(5_000, Uint8Array.of(1))];
 
-interface Round {
-  readonly user: RawUser;
+const text = 'x'.repeat(10_000);
+const agent = new Agent({ keepAlive: true, rejectUnauthorized: false });
+
+interface Target {
   readonly address: string;
+  readonly token: string;
+}
+
+interface Round extends Target {
+  readonly user: RawUser;
   readonly session: SessionId;
   /** Counts from 0. */
   readonly round: number;
@@ -64,6 +74,32 @@ interface Round {
 
 /** Skips to a sequence number, even if earlier ones are not applied. */
 const at = (session: SessionId, sequence: number) => ({ session, sequence, acknowledged: sequence - 1 });
+
+/** Returns an attack that sends a batch of commands, each with a new key. */
+function batch(length: number, create: (key: string) => Call) {
+  return ({ round, session, user }: Round) => {
+    const calls = Array.from({ length }, (_, each) => create(`${session}/${round}/${each}`));
+    return user.propose({ kind: 'command', origin: at(session, round * length + 1), calls });
+  };
+}
+
+/** Sends a command with a new idempotency key. With `missingBytes`, its body never ends. */
+function post({ address, token }: Target, path: string, body: string, missingBytes = 0): Promise<unknown> {
+  const headers = {
+    authorization: `Bearer ${token}`,
+    'content-type': 'application/json',
+    'content-length': body.length + missingBytes,
+    'idempotency-key': crypto.randomUUID(),
+  };
+  const sent = request(`https://${address}/api/${path}`, { agent, headers, method: 'POST' }, (reply) =>
+    reply.resume(),
+  );
+  sent[missingBytes > 0 ? 'write' : 'end'](body);
+  return once(
+    sent.on('error', () => undefined),
+    'close',
+  );
+}
 
 const ATTACKS: Record<string, (round: Round) => Promise<unknown>> = {
   'sequence overflow': ({ session, user }) =>
@@ -112,40 +148,55 @@ const ATTACKS: Record<string, (round: Round) => Promise<unknown>> = {
       encodeWatchRequest({ stream, removed: [], added, query: toQuery(calls) }),
     );
   },
-  async 'log lines'({ address }) {
+  entities: batch(50, (key) => toCall('hoards', 'add', key, 'x', 2_000)),
+  'a single machine': batch(5, () => toCall('pile', 'add', text, 1)),
+  'distant timers': batch(1, (key) => toCall('hoards', 'addLater', key, 1e9, text, 1)),
+  'multiplying timers': batch(2, (key) => toCall('hoards', 'spin', key, 1e6, 2, 0)),
+  'multiplying messages': batch(2, (key) => toCall('hoards', 'spin', key, 1e6, 0, 2)),
+  'dead letters': batch(1, (key) => toCall('hoards', 'post', key, 'closed', 20)),
+  'HTTP results': (target) => times(4, () => post(target, 'profiles/take', '{"bytes":16000}')),
+  'HTTP bodies': (target) => times(4, () => post(target, 'pile/add', text.repeat(5), 1)),
+  async 'log lines'({ address, token }) {
     const socket = await openSocket(address, token);
     for (const flood of floods) socket.send(flood);
     await once(socket, 'close');
   },
-  async connections({ address }) {
+  async connections(target) {
     // Each refused connection costs a handshake, which needs no token: see "Not protected" in the security
     // guide.
-    await dial(address).catch(() => pause(250));
+    await dial(target).catch(() => pause(250));
   },
 };
 
-const rounds = Object.fromEntries(Object.keys(ATTACKS).map((name) => [name, 0]));
+const selected = Object.entries(ATTACKS).filter(([name]) => new RegExp(pattern).test(name));
+const rounds = Object.fromEntries(selected.map(([name]) => [name, 0]));
 // Every attack gets its connections and sessions before another one takes the quota.
-const loops = await Promise.all(
-  addresses.flatMap((address) =>
-    Object.entries(ATTACKS).map(async ([name, attack]) => {
-      const user = await dial(address);
-      return { name, attack, address, user, session: await openSession(user) };
-    }),
-  ),
-);
+const targets = tokens.flatMap((token) => addresses.map((address) => ({ address, token })));
+const loops = (await Promise.all(targets.map(prepare))).flat();
+process.send!('ready');
 for (const loop of loops) void repeat(loop);
 await pause(Number(seconds) * 1_000);
-process.stdout.write(JSON.stringify(rounds), () => process.exit());
+process.send!(rounds, () => process.exit());
 
-/** Retries while the leader refuses forwarded requests above `workMs`. */
-function openSession(user: RawUser): Promise<SessionId> {
-  return user.openSession().catch(() => pause(PAUSE_MS).then(() => openSession(user)));
+async function prepare(target: Target) {
+  const prepared = [];
+  const teams = Math.min(tokens.length, selected.length);
+  const own = selected.filter((_, each) => each % teams === tokens.indexOf(target.token) % teams);
+  for (const [name, attack] of own) {
+    const user = await insist(() => dial(target));
+    prepared.push({ ...target, name, attack, user, session: await insist(() => user.openSession()) });
+  }
+  return prepared;
+}
+
+/** Retries while a node refuses handshakes, or the leader refuses forwarded requests above `workMs`. */
+function insist<Result>(call: () => Promise<Result>): Promise<Result> {
+  return call().catch(() => pause(PAUSE_MS).then(() => insist(call)));
 }
 
 async function repeat({ attack, name, ...target }: (typeof loops)[number]): Promise<never> {
   for (let round = 0; ; round++) {
-    if (!target.user.channel.isOpen) target.user = await dial(target.address).catch(() => target.user);
+    if (!target.user.channel.isOpen) target.user = await dial(target).catch(() => target.user);
     await attack({ ...target, round }).catch(() => undefined);
     rounds[name] = (rounds[name] ?? 0) + 1;
     await pause(PAUSE_MS);

@@ -1,35 +1,43 @@
 /**
- * `npx tsx bench/hostile/main.ts [SECONDS]`: one token attacks three node processes for 60 s, while a backend
- * and a user keep calling. Compares their calls per second with those before and after the attack.
+ * `npx tsx bench/hostile/main.ts [SECONDS] [IDS] [PATTERN]`: one ID attacks three node processes with heaps of
+ * 256 MB for 60 s, while a backend and a user keep calling. Compares their calls per second with those before
+ * the attack. Exits with 1 after a failed call or probe, an election or an exit, or if
+ * one ID halves the user's rate.
  */
 import { CounterClient } from '@decoraft/collections/client';
 import { connect } from 'decoraft/client';
 import { createSecret, createToken, takeBackup } from 'decoraft/server';
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { ProfilesClient } from '../../test/security/generated/profiles.client.js';
 import { ProcessCluster } from '../../test/support/process-cluster.js';
-import { getProgramPath, runClient, TYPESCRIPT_FLAGS } from '../support/processes.js';
+import { call as getCaller } from '../../test/swarm/feature.js';
+import { getProgramPath, TYPESCRIPT_FLAGS } from '../support/processes.js';
 import { rounded } from '../support/rounded.js';
 
-const seconds = Number(process.argv[2] ?? 60);
+const [seconds = 60, ids = 1] = process.argv.slice(2, 4).map(Number);
+/** Selects attacks by name. */
+const pattern = process.argv[4] ?? '';
+const CALM_MS = Math.min(10_000, seconds * 250);
+const PROBE_TIMEOUT_MS = 5_000;
 const BACKEND_IN_FLIGHT = 64;
 /** Like a page that sends its cursor. */
 const USER_PAUSE_MS = 20;
 
 const secret = (process.env['DECORAFT_SECRET'] = createSecret());
 const cluster = await ProcessCluster.start({
-  program: [...TYPESCRIPT_FLAGS, getProgramPath('hostile/node')],
+  program: ['--max-old-space-size=256', ...TYPESCRIPT_FLAGS, getProgramPath('hostile/node')],
 });
 try {
   const { addresses } = cluster;
   await using backend = await connect(addresses, { secret });
   await using user = await connect(addresses, { token: await createToken({ secret, id: 'ada' }) });
-  const [orders, profiles] = [new CounterClient(backend, 'orders'), new ProfilesClient(user, 'profiles')];
+  const [orders, hoard] = [new CounterClient(backend, 'orders'), getCaller(user, 'hoards', 'ada')];
   const during = async (phase: string, work: Promise<unknown>) => {
     const [ofBackend, ofUser, nodes] = await Promise.all([
       measureCalls(work, BACKEND_IN_FLIGHT, () => orders.increment()),
-      measureCalls(work, 1, () => profiles.update('ada', { name: 'Ada' }), USER_PAUSE_MS),
+      measureCalls(work, 1, () => hoard.run('post', 'ada', 1), USER_PAUSE_MS),
       watchNodes(work, addresses),
     ]);
     const failed = ofBackend.failed + ofUser.failed;
@@ -43,19 +51,34 @@ try {
       ...nodes,
     };
   };
-  await during('warm-up', pause(10_000));
-  const before = await during('before', pause(10_000));
-  const token = await createToken({ secret, id: 'mallory' });
-  const attacking = runClient('hostile/attacker', [token, String(seconds), ...addresses]);
+  await during('warm-up', pause(CALM_MS));
+  const before = await during('before', pause(CALM_MS));
+  const tokens = await Promise.all(
+    Array.from({ length: ids }, (_, at) => createToken({ secret, id: `mallory-${at}` })),
+  );
+  const attacker = fork(getProgramPath('hostile/attacker'), [
+    tokens.join(),
+    String(seconds),
+    pattern,
+    ...addresses,
+  ]);
+  process.on('exit', () => attacker.kill());
+  const preparation = await during('attack, connecting', once(attacker, 'message'));
+  const attacking = once(attacker, 'message');
   const firstHalf = await during('attack, first half', pause(seconds * 500));
   const secondHalf = await during('attack, second half', attacking);
-  await during('recovery', pause(5_000));
-  const after = await during('after', pause(10_000));
-  console.table([before, firstHalf, secondHalf, after].map(rounded));
-  console.log('rounds of each attack:', await attacking);
+  const recovery = await during('recovery', pause(CALM_MS / 2));
+  const after = await during('after', pause(CALM_MS));
+  const phases = [before, preparation, firstHalf, secondHalf, recovery, after];
+  console.table(phases.map(rounded));
+  for (const node of cluster.nodes) node.assertRunning();
+  if (phases.some(({ failed, failedProbes, term }) => failed + failedProbes > 0 || term > before.term))
+    process.exitCode = 1;
+  console.log('rounds of each attack:', (await attacking)[0]);
   for (const name of ['backendPerSecond', 'userPerSecond'] as const) {
-    const share = (firstHalf[name] + secondHalf[name]) / (before[name] + after[name]);
-    console.log(`${name} during the attack: ${share.toFixed(2)} of that before and after`);
+    const share = (firstHalf[name] + secondHalf[name]) / (2 * before[name]);
+    console.log(`${name} during the attack: ${share.toFixed(2)} of that before`);
+    if (ids === 1 && name === 'userPerSecond' && share < 0.5) process.exitCode = 1;
   }
   console.log(`log lines of all nodes: ${cluster.output.split('\n').length}`);
   const [backup] = await takeBackup({ from: addresses, to: join(cluster.directory, 'backup'), secret });
@@ -85,7 +108,7 @@ async function measureCalls(
       const calledMs = performance.now();
       await call().then(
         () => totals.done++,
-        () => totals.failed++,
+        (error: unknown) => totals.failed++ === 0 && console.log(String(error)),
       );
       totals.longestMs = Math.max(totals.longestMs, performance.now() - calledMs);
       if (pauseMs > 0) await pause(pauseMs);
@@ -95,12 +118,21 @@ async function measureCalls(
   return { ...totals, perSecond: (1_000 * totals.done) / (performance.now() - startedMs) };
 }
 
+/** Resolves with `undefined` unless the node replies with success in time. */
+function probe(address: string, path: string): Promise<string | undefined> {
+  return fetch(`http://${address}/${path}`, { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) })
+    .then((response) => (response.ok ? response.text() : undefined))
+    .catch(() => undefined);
+}
+
 /** Returns the highest term and resident memory of any node. A higher term means an election. */
 async function watchNodes(work: Promise<unknown>, addresses: readonly string[]) {
-  const highest = { term: 0, memoryMiB: 0 };
+  const highest = { term: 0, memoryMiB: 0, failedProbes: 0 };
   for (const isPending = track(work); isPending(); await pause(500)) {
     for (const address of addresses) {
-      const text = await (await fetch(`http://${address}/metrics`)).text();
+      const [ready, text] = await Promise.all([probe(address, 'readyz'), probe(address, 'metrics')]);
+      if (ready === undefined || text === undefined) highest.failedProbes += 1;
+      if (text === undefined) continue;
       const read = (name: string) => Number(new RegExp(`^${name}\\b.* (\\S+)$`, 'm').exec(text)?.[1]);
       highest.term = Math.max(highest.term, read('decoraft_term'));
       highest.memoryMiB = Math.max(highest.memoryMiB, read('process_resident_memory_bytes') / 2 ** 20);

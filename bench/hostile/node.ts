@@ -1,7 +1,8 @@
 /** A node of `main.ts`, with default quotas. Its secret comes from the environment. */
 import { Counter, ReplicatedMap } from '@decoraft/collections';
-import { startNode } from 'decoraft/server';
+import { entities, startNode } from 'decoraft/server';
 import { Profiles } from '../../test/security/generated/operations.js';
+import { Hoard, Pile } from '../../test/security/hoard.js';
 
 process.env['NODE_ENV'] ??= 'production';
 const [id = '', dataDir = '', peers = ''] = process.argv.slice(2);
@@ -10,5 +11,12 @@ await startNode({
   id,
   dataDir,
   peers: JSON.parse(peers) as Record<string, string>,
-  machines: { profiles: new Profiles(), map: new ReplicatedMap(), orders: new Counter() },
+  machines: {
+    profiles: new Profiles(),
+    map: new ReplicatedMap(),
+    orders: new Counter(),
+    hoards: entities(Hoard),
+    pile: new Pile(),
+  },
+  http: true,
 });
