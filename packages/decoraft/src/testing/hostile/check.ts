@@ -1,6 +1,6 @@
 import { getErrorMessage } from '../../base/index.js';
 import { createRestoredSnapshot, GroupState, MemberDirectory, readNodeSnapshot } from '../../host/index.js';
-import { MASTER_MACHINE, memberRecord } from '../../protocol/index.js';
+import { machineId, MASTER_MACHINE, memberRecord } from '../../protocol/index.js';
 import type { LogStore, StoredSnapshot } from '../../raft/index.js';
 import { decodeValue, encodeValue } from '../../rpc/index.js';
 import { DEFAULT_QUOTAS } from '../../rpc/server/index.js';
@@ -12,7 +12,7 @@ import type { SimulatedCluster } from '../cluster.js';
 import type { Check, Machines } from '../options.js';
 import type { World } from '../world.js';
 import { HOSTILE, HOSTILE_QUOTAS } from './client.js';
-import { TARGET, type Target } from './target.js';
+import { STASHES, TARGET, type Target } from './target.js';
 
 /**
  * A new leader does not count the entries that it has not applied yet, and the key of a topic exceeds its
@@ -109,7 +109,14 @@ async function hashMachines(replica: Replica): Promise<string> {
   return JSON.stringify(all.filter(({ machine }) => machine !== MASTER_MACHINE));
 }
 
-function findExcess({ sessions, subscriptions }: Replica): string | undefined {
+function findExcess({ entities, quotas, sessions, subscriptions }: Replica): string | undefined {
+  // Accepted work may fill twice a quota.
+  const { count } = entities.stores.get(machineId(STASHES))!.status;
+  if (count > 2 * HOSTILE_QUOTAS.entities) return `${count} entities`;
+  for (const holding of ['storedBytes', 'timers', 'messages'] as const) {
+    const used = quotas.getUsed(HOSTILE.id, holding);
+    if (used > 2 * HOSTILE_QUOTAS[holding]) return `${used} ${holding}`;
+  }
   const own = sessions.ofPrincipal(HOSTILE.id);
   if (own.length > MAX_SESSIONS) return `${own.length} sessions`;
   const lasting = own.find(({ timeoutMs }) => timeoutMs > DEFAULT_QUOTAS.sessionTimeoutMs);

@@ -23,6 +23,11 @@ export const HOSTILE_QUOTAS = {
   subscriptions: 200,
   liveQueries: 40,
   keptBytes: 65_536,
+  entities: 3,
+  storedBytes: 2_000,
+  timers: 20,
+  messages: 10,
+  resultBytes: 20_000,
 } as const satisfies Partial<Quotas>;
 
 const GROUP = serviceId(groupServiceName(DEFAULT_GROUP));

@@ -3,18 +3,19 @@
  *
  * The option `hostile` adds a user that holds a valid token and follows no rules, while the honest clients
  * must make progress. `messages.ts` draws its messages and HTTP requests, `client.ts` sends them, `target.ts`
- * is the machine that it may call, and `check.ts` says what it must not achieve.
+ * has the machines that it may call, and `check.ts` says what it must not achieve.
  *
  * Not simulated: the time that requests take, and TLS. `bench/hostile/main.ts` attacks real processes.
  */
+import { entities } from '../../state-machine/index.js';
 import type { Machines, SimulationOptions } from '../options.js';
 import { HOSTILE, HOSTILE_QUOTAS } from './client.js';
-import { TARGET, Target } from './target.js';
+import { Stash, STASHES, TARGET, Target } from './target.js';
 
 export { createHostileCheck } from './check.js';
 export { HostileClient } from './client.js';
 
-/** Adds authentication, the target machine and the quotas of the hostile client to the user's options. */
+/** Adds authentication, the target machines and the quotas of the hostile client to the user's options. */
 export function addHostile(options: SimulationOptions): SimulationOptions {
   const { access = {}, deployments = [], principals = [] } = options;
   const { quotas } = access;
@@ -34,5 +35,5 @@ export function addHostile(options: SimulationOptions): SimulationOptions {
 }
 
 function addTarget(machines: Machines): Machines {
-  return { ...machines, [TARGET]: () => new Target() };
+  return { ...machines, [TARGET]: () => new Target(), [STASHES]: () => entities(Stash) };
 }

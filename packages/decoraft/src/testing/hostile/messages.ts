@@ -24,7 +24,7 @@ import {
 import { encodeValue } from '../../rpc/index.js';
 import type { ApiRequest } from '../../rpc/server/index.js';
 import { choose, integerBetween } from '../scheduler.js';
-import { TARGET } from './target.js';
+import { STASHES, TARGET } from './target.js';
 
 const INTEGERS = [0, 1, 2, 255, 2 ** 31, 2 ** 32 - 2, 2 ** 32, 2 ** 53 - 2, 2 ** 53 - 1];
 const NUMBERS = [...INTEGERS, -1, -0, 0.5, 100, 20_000, 1e308, Infinity, -Infinity, Number.NaN];
@@ -42,8 +42,8 @@ const BODIES = [
   `{"filter":${'['.repeat(20_000)}${']'.repeat(20_000)}}`,
 ];
 
-/** A method, and its arguments by name in the order of its parameters. */
-type NamedCall = [method: string, args: object];
+/** A method, its arguments by name in the order of its parameters, and the key of a stash. */
+type NamedCall = [method: string, args: object, key?: string];
 
 /** The messages of one client, which remembers the sessions and subscriptions that it has received. */
 export class HostileMessages {
@@ -94,6 +94,7 @@ export class HostileMessages {
           { kind: 'configure', onlyFirst: false, limits: { sessions: 1 } },
           { kind: 'hold-upgrades', isHeld: true },
           { kind: 'advance-time' },
+          { kind: 'user-turns', users: ['simulation-hostile'] },
         ),
     )();
   }
@@ -128,7 +129,7 @@ export class HostileMessages {
 
   /** Draws a request to the HTTP API. */
   drawRequest(token: string): Omit<ApiRequest, 'ended'> {
-    const [usualMethod, [operation, args]] = this.#pick<() => ['GET' | 'POST', NamedCall]>(
+    const [usualMethod, [operation, args, key]] = this.#pick<() => ['GET' | 'POST', NamedCall]>(
       () => ['POST', this.#drawCommand()],
       () => ['POST', this.#drawCommand()],
       () => [this.#pick('GET', 'POST'), ['count', { filter: this.#drawFilter() }]],
@@ -141,9 +142,10 @@ export class HostileMessages {
       typeof value === 'string' ? value : toJson(value),
     ]);
     const body = this.#rarely(this.#pick(...BODIES), toJson(this.#rarely(this.#addKeys(args), args)));
+    const instance = key === undefined ? TARGET : `${STASHES}/${key}`;
     return {
       method,
-      path: `/api/${this.#rarely(this.#pick(...PATHS), `${TARGET}/${operation}`)}`,
+      path: `/api/${this.#rarely(this.#pick(...PATHS), `${instance}/${operation}`)}`,
       query: method === 'GET' ? String(new URLSearchParams(texts)) : '',
       headers: {
         authorization: `Bearer ${token}`,
@@ -177,6 +179,8 @@ export class HostileMessages {
       ],
       () => ['publish', { topic: this.#pick(...KEYS), bytes: this.#pick(0, 100, 20_000, -1) }],
       () => ['publishLater', { delayMs: drawNumber(), topic: this.#pick(...KEYS) }],
+      () => ['append', { text: this.#drawText() }, this.#pick(...KEYS)],
+      () => ['multiply', { to: this.#pick(...KEYS), generations: drawNumber() }, this.#pick(...KEYS)],
     )();
   }
 
@@ -188,11 +192,12 @@ export class HostileMessages {
     return { machine: KEYS_MACHINE, operation: operationId(this.#rarely('keep', 'once')), args };
   }
 
-  #createCall(method: string, named: object): Call {
-    const args = Object.values(named);
+  #createCall(method: string, named: object, key?: string): Call {
+    const values: unknown[] = Object.values(named);
+    const [machine, args] = key === undefined ? [TARGET, values] : [STASHES, [key, ...values]];
     const isValid = this.#random() > 0.02;
     return {
-      machine: machineId(isValid ? TARGET : this.#pick(TARGET, TARGET, 'unknown')),
+      machine: machineId(isValid ? machine : this.#pick(TARGET, STASHES, 'unknown')),
       operation: operationId(isValid ? method : this.#pick(method, 'read', 'update', 'unknown')),
       args: encodeValue(isValid ? args : this.#drawValue(3)).slice(),
     };

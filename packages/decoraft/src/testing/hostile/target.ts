@@ -2,11 +2,13 @@ import { cmd, defineOperations, event, qry, StateMachine, sub } from '../../stat
 
 /** The name under which a simulation with a hostile client registers {@link Target}. */
 export const TARGET = 'simulation-target';
+/** The same for the entities of {@link Stash}. */
+export const STASHES = 'simulation-stashes';
 
 /** Keep the state small: the simulator hashes it after every entry. */
 const MAX_RESULT_BYTES = 20_000;
 const MAX_WRITES = 8;
-const MAX_TIMERS = 20;
+const MAX_GENERATIONS = 3;
 
 interface Patch {
   name: string;
@@ -25,7 +27,6 @@ export class Target extends StateMachine {
   private byKey: Record<string, unknown> = {};
   private list: number[] = [];
   private writes = 0;
-  private timers = 0;
 
   @sub onPublished = event<(topic: string) => Uint8Array>();
 
@@ -50,7 +51,7 @@ export class Target extends StateMachine {
   }
 
   @cmd publishLater(delayMs: number, topic: string): void {
-    if (++this.timers <= MAX_TIMERS) this.schedule(delayMs, 'publish', topic.slice(0, 8), 1);
+    this.schedule(delayMs, 'publish', topic.slice(0, 8), 1);
   }
 
   @qry read(bytes: number): Uint8Array {
@@ -75,5 +76,36 @@ qry read(bytes: number): Uint8Array
 qry count(filter: Filter): number
 type Patch = { name: string; tags?: { label: string }[] }
 type Filter = { items: Filter[]; op: "and" } | { items: Filter[]; op: "or" } | { op: "is"; value: string }
+`,
+);
+
+/** An entity for every user. Only quotas limit its size and its number. */
+export class Stash extends StateMachine {
+  static override readonly roles = ['*'];
+  static override readonly access = 'everybody';
+
+  private text = '';
+
+  /** An empty text destroys the entity. */
+  @cmd append(text: string): void {
+    this.text += text;
+    if (text === '') this.destroy();
+  }
+
+  /** Continues in a timer, and in a message to another entity. */
+  @cmd multiply(to: string, generations: number): void {
+    const left = Math.min(generations, MAX_GENERATIONS) - 1;
+    if (!(left >= 0)) return;
+    this.schedule(0, 'multiply', to, left);
+    this.send(Stash, STASHES, to).multiply(this.key, left);
+  }
+}
+
+defineOperations(
+  Stash,
+  `
+machine Stash
+cmd append(text: string): void
+cmd multiply(to: string, generations: number): void
 `,
 );
