@@ -1,6 +1,9 @@
 /**
  * Refuses commands that add data while any member is nearly full, like the NOSPACE alarm of etcd. The state
  * of the alarm is not replicated: full members keep reporting it, and the leader refuses before the log.
+ *
+ * Earlier, from the leader's own warning on, each user may only add a ration to single machines, whose state has
+ * no owners that a quota could count. So a few users cannot take the rest of the space from the others.
  */
 import {
   ByteReader,
@@ -11,6 +14,7 @@ import {
   type Wait,
 } from '../../base/index.js';
 import { getNodeName, GROUP_METHOD } from '../../protocol/index.js';
+import type { Growth } from '../../state-machine/index.js';
 import type { HostPorts, SpaceGauge } from '../common/ports.js';
 import type { HostSettings } from '../common/settings.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -19,6 +23,8 @@ import type { Duty } from './duty.js';
 
 /** The part of a quota above which the node warns. */
 const WARNING_FRACTION = 0.75;
+/** The part of a quota that one user may add above the warning. */
+const RATION_FRACTION = 1 / 256;
 /** Leaves room for growth between two measurements. Fast writers can still exceed a small limit. */
 const SNAPSHOT_FRACTION = 0.8;
 /** The part of a quota by which a size must have grown before it is measured again. */
@@ -55,6 +61,7 @@ class Resource implements SpaceUsage {
   readonly quotaBytes: number;
   usedBytes = 0;
   isFull = false;
+  isNearlyFull = false;
   readonly #ports: HostPorts;
   #hasWarned = false;
   #nextMeasurementMs = 0;
@@ -76,7 +83,8 @@ class Resource implements SpaceUsage {
     const warningBytes = WARNING_FRACTION * this.quotaBytes;
     if (maxBytes < this.quotaBytes) this.#setFull(false);
     if (maxBytes < warningBytes / 2) this.#hasWarned = false;
-    const nextBytes = this.#hasWarned ? this.quotaBytes : warningBytes;
+    this.isNearlyFull = this.#hasWarned && Math.min(measuredBytes, maxBytes) >= warningBytes;
+    const nextBytes = this.isNearlyFull ? this.quotaBytes : warningBytes;
     const mayHaveReached = maxBytes >= Math.max(nextBytes, measuredBytes + STEP_FRACTION * this.quotaBytes);
     const isDue = this.isFull || measuredBytes >= nextBytes || mayHaveReached;
     if (isDue && this.#ports.clock.monotonicMs() >= this.#nextMeasurementMs) void this.#measure(gauge);
@@ -120,6 +128,8 @@ export class SpaceQuota implements Duty {
   #report: { readonly member: string; readonly description: string; readonly endMs: number } | undefined;
   #isReporting = false;
   #unsampledBytes = 0;
+  /** The bytes that each user has added to single machines since this node became nearly full. */
+  readonly #rations = new Map<string, number>();
 
   constructor(options: SpaceQuotaOptions) {
     const { ports, settings } = options;
@@ -188,6 +198,21 @@ export class SpaceQuota implements Duty {
     );
   }
 
+  get isRationed(): boolean {
+    return this.#resources.some(({ isNearlyFull }) => isNearlyFull);
+  }
+
+  /** Counts growth while {@link isRationed}. Returns an error instead if it exceeds the user's ration. */
+  takeRation(user: string, { bytes, reason }: Growth): DecoraftError | undefined {
+    const total = (this.#rations.get(user) ?? 0) + bytes;
+    const scarce = this.#resources.find(
+      (each) => each.isNearlyFull && total > RATION_FRACTION * each.quotaBytes,
+    );
+    if (!scarce) return void this.#rations.set(user, total);
+    const problem = `${JSON.stringify(user)} has used its share of a leader that is nearly full`;
+    return createRefusal('NoSpace', `${reason}, but ${problem}: ${scarce.description}`);
+  }
+
   #findFull(): Resource | undefined {
     return this.#resources.find(({ isFull }) => isFull);
   }
@@ -196,5 +221,6 @@ export class SpaceQuota implements Duty {
     this.#unsampledBytes = 0;
     for (const each of this.#resources)
       each.sample(each.resource === 'snapshot' ? node.snapshots.gauge : this.#options.ports[each.resource]);
+    if (!this.isRationed) this.#rations.clear();
   }
 }

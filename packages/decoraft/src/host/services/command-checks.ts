@@ -71,7 +71,7 @@ interface Parts {
   /** The name of the group. */
   readonly group: string;
   readonly disk: Pick<FullDiskHandover, 'isFull'>;
-  readonly space: Pick<SpaceQuota, 'count' | 'findRefusal'>;
+  readonly space: Pick<SpaceQuota, 'count' | 'findRefusal' | 'isRationed' | 'takeRation'>;
   readonly quotas: Pick<SessionQuotas, 'admit'>;
   readonly sessions: Pick<SessionKeeper, 'touch'>;
   readonly sequencer: SessionSequencer;
@@ -133,21 +133,24 @@ function checkAccessAndArguments({ group }: Parts): CallCheck {
   };
 }
 
-/** While a member is full, rejects the calls that add data. */
+/** While a member is full, rejects the calls that add data. Shortly before, rations those of users. */
 function checkSpace({ sequencer, space }: Parts): CallCheck {
   return ({ context, node, proposal }, verdict) => {
     const refuse = space.findRefusal(node);
-    if (!refuse || verdict.checked.kind !== 'command') return;
+    const user = context.caller?.account;
+    if (!(refuse ?? (user && space.isRationed)) || verdict.checked.kind !== 'command') return;
     const { calls, origin } = verdict.checked;
     const { replica } = node;
     const logged = sequencer.getLast(origin, replica.sessions.get(origin.session)?.lastApplied ?? 0);
     for (const [at, call] of getCalls(proposal).entries()) {
       // A repeated command must receive its first reply.
       if (origin.sequence + at <= logged || verdict.rejections?.has(call)) continue;
+      if (!refuse && replica.entities.stores.has(replica.keys.unwrap(calls[at]!).machine)) continue;
       const growth = measure(context, () =>
         findGrowth(replica, calls[at]!, origin.session, context.caller?.principal),
       );
-      if (growth !== undefined) reject(verdict, call, refuse(growth));
+      const refusal = growth && (refuse?.(growth.reason) ?? space.takeRation(user!.id, growth));
+      if (refusal) reject(verdict, call, refusal);
     }
   };
 }

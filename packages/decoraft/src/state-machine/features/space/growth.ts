@@ -45,11 +45,11 @@ export class GrowthObserver implements AccessObserver {
   }
 
   /**
-   * Call it before the rollback.
+   * Returns the estimated bytes that the command adds, or 0. Call it before the rollback.
    *
    * @param others Further data that the command would store.
    */
-  hasGrown(log: UndoLog, others: readonly unknown[]): boolean {
+  countBytes(log: UndoLog, others: readonly unknown[]): number {
     const [added, removed] = [[...others], [...this.#cleared]] as [unknown[], unknown[]];
     for (const name of new Set([this.#fields, this.#fieldsBefore].flatMap(Object.keys))) {
       const [before, after] = [this.#fieldsBefore[name], this.#fields[name]];
@@ -73,7 +73,7 @@ export class GrowthObserver implements AccessObserver {
     let bytes = 0;
     for (const size of listSizes(added, seen)) bytes += size;
     for (const size of listSizes(removed, seen)) if ((bytes -= size) < 0) break;
-    return bytes > 0;
+    return Math.max(0, bytes);
   }
 }
 

@@ -12,17 +12,26 @@ import { GrowthObserver } from './growth.js';
 /** Ends a trial run, so that it is rolled back. */
 const TRIAL_ENDED = new Error('the trial run has ended');
 
+/** Added to the arguments of a command whose growth is not measured. */
+const UNMEASURED_BYTES = 256;
+
+export interface Growth {
+  readonly reason: string;
+  /** An estimate. */
+  readonly bytes: number;
+}
+
 /**
  * Finds out whether a valid command would add data now. Changes nothing, and reports nothing to listeners.
  *
- * @returns The reason; `undefined` if the command adds no data.
+ * @returns `undefined` if the command adds no data.
  */
 export function findGrowth(
   replica: ReplicaCore & { readonly keys: KeyedCommands },
   call: Call,
   session: SessionId,
   principal: Principal | undefined,
-): string | undefined {
+): Growth | undefined {
   const { commands, dispatcher, keys } = replica;
   // A repeated command must receive its first outcome. The keys themselves have their own limit.
   if (keys.hasKnownKey(call, principal)) return undefined;
@@ -30,22 +39,26 @@ export function findGrowth(
   const bound = dispatcher.resolve('cmd', command);
   const trial = [replica, bound, command.args, commands.peekPosition(session, principal)] as const;
   const addsData = tryOut(...trial) ?? tryOnCopy(...trial);
+  const bytes = typeof addsData === 'number' ? addsData : UNMEASURED_BYTES + command.args.length;
   if (addsData === undefined)
-    return `${bound.where} may add data (its class can list its commandsThatAddData)`;
-  return addsData ? `${bound.where} adds data` : undefined;
+    return { reason: `${bound.where} may add data (its class can list its commandsThatAddData)`, bytes };
+  return addsData ? { reason: `${bound.where} adds data`, bytes } : undefined;
 }
 
-/** Returns `undefined` if the undo log cannot record the command. A command that throws adds nothing. */
+/**
+ * Returns the added bytes if it has measured them, and `undefined` if the undo log cannot record the command. A
+ * command that throws adds nothing.
+ */
 function tryOut(
   core: ReplicaCore,
   bound: BoundOperation,
   args: Uint8Array,
   position: CommandPosition,
-): boolean | undefined {
+): boolean | number | undefined {
   const { instances, own } = bound;
   let { machine } = bound;
   let log: UndoLog | undefined;
-  let addsData: boolean | undefined;
+  let addsData: boolean | number | undefined;
   try {
     const key = instances.keys && bound.read(args)[0];
     const isNew = instances.keys?.exists(key) === false;
@@ -65,13 +78,13 @@ function tryOut(
         timers: machine.timers,
         position,
       });
-      addsData = !isDestroyed && (isNew || growth.hasGrown(trial, machine.timers.requestedArguments));
+      addsData = !isDestroyed && (isNew || growth.countBytes(trial, machine.timers.requestedArguments));
       throw TRIAL_ENDED;
     });
   } catch {
     machine.timers.discard();
   }
-  return log?.isAborted ? undefined : addsData === true;
+  return log?.isAborted ? undefined : (addsData ?? false);
 }
 
 /** Like {@link tryOut}, without an undo log. Returns `undefined` for a single machine, which may be too large. */

@@ -1,0 +1,40 @@
+import { entities } from 'decoraft/server';
+import { expect, onTestFinished, test } from 'vitest';
+import { call } from '../swarm/feature.js';
+import { type Contents, Hoard, Pile } from './hoard.js';
+import { POLL, SecureCluster } from './secure-cluster.js';
+
+test('timers that repeat themselves use up the time of their user, while the work of others continues', async () => {
+  const cluster = new SecureCluster();
+  onTestFinished(() => cluster.close());
+  const machines = { hoards: entities(Hoard) };
+  await cluster.startAll({ machines, quotas: ({ id }) => ({ workMs: id === 'eve' ? 20 : 300 }) }, ['a']);
+  const open = async (id: string) => {
+    const { client } = await cluster.connect({ token: await cluster.createToken(id) });
+    return call(client, 'hoards', id);
+  };
+  const { server } = await cluster.findLeader();
+  const getDelayMs = (id: string): number => server.getAccount({ id, roles: [] })!.getDelayMs();
+  const [ada, eve] = [await open('ada'), await open('eve')];
+  await eve.run('spin', 1_000_000, 2, 0);
+  await expect.poll(() => getDelayMs('eve'), POLL).toBeGreaterThan(500);
+  for (let round = 0; round < 5; round++) await ada.run('post', 'ada', 40);
+  await expect.poll(async () => (await ada.read<Contents>('read')).received.length, POLL).toBe(200);
+  expect(cluster.log).not.toMatch(/a user waits.*"ada"/);
+});
+
+test('a user cannot take the last space of single machines from the others', async () => {
+  const cluster = new SecureCluster();
+  onTestFinished(() => cluster.close());
+  await cluster.startAll({ machines: { pile: new Pile() }, settings: { maxSnapshotBytes: 100_000 } }, ['a']);
+  const open = async (id: string) =>
+    call((await cluster.connect({ token: await cluster.createToken(id) })).client, 'pile');
+  const [ada, eve] = [await open('ada'), await open('eve')];
+  await eve.run('add', 'x'.repeat(61_000), 1);
+  await expect
+    .poll(() => eve.run('add', 'x', 50).catch(String), POLL)
+    .toMatch(/NoSpace.*"eve" has used its share/);
+  await ada.run('add', 'x', 50);
+  await eve.run('clear');
+  await expect.poll(() => eve.run('add', 'x', 5_000).catch(String), POLL).toBeUndefined();
+});
