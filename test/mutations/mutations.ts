@@ -11,6 +11,7 @@ import { SIMULATOR } from './list/simulator.js';
 import { SNAPSHOTS } from './list/snapshots.js';
 import { SPLITS } from './list/splits.js';
 import { STORAGE } from './list/storage.js';
+import { USERS } from './list/users.js';
 import type { Mutation } from './mutation.js';
 
 /** All mutations, in the order of the checklist. A mutation that survives stays here, and gets a test. */
@@ -21,6 +22,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...PLACEMENT,
   ...SPLITS,
   ...ACCEPTED_WORK,
+  ...USERS,
   ...SNAPSHOTS,
   ...READS,
   ...CLIENTS,

@@ -144,6 +144,7 @@ async function usePurses(node: DecoraftNode, cluster: Cluster): Promise<void> {
   await until('the timer has fired', async () => (await purses.get('4').getSum()) === 5);
   assert.equal(await post(node, 'purses/5/add', 'once', { amount: 7 }), 200);
   await assert.rejects(purses.get('6').add(-1), /overdrawn/);
+  assert.equal(await post(node, 'purses/closed/add', 'refused', { amount: 1 }), 403);
   await purses.get('0').pay(MANY);
   await until('all purses exist', async () => (await purses.get(String(MANY - 1)).getSum()) === 1);
   await purses.get('7').close();

@@ -25,8 +25,8 @@ export class Journal extends StateMachine {
   /** Fails after its changes if `text` is `wrong`. */
   // decoraft-allow deferred-command-public: tests call it in both ways
   @cmd write(text: string): number {
-    const { index, ordinal, principal, random, term, time } = this.context;
-    this.lines.push([text, principal.id, index, ordinal, term, time, random()].join(' '));
+    const { index, ordinal, principal, random, randomUUID, term, time } = this.context;
+    this.lines.push([text, principal.id, index, ordinal, term, time, random(), randomUUID()].join(' '));
     this.onWritten().notify(text);
     this.schedule(0, 'tick');
     if (text === 'wrong') throw new Error('not written');
@@ -71,7 +71,7 @@ export class Journal extends StateMachine {
 
 /** An entity. Its keys are numbers. */
 export class Purse extends StateMachine {
-  static override readonly access = 'everybody';
+  static override readonly access = (_caller: unknown, key: string): boolean => key !== 'closed';
   static override readonly roles = ['writer'];
 
   protected sum = 0;

@@ -15,7 +15,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '64fd8e7869c8',
+    id: '27dca72486ff',
     release: 1,
     fingerprint: {
       'command hold': '1d224c555958',
@@ -23,7 +23,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
       'command pad': '8c31bb6cc548',
       'command tick': '8ded46b58a64',
       'command tickLater': 'af5f23d6794a',
-      'command write': '417f7e3c6563',
+      'command write': 'f2f302ea0a6b',
       'field held': '8dd1c3c9f35b',
       'field limits': '17b5f9153100',
       'field lines': '17b5f9153100',
@@ -33,7 +33,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': 'e4e0639f',
+    '../recorded.machine.ts': '502ba156',
   },
 });
 export type Journal = Source;

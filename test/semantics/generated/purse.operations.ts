@@ -11,7 +11,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'd3f8895f8097',
+    id: '91b791f81524',
     release: 1,
     fingerprint: {
       'command add': 'ef9e5ac326c2',
@@ -19,11 +19,11 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
       'command close': '3b83aa1afe57',
       'command pay': '1a7946b7b052',
       'field sum': '731e8a229f21',
-      hooks: '51c0ae1b253f',
+      hooks: '2257ed8e323a',
     },
   },
   sources: {
-    '../recorded.machine.ts': 'e4e0639f',
+    '../recorded.machine.ts': '502ba156',
   },
 });
 export type Purse = Source;

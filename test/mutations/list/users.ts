@@ -1,0 +1,36 @@
+import type { Mutation } from '../mutation.js';
+
+const CALLS = 'packages/decoraft/src/state-machine/replica/calls';
+const test = 'test/access/nodes.test.ts';
+
+/** One user reaches what belongs to another. */
+export const USERS: readonly Mutation[] = [
+  {
+    name: 'a rule of access does not see commands',
+    test,
+    file: `${CALLS}/run-command.ts`,
+    find: "position.principal && position.cause === 'client'",
+    replace: "position.principal && position.cause === 'session-end'",
+  },
+  {
+    name: 'a subscriber keeps its stream when it loses access',
+    test,
+    file: `${CALLS}/run-command.ts`,
+    find: 'if (machine.key !== undefined) features.guard?.changed(machine);',
+    replace: '',
+  },
+  {
+    name: 'users share a live result that depends on the caller',
+    test,
+    file: `${CALLS}/live-queries.ts`,
+    find: 'call.caller.wasRead ? getOwnId() : id',
+    replace: 'id',
+  },
+  {
+    name: 'the seed of an entry is constant',
+    test,
+    file: 'packages/decoraft/src/host/node/proposer.ts',
+    find: 'principal, ports.random)',
+    replace: 'principal, () => 0 * ports.random())',
+  },
+];
