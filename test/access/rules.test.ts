@@ -53,6 +53,12 @@ it.each(['a\nb', '\0', '\u001b[2J', '\u009b'])('refuses the key %j', (key) => {
   ).toThrow('without control characters');
 });
 
+it('reports a rule that changes the state', () => {
+  const access = (_caller: unknown, _key: string, note: object) => Reflect.set(note, 'isSeen', true);
+  const note = testMachine(entities(define({ access })), { principal }).get('ada');
+  expect(() => note.when()).toThrow('access is a query but changed the field isSeen');
+});
+
 it('gives a query no other part of the context', () => {
   expect(() => testMachine(new (define({}))()).when()).toThrow('a query has only the principal');
 });
@@ -73,4 +79,7 @@ it('checks and fingerprints a rule with the methods that it calls', { tags: ['sl
   const { problems } = generate('room.count++ < 9 && room.isOpen()', 'Date.now() > this.count++');
   for (const text of ['room.count++', 'Date.now', 'this.count++'])
     expect(problems.map(({ message }) => message).join()).toContain(text);
+  const named = `function rule(_caller: unknown, key: string, { ids }: Room) { return ids.sort()[0] === key; }
+    export class Room extends StateMachine { static override access = rule; ids: string[] = []; @cmd enter() {} }`;
+  expect(project.generate(named).problems).toMatchObject([{ code: 'query-changes-state' }]);
 });

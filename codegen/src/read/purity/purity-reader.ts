@@ -14,7 +14,7 @@ import { MutationFinder, Variables } from './mutations.js';
 import { isCopiedRepeatedly, SharingSearch } from './shared-constants.js';
 import { Summarizer, type Summary } from './summarizer.js';
 import { DeclaredNames, findFieldUses, References, Symbols } from './symbols.js';
-import { getEnclosingCode, getPropertyName, hasOwnThis, isMemberOf, isType } from './syntax.js';
+import { getEnclosingCode, getPropertyName, hasOwnThis, isMemberOf, isStatic, isType } from './syntax.js';
 import {
   CallGraphTraversal,
   type Classes,
@@ -91,7 +91,10 @@ export class PurityReader {
     const shared = this.#findSharedConstants(traversal, getUncheckedCode(declaration, entries));
     return {
       impurities: [...traversal.found, ...shared].map((found) => this.#createImpurity(found)),
-      effects: this.#readEffects(machine, entries, publicMembers, options),
+      effects: [
+        ...this.#readEffects(machine, entries, publicMembers, options),
+        ...this.#readRuleEffects(machine, entries, options),
+      ],
       allowances: readAllowances(declaration.compilerNode, traversal.visitedCode, this.#locate),
     };
   }
@@ -154,6 +157,21 @@ export class PurityReader {
     }));
   }
 
+  /** An access rule receives the machine as its third parameter, wherever it is declared. */
+  #readRuleEffects(
+    machine: Classes,
+    entries: readonly Entry[],
+    options: TraversalOptions,
+  ): readonly EffectModel[] {
+    const traversal = new CallGraphTraversal(machine, options);
+    traversal.traverse(entries.filter(({ code, model }) => model.name === 'access' && isStatic(code)));
+    return traversal.visitedCode.flatMap((visited) =>
+      listThirdParameters(visited.code)
+        .flatMap((parameter) => this.#changes.findOfParameter(parameter))
+        .map((node): EffectModel => ({ kind: 'mutates', ...this.#describe(node, visited) })),
+    );
+  }
+
   #createImpurity({ impurity: { kind, node }, visited }: Found): ImpurityModel {
     return { kind, ...this.#describe(node, visited) };
   }
@@ -206,21 +224,16 @@ function* getEntries(machine: Classes, publicMembers: readonly PublicMember[]): 
   for (const name of HOOKS) {
     for (const code of getHooks(machine, name)) yield createEntry({ role: 'hook', name }, code);
   }
-  const access = machine.flatMap(({ members }) => members).find(isAccess);
+  const access = machine
+    .flatMap(({ members }) => members)
+    .find((node) => isStatic(node) && node.name?.getText() === 'access');
   if (access) yield createEntry({ role: 'query', name: 'access' }, access);
 }
 
-function isAccess(node: ts.Node): boolean {
-  const isStatic =
-    ts.isClassElement(node) && (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Static) !== 0;
-  return isStatic && node.name?.getText() === 'access';
-}
-
-/** Whether a node uses the third parameter of an access rule, which is the machine. */
-function isRuleState(node: ts.Node, code: ts.Node): boolean {
-  if (!ts.isIdentifier(node) || ts.isParameter(node.parent) || !isAccess(code)) return false;
-  const rule = ts.isPropertyDeclaration(code) ? code.initializer : code;
-  return rule !== undefined && ts.isFunctionLike(rule) && rule.parameters[2]?.name.getText() === node.text;
+function listThirdParameters(node: ts.Node): readonly ts.ParameterDeclaration[] {
+  const found = ts.isFunctionLike(node) ? node.parameters.slice(2, 3) : [];
+  ts.forEachChild(node, (child) => void found.push(...listThirdParameters(child)));
+  return found;
 }
 
 /** Whether `this.context` is followed by `.principal`, or is destructured into nothing else. */
@@ -378,7 +391,7 @@ function findEffects({ code }: VisitedCode, own: OwnMembers, changes: MutationFi
   const effects = new Map<ts.Node, EffectModel['kind']>();
   const visit = (node: ts.Node): void => {
     if (isType(node) || ts.isDecorator(node) || hasOwnThis(node)) return;
-    if (node.kind === ts.SyntaxKind.ThisKeyword || isRuleState(node, code)) {
+    if (node.kind === ts.SyntaxKind.ThisKeyword) {
       if (readsContext(node.parent)) return void effects.set(node.parent, 'reads-context');
       for (const change of changes.find(node)) {
         // Changes in the machine's own methods are reported in these methods.

@@ -165,7 +165,7 @@ export interface CommandVerifier {
 /** Looks for mistakes in queries, on this node only. */
 export interface QueryVerifier {
   /** Returns or throws what `query` does, unless it finds a mistake. */
-  run(machine: RegisteredMachine, operation: Operation, query: () => Uint8Array): Uint8Array;
+  run<Result>(machine: RegisteredMachine, operation: Pick<Operation, 'name'>, query: () => Result): Result;
 }
 
 /** The features of a replica, indexed by seam, so that a command visits none that it does not need. */

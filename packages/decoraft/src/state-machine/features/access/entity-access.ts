@@ -48,8 +48,11 @@ export class EntityAccess implements Feature, Guard {
       return assertAllowed({ instance, key, name }, method, caller);
     const instances = machines.getInstances(call.machine);
     // Subscribers still receive the last events of an entity that is gone.
-    if (method.kind === 'qry' || (features.ownership.holds(key) && instances.keys!.exists(key)))
-      assertAllowed(instances.read(key), method, caller);
+    if (method.kind === 'sub' && !(features.ownership.holds(key) && instances.keys!.exists(key))) return;
+    const entity = instances.read(key);
+    const check = (): void => assertAllowed(entity, method, caller);
+    if (features.queryVerifier) features.queryVerifier.run(entity, { name: 'access' }, check);
+    else check();
   }
 
   checkCommand(entity: RegisteredMachine, name: string, caller: Principal): void {

@@ -20,7 +20,7 @@ import { encodeForComparison, StateComparisonSampler } from './determinism-check
 export class ReadOnlyQueryVerifier implements QueryVerifier {
   readonly #states = new StateComparisonSampler();
 
-  run(machine: RegisteredMachine, operation: Operation, query: () => Uint8Array): Uint8Array {
+  run<Result>(machine: RegisteredMachine, operation: Pick<Operation, 'name'>, query: () => Result): Result {
     const fields = getFields(machine);
     const state = this.#states.maybeEncode(machine);
     const outcome = memoizeOutcome(query);
@@ -84,7 +84,7 @@ function undo(machine: RegisteredMachine, before: Fields, state: Uint8Array | un
 
 function createQueryError(
   { name }: RegisteredMachine,
-  operation: Operation,
+  operation: Pick<Operation, 'name'>,
   field: string,
   isUndone: boolean,
 ): DecoraftError {
