@@ -1,8 +1,8 @@
 /**
  * `npx tsx bench/hostile/main.ts [SECONDS] [IDS] [PATTERN]`: one ID attacks three node processes with heaps of
  * 256 MB for 60 s, while a backend and a user keep calling. Compares their calls per second with those before
- * the attack. Exits with 1 after a failed call or probe, an election or an exit, or if
- * one ID halves the user's rate.
+ * the attack. Exits with 1 after a failed call or probe, an election or an exit, or if one ID halves
+ * the user's rate.
  */
 import { CounterClient } from '@decoraft/collections/client';
 import { connect } from 'decoraft/client';

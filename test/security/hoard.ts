@@ -27,7 +27,7 @@ export class Pile extends StateMachine {
     return this.schedule(delayMs, 'add', text, times);
   }
 
-  /** Sends numbered messages to a hoard. Those for the key `closed` fail. */
+  /** Sends numbered messages to a hoard. The hoard `closed` throws. */
   @cmd post(to: string, count: number): void {
     for (let left = count; left > 0; left--) this.send(Hoard, 'hoards', to).receive(++this.sent);
   }

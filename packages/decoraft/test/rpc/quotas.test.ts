@@ -23,6 +23,17 @@ describe('the account of a user', () => {
     expect(getShare(10_000)).toBeCloseTo(0.1, 2);
   });
 
+  it('waits when many users together have held the event loop', () => {
+    const clock = new VirtualClock();
+    const accounts = new Accounts(undefined, clock, noopLogger);
+    const startMs = clock.monotonicMs();
+    for (let id = 0; id < 100; id++) {
+      const account = accounts.get({ id: `${id}`, roles: [] })!;
+      if (account.getDelayMs() === 0) account.measure(() => clock.advance(20));
+    }
+    expect(clock.monotonicMs() - startMs).toBe(180);
+  });
+
   it('is forgotten only when it holds and owes nothing', () => {
     const clock = new VirtualClock();
     const accounts = new Accounts(undefined, clock, noopLogger);

@@ -120,6 +120,8 @@ const RETRY_AFTER_MS: Partial<Record<Resource, number>> = { calls: 10, commands:
 const BURST_MS = 5_000;
 /** Even then, it gets half of the event loop, in slices of half this time. Far below an election timeout. */
 const SLICE_MS = 20;
+/** The slices of many users add up, so together they leave the rest of the event loop to heartbeats and probes. */
+const SHARED_RATE = 0.8;
 /**
  * Longer work counts as this long: the process may have been suspended, and the user's connections must
  * survive.
@@ -127,6 +129,11 @@ const SLICE_MS = 20;
 const MAX_WORK_MS = 1_500;
 /** A delay of this length is logged. */
 const NOTICEABLE_DELAY_MS = 1_000;
+
+/** The time at which the measured work of all users of a server is paid for, at {@link SHARED_RATE}. */
+interface SharedWork {
+  paidMs: number;
+}
 
 /** The usage of one user. */
 export class Account {
@@ -136,6 +143,7 @@ export class Account {
   readonly logger: ThrottledLogger;
   #quotas = DEFAULT_QUOTAS;
   readonly #clock: Clock;
+  readonly #shared: SharedWork;
   readonly #held = new Map<Resource, number>();
   /**
    * The times at which all work is paid for, at the two rates (the generic cell rate algorithm, ITU-T I.371).
@@ -146,8 +154,9 @@ export class Account {
   #workingSinceMs: number | undefined;
   #waiting: Promise<void> | undefined;
 
-  constructor(id: string, clock: Clock, logger: Logger) {
+  constructor(id: string, clock: Clock, logger: Logger, shared: SharedWork) {
     this.id = id;
+    this.#shared = shared;
     this.#clock = clock;
     this.logger = new ThrottledLogger(createChildLogger(logger, { principal: id }), clock);
   }
@@ -220,8 +229,11 @@ export class Account {
   /** Returns the time until the server may work for the user again; 0 if it may now. */
   getDelayMs(): number {
     this.#spendMeasured();
-    const readyMs = Math.max(this.#paidMs - BURST_MS, this.#slicePaidMs - SLICE_MS);
-    return Math.max(0, Math.ceil(readyMs - this.#clock.monotonicMs()));
+    const nowMs = this.#clock.monotonicMs();
+    // A user that has hardly worked passes the busy ones.
+    const sharedMs = this.#shared.paidMs - (this.#paidMs - nowMs > SLICE_MS ? 1 : 2) * SLICE_MS;
+    const readyMs = Math.max(this.#paidMs - BURST_MS, this.#slicePaidMs - SLICE_MS, sharedMs);
+    return Math.max(0, Math.ceil(readyMs - nowMs));
   }
 
   /**
@@ -245,7 +257,9 @@ export class Account {
   #spendMeasured(): void {
     if (this.#workingSinceMs === undefined) return;
     const nowMs = this.#clock.monotonicMs();
-    this.spend(nowMs - this.#workingSinceMs);
+    const workMs = Math.min(nowMs - this.#workingSinceMs, MAX_WORK_MS);
+    this.spend(workMs);
+    this.#shared.paidMs = Math.max(this.#shared.paidMs, nowMs - workMs) + workMs / SHARED_RATE;
     this.#workingSinceMs = nowMs;
   }
 
@@ -260,6 +274,7 @@ export class Account {
 /** The accounts of one server. */
 export class Accounts {
   readonly #accounts = new Map<string, Account>();
+  readonly #shared: SharedWork = { paidMs: -Infinity };
   readonly #getQuotas: (principal: Principal) => Quotas | 'unlimited';
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -282,7 +297,8 @@ export class Accounts {
     if (quotas === 'unlimited') return undefined;
     const { id } = principal;
     let account = this.#accounts.get(id);
-    if (!account) this.#accounts.set(id, (account = new Account(id, this.#clock, this.#logger)));
+    if (!account)
+      this.#accounts.set(id, (account = new Account(id, this.#clock, this.#logger, this.#shared)));
     account.quotas = quotas;
     return account;
   }
