@@ -79,10 +79,12 @@ export interface WorkloadContext {
   /**
    * Starts another process on this client's computer, and calls `main` in it with a connection of its own.
    * `kill` ends the process without any cleanup. Kill it in `lastRound` at the latest.
+   *
+   * @param options With `principals`, a `token` is another principal as JSON.
    */
   readonly spawn: (
     main: (client: Cluster) => unknown,
-    options?: Pick<ConnectOptions, 'logger' | 'onSessionExpired' | 'sessionTimeoutMs'>,
+    options?: Pick<ConnectOptions, 'logger' | 'onSessionExpired' | 'sessionTimeoutMs' | 'token'>,
   ) => { kill(): void };
   /** Waits in virtual time. */
   readonly sleep: (durationMs: number) => Promise<void>;
