@@ -185,7 +185,9 @@ const member: fc.Arbitrary<MemberModel> = fc.record({
   documentation: fc.constant(undefined),
   decorators: fc
     .constantFrom('cmd', 'qry', 'sub')
-    .map((name) => [{ name: name as 'cmd', position, consistency: none, was: none, internal: none }]),
+    .map((name) => [
+      { name: name as 'cmd', position, consistency: none, was: none, internal: none, admitsUsers: none },
+    ]),
   form: fc.constant('method' as const),
   traits: fc.constant([]),
   parameters: fc.uniqueArray(parameter, { maxLength: 4, selector: ({ name }) => name }),

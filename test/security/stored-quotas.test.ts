@@ -51,6 +51,12 @@ describe('holdings', () => {
     },
   );
 
+  test('a user whose messages have created too many entities is refused before one fails', () => {
+    const [log, eve] = [new UserLog(), createUser('eve', { entities: 2 })];
+    for (const key of ['b', 'c']) log.run(eve, hoard('a', 'post', key, 1));
+    expect(() => log.run(eve, hoard('a', 'post', 'd', 1))).toThrow('quota of 2 entities');
+  });
+
   test('the writers of a shared entity pay for their own bytes', () => {
     const [log, eve] = [new UserLog(), createUser('eve')];
     log.run(BACKEND, hoard('room', 'add', 'x', 50_000));

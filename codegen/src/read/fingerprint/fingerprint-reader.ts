@@ -114,22 +114,15 @@ function listParts(
   const transactional = members.find('transactional').filter(({ parent }) => parent === members.classes[0]);
   const decorators = members.classes.flatMap((node) => ts.getDecorators(node) ?? []);
   const hooks = [...HOOKS, ''].map((name) => members.find(name));
+  const access = listAccessCode(members, graph);
   return new Map([
+    // Also a part of its own, so that reports name it.
+    ...(access.length > 0 ? [['access', graph.close(...access)] as const] : []),
     ...commands.map(
       (command) => [`command ${getFirstName(command)}`, graph.close(members.find(command.name))] as const,
     ),
     ...fields.map((name) => [`field ${name}`, graph.close(members.find(name))] as const),
-    [
-      'hooks',
-      graph.close(
-        ...hooks,
-        initializers,
-        transactional,
-        decorators,
-        graph.listMixins(),
-        ...listAccessCode(members, graph),
-      ),
-    ],
+    ['hooks', graph.close(...hooks, initializers, transactional, decorators, graph.listMixins(), ...access)],
   ]);
 }
 

@@ -28,6 +28,7 @@ function getStatus(error: DecoraftError): number {
 export function formatProblem(error: DecoraftError): string {
   const { code, mayHaveHappened, nextStep } = error;
   const thrown = ['message', 'code', 'data'].map((name) => [name, getDetail(error, name)]);
+  const quota = getDetail(error, 'quota');
   return toJson({
     type: `urn:decoraft:error:${code}`,
     title: code,
@@ -37,7 +38,7 @@ export function formatProblem(error: DecoraftError): string {
     nextStep,
     mayHaveHappened,
     // All other data is for Decoraft's own client.
-    data: code === 'CommandRejected' ? Object.fromEntries(thrown) : undefined,
+    data: code === 'CommandRejected' ? Object.fromEntries(thrown) : quota && { quota },
     issues: error.issues,
   });
 }

@@ -98,6 +98,12 @@ export class UserQuotas implements Feature, Users {
   }
 
   assertRoom({ cause, principal }: CommandPosition, holding: Holding, added: number): void {
+    // Earlier messages have overdrawn these. Further ones would be accepted, and then fail.
+    for (const each of holding === 'messages' && cause === 'client'
+      ? (['entities', 'storedBytes'] as const)
+      : [])
+      if (this.getFraction(principal, each, 0) > 1)
+        throw new QuotaError(principal!.id, each, this.#getQuotas(principal)![each]);
     if (added > 0 && this.getFraction(principal, holding, added) > STOPS_AT[cause])
       throw new QuotaError(principal!.id, holding, this.#getQuotas(principal)![holding]);
   }
