@@ -144,6 +144,15 @@ describe('deferred work', () => {
     expect(log.read('room').length).toBe(133);
   });
 
+  test('endless timers do not delay the end of a session', () => {
+    const [log, eve] = [new UserLog(), createUser('eve')];
+    const session = log.open(eve);
+    log.run(eve, ...count(70).map(() => hoard('a', 'spin', 0, 1, 0)));
+    log.append({ kind: 'advance-time' });
+    log.append({ kind: 'close-session', session }, eve);
+    expect(log.replica.sessions.size).toBe(0);
+  });
+
   test('the end of a session waits for turns, and later sessions pass it', () => {
     const [log, eve] = [new UserLog(), createUser('eve')];
     const sessions = [log.open(eve), log.open(ADA)];

@@ -94,7 +94,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   // The replicated state.
   readonly limits = new AgreedLimits();
-  readonly sessions = new Sessions(this.limits, (principal) => this.features.users.mayRun(principal));
+  readonly sessions = new Sessions(this.limits, (user, lane) => this.features.users.mayRun(user, lane));
   readonly timers = new Timers(this.limits, (machine) => this.features.delivery.takesTimers(machine));
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;

@@ -192,7 +192,7 @@ export class Sessions {
     for (; this.#ended.first !== undefined; this.#ended.take()) {
       const session = this.#sessions.get(this.#ended.first);
       if (!session) continue;
-      if (this.#mayRun(session.principal)) return session;
+      if (this.#mayRun(session.principal, 'releases')) return session;
       const { id: user } = session.principal!;
       this.#held.set(user, [...(this.#held.get(user) ?? []), session.id]);
     }

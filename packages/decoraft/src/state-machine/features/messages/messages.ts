@@ -176,7 +176,7 @@ export class Messages implements Feature, Delivery {
     const { mailboxes } = this.state;
     const sender = this.#format({ machine, key });
     const message = { machine, operation, args, key, sender, timeMs, timer, chain: 0, hops: 0, principal };
-    const isFirst = !mailboxes.hasEarlier(message) && this.#core.features.users.mayRun(principal);
+    const isFirst = !mailboxes.hasEarlier(message) && this.#core.features.users.mayRun(principal, 'calls');
     const failure = isFirst ? this.#attempt(message) : undefined;
     if (isFirst && !failure) return;
     const letter = this.#toLetter({ ...message, args: new Uint8Array(args) });
@@ -238,7 +238,7 @@ export class Messages implements Feature, Delivery {
     const { message } = mailbox.letters.first!;
     let failure: DeliveryFailure | undefined;
     if (mailbox.isShared && mailboxes.hasEarlier(message)) mailboxes.setAside(mailbox);
-    else if (!this.#core.features.users.mayRun(message.principal)) this.#hold(mailbox);
+    else if (!this.#core.features.users.mayRun(message.principal, 'calls')) this.#hold(mailbox);
     else if ((failure = this.#attempt(message))) this.#handleFailure(mailbox, failure);
     else mailboxes.shift(mailbox);
     return !failure?.isPassing;
@@ -260,7 +260,7 @@ export class Messages implements Feature, Delivery {
     const hasReserve = used >= 1 && machines.find(message.machine)?.active.isTransactional === false;
     if (hasReserve && used >= 2) return { error: NO_ROOM, isPassing: true };
     this.#running = message;
-    const failure = features.users.runDeferred(message.principal, () => commands.deliver(message));
+    const failure = features.users.runDeferred(message.principal, 'calls', () => commands.deliver(message));
     this.#running = undefined;
     return failure?.isPassing === false && used >= 1 && !hasReserve
       ? { error: NO_ROOM, isPassing: true }

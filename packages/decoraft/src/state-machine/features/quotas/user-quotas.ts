@@ -18,7 +18,7 @@ import type { CommandPosition } from '../../replica/calls/running-command.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntryHandlers, Feature } from '../../replica/seams.js';
 import type { Section, SectionData } from '../../replica/snapshot/sections.js';
-import { type Holding, QuotaError, RUNS_PER_TURN, type Users } from '../../replica/users.js';
+import { type Holding, type Lane, QuotaError, RUNS_PER_TURN, type Users } from '../../replica/users.js';
 import type { EntityStores } from '../entities/feature.js';
 import type { Messages } from '../messages/messages.js';
 
@@ -26,9 +26,8 @@ import type { Messages } from '../messages/messages.js';
 const STOPS_AT = { client: 1, message: 2, timer: 2, 'session-end': Infinity } as const;
 
 /** The deferred work of a user since its last turn. */
-export interface UserRuns {
+export interface UserRuns extends Record<Lane, number> {
   readonly principal: LoggedPrincipal;
-  runs: number;
 }
 
 type Core = ReplicaCore & { readonly entities: EntityStores; readonly messages: Messages };
@@ -57,17 +56,17 @@ export class UserQuotas implements Feature, Users {
     this.#core = core;
   }
 
-  mayRun(principal: LoggedPrincipal | undefined): boolean {
-    return !principal?.quotas || (this.active.get(principal.id)?.runs ?? 0) < RUNS_PER_TURN;
+  mayRun(principal: LoggedPrincipal | undefined, lane: Lane): boolean {
+    return !principal?.quotas || (this.active.get(principal.id)?.[lane] ?? 0) < RUNS_PER_TURN;
   }
 
   hold(user: LoggedPrincipal): void {
-    this.#count(user, RUNS_PER_TURN);
+    this.#count(user, 'calls', RUNS_PER_TURN);
   }
 
-  runDeferred<Result>(principal: LoggedPrincipal | undefined, work: () => Result): Result {
+  runDeferred<Result>(principal: LoggedPrincipal | undefined, lane: Lane, work: () => Result): Result {
     const before = this.#payer;
-    if (principal?.quotas) this.#count(principal, 1);
+    if (principal?.quotas) this.#count(principal, lane, 1);
     this.bill(principal);
     try {
       return work();
@@ -114,12 +113,12 @@ export class UserQuotas implements Feature, Users {
     return principal?.quotas && (ofEntry?.id === principal.id ? ofEntry : principal).quotas;
   }
 
-  #count(principal: LoggedPrincipal, runs: number): void {
-    const user = this.active.get(principal.id) ?? { principal, runs: 0 };
-    user.runs = Math.min(user.runs + runs, RUNS_PER_TURN);
+  #count(principal: LoggedPrincipal, lane: Lane, runs: number): void {
+    const user = this.active.get(principal.id) ?? { principal, calls: 0, releases: 0 };
+    user[lane] = Math.min(user[lane] + runs, RUNS_PER_TURN);
     this.active.set(principal.id, user);
     // Early, so that a user within its quota seldom waits.
-    if (2 * user.runs >= RUNS_PER_TURN || this.#core.messages.state.mailboxes.held.has(principal.id))
+    if (2 * user[lane] >= RUNS_PER_TURN || this.#core.messages.state.mailboxes.held.has(principal.id))
       this.urgent.add(user);
   }
 
@@ -130,24 +129,30 @@ export class UserQuotas implements Feature, Users {
     this.active.delete(id);
     this.urgent.delete(user);
     sessions.resume(id);
-    if (messages.state.mailboxes.resume(id, RUNS_PER_TURN)) this.#count(user.principal, 0);
+    if (messages.state.mailboxes.resume(id, RUNS_PER_TURN)) this.#count(user.principal, 'calls', 0);
   }
 
   #save(): SectionData | undefined {
     if (this.active.size === 0) return undefined;
     const writer = new ByteWriter().u32(this.active.size);
-    for (const { principal, runs } of this.active.values()) writePrincipal(writer, principal).u8(runs);
+    for (const { calls, principal, releases } of this.active.values())
+      writePrincipal(writer, principal).u8(calls).u8(releases);
     return { head: writer.finish() };
   }
 
   #decode(data: SectionData | undefined): () => void {
     const reader = data && new ByteReader(data.head);
-    const active = reader ? readMany(reader, () => [readPrincipal(reader), reader.u8()] as const) : [];
+    const active = reader
+      ? readMany(reader, () => [readPrincipal(reader), reader.u8(), reader.u8()] as const)
+      : [];
     reader?.end();
     return () => {
       this.active.clear();
       this.urgent.clear();
-      for (const [principal, runs] of active) this.#count(principal, runs);
+      for (const [principal, calls, releases] of active) {
+        this.#count(principal, 'calls', calls);
+        this.#count(principal, 'releases', releases);
+      }
     };
   }
 }

@@ -273,7 +273,7 @@ export class CommandRunner {
     };
     const position = this.nextPosition(session, principal, 'session-end');
     try {
-      const { result } = features.users.runDeferred(principal, () =>
+      const { result } = features.users.runDeferred(principal, 'releases', () =>
         machines.getInstances(machine.id).change(key, this.execute, method, NO_BYTES, position),
       );
       return codec.decode(result) === 'more';
