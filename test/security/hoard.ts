@@ -27,6 +27,11 @@ export class Pile extends StateMachine {
     return this.schedule(delayMs, 'add', text, times);
   }
 
+  @cmd tick(left: number): void {
+    this.texts.push('x'.repeat(100));
+    if (left > 1) this.scheduleReserved(0, 'tick', left - 1);
+  }
+
   /** Sends numbered messages to a hoard. The hoard `closed` throws. */
   @cmd post(to: string, count: number): void {
     for (let left = count; left > 0; left--) this.send(Hoard, 'hoards', to).receive(++this.sent);
@@ -70,6 +75,7 @@ cmd add(text: string, times: number): void
 cmd clear(): void
 cmd remove(): void
 cmd addLater(delayMs: number, text: string, times: number, replaced?: number): number
+cmd tick(left: number): void
 cmd post(to: string, count: number): void
 cmd receive(number: number): void
 cmd spin(steps: number, timers: number, messages: number): void

@@ -144,6 +144,13 @@ describe('deferred work', () => {
     expect(log.read('room').length).toBe(133);
   });
 
+  test('a reserved timer of an entity needs neither the space nor the turns of its first caller', () => {
+    const log = new UserLog();
+    log.run(createUser('eve', { storedBytes: 1_000 }), hoard('game', 'tick', 40));
+    for (const _ of count(40)) log.append({ kind: 'advance-time' });
+    expect(log.read('game').length).toBe(4_000);
+  });
+
   test('endless timers do not delay the end of a session', () => {
     const [log, eve] = [new UserLog(), createUser('eve')];
     const session = log.open(eve);

@@ -378,8 +378,8 @@ export abstract class StateMachine {
   /**
    * Like {@link schedule}, but also succeeds while other machines have taken all timers of the group: it may
    * use a reserve of 1,000 timers above the limit. For a machine that stores its due times in its state, and
-   * keeps a single timer for the earliest one, as the collections do. In a single machine, it counts towards no
-   * user's quotas.
+   * keeps a single timer for the earliest one, as the collections do. The timer and all that follows from it
+   * count towards no user's quotas, so no user can stop the clock of a shared entity. Limit that work yourself.
    *
    * @throws DecoraftError Like {@link schedule}; `Overloaded` only if the reserve is used up too, and the
    *   machine has another timer.

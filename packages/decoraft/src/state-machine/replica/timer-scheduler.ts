@@ -80,9 +80,8 @@ export class MachineTimerScheduler implements TimerScheduler {
     const { demand, features, getPosition } = this.#group;
     const { id, key } = this.#machine;
     const position = getPosition();
-    // A reserved timer works for all users of a single machine, so it neither counts nor waits for one.
-    const principal =
-      isReserved && key === undefined ? withoutQuotas(position.principal) : position.principal;
+    // A reserved timer works for all users of its machine, so it neither counts nor waits for one.
+    const principal = isReserved ? withoutQuotas(position.principal) : position.principal;
     const call = this.#createCall(this.#machine, key, request);
     const uncommitted = this.#added.length - (this.#cancelled?.size ?? 0);
     if (principal?.quotas)
