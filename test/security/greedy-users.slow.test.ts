@@ -23,6 +23,20 @@ test('timers that repeat themselves use up the time of their user, while the wor
   expect(cluster.log).not.toMatch(/a user waits.*"ada"/);
 });
 
+test('the messages of a user run although it is always above its quota of time', async () => {
+  const cluster = new SecureCluster();
+  onTestFinished(() => cluster.close());
+  await cluster.startAll({ machines: { hoards: entities(Hoard) } }, ['a']);
+  const open = async (id: string) =>
+    call((await cluster.connect({ token: await cluster.createToken(id) })).client, 'hoards', 'room');
+  const [ada, bob] = [await open('ada'), await open('bob')];
+  const account = (await cluster.findLeader()).server.getAccount({ id: 'bob', roles: [] })!;
+  // As if a waiting request took each moment without a delay.
+  Object.assign(account, { getDelayMs: () => 5, whenReady: () => undefined });
+  await bob.run('post', 'room', 100);
+  await expect.poll(async () => (await ada.read<Contents>('read')).received.length, POLL).toBe(100);
+});
+
 test('a user cannot take the last space of single machines from the others', async () => {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());

@@ -1,6 +1,7 @@
 import type { Clock, Principal, Timer } from '../../base/index.js';
 import { encodeProposal } from '../../protocol/index.js';
 import type { Account } from '../../rpc/index.js';
+import type { UserRuns } from '../../state-machine/index.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { Duty } from './duty.js';
 
@@ -22,6 +23,8 @@ type GetAccount = (principal: Principal) => Account | undefined;
 export class UserWork implements Duty {
   readonly #clock: Clock;
   readonly #getAccount: GetAccount;
+  /** The time at which a number of runs is paid for. */
+  readonly #debts = new WeakMap<UserRuns, { readonly runs: number; readonly paidMs: number }>();
   #leader: RaftNode | undefined;
   #payer: Account | undefined;
   #paysSinceMs = 0;
@@ -43,7 +46,7 @@ export class UserWork implements Duty {
   applied(): void {
     const urgent = this.#leader?.replica.quotas.urgent;
     if (!urgent?.size || this.#isProposing || this.#pause) return;
-    for (const { principal } of urgent) if (this.#hasPaid(principal)) return void this.#giveTurn(principal);
+    for (const user of urgent) if (this.#hasPaid(user)) return void this.#giveTurn(user.principal);
     this.#retryLater();
   }
 
@@ -55,7 +58,7 @@ export class UserWork implements Duty {
     const entries: string[][] = [];
     let characters = 0;
     for (const [id, user] of active) {
-      if (urgent.has(user) || !this.#hasPaid(user.principal)) continue;
+      if (urgent.has(user) || !this.#hasPaid(user)) continue;
       (entries[Math.floor((characters += id.length) / MAX_ID_CHARACTERS)] ??= []).push(id);
     }
     // The next interval repeats an entry that fails.
@@ -75,8 +78,12 @@ export class UserWork implements Duty {
     this.#paysSinceMs = nowMs;
   }
 
-  #hasPaid(user: Principal): boolean {
-    return !this.#getAccount(user)?.getDelayMs();
+  /** Requests after the last run do not postpone the turn: a busy user is never free of debt. */
+  #hasPaid(user: UserRuns): boolean {
+    const [nowMs, runs] = [this.#clock.monotonicMs(), user.calls + user.releases];
+    if (this.#debts.get(user)?.runs !== runs)
+      this.#debts.set(user, { runs, paidMs: nowMs + (this.#getAccount(user.principal)?.getDelayMs() ?? 0) });
+    return this.#debts.get(user)!.paidMs <= nowMs;
   }
 
   /** The entry is the user's own, so it has the current quotas. */
