@@ -6,12 +6,17 @@ export class Pile extends StateMachine {
   static override readonly roles = ['*'];
 
   private texts: string[] = [];
+  private values: unknown[] = [];
   private sent = 0;
   private received: number[] = [];
   private sum = 0;
 
   @cmd add(text: string, times: number): void {
     this.texts.push(text.repeat(times));
+  }
+
+  @cmd keep(value: unknown): void {
+    this.values.push(value);
   }
 
   @cmd clear(): void {
@@ -72,6 +77,7 @@ export class Hoard extends Pile {
 
 const OPERATIONS = `
 cmd add(text: string, times: number): void
+cmd keep(value: unknown): void
 cmd clear(): void
 cmd remove(): void
 cmd addLater(delayMs: number, text: string, times: number, replaced?: number): number

@@ -70,6 +70,39 @@ describe('holdings', () => {
     expect(log.getUsed(eve, 'storedBytes')).toBe(0);
   });
 
+  test('a command that stores far more than it receives pays at once, and later ones are not measured', () => {
+    const [log, eve] = [new UserLog(), createUser('eve')];
+    log.run(BACKEND, hoard('room', 'add', 'x', 50_000));
+    log.run(eve, hoard('room', 'add', 'x', 100_000));
+    expect(log.getUsed(eve, 'storedBytes')).toBeGreaterThan(100_000);
+    log.run(ADA, hoard('room', 'add', 'x', 1));
+    expect(log.getUsed(ADA, 'storedBytes')).toBe(0);
+  });
+
+  test('empty objects count with their memory', () => {
+    const [log, eve] = [new UserLog(), createUser('eve', { storedBytes: 50_000 })];
+    const objects = count(1_000).map(() => ({}));
+    expect(() => log.run(eve, hoard('a', 'keep', objects))).toThrow('storedBytes');
+  });
+
+  test.each([
+    [{}],
+    [[]],
+    [{ a: [null] }],
+    [new Map([[1, {}]])],
+    [new Set([1n])],
+    [new Date(0)],
+    [new Uint8Array(1)],
+  ])('an awake entity and a restored one charge %o at the same command', (value) => {
+    const log = new UserLog();
+    log.run(BACKEND, hoard('a', 'add', 'x', 100_000));
+    for (const length of count(16)) {
+      const values = count(length).map(() => structuredClone(value));
+      log.run(ADA, hoard('a', 'keep', values));
+    }
+    expect(log.getUsed(ADA, 'storedBytes')).toBeGreaterThan(5_000);
+  });
+
   test('timers count by size across machines, and only an own one can be replaced at the quota', () => {
     const [log, eve] = [new UserLog(), createUser('eve', { timers: 3 })];
     const ofAda = log.run(ADA, pile('addLater', HOUR_MS, '', 1));

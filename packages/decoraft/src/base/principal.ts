@@ -17,7 +17,7 @@ export interface Principal {
 export interface StoredQuotas {
   /** Entities that the user has created. */
   readonly entities: number;
-  /** Encoded bytes that the user has added to entities. */
+  /** The estimated memory, in bytes, that the user has added to entities. */
   readonly storedBytes: number;
   /** Pending and failed timers; one more for each KiB of arguments. */
   readonly timers: number;

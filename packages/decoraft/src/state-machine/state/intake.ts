@@ -32,7 +32,7 @@ export interface Owner {
 export class Intake {
   /** Describes a value that cannot be stored. Then the copies must be discarded. */
   fault: string | undefined;
-  /** The estimated memory of the new values. */
+  /** The estimated memory of the new values. Never less than they add to `weighState`. */
   bytes = 0;
   readonly #owner: Owner | undefined;
   #copies: Map<object, object> | undefined;

@@ -1,7 +1,8 @@
 /** Estimates the memory that values keep, inside and outside of the heap. */
 import { isEvent } from '../api/event.js';
-import { getKind, isReference } from './object-graph.js';
+import { getKind, getParts, isReference } from './object-graph.js';
 
+// These three are part of the log's semantics, through `weighState`.
 const SLOT_BYTES = 16;
 const OBJECT_BYTES = 48;
 const NATIVE_BYTES = 192;
@@ -17,6 +18,26 @@ export function getShallowBytes(value: unknown): number {
   if (value instanceof ArrayBuffer) return NATIVE_BYTES + value.byteLength;
   if (Array.isArray(value)) return OBJECT_BYTES + 8 * value.length;
   return getKind(value) === 'plain' ? OBJECT_BYTES : NATIVE_BYTES;
+}
+
+/**
+ * Like {@link measureBytes}, but equal for equal states, whatever their history. Replicas diverge unless a change
+ * adds at most `Intake.bytes` to it, so neither holes nor the hidden parts of buffers count.
+ */
+export function weighState(state: object): number {
+  const objects = new Set([state]);
+  let bytes = 0;
+  for (const object of objects) {
+    if (Array.isArray(object)) bytes += OBJECT_BYTES;
+    else if (ArrayBuffer.isView(object)) bytes += NATIVE_BYTES + object.byteLength;
+    else if (getKind(object) !== 'plain') bytes += getShallowBytes(object);
+    else bytes += Object.keys(object).reduce((sum, key) => sum + key.length, OBJECT_BYTES);
+    for (const part of getParts(object)) {
+      if (isReference(part)) objects.add(part);
+      bytes += isReference(part) ? SLOT_BYTES : getShallowBytes(part);
+    }
+  }
+  return bytes;
 }
 
 /** Returns the size of everything that the properties of an object reach. Calls no getter. */

@@ -14,9 +14,12 @@ import type { Timer, TimerStore } from '../../replica/timers.js';
 import {
   adoptState,
   callRestoredHook,
+  decodeMachineState,
   encodeMachineState,
+  getFields,
   restoreMachineState,
 } from '../../state/machine-state.js';
+import { weighState } from '../../state/memory.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer } from './record.js';
 import { type Indexed, NOT_INDEXED } from './rows.js';
@@ -51,6 +54,8 @@ export class Entity implements TimerStore {
   bytes = 0;
   /** The header as the indexes show it. */
   indexed: Indexed;
+  /** The last result of {@link measure}, plus all that was stored since. Differs between replicas. */
+  #maxBytes = Infinity;
 
   /** @param record `undefined` for an entity that does not exist. */
   constructor(key: string, record: Uint8Array | undefined) {
@@ -93,9 +98,20 @@ export class Entity implements TimerStore {
     this.state ??= decodeRecord(this.encode()).state;
   }
 
-  /** Returns the size of the key and the encoded fields of the awake entity. */
+  /** Returns the size of the key and the state of the awake entity. */
   measure(): number {
-    return this.key.length + this.#encodeFields(this.machine!).state.length;
+    const machine = this.machine!;
+    const given = machine.instance.snapshot && decodeMachineState(machine, this.#encodeFields(machine).state);
+    const parts = given?.kind === 'stream' ? given.chunks : [given ? given.state : getFields(machine)];
+    return (this.#maxBytes = this.key.length + weighState(parts));
+  }
+
+  /** Equals `measure() > bytes`, so all replicas agree. The undo log only saves most of the measurements. */
+  isLargerThan(bytes: number): boolean {
+    const { derived, pending } = this.machine!;
+    // The undo log does not count an object that moves into the state from another field.
+    const isBounded = !this.hasHooks && derived.names.size + pending.names.size === 0;
+    return (!isBounded || this.#maxBytes > bytes) && this.measure() > bytes;
   }
 
   /**
@@ -125,6 +141,11 @@ export class Entity implements TimerStore {
     }
   }
 
+  readonly #grow = (bytes: number): void => {
+    this.#maxBytes += bytes;
+    this.footprint.grow(bytes);
+  };
+
   #encodeFields(machine: RegisteredMachine): StoredFields {
     const { derived, instance, name, pending } = machine;
     const state = encodeMachineState({ derived, instance, pending, name: `${name}['${this.key}']` });
@@ -140,7 +161,8 @@ export class Entity implements TimerStore {
     const instance = new (active.instance.constructor as new () => StateMachine)();
     // A record must not depend on whether it is encoded before or after a switch.
     const pending = active.pending.copy();
-    const machine = { ...active, instance, key, pending, onGrowth: this.footprint.grow };
+    const machine = { ...active, instance, key, pending, onGrowth: this.#grow };
+    this.#maxBytes = Infinity;
     setKey(instance, key);
     adoptState(machine, machine.name);
     if (fields) restoreMachineState(machine, migrateState(fields, steps, machine));

@@ -26,7 +26,9 @@ export class Footprint {
   #argumentBytes = 0;
   #queries = 0;
 
-  readonly grow = (bytes: number): void => void (this.#addedBytes += bytes);
+  grow(bytes: number): void {
+    this.#addedBytes += bytes;
+  }
 
   addArguments(bytes: number): void {
     this.#argumentBytes += bytes;

@@ -1,6 +1,7 @@
 /**
- * Divides the size of an entity among those that have written it. Only an encoding shows that size, so a large
- * entity is measured after several commands, whose writers share its growth by the size of their arguments.
+ * Divides the size of an entity among those that have written it. A measurement visits the whole state, so
+ * the writers of a large entity share the growth of several commands, each up to its allowance. A command that
+ * takes the entity beyond all allowances has caused the excess itself, and pays for it at once.
  *
  * The numbers in this file are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
@@ -10,13 +11,11 @@ import { readMany } from '../../../protocol/index.js';
 /** Stands for all principals without quotas. */
 export const NO_USER = '';
 
-/** The expected growth by a command, in addition to its arguments. */
-const COMMAND_BYTES = 256;
-/** An entity is measured when its expected growth reaches this part of its size, or that many bytes. */
-const [UNMEASURED_FRACTION, MAX_UNMEASURED_BYTES] = [1 / 16, 16_384];
+/** The allowance of a command, and of each byte of its arguments. */
+const [COMMAND_BYTES, ARGUMENT_FACTOR] = [384, 4];
+/** An entity is measured when the allowances reach this part of its size, or that many bytes. */
+const [UNMEASURED_FRACTION, MAX_UNMEASURED_BYTES] = [1 / 16, 32_768];
 const MAX_UNMEASURED_MS = 1_000;
-/** A writer pays at most this multiple of its expected growth, if another one may have caused it. */
-const MAX_SURPRISE = 4;
 
 export type Share = readonly [user: string, bytes: number];
 
@@ -28,33 +27,33 @@ export interface Meter {
   readonly timeMs: number;
   /** Add up to the size at that time. */
   readonly shares: readonly Share[];
-  /** The expected growth since then. */
+  /** The allowances of the commands since then. */
   readonly writes: readonly Share[];
-  /** Whether the entity has ever grown far more than expected. Then every command is measured. */
-  readonly isErratic: boolean;
 }
 
 export interface Measurement extends Pick<Meter, 'timeMs' | 'version'> {
   readonly bytes: number;
+  /** Pays for the growth beyond all allowances. */
+  readonly payer: string;
 }
 
 export function createMeter(creator: string, version: number): Meter {
-  return { creator, version, timeMs: 0, shares: [], writes: [], isErratic: false };
+  return { creator, version, timeMs: 0, shares: [], writes: [] };
 }
 
 export function addWrite(meter: Meter, user: string, argumentBytes: number): Meter {
-  return { ...meter, writes: [...meter.writes, [user, COMMAND_BYTES + argumentBytes]] };
+  return { ...meter, writes: [...meter.writes, [user, COMMAND_BYTES + ARGUMENT_FACTOR * argumentBytes]] };
 }
 
-export function needsMeasurement({ isErratic, shares, timeMs, writes }: Meter, nowMs: number): boolean {
-  if (isErratic || nowMs - timeMs >= MAX_UNMEASURED_MS) return true;
+export function needsMeasurement({ shares, timeMs, writes }: Meter, nowMs: number): boolean {
+  if (nowMs - timeMs >= MAX_UNMEASURED_MS) return true;
   return sumBytes(writes) >= Math.min(UNMEASURED_FRACTION * sumBytes(shares), MAX_UNMEASURED_BYTES);
 }
 
 /** Charges growth to the recent writers. Freed bytes relieve them first, and then the oldest shares. */
-export function addMeasurement(meter: Meter, { bytes, timeMs, version }: Measurement): Meter {
+export function addMeasurement(meter: Meter, { bytes, payer, timeMs, version }: Measurement): Meter {
   const { writes } = meter;
-  const [growth, expected] = [bytes - sumBytes(meter.shares), sumBytes(writes)];
+  const growth = bytes - sumBytes(meter.shares);
   const measured = { ...meter, version, timeMs, writes: [] };
   if (growth === 0) return measured;
   const shares = new Map(meter.shares);
@@ -64,21 +63,18 @@ export function addMeasurement(meter: Meter, { bytes, timeMs, version }: Measure
     shares.set(user, Math.max(0, share + amount));
     left -= shares.get(user)! - share;
   };
-  const isSurprise = expected > 0 && growth > MAX_SURPRISE * expected;
-  const isInDoubt = isSurprise && writes.some(([user]) => user !== writes[0]![0]);
-  const rate = isInDoubt ? MAX_SURPRISE : growth / expected;
+  const rate = Math.min(1, growth / sumBytes(writes));
   for (const [user, weight] of writes) charge(user, Math.trunc(rate * weight));
-  charge(isInDoubt ? NO_USER : (writes.at(-1)?.[0] ?? NO_USER), left);
+  charge(payer, left);
   for (const user of left < 0 ? shares.keys() : []) charge(user, left);
-  const isErratic = meter.isErratic || (isSurprise && meter.shares.length > 0);
-  return { ...measured, isErratic, shares: [...shares].filter(([, share]) => share > 0) };
+  return { ...measured, shares: [...shares].filter(([, share]) => share > 0) };
 }
 
 export const sumBytes = (shares: readonly Share[]): number =>
   shares.reduce((sum, [, bytes]) => sum + bytes, 0);
 
 export function writeMeter(writer: ByteWriter, meter: Meter): void {
-  writer.text(meter.creator).u32(meter.version).f64(meter.timeMs).u8(Number(meter.isErratic));
+  writer.text(meter.creator).u32(meter.version).f64(meter.timeMs);
   for (const list of [meter.shares, meter.writes]) {
     writer.u32(list.length);
     for (const [user, bytes] of list) writer.text(user).u32(bytes);
@@ -91,7 +87,6 @@ export function readMeter(reader: ByteReader): Meter {
     creator: reader.text(),
     version: reader.u32(),
     timeMs: reader.f64(),
-    isErratic: reader.u8() === 1,
     shares: readShares(),
     writes: readShares(),
   };

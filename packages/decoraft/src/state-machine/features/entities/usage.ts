@@ -68,7 +68,7 @@ export class MeteredCommand {
     if (!entity.exists) return;
     if (this.#isExact) entity.keepState();
     // The writer pays neither for earlier commands nor for a migration.
-    if (meter?.version !== version || (this.#isExact && meter.writes.length > 0)) this.#measure();
+    if (meter?.version !== version || (this.#isExact && meter.writes.length > 0)) this.#measure(NO_USER);
   }
 
   /** Updates {@link meter} after the command. @throws QuotaError The entity has its earlier fields then. */
@@ -76,7 +76,9 @@ export class MeteredCommand {
     const { argumentBytes, entity, position, users } = this.#options;
     const { shares } = this.meter;
     this.meter = addWrite(this.meter, this.#user, argumentBytes);
-    if (this.#isExact || needsMeasurement(this.meter, position.time)) this.#measure();
+    const allowedBytes = sumBytes(shares) + sumBytes(this.meter.writes);
+    if (this.#isExact || needsMeasurement(this.meter, position.time) || entity.isLargerThan(allowedBytes))
+      this.#measure(this.#user);
     if (!this.#isExact) return;
     try {
       users.assertRoom(position, 'entities', Number(!entity.exists));
@@ -87,10 +89,10 @@ export class MeteredCommand {
     }
   }
 
-  #measure(): void {
+  #measure(payer: string): void {
     const { entity, position, version } = this.#options;
     // A user near its quota must gain the space that the next command frees, whatever its caller.
     const timeMs = this.#isExact ? 0 : position.time;
-    this.meter = addMeasurement(this.meter, { bytes: entity.measure(), timeMs, version });
+    this.meter = addMeasurement(this.meter, { bytes: entity.measure(), payer, timeMs, version });
   }
 }
