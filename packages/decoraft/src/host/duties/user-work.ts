@@ -81,8 +81,11 @@ export class UserWork implements Duty {
   /** Requests after the last run do not postpone the turn: a busy user is never free of debt. */
   #hasPaid(user: UserRuns): boolean {
     const [nowMs, runs] = [this.#clock.monotonicMs(), user.calls + user.releases];
-    if (this.#debts.get(user)?.runs !== runs)
-      this.#debts.set(user, { runs, paidMs: nowMs + (this.#getAccount(user.principal)?.getDelayMs() ?? 0) });
+    if (this.#debts.get(user)?.runs !== runs) {
+      const delayMs = this.#getAccount(user.principal)?.getDelayMs() ?? 0;
+      // Waiting requests go first, so that endless timers cannot starve them either.
+      this.#debts.set(user, { runs, paidMs: nowMs + (delayMs > 0 ? delayMs + RETRY_MS : 0) });
+    }
     return this.#debts.get(user)!.paidMs <= nowMs;
   }
 
