@@ -38,7 +38,10 @@ export function selectCredentials(url: string, variables: Variables): GetCredent
 /** Synchronous, so that a missing package fails the start. */
 function loadProviders(problem: string): { defaultProvider: typeof defaultProvider } {
   try {
-    return createRequire(import.meta.url)(PROVIDERS) as ReturnType<typeof loadProviders>;
+    // Jest compiles this file to CommonJS, where a module cannot name its own URL.
+    const require = createRequire(`${process.cwd()}/`);
+    const paths = [...process.argv.slice(1, 2), process.cwd()];
+    return require(require.resolve(PROVIDERS, { paths })) as ReturnType<typeof loadProviders>;
   } catch (cause) {
     const message = `${problem}, or run \`npm install ${PROVIDERS}\` to use a role or a profile`;
     throw new DecoraftError('InvalidArgument', message, { cause });
