@@ -34,6 +34,20 @@ describe('the account of a user', () => {
     expect(clock.monotonicMs() - startMs).toBe(180);
   });
 
+  it('shares two quotas with all others that keep exceeding theirs', () => {
+    const clock = new VirtualClock();
+    const accounts = new Accounts({ workMs: 100 }, clock, noopLogger);
+    const greedy = Array.from({ length: 20 }, (_, id) => accounts.get({ id: `${id}`, roles: [] })!);
+    let workMs = 0;
+    for (; clock.monotonicMs() < 100_000; clock.advance(10)) {
+      for (const account of greedy.filter((each) => each.getDelayMs() === 0)) {
+        account.spend(5);
+        workMs += 5;
+      }
+    }
+    expect(workMs / 100_000).toBeCloseTo(0.2, 1);
+  });
+
   it('is forgotten only when it holds and owes nothing', () => {
     const clock = new VirtualClock();
     const accounts = new Accounts(undefined, clock, noopLogger);

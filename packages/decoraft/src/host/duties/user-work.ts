@@ -72,10 +72,8 @@ export class UserWork implements Duty {
   }
 
   #switchPayer(user: Principal | undefined): void {
-    const nowMs = this.#clock.monotonicMs();
-    this.#payer?.spend(nowMs - this.#paysSinceMs);
+    this.#paysSinceMs = this.#payer?.spendSince(this.#paysSinceMs) ?? this.#clock.monotonicMs();
     this.#payer = user && this.#getAccount(user);
-    this.#paysSinceMs = nowMs;
   }
 
   /** Requests after the last run do not postpone the turn: a busy user is never free of debt. */

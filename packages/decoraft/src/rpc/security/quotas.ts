@@ -130,9 +130,14 @@ const MAX_WORK_MS = 1_500;
 /** A delay of this length is logged. */
 const NOTICEABLE_DELAY_MS = 1_000;
 
-/** The time at which the measured work of all users of a server is paid for, at {@link SHARED_RATE}. */
+/** Users that are ahead of their quota by this time share that many quotas, so more IDs gain an attacker little. */
+const [GREEDY_MS, GREEDY_QUOTAS] = [1_000, 2];
+
+/** The work of all users of a server. */
 interface SharedWork {
+  /** The time at which the measured part is paid for, at {@link SHARED_RATE}. */
   paidMs: number;
+  readonly greedy: Set<Account>;
 }
 
 /** The usage of one user. */
@@ -168,6 +173,10 @@ export class Account {
   set quotas(quotas: Quotas) {
     this.#quotas = quotas;
     this.logger.maxLines = quotas.logLines;
+  }
+
+  get isGreedy(): boolean {
+    return this.#paidMs > this.#clock.monotonicMs() + GREEDY_MS;
   }
 
   /** Whether a new account would be equal to this one. */
@@ -209,9 +218,20 @@ export class Account {
     const countedMs = Math.min(workMs, MAX_WORK_MS);
     // The work has happened before now, and that time has paid for a part of it.
     const startMs = nowMs - countedMs;
-    this.#paidMs = Math.max(this.#paidMs, startMs) + (countedMs * 1_000) / this.#quotas.workMs;
+    const rivals = this.isGreedy ? this.#shared.greedy.add(this).size : 0;
+    const priceMs = Math.min(countedMs * Math.max(1, rivals / GREEDY_QUOTAS), MAX_WORK_MS);
+    this.#paidMs = Math.max(this.#paidMs, startMs) + (priceMs * 1_000) / this.#quotas.workMs;
     const sliceRate = Math.max(0.5, this.#quotas.workMs / 1_000);
     this.#slicePaidMs = Math.max(this.#slicePaidMs, startMs) + countedMs / sliceRate;
+  }
+
+  /** Adds work that has occupied the event loop until now. Returns the current time. */
+  spendSince(startMs: number): number {
+    const nowMs = this.#clock.monotonicMs();
+    const workMs = Math.min(nowMs - startMs, MAX_WORK_MS);
+    this.spend(workMs);
+    this.#shared.paidMs = Math.max(this.#shared.paidMs, nowMs - workMs) + workMs / SHARED_RATE;
+    return nowMs;
   }
 
   /** Runs synchronous work and spends its duration. Nested calls count once. */
@@ -256,11 +276,7 @@ export class Account {
 
   #spendMeasured(): void {
     if (this.#workingSinceMs === undefined) return;
-    const nowMs = this.#clock.monotonicMs();
-    const workMs = Math.min(nowMs - this.#workingSinceMs, MAX_WORK_MS);
-    this.spend(workMs);
-    this.#shared.paidMs = Math.max(this.#shared.paidMs, nowMs - workMs) + workMs / SHARED_RATE;
-    this.#workingSinceMs = nowMs;
+    this.#workingSinceMs = this.spendSince(this.#workingSinceMs);
   }
 
   #refuse(quota: Resource, reason: string): DecoraftError {
@@ -274,7 +290,7 @@ export class Account {
 /** The accounts of one server. */
 export class Accounts {
   readonly #accounts = new Map<string, Account>();
-  readonly #shared: SharedWork = { paidMs: -Infinity };
+  readonly #shared: SharedWork = { paidMs: -Infinity, greedy: new Set() };
   readonly #getQuotas: (principal: Principal) => Quotas | 'unlimited';
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -305,6 +321,7 @@ export class Accounts {
 
   /** Must be called regularly. */
   removeIdle(): void {
+    for (const account of this.#shared.greedy) if (!account.isGreedy) this.#shared.greedy.delete(account);
     for (const [id, account] of this.#accounts) if (account.isIdle) this.#accounts.delete(id);
   }
 
