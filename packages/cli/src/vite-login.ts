@@ -1,14 +1,24 @@
 /** Stands in for the login of an application while its dev server runs. */
 import { isLocalRequest } from 'decoraft/internal/rpc/server';
 import { createToken, type TokenOptions } from 'decoraft/server';
-import type { IncomingMessage, ServerResponse } from 'node:http';
 
 const TOKEN_PATH = '/@decoraft/token/';
 const TOKEN_TTL_MS = 24 * 3_600_000;
 
+/** The parts of a request of Vite's server that a login reads. */
+interface DevRequest extends Pick<Parameters<typeof isLocalRequest>[0], 'headers'> {
+  readonly url?: string | undefined;
+  readonly socket: { readonly remoteAddress?: string | undefined; readonly remotePort?: number | undefined };
+}
+
+interface DevResponse {
+  writeHead(status: number): DevResponse;
+  end(body: string): unknown;
+}
+
 export type Middleware = (
-  request: IncomingMessage,
-  response: ServerResponse,
+  request: DevRequest,
+  response: DevResponse,
   next: (error?: unknown) => void,
 ) => void;
 
