@@ -13,6 +13,8 @@ import { cmd, defineOperations, event, StateMachine, sub } from 'decoraft';
 import { deepStrictEqual } from 'node:assert';
 import { types } from 'node:util';
 import { describe, expect, it } from 'vitest';
+import { getFields } from '../../packages/decoraft/src/state-machine/state/machine-state.js';
+import { weighState } from '../../packages/decoraft/src/state-machine/state/memory.js';
 import { seeds } from '../support/seeds.js';
 import { NEVER, Plain, Reference, STEPS, VARIANTS } from './transactions/machines.js';
 
@@ -165,6 +167,21 @@ describe('a machine that streams its state', () => {
     expect(run(freezeAndFail).outcome).toMatchObject({ message: 'machine.run: no' });
     expect(machine.items).toEqual(new Scripted().items);
   });
+});
+
+// The quotas of entities rely on this: replicas skip different measurements.
+it('no command adds more to the weight of a state than it reports', { tags: 'sampled' }, () => {
+  for (const seed of seeds(100)) {
+    const replica = createReplica(Object.assign(new Plain(), { isExotic: seed % 3 === 0 }));
+    const [log, machine] = [new Log([replica]), replica.machines.find(machineId('machine'))!.active];
+    let maxBytes = 0;
+    Object.assign(machine, { onGrowth: (bytes: number) => (maxBytes += bytes) });
+    for (let at = 0; at < 8; at++) {
+      maxBytes = weighState(getFields(machine));
+      log.call('command', 'run', seed * 8 + at, NEVER);
+      expect(weighState(getFields(machine)), `seed ${seed}`).toBeLessThanOrEqual(maxBytes);
+    }
+  }
 });
 
 /**
