@@ -4,7 +4,7 @@
  */
 import { type Cluster, NamedSubscription } from 'decoraft/client';
 import { machineId } from 'decoraft/internal/protocol';
-import { ClusterAdmin, type DecoraftNode } from 'decoraft/server';
+import { ClusterAdmin, createToken, type DecoraftNode } from 'decoraft/server';
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -144,7 +144,13 @@ async function usePurses(node: DecoraftNode, cluster: Cluster): Promise<void> {
   await until('the timer has fired', async () => (await purses.get('4').getSum()) === 5);
   assert.equal(await post(node, 'purses/5/add', 'once', { amount: 7 }), 200);
   await assert.rejects(purses.get('6').add(-1), /overdrawn/);
-  assert.equal(await post(node, 'purses/closed/add', 'refused', { amount: 1 }), 403);
+  // A user, so that the rule of access, the quotas and their turns apply.
+  await using user = await signIn(node, {
+    token: await createToken({ secret: SECRET, id: 'eve', roles: ['writer'] }),
+  });
+  await assert.rejects(getPurses(user).get('closed').add(1), /access rule/);
+  await getPurses(user).get('0').pay(40);
+  await until('the user has had its turns', async () => (await purses.get('39').getSum()) === 1);
   await purses.get('0').pay(MANY);
   await until('all purses exist', async () => (await purses.get(String(MANY - 1)).getSum()) === 1);
   await purses.get('7').close();

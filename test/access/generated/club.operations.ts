@@ -12,9 +12,10 @@ export const Club: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '2414f9f4c1d9',
+    id: 'cf5a2ffcb735',
     release: 1,
     fingerprint: {
+      access: '6a4ad3d4e1ef',
       'command admit': 'b9e29488d97e',
       'command dissolve': 'bc5a3b6c4389',
       'command say': '07740ed06921',

@@ -11,9 +11,10 @@ export const Pouch: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'f989dbedcc38',
+    id: '713c710c12e3',
     release: 1,
     fingerprint: {
+      access: 'ab84194aa127',
       'command credit': 'a8e17310bc78',
       'command pay': 'd10180e77a25',
       'field balance': '13d306d01525',

@@ -13,9 +13,10 @@ export const Room: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '269063f0ccde',
+    id: '871f4a3afa02',
     release: 1,
     fingerprint: {
+      access: '7cca320f4012',
       'command close': '8026160ceae0',
       'command enter': '3e4794a6ef79',
       'command forget': 'dd416445a0d9',

@@ -11,9 +11,10 @@ export const ClosingLedger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '44455c0fcf41',
+    id: '1a8bdaaa10ed',
     release: 1,
     fingerprint: {
+      access: '7cca320f4012',
       'command book': '1701a304c766',
       'command bookLater': '747896fd8c0c',
       'command close': '7fdaf0b6f510',

@@ -11,9 +11,10 @@ export const HastyLedger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '47b32aa2f6c4',
+    id: 'fa80c69abc48',
     release: 1,
     fingerprint: {
+      access: '7cca320f4012',
       'command book': '1701a304c766',
       'command bookLater': '747896fd8c0c',
       'command tag': '9a369d9d6af9',

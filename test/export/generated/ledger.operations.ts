@@ -11,9 +11,10 @@ export const Ledger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '64164ce2edf7',
+    id: '26e6a12f7ddf',
     release: 1,
     fingerprint: {
+      access: '7cca320f4012',
       'command book': '1701a304c766',
       'command bookLater': '747896fd8c0c',
       'command tag': '9a369d9d6af9',

@@ -11,9 +11,10 @@ export const Shop: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '12134aa63ea2',
+    id: '894f47e8f608',
     release: 1,
     fingerprint: {
+      access: '7cca320f4012',
       'command close': 'f551814f678f',
       'command hasSession': 'b1be17b5ed1e',
       'command print': '2a7598b8ed2a',

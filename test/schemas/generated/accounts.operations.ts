@@ -12,9 +12,10 @@ export const Accounts: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'f7618392fc50',
+    id: '35734a130d38',
     release: 1,
     fingerprint: {
+      access: '7cca320f4012',
       'command join': '480bf3e70cb4',
       'command note': '014570eb9851',
       'command noteLater': '2c6211ebeddb',

@@ -11,9 +11,10 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '91b791f81524',
+    id: '37e08d63cd31',
     release: 1,
     fingerprint: {
+      access: 'a2c6cacc0506',
       'command add': 'ef9e5ac326c2',
       'command addLater': '07aa154714bd',
       'command close': '3b83aa1afe57',

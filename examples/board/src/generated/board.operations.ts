@@ -17,9 +17,10 @@ export const Board: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'f27f2d3afd49',
+    id: 'cba0ff626d24',
     release: 1,
     fingerprint: {
+      access: '1639420cf762',
       'command add': 'b76789095a65',
       'command join': 'a3f819625d3c',
       'command move': '2e730ed59c08',

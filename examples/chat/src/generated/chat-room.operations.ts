@@ -15,9 +15,10 @@ export const ChatRoom: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '3c92ed73f7a9',
+    id: 'de9d465e1a9f',
     release: 1,
     fingerprint: {
+      access: '7cca320f4012',
       'command join': '8ae7e6b64e32',
       'command leave': 'fafdca6f6258',
       'command say': 'dd9c69a7459e',
