@@ -60,7 +60,7 @@ async function run(seed: number): Promise<readonly Case[]> {
   const statements = outcomes.flatMap(({ at, overHttp, overSocket, value }) =>
     [value, withoutUndefined(value), overSocket, overHttp]
       .filter((each) => each !== REFUSED)
-      .flatMap((each) => [assignLiteral(`Type${at}`, each), assignVariable(`Type${at}`, each)]),
+      .flatMap((each) => [assignLiteral(`Type${at}`, each), ...assignVariable(`Type${at}`, each)]),
   );
   const aliases = types.map(({ text }, at) => `type Type${at} = ${text};`).join('\n');
   const accepted = judge(project.directory, NOMINAL.erased + DECLARATIONS + aliases, statements);
@@ -69,7 +69,7 @@ async function run(seed: number): Promise<readonly Case[]> {
     type: types[outcome.at]!.text,
     hasWarning: warned.has(outcome.at),
     isLiteral: (value) => accepted.has(assignLiteral(`Type${outcome.at}`, value)),
-    isVariable: (value) => accepted.has(assignVariable(`Type${outcome.at}`, value)),
+    isVariable: (value) => assignVariable(`Type${outcome.at}`, value).some((each) => accepted.has(each)),
   }));
 }
 

@@ -42,9 +42,12 @@ export function judge(
 export const assignLiteral = (type: string, value: unknown): string =>
   `{ const value: ${type} = ${toLiteral(value)}; }`;
 
-/** A statement that compiles if the value has the type, whatever else it contains. */
-export const assignVariable = (type: string, value: unknown): string =>
-  `(value: ${toType(value)}): ${type} => value;`;
+/**
+ * One of these statements compiles if the value has the type, whatever else it contains. The first fails for an
+ * object that shares no name with a type whose properties are all optional.
+ */
+export const assignVariable = (type: string, value: unknown): readonly string[] =>
+  [[], ['a', 'b', 'c', 'd', 'kind']].map((names) => `(value: ${toType(value, names)}): ${type} => value;`);
 
 export function toLiteral(value: unknown): string {
   // The compiler may widen a bare literal to `number`, which fits every member of an enum.
@@ -55,15 +58,14 @@ export function toLiteral(value: unknown): string {
   return value instanceof Map ? `map(${toLiteral([...value])})` : toText(value, toLiteral);
 }
 
-function toType(value: unknown): string {
+/** @param names Declared as absent in each object that lacks them. */
+function toType(value: unknown, names: readonly string[]): string {
   if (value instanceof Date || value instanceof Uint8Array) return value.constructor.name;
-  if (value instanceof Set) return `Set<${toType([...value])}[number]>`;
-  if (isPlainObject(value)) {
-    // The compiler refuses an object that shares no name with a type whose properties are all optional.
-    const absent = ['a', 'b', 'c', 'd', 'kind'].filter((name) => !(name in value));
-    return `{ ${absent.map((name) => `${name}?: never; `).join('')}${toText(value, toType).slice(1)}`;
-  }
-  return value instanceof Map ? `Map<number, ${toType([...value.values()])}[number]>` : toText(value, toType);
+  const write = (part: unknown): string => toType(part, names);
+  if (value instanceof Set) return `Set<${write([...value])}[number]>`;
+  if (value instanceof Map) return `Map<number, ${write([...value.values()])}[number]>`;
+  const absent = isPlainObject(value) ? names.filter((name) => !(name in value)) : [];
+  return toText(value, write).replace(/^\{/, `{${absent.map((name) => `${name}?: never;`).join('')}`);
 }
 
 function toText(value: unknown, write: (part: unknown) => string): string {
