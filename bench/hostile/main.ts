@@ -1,7 +1,7 @@
 /**
  * `npx tsx bench/hostile/main.ts [SECONDS] [IDS] [PATTERN]`: one ID attacks three node processes with heaps of
  * 256 MB for 60 s, while a backend and a user keep calling. Compares their calls per second with those before
- * the attack. Exits with 1 after a failed call or probe, an election or an exit, or if one ID halves
+ * the attack. Exits with 1 after a failed call, an unanswered probe, an election or an exit, or if one ID halves
  * the user's rate.
  */
 import { CounterClient } from '@decoraft/collections/client';
@@ -118,20 +118,22 @@ async function measureCalls(
   return { ...totals, perSecond: (1_000 * totals.done) / (performance.now() - startedMs) };
 }
 
-/** Resolves with `undefined` unless the node replies with success in time. */
+/** Resolves with `undefined` unless the node replies in time. */
 function probe(address: string, path: string): Promise<string | undefined> {
   return fetch(`http://${address}/${path}`, { signal: AbortSignal.timeout(PROBE_TIMEOUT_MS) })
-    .then((response) => (response.ok ? response.text() : undefined))
+    .then((response) => response.text())
     .catch(() => undefined);
 }
 
 /** Returns the highest term and resident memory of any node. A higher term means an election. */
 async function watchNodes(work: Promise<unknown>, addresses: readonly string[]) {
-  const highest = { term: 0, memoryMiB: 0, failedProbes: 0 };
+  const highest = { term: 0, memoryMiB: 0, failedProbes: 0, notReady: 0 };
   for (const isPending = track(work); isPending(); await pause(500)) {
     for (const address of addresses) {
       const [ready, text] = await Promise.all([probe(address, 'readyz'), probe(address, 'metrics')]);
       if (ready === undefined || text === undefined) highest.failedProbes += 1;
+      // A read through the leader has taken more than 750 ms.
+      else if (ready !== 'ok\n') highest.notReady += 1;
       if (text === undefined) continue;
       const read = (name: string) => Number(new RegExp(`^${name}\\b.* (\\S+)$`, 'm').exec(text)?.[1]);
       highest.term = Math.max(highest.term, read('decoraft_term'));

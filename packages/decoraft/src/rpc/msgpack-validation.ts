@@ -88,6 +88,7 @@ class ValueScanner {
   }
 
   scan(): readonly number[] | undefined {
+    countInput(this.#bytes.length, 0);
     this.#value(0);
     if (this.#at < this.#bytes.length) this.#reject(`${this.#bytes.length - this.#at} bytes too many`);
     countInput(this.#bytes.length, this.#items);

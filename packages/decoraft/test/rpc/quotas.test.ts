@@ -34,18 +34,22 @@ describe('the account of a user', () => {
     expect(clock.monotonicMs() - startMs).toBe(180);
   });
 
-  it('shares two quotas with all others that keep exceeding theirs', () => {
+  it('shrinks in a crowd, which a modest user does not notice', () => {
     const clock = new VirtualClock();
     const accounts = new Accounts({ workMs: 100 }, clock, noopLogger);
-    const greedy = Array.from({ length: 20 }, (_, id) => accounts.get({ id: `${id}`, roles: [] })!);
+    const [modest, ...crowd] = Array.from({ length: 21 }, (_, id) =>
+      accounts.get({ id: `${id}`, roles: [] })!,
+    );
     let workMs = 0;
-    for (; clock.monotonicMs() < 100_000; clock.advance(10)) {
-      for (const account of greedy.filter((each) => each.getDelayMs() === 0)) {
-        account.spend(5);
+    for (; clock.monotonicMs() < 100_000; clock.advance(50)) {
+      expect(modest!.getDelayMs()).toBe(0);
+      modest!.measure(() => clock.advance(0.1));
+      for (const account of crowd.filter((each) => each.getDelayMs() === 0)) {
+        account.measure(() => clock.advance(5));
         workMs += 5;
       }
     }
-    expect(workMs / 100_000).toBeCloseTo(0.2, 1);
+    expect(workMs / 100_000).toBeLessThan(1 / 3);
   });
 
   it('is forgotten only when it holds and owes nothing', () => {

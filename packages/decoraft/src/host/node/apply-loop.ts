@@ -13,10 +13,11 @@ import type { LinearizableReads } from './linearizable-reads.js';
 import type { PendingProposals } from './pending-proposals.js';
 
 /**
- * Maximum milliseconds of applying entries before the event loop may handle heartbeats, votes and requests. A
+ * Milliseconds of applying entries before the event loop may handle heartbeats, votes and requests. A
  * replay at startup, or a backlog after a pause, may take many seconds. Far below an election timeout.
  */
-const MAX_TURN_MS = 5;
+const TURN_MS = 5;
+const MAX_TURN_MS = 50;
 
 /** Notified by the apply loop, in the order of the log. */
 export interface ApplyListener {
@@ -119,8 +120,8 @@ export class ApplyLoop {
     this.#applyQueued();
   }
 
-  #applyQueued(): void {
-    this.#beginTurn();
+  #applyQueued(waitedMs = 0): void {
+    this.#beginTurn(waitedMs);
     while (!this.#isBusy && !this.#isStopped) {
       const work = this.#queue.shift();
       if (!work) return;
@@ -131,18 +132,21 @@ export class ApplyLoop {
     }
   }
 
-  #beginTurn(): void {
-    this.#turnEndsMs = this.#options.clock.monotonicMs() + MAX_TURN_MS;
+  /** A backlog gets as much time as other work has just had, or new requests would starve the committed ones. */
+  #beginTurn(waitedMs = 0): void {
+    this.#turnEndsMs = this.#options.clock.monotonicMs() + Math.min(Math.max(TURN_MS, waitedMs), MAX_TURN_MS);
   }
 
   readonly #hasTurnEnded = (): boolean => this.#options.clock.monotonicMs() >= this.#turnEndsMs;
 
   async #continueAfter(pending: Promise<void>): Promise<void> {
+    const { clock } = this.#options;
+    const sinceMs = clock.monotonicMs();
     this.#isBusy = true;
     try {
       await pending;
       this.#isBusy = false;
-      this.#applyQueued();
+      this.#applyQueued(clock.monotonicMs() - sinceMs);
     } catch (error) {
       this.#options.listener.fail(error);
     }

@@ -16,6 +16,8 @@ import type { Account, Accounts } from './quotas.js';
 
 /** The metadata in which a node names the principal whose call it forwards. */
 const FORWARDED_FOR = 'decoraft-principal';
+/** An estimate for both nodes. Otherwise a call that the leader refuses would cost its user nothing. */
+const FORWARD_WORK_MS = 0.2;
 
 /**
  * Logs a refusal once per host and period of the logger, so that an attacker cannot fill the disk.
@@ -157,6 +159,7 @@ export class AuthenticatedCaller implements Caller {
   }
 
   toForwarded(metadata: Metadata): Metadata {
+    this.account?.spend(FORWARD_WORK_MS);
     return { ...metadata, [FORWARDED_FOR]: JSON.stringify(this.principal) };
   }
 

@@ -26,6 +26,7 @@ import {
   type StoredQuotas,
   ThrottledLogger,
 } from '../../base/index.js';
+import { UserLoad } from './user-load.js';
 
 /** The limits of one user on one node. Each is a positive integer, or Infinity. */
 export interface Quotas extends StoredQuotas {
@@ -120,25 +121,15 @@ const RETRY_AFTER_MS: Partial<Record<Resource, number>> = { calls: 10, commands:
 const BURST_MS = 5_000;
 /** Even then, it gets half of the event loop, in slices of half this time. Far below an election timeout. */
 const SLICE_MS = 20;
-/** The slices of many users add up, so together they leave the rest of the event loop to heartbeats and probes. */
-const SHARED_RATE = 0.8;
 /**
  * Longer work counts as this long: the process may have been suspended, and the user's connections must
  * survive.
  */
 const MAX_WORK_MS = 1_500;
+/** The longest delay that only a crowd causes. Below the timeout of a call, which may have paid for a pause. */
+const MAX_CROWD_DELAY_MS = 4_000;
 /** A delay of this length is logged. */
 const NOTICEABLE_DELAY_MS = 1_000;
-
-/** Users that are ahead of their quota by this time share that many quotas, so more IDs gain an attacker little. */
-const [GREEDY_MS, GREEDY_QUOTAS] = [1_000, 2];
-
-/** The work of all users of a server. */
-interface SharedWork {
-  /** The time at which the measured part is paid for, at {@link SHARED_RATE}. */
-  paidMs: number;
-  readonly greedy: Set<Account>;
-}
 
 /** The usage of one user. */
 export class Account {
@@ -148,7 +139,7 @@ export class Account {
   readonly logger: ThrottledLogger;
   #quotas = DEFAULT_QUOTAS;
   readonly #clock: Clock;
-  readonly #shared: SharedWork;
+  readonly #shared: UserLoad;
   readonly #held = new Map<Resource, number>();
   /**
    * The times at which all work is paid for, at the two rates (the generic cell rate algorithm, ITU-T I.371).
@@ -159,7 +150,7 @@ export class Account {
   #workingSinceMs: number | undefined;
   #waiting: Promise<void> | undefined;
 
-  constructor(id: string, clock: Clock, logger: Logger, shared: SharedWork) {
+  constructor(id: string, clock: Clock, logger: Logger, shared: UserLoad) {
     this.id = id;
     this.#shared = shared;
     this.#clock = clock;
@@ -173,10 +164,6 @@ export class Account {
   set quotas(quotas: Quotas) {
     this.#quotas = quotas;
     this.logger.maxLines = quotas.logLines;
-  }
-
-  get isGreedy(): boolean {
-    return this.#paidMs > this.#clock.monotonicMs() + GREEDY_MS;
   }
 
   /** Whether a new account would be equal to this one. */
@@ -218,9 +205,9 @@ export class Account {
     const countedMs = Math.min(workMs, MAX_WORK_MS);
     // The work has happened before now, and that time has paid for a part of it.
     const startMs = nowMs - countedMs;
-    const rivals = this.isGreedy ? this.#shared.greedy.add(this).size : 0;
-    const priceMs = Math.min(countedMs * Math.max(1, rivals / GREEDY_QUOTAS), MAX_WORK_MS);
-    this.#paidMs = Math.max(this.#paidMs, startMs) + (priceMs * 1_000) / this.#quotas.workMs;
+    const [fromMs, costMs] = [Math.max(this.#paidMs, startMs), (countedMs * 1_000) / this.#quotas.workMs];
+    const inCrowdMs = Math.min(fromMs + costMs * this.#shared.price, nowMs + BURST_MS + MAX_CROWD_DELAY_MS);
+    this.#paidMs = Math.max(fromMs + costMs, inCrowdMs);
     const sliceRate = Math.max(0.5, this.#quotas.workMs / 1_000);
     this.#slicePaidMs = Math.max(this.#slicePaidMs, startMs) + countedMs / sliceRate;
   }
@@ -229,8 +216,8 @@ export class Account {
   spendSince(startMs: number): number {
     const nowMs = this.#clock.monotonicMs();
     const workMs = Math.min(nowMs - startMs, MAX_WORK_MS);
+    this.#shared.add(this.id, workMs, nowMs);
     this.spend(workMs);
-    this.#shared.paidMs = Math.max(this.#shared.paidMs, nowMs - workMs) + workMs / SHARED_RATE;
     return nowMs;
   }
 
@@ -290,7 +277,7 @@ export class Account {
 /** The accounts of one server. */
 export class Accounts {
   readonly #accounts = new Map<string, Account>();
-  readonly #shared: SharedWork = { paidMs: -Infinity, greedy: new Set() };
+  readonly #shared: UserLoad;
   readonly #getQuotas: (principal: Principal) => Quotas | 'unlimited';
   readonly #clock: Clock;
   readonly #logger: Logger;
@@ -299,6 +286,7 @@ export class Accounts {
   constructor(option: QuotasOption | undefined, clock: Clock, logger: Logger) {
     this.#clock = clock;
     this.#logger = logger;
+    this.#shared = new UserLoad(clock.monotonicMs());
     if (typeof option === 'function') {
       this.#getQuotas = (principal) => this.#callOption(option, principal);
     } else {
@@ -321,7 +309,6 @@ export class Accounts {
 
   /** Must be called regularly. */
   removeIdle(): void {
-    for (const account of this.#shared.greedy) if (!account.isGreedy) this.#shared.greedy.delete(account);
     for (const [id, account] of this.#accounts) if (account.isIdle) this.#accounts.delete(id);
   }
 
