@@ -1,8 +1,12 @@
 import { cmd, qry, StateMachine } from 'decoraft';
-import { defineOperations } from 'decoraft/internal/state-machine';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { AuthenticatedCaller } from 'decoraft/internal/rpc/server';
+import { defineOperations, Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { expect, it } from 'vitest';
+import { createCall, GroupLog } from '../split/group-log.js';
+import { defineMigration } from '../support/releases.js';
 import { MachineProject } from '../types/machine-project.js';
 
 const principal = { id: 'ada', roles: [] };
@@ -52,6 +56,26 @@ it.each(['a\nb', '\0', '\u001b[2J', '\u009b'])('refuses the key %j', (key) => {
       .write(),
   ).toThrow('without control characters');
 });
+
+it.each([{}, { roles: ['*'] }, { access: 'everybody', roles: ['clerk'] }])(
+  'a release with a rule opens nothing while the group still runs %j',
+  (statics) => {
+    const next = Object.assign(class Next extends define(statics) {}, { roles: ['*'], access: () => true });
+    defineMigration(next, Object.getPrototypeOf(next));
+    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    replica.register('rooms', entities(next));
+    const log = new GroupLog('chat', undefined, replica);
+    const caller = new AuthenticatedCaller(
+      { principal, node: undefined, expiresAtMs: Infinity },
+      { rules: {}, log() {} },
+    );
+    const admit = () =>
+      replica.checker.admit('cmd', createCall('write', ['bob']), caller.checkAccess.bind(caller));
+    expect(admit).toThrow('PermissionDenied');
+    log.activate(2);
+    expect(admit).not.toThrow();
+  },
+);
 
 it('reports a rule that changes the state', () => {
   const access = (_caller: unknown, _key: string, note: object) => Reflect.set(note, 'isSeen', true);

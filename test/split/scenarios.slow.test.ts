@@ -104,9 +104,11 @@ describe('a split', () => {
       (await cluster.findLeader('chat')).members.map(({ id, role }) => `${id} ${role}`);
     const leader = await cluster.findLeader('chat');
     // The learner then never catches up.
-    leader.once('membersChanged', () =>
-      cluster.links.get('d')!.silence(...Array.from('abc', (id) => cluster.address(id))),
-    );
+    leader.on('membersChanged', function silence({ members }) {
+      if (members.length < 4) return;
+      leader.off('membersChanged', silence);
+      cluster.links.get('d')!.silence(...Array.from('abc', (id) => cluster.address(id)));
+    });
     await cluster.during(cluster.assembled('a').setDraining('c', true));
     await cluster.until('d is a member', () => leader.members.length === 4);
 

@@ -119,9 +119,15 @@ it('the code generator runs from its package and writes the files that the examp
     'sales.client.ts',
     'sales.operations.ts',
     'sales.table.ts',
+    'team.client.ts',
+    'team.operations.ts',
+    'team.table.ts',
     'views.client.ts',
     'views.operations.ts',
     'views.table.ts',
+    'wallet.client.ts',
+    'wallet.operations.ts',
+    'wallet.table.ts',
   ]);
   await run('npx', 'decoraft', 'generate', '--check');
 });

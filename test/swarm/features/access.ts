@@ -8,7 +8,7 @@ import { call, createViolation, type Feature } from '../feature.js';
 
 const VISIT_MS = 1_000;
 
-/** Admits users only while it is open. All that it returns says whether it is. */
+/** Admits users only while it is open. Each result and event says whether it is. */
 class Door extends StateMachine {
   static override readonly access: AccessRule<Door> = (_caller, _key, door) => door.isOpen;
   private isOpen = true;

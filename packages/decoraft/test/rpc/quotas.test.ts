@@ -42,8 +42,8 @@ describe('the account of a user', () => {
     );
     let workMs = 0;
     for (; clock.monotonicMs() < 100_000; clock.advance(50)) {
-      expect(modest!.getDelayMs()).toBe(0);
-      modest!.measure(() => clock.advance(0.1));
+      expect(modest.getDelayMs()).toBe(0);
+      modest.measure(() => clock.advance(0.1));
       for (const account of crowd.filter((each) => each.getDelayMs() === 0)) {
         account.measure(() => clock.advance(5));
         workMs += 5;
