@@ -14,6 +14,7 @@ const FEE = 1;
 interface Order { buyer: string; note?: string }
 
 export class Shop extends Till {
+  static override readonly access = 'everybody';
   private total = 0;
   private orders: Order[] = [];
   private motto = 'cheap';
