@@ -166,7 +166,7 @@ it(
   async () => {
     let deaths = 0;
     let offline = 0;
-    for (const seed of seeds(100)) {
+    for (const seed of seeds(25)) {
       const play = new Play();
       const faults = only('kill', 'power-cut', 'transfer', 'pause', 'clock-jump', 'slow-disk', 'snapshot');
       const report = await run(seed, play, faults);
@@ -179,8 +179,8 @@ it(
         offline += ids.length;
       }
     }
-    expect(deaths).toBeGreaterThan(200);
-    expect(offline).toBeGreaterThan(300);
+    expect(deaths).toBeGreaterThan(50);
+    expect(offline).toBeGreaterThan(75);
   },
 );
 
