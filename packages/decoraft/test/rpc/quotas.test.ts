@@ -37,9 +37,8 @@ describe('the account of a user', () => {
   it('shrinks in a crowd, which a modest user does not notice', () => {
     const clock = new VirtualClock();
     const accounts = new Accounts({ workMs: 100 }, clock, noopLogger);
-    const [modest, ...crowd] = Array.from({ length: 21 }, (_, id) =>
-      accounts.get({ id: `${id}`, roles: [] })!,
-    );
+    const modest = accounts.get(ADA)!;
+    const crowd = Array.from({ length: 20 }, (_, id) => accounts.get({ id: `${id}`, roles: [] })!);
     let workMs = 0;
     for (; clock.monotonicMs() < 100_000; clock.advance(50)) {
       expect(modest.getDelayMs()).toBe(0);
