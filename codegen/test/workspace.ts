@@ -58,7 +58,7 @@ export function machine(name: string, result = 'string'): string {
 
 export class ${name} extends StateMachine {
   @qry get(): ${result} {
-    throw new Error('not implemented');
+    throw new Error('only the signature is read');
   }
 }
 `;

@@ -13,7 +13,7 @@
  * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap, queue and text order.
  * - `context.ts`: values that follow the flow of control, such as the metadata of the current call.
  * - `fair-limiter.ts`: shares limited memory among clients. `pending-waits.ts`: lists and logs long waits.
- * - `input-limits.ts`: limits the hash collisions that a caller can cause.
+ * - `input-limits.ts`: limits the bytes, values and hash collisions in a user's arguments.
  * - `principal.ts`: the identity of a caller, and the access that a method requires.
  * - `vector-clock.ts`: tells which of two histories came first. `histogram.ts`: counts durations for metrics.
  */
@@ -86,6 +86,7 @@ export {
   ANONYMOUS,
   type CallName,
   type CheckAccess,
+  copyPrincipal,
   EVERY_USER,
   type LoggedPrincipal,
   type Principal,

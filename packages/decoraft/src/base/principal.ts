@@ -33,6 +33,11 @@ export interface LoggedPrincipal extends Principal {
   readonly quotas?: StoredQuotas;
 }
 
+/** Returns the ID and roles for the code of a machine, which may store or change them. */
+export function copyPrincipal({ id, roles }: Principal): Principal {
+  return { id, roles: [...roles] };
+}
+
 export function withoutQuotas(principal: LoggedPrincipal | undefined): LoggedPrincipal | undefined {
   return principal && { id: principal.id, roles: principal.roles };
 }

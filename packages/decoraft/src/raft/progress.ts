@@ -49,7 +49,7 @@ export class Progress {
     return this.probeIsDue || (this.next <= lastIndex && this.canSendEntries) || this.#lacksCommit(committed);
   }
 
-  /** Whether only heartbeats are sent for now. */
+  /** Whether the follower currently receives only heartbeats. */
   get isPaused(): boolean {
     return this.#isPaused || this.state === 'snapshot';
   }

@@ -1,4 +1,4 @@
-import { ANONYMOUS, DecoraftError, type Principal } from '../../base/index.js';
+import { ANONYMOUS, copyPrincipal, DecoraftError, type Principal } from '../../base/index.js';
 
 /** A variable, because `this` may be a proxy in a live query, which has no `#` fields. */
 let running: QueryCaller | undefined;
@@ -33,7 +33,7 @@ const QUERY_CONTEXT = /* @__PURE__ */ new Proxy(
         throw new DecoraftError('InvalidArgument', message);
       }
       running.wasRead = true;
-      return { id: running.principal.id, roles: [...running.principal.roles] };
+      return copyPrincipal(running.principal);
     },
   },
 );

@@ -5,7 +5,13 @@
  * in the log, on every replica. The leader cannot: it would let a user write after its removal, and refuse a
  * command that follows `join` in the same batch. So the rule is part of the fingerprint, like a command.
  */
-import { createRefusal, DecoraftError, forbidContext, type Principal } from '../../../base/index.js';
+import {
+  copyPrincipal,
+  createRefusal,
+  DecoraftError,
+  forbidContext,
+  type Principal,
+} from '../../../base/index.js';
 import { type Call, LIST_KEYS, type Operation, type SubscribeProposal } from '../../../protocol/index.js';
 import { getRoles } from '../../api/decorators.js';
 import { QueryCaller } from '../../api/query-context.js';
@@ -118,9 +124,13 @@ function findRefusal(
   if (key === undefined) return 'the events of all keys need the role backend';
   if (access === 'owner')
     return key === caller.id ? undefined : 'only its owner may; use the ID of the user as the key';
-  const copy = { id: caller.id, roles: [...caller.roles] };
   const decide = (): unknown =>
-    Reflect.apply(access, instance.constructor, [copy, key, instance, { kind, method: name }]);
+    Reflect.apply(access, instance.constructor, [
+      copyPrincipal(caller),
+      key,
+      instance,
+      { kind, method: name },
+    ]);
   try {
     const verdict = new QueryCaller(caller).run(() => forbidContext('access', decide));
     return verdict === true ? undefined : 'the access rule of its class has refused it';

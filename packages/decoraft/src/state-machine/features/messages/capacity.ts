@@ -28,7 +28,7 @@ export class Capacity {
   }
 
   /**
-   * Whether a neighbour must keep its messages for now. Ignores what may wait for that neighbour, or two groups
+   * Whether a neighbour must keep its messages and retry. Ignores what may wait for that neighbour, or two groups
    * could block each other.
    */
   isFullFor(neighbour: string): boolean {

@@ -1,4 +1,4 @@
-import { ANONYMOUS, DecoraftError, type LoggedPrincipal } from '../../../base/index.js';
+import { ANONYMOUS, copyPrincipal, DecoraftError, type LoggedPrincipal } from '../../../base/index.js';
 import type { SessionId } from '../../../protocol/index.js';
 import type { CommandContext, Running, TimerScheduler } from '../../api/machine.js';
 import type { CommandCause } from '../delivery.js';
@@ -80,9 +80,7 @@ export class RunningCommand implements Running {
   #createContext(): CommandContext {
     const { position } = this.run;
     const { index, ordinal, session, term, time } = position;
-    // A copy, because a command may store or change it.
-    const { id, roles } = position.principal ?? ANONYMOUS;
-    const principal = { id, roles: [...roles] };
+    const principal = copyPrincipal(position.principal ?? ANONYMOUS);
     const { random, randomUUID } = createRandom(position.seed, index, ordinal);
     return { index, ordinal, term, time, session, principal, random, randomUUID };
   }
