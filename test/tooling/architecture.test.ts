@@ -13,8 +13,9 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   protocol: ['base'],
   raft: ['base'],
   rpc: ['base'],
-  'state-machine': ['base', 'protocol'],
-  storage: ['base', 'raft'],
+  rows: ['base'],
+  'state-machine': ['base', 'protocol', 'rows'],
+  storage: ['base', 'raft', 'rows'],
   archive: ['base', 'protocol', 'raft', 'storage'],
   client: ['base', 'protocol', 'rpc'],
   codegen: ['base', 'protocol'],
@@ -136,7 +137,8 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
 /** The only layers that may import each library or each kind of I/O. */
 const DOORS: Readonly<Record<string, readonly string[]>> = {
   ws: ['rpc'],
-  lmdb: ['storage'],
+  '@harperfast/rocksdb-js': ['storage'],
+  'sorted-btree': ['rows'],
   msgpackr: ['rpc'],
   // The certificate library needs it too.
   'reflect-metadata': ['state-machine', 'rpc'],

@@ -1,7 +1,7 @@
 import { ByteReader, ByteWriter, concatBytes, hasCode } from '../base/index.js';
 import { readEntryTime } from '../protocol/index.js';
-import { type Entry, type SnapshotDescription, type StoredSnapshot, toIndex, toTerm } from '../raft/index.js';
-import type { ObjectStore } from '../storage/index.js';
+import { type Entry, type SnapshotMetadata, toIndex, toTerm } from '../raft/index.js';
+import type { ExportedSnapshot, ObjectStore } from '../storage/index.js';
 import type { Envelope } from './envelope.js';
 import {
   getHourFolder,
@@ -25,8 +25,8 @@ export interface ObjectOrigin {
   readonly mainDisks: readonly number[];
 }
 
-/** A snapshot in an archive. `chunks()` downloads it again at each call, always from its first byte. */
-export interface ArchivedSnapshot extends StoredSnapshot, ObjectOrigin {
+/** A snapshot in an archive. `chunks()` downloads it again at each call. */
+export interface ArchivedSnapshot extends ExportedSnapshot, ObjectOrigin {
   /** Log time at its index, in milliseconds since 1970. */
   readonly timeMs: number;
 }
@@ -94,17 +94,13 @@ export class History {
 
   /** @param timeMs Log time at the snapshot's index. */
   async writeSnapshot(
-    snapshot: Omit<StoredSnapshot, 'close'>,
+    snapshot: ExportedSnapshot,
     timeMs: number,
     origin: ObjectOrigin,
   ): Promise<SnapshotObject> {
-    const { checksum, configuration, dataBytes, index, term } = snapshot;
+    const { configuration, dataBytes, index, term } = snapshot;
     const object = { index, timeMs, dataBytes };
-    await this.#write(
-      getSnapshotKey(object),
-      { ...origin, term, configuration, checksum },
-      snapshot.chunks(),
-    );
+    await this.#write(getSnapshotKey(object), { ...origin, term, configuration }, snapshot.chunks());
     return object;
   }
 
@@ -112,7 +108,7 @@ export class History {
   async readSnapshot(object: SnapshotObject): Promise<ArchivedSnapshot> {
     const read = (): AsyncGenerator<Uint8Array> => this.#read(getSnapshotKey(object));
     const frames = read();
-    const head = await readHead<SnapshotDescription>(frames);
+    const head = await readHead<SnapshotMetadata>(frames);
     await frames.return(undefined);
     return {
       ...head,
@@ -123,7 +119,6 @@ export class History {
         await all.next();
         yield* all;
       },
-      close: () => Promise.resolve(),
     };
   }
 

@@ -1,12 +1,12 @@
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { DecoraftError, systemRandom } from '../base/index.js';
 import { DEFAULT_GROUP } from '../protocol/index.js';
-import type { Entry, SnapshotDescription } from '../raft/index.js';
-import { crc32, getPathKind, makeDirectory, type ObjectStore } from '../storage/index.js';
+import type { Entry } from '../raft/index.js';
+import { type ExportedSnapshot, getPathKind, makeDirectory, type ObjectStore } from '../storage/index.js';
 import { type Archive, type ArchiveOptions, isUrl, openArchive } from './archive.js';
 
 /** A snapshot that a node sends. */
-export interface SnapshotHeader extends SnapshotDescription {
+export interface SnapshotHeader extends Omit<ExportedSnapshot, 'chunks'> {
   readonly group: string;
   readonly clusterId: string;
   readonly nodeId: string;
@@ -15,8 +15,8 @@ export interface SnapshotHeader extends SnapshotDescription {
 }
 
 /**
- * Stores a snapshot, and reads it back. May be repeated after a failure. Rejects with `Corrupted` if the data
- * does not match the header, and with any error of `chunks` or of the store.
+ * Stores a snapshot, and reads it back. May be repeated after a failure. Rejects with any error of
+ * `chunks` or of the store.
  */
 export type AddSnapshot = (header: SnapshotHeader, chunks: AsyncIterable<Uint8Array>) => Promise<AddEntries>;
 
@@ -64,7 +64,7 @@ async function fillArchive(
   async function add(header: SnapshotHeader, chunks: AsyncIterable<Uint8Array>): Promise<AddEntries> {
     const { clusterId, group, nodeId, timeMs } = header;
     const history = archive.createHistory(group, clusterId, () => suffix, signal);
-    const snapshot = { ...header, chunks: () => checkData(header, chunks) };
+    const snapshot = { ...header, chunks: () => chunks };
     // Without disks, no continuous backup continues this history or lets it expire.
     const origin = { nodeId, disks: [], mainDisks: [] };
     const object = await history.writeSnapshot(snapshot, timeMs, origin);
@@ -92,24 +92,4 @@ async function fillArchive(
     await Promise.allSettled(removals.map((remove) => remove()));
     throw thrown;
   }
-}
-
-/** Passes the chunks on. Throws at their end if they are not those of the header, so that no object appears. */
-async function* checkData(
-  header: SnapshotHeader,
-  chunks: AsyncIterable<Uint8Array>,
-): AsyncGenerator<Uint8Array> {
-  let [bytes, checksum] = [0, 0];
-  for await (const chunk of chunks) {
-    bytes += chunk.length;
-    checksum = crc32(chunk, checksum);
-    yield chunk;
-  }
-  const { dataBytes, group, nodeId } = header;
-  if (bytes === dataBytes && checksum === header.checksum) return;
-  const problem = bytes === dataBytes ? 'does not match its checksum' : `has ${bytes} of ${dataBytes} bytes`;
-  throw new DecoraftError(
-    'Corrupted',
-    `the snapshot of group ${group} from node ${nodeId} ${problem}; retry`,
-  );
 }

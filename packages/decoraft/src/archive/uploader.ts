@@ -8,7 +8,8 @@ import {
   Semaphore,
   sleep,
 } from '../base/index.js';
-import { type StoredSnapshot, toIndex } from '../raft/index.js';
+import { toIndex } from '../raft/index.js';
+import { type ExportedSnapshot, exportSnapshot } from '../storage/index.js';
 import type { Archive } from './archive.js';
 import { Auditor } from './audit.js';
 import { advanceLogTime, type History, isUnreadable, type ObjectOrigin } from './history.js';
@@ -313,7 +314,7 @@ export class Uploader {
       const stored = await source.log.readSnapshot();
       if (!stored) throw new DecoraftError('Unavailable', 'the snapshot on this node is damaged');
       try {
-        await this.#writeSnapshot(chain, stored);
+        await this.#writeSnapshot(chain, await exportSnapshot(stored, (task) => clock.after(0, task)));
       } finally {
         await stored.close();
       }
@@ -327,7 +328,7 @@ export class Uploader {
     }
   }
 
-  async #writeSnapshot(chain: Chain, stored: StoredSnapshot): Promise<void> {
+  async #writeSnapshot(chain: Chain, stored: ExportedSnapshot): Promise<void> {
     // A snapshot that replaces one of the same index must not sort before it.
     const replacedMs = chain.snapshot?.index === stored.index ? chain.snapshot.timeMs : 0;
     const timeMs = Math.max(replacedMs, this.#findTime(stored.index));

@@ -61,16 +61,36 @@ export function hash128(bytes: Uint8Array, seed = 0): string {
 /** {@link hash128} of bytes that arrive in pieces of any size. */
 export class Hasher128 {
   /** Four words that cover all full blocks so far. */
-  #h1: number;
-  #h2: number;
-  #h3: number;
-  #h4: number;
+  #h1 = 0;
+  #h2 = 0;
+  #h3 = 0;
+  #h4 = 0;
   #length = 0;
   /** The bytes of an incomplete block, followed by zeros. */
   readonly #tail = new Uint8Array(BLOCK_BYTES);
+  readonly #tailView = new DataView(this.#tail.buffer);
 
   constructor(seed = 0) {
-    [this.#h1, this.#h2, this.#h3, this.#h4] = [seed, seed, seed, seed];
+    this.reset(seed);
+  }
+
+  /** Starts another hash. For short inputs, that is much faster than a new hasher. */
+  reset(seed: number): this {
+    this.#h1 = this.#h2 = this.#h3 = this.#h4 = seed;
+    this.#length = 0;
+    this.#tail.fill(0);
+    return this;
+  }
+
+  /** Adds one byte for each character. */
+  updateLatin1(text: string): this {
+    for (let at = 0; at < text.length; at++) {
+      this.#tail[this.#length++ % BLOCK_BYTES] = text.charCodeAt(at);
+      if (this.#length % BLOCK_BYTES !== 0) continue;
+      this.#blocks(this.#tail);
+      this.#tail.fill(0);
+    }
+    return this;
   }
 
   update(bytes: Uint8Array): this {
@@ -92,13 +112,18 @@ export class Hasher128 {
 
   /** Returns the hash of all bytes so far. More may follow. */
   digest(): string {
+    return this.digestWords().map(toHex).join('');
+  }
+
+  /** Like {@link digest}, as four 32-bit integers. */
+  digestWords(): readonly number[] {
     // The tail is padded with zeros: a word of zeros mixes to zero and changes nothing.
-    const tail = new DataView(this.#tail.buffer);
+    const tail = this.#tailView;
     const h1 = this.#h1 ^ mix1(tail.getUint32(0, true)) ^ this.#length;
     const h2 = this.#h2 ^ mix2(tail.getUint32(4, true)) ^ this.#length;
     const h3 = this.#h3 ^ mix3(tail.getUint32(8, true)) ^ this.#length;
     const h4 = this.#h4 ^ mix4(tail.getUint32(12, true)) ^ this.#length;
-    return spread(h1, h2, h3, h4).map(toHex).join('');
+    return spread(h1, h2, h3, h4);
   }
 
   /**

@@ -104,12 +104,8 @@ export * from './events.js';
 export * from './data.js';
 export * from './values.js';
 export * as is from './option-types.js';
-export {
-  compareBytes,
-  createMemoryTable,
-  type CreateScratchTable,
-  type ScratchTable,
-} from './scratch-table.js';
+export type * from './row-database.js';
+export { bytesToKey, keyToBytes } from './latin1.js';
 export {
   createWorkers,
   describeUnfinished,

@@ -1,6 +1,5 @@
-import { DecoraftError } from '../base/index.js';
+import { bytesToKey, DecoraftError } from '../base/index.js';
 import {
-  bytesToKey,
   checkNamedSelection,
   CONFIGURATION_NAME,
   CONSUME_NAMED,

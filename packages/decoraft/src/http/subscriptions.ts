@@ -11,6 +11,7 @@
  */
 import {
   amendError,
+  bytesToKey,
   ByteWriter,
   type Clock,
   DecoraftError,
@@ -23,7 +24,6 @@ import {
 } from '../base/index.js';
 import {
   BEFORE_ALL_EVENTS,
-  bytesToKey,
   type Call,
   type ClientProposal,
   compareEventPositions,

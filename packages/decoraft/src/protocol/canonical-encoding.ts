@@ -1,4 +1,12 @@
-import { ByteReader, ByteWriter, DecoraftError, getBytes, MAX_VALUE_DEPTH } from '../base/index.js';
+import {
+  ByteReader,
+  bytesToKey,
+  ByteWriter,
+  DecoraftError,
+  getBytes,
+  keyToBytes,
+  MAX_VALUE_DEPTH,
+} from '../base/index.js';
 import { readMany } from './log-entries.js';
 
 /** One byte before every value. Stored on disk, so never renumber. */
@@ -18,9 +26,6 @@ const TAG = {
   set: 12,
   typedArray: 13,
 } as const;
-
-/** Bytes converted to text at once. Each byte becomes an argument, and engines limit their number. */
-const CHUNK_BYTES = 4_096;
 
 /**
  * Encodes a value for matching events. Equal values have equal bytes on every version and platform. Equality
@@ -46,23 +51,6 @@ export function canonicalEncode(value: unknown): Uint8Array {
  */
 export function canonicalKey(value: unknown): string {
   return bytesToKey(canonicalEncode(value));
-}
-
-/** Returns a text with one character per byte. */
-export function bytesToKey(bytes: Uint8Array): string {
-  const chunks: string[] = [];
-  for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {
-    // Spreading would use the iterator, which is far slower.
-    chunks.push(Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + CHUNK_BYTES)));
-  }
-  return chunks.join('');
-}
-
-/** Reverses {@link bytesToKey}. A loop: `Uint8Array.from` is far slower. */
-export function keyToBytes(key: string): Uint8Array {
-  const bytes = new Uint8Array(key.length);
-  for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at);
-  return bytes;
 }
 
 /** Returns a value with this {@link canonicalKey}. Only for trusted keys. */

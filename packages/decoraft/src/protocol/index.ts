@@ -117,13 +117,7 @@ export {
   MIN_MESSAGE_BYTES,
   REQUEST_HEADROOM_BYTES,
 } from './message-limits.js';
-export {
-  bytesToKey,
-  canonicalEncode,
-  canonicalKey,
-  keyToBytes,
-  parseCanonicalKey,
-} from './canonical-encoding.js';
+export { canonicalEncode, canonicalKey, parseCanonicalKey } from './canonical-encoding.js';
 export {
   type ArgumentsEncoder,
   type CallTarget,

@@ -1,6 +1,13 @@
 /** Values as JSON and as plain text: over HTTP, on the command line and in the console. */
-import { countKey, DecoraftError, getBytes, isDeeperThan, MAX_ARGUMENT_DEPTH } from '../base/index.js';
-import { bytesToKey, keyToBytes } from './canonical-encoding.js';
+import {
+  bytesToKey,
+  countKey,
+  DecoraftError,
+  getBytes,
+  isDeeperThan,
+  keyToBytes,
+  MAX_ARGUMENT_DEPTH,
+} from '../base/index.js';
 import { dropUndeclared } from './drop-undeclared.js';
 import { Memo, SchemaMatcher } from './match-schema.js';
 import {

@@ -48,6 +48,7 @@ export type {
   SnapshotMetadata,
   StoredSnapshot,
 } from './log-store.js';
+export { getContentBytes } from './log-store.js';
 export type * from './message.js';
 export type { QuiescentPoint } from './quiescence.js';
 export type { ProgressState } from './progress.js';

@@ -1,3 +1,4 @@
+import type { RowCheckpoint, RowDatabase, RowFile } from '../base/index.js';
 import type { Configuration, Entry, HardState, Index, Term } from './entry.js';
 
 /** The position and configuration that a snapshot captures. It replaces the log up to `index` (§7). */
@@ -8,11 +9,18 @@ export interface SnapshotMetadata {
   readonly configuration: Configuration;
 }
 
-/** A stored snapshot: its metadata, and the size and checksum of its data. */
+/** A stored snapshot: its metadata, the size and checksum of its data, and the files of its rows. */
 export interface SnapshotDescription extends SnapshotMetadata {
   readonly dataBytes: number;
   /** CRC-32 of the data. */
   readonly checksum: number;
+  /** Equal states have different files on different nodes. */
+  readonly files: readonly RowFile[];
+}
+
+/** Returns the size of {@link StoredSnapshot.contents}. */
+export function getContentBytes({ dataBytes, files }: SnapshotDescription): number {
+  return files.reduce((sum, { bytes }) => sum + bytes, dataBytes);
 }
 
 /** An open snapshot. Remains readable until closed, even if the log store removes the snapshot meanwhile. */
@@ -23,17 +31,28 @@ export interface StoredSnapshot extends SnapshotDescription {
    * `close()`.
    */
   chunks(from?: number): AsyncIterable<Uint8Array>;
+  /**
+   * Like {@link chunks}, for the data followed by all files. A chunk is only valid until the next is requested.
+   */
+  contents(from: number): AsyncIterable<Uint8Array>;
+  /**
+   * Opens the files; `undefined` if there are none. Rejects with `Corrupted`, `DiskFull`, or `Unimplemented`
+   * without their engine.
+   *
+   * @param mode A `copy` may be changed, and outlives the snapshot.
+   */
+  openRows(mode: 'copy' | 'read'): Promise<RowDatabase | undefined>;
   /** Idempotent. */
   close(): Promise<void>;
 }
 
 /** A snapshot being received from a leader. Has no effect on the log until `append` installs it. */
 export interface IncomingSnapshot {
-  /** The number of bytes received so far, which is the offset of the next write. */
+  /** The offset of the next write in `StoredSnapshot.contents`. Falls back after a damaged file. */
   readonly receivedBytes: number;
   /**
-   * Writes the next bytes. One call at a time. Rejects with `DiskFull` if the disk has no space, and discards
-   * all bytes received.
+   * Writes the next bytes, and does not retain them. One call at a time. Rejects with `DiskFull` if the disk
+   * has no space, and discards all bytes received.
    */
   write(data: Uint8Array): Promise<void>;
   /**
@@ -119,7 +138,11 @@ export interface LogStore extends LogReader {
    * Rejects with `DiskFull` if the disk has no space, and with any error that `chunks` throws; both leave the
    * store unchanged. Any other failure is permanent, as in `append`.
    */
-  saveSnapshot(metadata: SnapshotMetadata, chunks: AsyncIterable<Uint8Array>): Promise<void>;
+  saveSnapshot(
+    metadata: SnapshotMetadata,
+    chunks: AsyncIterable<Uint8Array>,
+    rows?: RowCheckpoint,
+  ): Promise<void>;
   /**
    * The newest snapshot, verified; `undefined` if there is none. Rejects with `Corrupted` if it is damaged.
    */

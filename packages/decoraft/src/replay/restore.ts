@@ -18,6 +18,7 @@ import {
   makeDirectory,
   METADATA_FILE,
   MIN_SEGMENT_BYTES,
+  nodeDisk,
   type ObjectStore,
 } from '../storage/index.js';
 import type { CutState } from './cut.js';
@@ -140,6 +141,7 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
         const { position: { index: sourceIndex = 0, timeMs = 0 } = {}, setback } = cut.get(group)!;
         groups.push({ group, sourceIndex, verifiedIndex, timeMs, index, ...(setback && { setback }) });
       }
+      await nodeDisk.removeDirectory?.(`${temporary}/scratch`);
     });
     return { clusterId, sourceClusterId: history.id, groups };
   } catch (thrown) {

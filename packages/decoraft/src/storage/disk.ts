@@ -229,3 +229,23 @@ export class DiskSpaceMonitor {
     this.#options.onDiskFull(isFull);
   }
 }
+
+/** Flush regularly: one large flush at the end would delay the log's flushes. */
+const FLUSHED_BYTES = 8 << 20;
+
+/** Flushes a growing file at regular intervals. */
+export class PeriodicFlush {
+  readonly #file: DiskFile;
+  #unflushedBytes = 0;
+
+  constructor(file: DiskFile) {
+    this.#file = file;
+  }
+
+  async recordWrite(bytes: number): Promise<void> {
+    this.#unflushedBytes += bytes;
+    if (this.#unflushedBytes < FLUSHED_BYTES) return;
+    this.#unflushedBytes = 0;
+    await this.#file.fdatasync();
+  }
+}

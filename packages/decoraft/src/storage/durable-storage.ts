@@ -26,7 +26,7 @@ import {
 import { SegmentWriter } from './log/segment-writer.js';
 import { type Metadata, METADATA_FILE, readMetadata, resolveLogOwner, writeMetadata } from './metadata.js';
 import { isUnfinished, nodeDisk } from './node-disk.js';
-import { prepareScratchFiles } from './scratch-files.js';
+import { RowDirectory } from './rows/row-directory.js';
 import { recoverSnapshots, SnapshotFiles } from './snapshots/snapshot-store.js';
 import type { LogOwner, LogStoreWithStatistics, OpenOptions, Storage } from './storage.js';
 
@@ -71,8 +71,6 @@ export interface DurableStorageOptions {
 const DEFAULT_CACHE_BYTES = 32 << 20;
 const DEFAULT_KEPT_SNAPSHOTS = 2;
 
-export const SCRATCH_DIRECTORY = 'scratch';
-
 /** A durable storage, whose log keeps statistics. */
 export interface DurableStorage extends Storage {
   open(options: OpenOptions): Promise<LogStoreWithStatistics>;
@@ -113,15 +111,6 @@ export function durableStorage(directory: string, options: DurableStorageOptions
         throw toStorageError(error, `could not open ${directory}`);
       }
     },
-    async prepareScratch() {
-      // lmdb cannot use another file system.
-      if (location.disk !== nodeDisk) return undefined;
-      return prepareScratchFiles(join(directory, SCRATCH_DIRECTORY), location.logger).catch(
-        (error: unknown) => {
-          throw toStorageError(error, `could not prepare ${SCRATCH_DIRECTORY} in ${directory}`);
-        },
-      );
-    },
   };
 }
 
@@ -159,16 +148,27 @@ async function openDirectory(
     // Record a new cluster id only after recovery, which changes nothing if it fails.
     if (known && owner.clusterId !== known.owner.clusterId)
       await writeMetadata(disk, directory, { owner, salt });
+    // The log and the rows each report when they run out of space, and when they have it again.
+    let fullCount = 0;
+    const onDiskFull = (isFull: boolean): void => options.onDiskFull?.((fullCount += isFull ? 1 : -1) > 0);
+    const rows = new RowDirectory({ ...location, ...options, onDiskFull });
+    const snapshots = new SnapshotFiles(places, { ...location, rows });
+    await snapshots.recoverRows();
     const state = await repairLog(recovered, { ...location, salt });
     view.recoverSnapshot(newest);
-    const segments = new SegmentWriter(state, {
-      ...location,
-      salt,
-      onDiskFull: options.onDiskFull ?? (() => undefined),
-    });
-    const snapshots = new SnapshotFiles(places, location);
+    const segments = new SegmentWriter(state, { ...location, salt, onDiskFull });
     const writeOwner = (next: LogOwner) => writeMetadata(disk, directory, { owner: next, salt });
-    return new DurableLog({ ...location, diskId: salt, owner, writeOwner, view, segments, snapshots, lock });
+    return new DurableLog({
+      ...location,
+      diskId: salt,
+      owner,
+      writeOwner,
+      view,
+      segments,
+      snapshots,
+      rows,
+      lock,
+    });
   } catch (error) {
     await lock.release().catch((failure: unknown) => {
       logger.log('error', `could not release the lock: ${getErrorMessage(failure)}`, { directory });

@@ -11,7 +11,8 @@
  * - `log/recovery.ts` and `log/segment-reader.ts`: opening a log after a crash.
  * - `snapshots/`: snapshot files. `inspection/`: a read-only report for operators.
  * - `objects/`: the port to buckets and directories of backups, and its two implementations.
- * - `scratch-files.ts`: sleeping entities, in lmdb. `file-store.ts`: the files of `sendFile`.
+ * - `rows/`: RocksDB, and the files that snapshots link. Start with `row-directory.ts`.
+ * - `file-store.ts`: the files of `sendFile`.
  * - `disk.ts`: the port to the file system, implemented by `node-disk.ts` and, for tests, `simulated.ts`.
  *
  * Not supported: encryption of a data directory. `archive/` encrypts backups.
@@ -36,7 +37,8 @@ export type {
 } from './inspection/inspect-directory.js';
 export { assertNoStaticGroups, getGroupDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
 export { crc32 } from './checksum.js';
-export { prepareScratchFiles } from './scratch-files.js';
+export { RowDirectory } from './rows/row-directory.js';
+export { type ExportedSnapshot, exportSnapshot } from './snapshots/export.js';
 export { isObjectStore, type ObjectStore } from './objects/object-store.js';
 export { type ObjectStoreOptions, openObjectStore } from './objects/open-store.js';
 export { TimedStore } from './objects/timed-store.js';

@@ -14,11 +14,14 @@ import { crc32 } from './checksum.js';
 import { toLogChange, withoutSnapshotData } from './log/log-change.js';
 import { LogView } from './log/log-view.js';
 import { resolveLogOwner } from './metadata.js';
-import { isSameSnapshot } from './snapshots/snapshot-file.js';
+import { isSameSnapshot } from './snapshots/incoming-snapshot.js';
 import type { LogOwner, NodeLog, OpenOptions, Storage } from './storage.js';
 
+const NO_FILES =
+  'the leader keeps its rows in files, which a node in memory cannot open; give this node a dataDir';
+
 /** A snapshot in memory. Readers share its chunks, which never change. */
-interface SavedSnapshot extends SnapshotDescription {
+interface SavedSnapshot extends Omit<SnapshotDescription, 'files'> {
   readonly pieces: readonly Uint8Array[];
 }
 
@@ -52,20 +55,24 @@ class MemorySnapshots {
     if (!newest) return undefined;
     const { checksum, dataBytes, pieces } = newest;
     let isOpen = true;
+    async function* chunks(from = 0): AsyncGenerator<Uint8Array> {
+      let start = 0;
+      if (!isOpen) throw createClosedError();
+      for (const piece of pieces) {
+        if (!isOpen) throw createClosedError();
+        const end = start + piece.length;
+        if (end > from) yield piece.slice(Math.max(0, from - start));
+        start = end;
+      }
+    }
     return {
       ...withoutSnapshotData(newest),
       checksum,
       dataBytes,
-      async *chunks(from = 0) {
-        let start = 0;
-        if (!isOpen) throw createClosedError();
-        for (const piece of pieces) {
-          if (!isOpen) throw createClosedError();
-          const end = start + piece.length;
-          if (end > from) yield piece.slice(Math.max(0, from - start));
-          start = end;
-        }
-      },
+      files: [],
+      chunks,
+      contents: chunks,
+      openRows: async () => undefined,
       close: async () => void (isOpen = false),
     };
   }
@@ -94,7 +101,7 @@ class MemorySnapshots {
             `the chunk exceeds the snapshot's size of ${description.dataBytes} bytes`,
           );
         }
-        incoming.pieces.push(data.slice());
+        incoming.pieces.push(new Uint8Array(data));
         incoming.receivedBytes += data.length;
       },
       finish: async () => {
@@ -247,7 +254,7 @@ class MemoryLog implements NodeLog {
   }
 
   async receiveSnapshot(snapshot: SnapshotDescription): Promise<IncomingSnapshot> {
-    this.#check();
+    this.#check(snapshot.files.length > 0 ? NO_FILES : undefined);
     return this.#content.snapshots.receive(snapshot);
   }
 

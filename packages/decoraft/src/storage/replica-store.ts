@@ -2,11 +2,12 @@ import { join } from 'node:path';
 import { type Random, systemRandom } from '../base/index.js';
 import { LOCK_FILE } from './directory-lock.js';
 import type { Disk } from './disk.js';
-import { durableStorage, type DurableStorageOptions, SCRATCH_DIRECTORY } from './durable-storage.js';
+import { durableStorage, type DurableStorageOptions } from './durable-storage.js';
 import { systemCode, toStorageError } from './errors.js';
 import { memoryStorage } from './memory-storage.js';
 import { METADATA_FILE } from './metadata.js';
 import { nodeDisk } from './node-disk.js';
+import { ROWS_DIRECTORY } from './rows/row-folders.js';
 import type { Storage } from './storage.js';
 
 /** The storages of groups that come and go. Methods reject like `Storage.open`. */
@@ -68,7 +69,7 @@ async function removeLog(disk: Disk, path: string, isNested: boolean): Promise<v
       if (names.includes(METADATA_FILE))
         await disk.rename(join(path, METADATA_FILE), join(path, REMOVED_FILE));
       await disk.fsyncDirectory(path);
-      const kept = [METADATA_FILE, REMOVED_FILE, LOCK_FILE, SCRATCH_DIRECTORY];
+      const kept = [METADATA_FILE, REMOVED_FILE, LOCK_FILE, ROWS_DIRECTORY];
       for (const name of names) if (!kept.includes(name)) await disk.remove(join(path, name));
       await disk.fsyncDirectory(path);
       if (names.includes(METADATA_FILE) || names.includes(REMOVED_FILE))

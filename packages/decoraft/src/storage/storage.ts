@@ -1,4 +1,4 @@
-import type { CreateScratchTable, DurationHistogram } from '../base/index.js';
+import type { CreateRowDatabase, DecoraftError, DurationHistogram } from '../base/index.js';
 import type { LogStore, NodeId } from '../raft/index.js';
 
 export interface OpenOptions {
@@ -7,10 +7,12 @@ export interface OpenOptions {
   /** The node's cluster, if known. Stored when first given. */
   readonly clusterId?: string;
   /**
-   * Called when the disk has no space for new log entries, and again when it has. Appends stay pending in
+   * Called when the disk has no space for log entries or rows, and again when it has. Writes stay pending in
    * between and are not lost. A leader should transfer leadership meanwhile.
    */
   readonly onDiskFull?: (isFull: boolean) => void;
+  /** Called when rows cannot be read or written, also during a command. A running node must stop. */
+  readonly onDamage?: (error: DecoraftError) => void;
 }
 
 /** Persistent storage of a node: a directory on disk, or memory for tests. */
@@ -28,11 +30,6 @@ export interface Storage {
    * - `PermissionDenied`, `DiskFailed`: the operating system reported an error.
    */
   open(options: OpenOptions): Promise<NodeLog>;
-  /**
-   * Prepares room for sleeping entities. Called at most once after each {@link open}. Without it, or if it
-   * resolves with `undefined`, they stay in memory.
-   */
-  prepareScratch?(): Promise<CreateScratchTable | undefined>;
 }
 
 /** The node that owns a log. Votes and entries of one node must never be used by another (thesis §3.8). */
@@ -57,6 +54,11 @@ export interface NodeLog extends LogStore {
    * Measures the files and their file system; `undefined` if the disk cannot. Absent for a log without files.
    */
   measureUsage?(): Promise<DiskUsage | undefined>;
+  /**
+   * Loads the engine for entities and tables. Rejects with `Unimplemented` if it is not installed. Absent for a
+   * log without files: rows then stay in memory, and are part of each snapshot's data.
+   */
+  loadRowEngine?(): Promise<CreateRowDatabase>;
 }
 
 /** Space that a log uses, and that its file system has. */
@@ -66,7 +68,7 @@ export interface DiskUsage {
   readonly totalBytes: number;
   /** All segments, including preallocated space. */
   readonly logBytes: number;
-  /** The newest snapshot; 0 if there is none. */
+  /** The newest snapshot with its rows; 0 if there is none. */
   readonly snapshotBytes: number;
 }
 

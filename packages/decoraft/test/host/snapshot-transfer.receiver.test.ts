@@ -37,6 +37,7 @@ function chunk({ data = DATA, end, from = 'a', index = 9, offset, term = 3 }: Pi
   return {
     header: { cluster: 1, disk: 2, senderAddress: 'h:1', message },
     totalBytes: DATA.length,
+    files: [],
     checksum: crc32(DATA),
     offset,
     data: data.subarray(offset, end),

@@ -269,6 +269,7 @@ describe('a snapshot from a leader', () => {
   const whole = (inTerm: number): SnapshotChunk => ({
     header: { cluster: 1, disk: 2, senderAddress: 'h:a', message: requestTo('b', inTerm) },
     totalBytes: DATA.length,
+    files: [],
     checksum: crc32(DATA),
     offset: 0,
     data: DATA,

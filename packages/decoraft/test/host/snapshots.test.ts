@@ -43,6 +43,7 @@ function viewAt(index: number): GroupStateView {
       await gate;
       yield Uint8Array.of(index);
     },
+    rows: { checkpoint: async () => undefined },
     hashes: async () => void hashed.push(index),
     close: () => closed.push(index),
   };
@@ -51,7 +52,7 @@ function viewAt(index: number): GroupStateView {
 
 function snapshotsWith(
   settings: Partial<HostSettings>,
-  { isLeader = true, snapshotBytes = 0 } = {},
+  { isLeader = true, snapshotBytes = 0, rowBytes = 0 } = {},
 ): SnapshotScheduler {
   const snapshots = new SnapshotScheduler({
     node: { isLeader },
@@ -60,7 +61,9 @@ function snapshotsWith(
     settings: { ...DEFAULT_SETTINGS, ...settings },
     logger: noopLogger,
     yieldToEventLoop: () => Promise.resolve(),
+    rows: { bytes: rowBytes, isOnDisk: true },
     group: {
+      encodedRowBytes: 0,
       openViews: new Set(),
       readInTurn: (read) => read(),
       // The state keeps its size, although the views have one byte.

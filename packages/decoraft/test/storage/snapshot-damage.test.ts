@@ -8,7 +8,13 @@ import { at, batch, trace } from './support/entries.js';
 import { read, save, snapshot, snapshotFile, snapshotTrace } from './support/snapshots.js';
 
 const NEWEST = snapshotFile(5, 1);
-const HEADER_BYTES = encodeSnapshotHeader({ ...snapshot(5, 1), dataBytes: 0, checksum: 0 }).length;
+const HEADER_BYTES = encodeSnapshotHeader({
+  ...snapshot(5, 1),
+  dataBytes: 0,
+  folder: '',
+  files: [],
+  checksum: 0,
+}).length;
 
 /** Entries 1 to 6, snapshots at 3 and 5, and a log compacted up to `through`. */
 async function diskWithSnapshots(through: number): Promise<SimulatedDisk> {

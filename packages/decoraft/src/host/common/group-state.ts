@@ -51,6 +51,10 @@ export interface NodeSnapshot {
   readonly replica: AsyncIterable<Uint8Array>;
 }
 
+type RestorableSnapshot = SnapshotMetadata &
+  Pick<StoredSnapshot, 'chunks' | 'dataBytes'> &
+  Partial<Pick<StoredSnapshot, 'openRows'>>;
+
 export interface GroupViewOptions {
   readonly metadata: SnapshotMetadata;
   /** See `MemberDirectory.encode`. */
@@ -69,8 +73,10 @@ export type YieldToEventLoop = () => Promise<void>;
 export class GroupState {
   readonly members: MemberDirectory;
   readonly replica: Replica;
-  /** The size of the latest snapshot that was saved or restored; 0 before the first. */
+  /** The size of the latest snapshot that was saved or restored, without its rows; 0 before the first. */
   snapshotBytes = 0;
+  /** The size of its rows if it has no files: in memory, or after a restore from a backup. */
+  encodedRowBytes = 0;
   #appliedTerm: Term = toTerm(0);
   readonly #views = new Set<GroupStateView>();
   #encoding: Promise<unknown> = Promise.resolve();
@@ -106,9 +112,9 @@ export class GroupState {
     return { index: entry.index, term: entry.term, outcome };
   }
 
-  /** Whether the next command would block the event loop without {@link settleViews}. */
+  /** Whether the next command would block the event loop, or fill the memory, without {@link settleViews}. */
   get needsSettling(): boolean {
-    return this.replica.views.needsSettling;
+    return this.replica.views.needsSettling || this.replica.rows.isFull;
   }
 
   /**
@@ -140,8 +146,9 @@ export class GroupState {
   }
 
   /** Makes the next commands cheap while views are open. Apply and restore nothing until it resolves. */
-  settleViews(yieldToEventLoop: YieldToEventLoop): Promise<void> {
-    return this.replica.settleViews(yieldToEventLoop);
+  async settleViews(yieldToEventLoop: YieldToEventLoop): Promise<void> {
+    await this.replica.rows.drain();
+    await this.replica.settleViews(yieldToEventLoop);
   }
 
   /** State that servers compare in addition to the machines: see `ReplicaOptions.getExternalHashes`. */
@@ -160,12 +167,14 @@ export class GroupState {
    * @throws DecoraftError `Corrupted`, with the state unchanged; `Internal` if a machine's own code throws:
    *   the group is then partly restored, and the node must stop.
    */
-  async restore(snapshot: StoredSnapshot, yieldToEventLoop: YieldToEventLoop): Promise<void> {
+  async restore(snapshot: RestorableSnapshot, yieldToEventLoop: YieldToEventLoop): Promise<void> {
     const { members, replica } = await readNodeSnapshot(snapshot.chunks());
     const restored = decodeMembershipSnapshot(members);
-    await this.replica.restoreFrom(replica, yieldToEventLoop);
+    const checkpoint = await snapshot.openRows?.('copy');
+    await this.replica.restoreFrom(replica, yieldToEventLoop, { checkpoint });
     this.members.restore(restored);
-    this.snapshotBytes = snapshot.dataBytes;
+    this.encodedRowBytes = checkpoint ? 0 : this.replica.rows.bytes;
+    this.snapshotBytes = snapshot.dataBytes - this.encodedRowBytes;
     this.#appliedTerm = snapshot.term;
     this.#configuration = snapshot.configuration;
   }
@@ -288,6 +297,10 @@ export class GroupStateView {
     this.#members = members;
     this.#replica = replica;
     this.#sections = sections;
+  }
+
+  get rows(): ReplicaView['rows'] {
+    return this.#replica.rows;
   }
 
   /** Resolves when the view is no longer read. */

@@ -70,6 +70,11 @@ export interface HostSettings {
    */
   readonly snapshotBytes: number;
   /**
+   * Milliseconds spent applying entries after which a node takes a snapshot, which bounds the replay of a restart.
+   * At least 400 for each MiB of state in the heap, because each snapshot encodes all of that.
+   */
+  readonly snapshotApplyMs: number;
+  /**
    * Entries to keep in the log before a snapshot's index, for followers that lag only slightly. Counted like
    * `snapshotEntries`.
    *
@@ -92,7 +97,7 @@ export interface HostSettings {
    * starts one before its own snapshots, which costs it nothing extra.
    *
    * A comparison costs each server one small entry and as much CPU as a snapshot: about 20 to 60 ms per
-   * megabyte of state. Like `snapshotEntries`, the number grows with the state. A value of 1 compares after
+   * megabyte in the heap. Like `snapshotEntries`, the number grows with the state. A value of 1 compares after
    * every batch of commands and suits development and small states. The entries of a comparison do not
    * trigger another one.
    */
@@ -149,6 +154,7 @@ const SETTINGS = is.options<HostSettings>({
   maxLeaderlessMs: is.withDefault(is.integer(1), 5_000),
   snapshotEntries: is.withDefault(is.integer(1), 100_000),
   snapshotBytes: is.withDefault(is.integer(1), 256 * MEBIBYTE),
+  snapshotApplyMs: is.withDefault(is.integer(1), 1_000),
   snapshotTailEntries: is.withDefault(is.integer(0), 10_000),
   maxSnapshotBytes: is.withDefault(is.integer(1), 16_384 * MEBIBYTE),
   maxHeapFraction: is.withDefault(is.number(0.01, 1), 0.5),

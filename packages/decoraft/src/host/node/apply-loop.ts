@@ -25,7 +25,7 @@ export interface ApplyListener {
   /** Handles the side effects of an entry, before any later entry is applied. */
   handleEffects(effects: readonly Effect[]): void;
   /** Entries have been applied. See `SnapshotScheduler.applied`. */
-  entriesApplied(bytes: number, batchedCommands: number): void;
+  entriesApplied(bytes: number, batchedCommands: number, durationMs: number): void;
   /**
    * A snapshot from another server is about to be restored. When this resolves, no view of the state may be
    * open.
@@ -55,14 +55,16 @@ type Work =
  * only place that resolves pending proposals.
  *
  * Entries are applied synchronously, with two exceptions. During a restore, or while an open view must first
- * be settled, they wait without blocking the event loop. After {@link MAX_TURN_MS}, the remaining entries, or
- * the rest of an entry that has paused, are applied in another turn.
+ * be settled or rows be written, they wait without blocking the event loop. After {@link MAX_TURN_MS}, the
+ * remaining entries, or the rest of an entry that has paused, are applied in another turn.
  */
 export class ApplyLoop {
   readonly #options: ApplyLoopOptions;
   readonly #queue: Work[] = [];
   #isBusy = false;
   #turnEndsMs = 0;
+  /** The time spent on an entry before its pauses. */
+  #unreportedMs = 0;
   /** Set while the first queued entry has paused, see `Replica.apply`. */
   #paused: Deferred<void> | undefined;
   #isStopped = false;
@@ -178,7 +180,8 @@ export class ApplyLoop {
    * the queue.
    */
   #apply(entries: readonly Entry[]): void {
-    const { events, group, listener, log, proposals, raft, reads } = this.#options;
+    const { clock, events, group, listener, log, proposals, raft, reads } = this.#options;
+    const startMs = clock.monotonicMs();
     const notices: DeliveryNotice[] = [];
     let count = 0;
     let bytes = 0;
@@ -203,6 +206,7 @@ export class ApplyLoop {
       if ((applied.effects && group.needsSettling) || this.#hasTurnEnded()) break;
     }
     if (this.#isStopped) return;
+    this.#unreportedMs += clock.monotonicMs() - startMs;
     if (count < entries.length) this.#queue.unshift({ kind: 'entries', entries: entries.slice(count) });
     const last = entries[count - 1];
     if (!last) return;
@@ -212,7 +216,8 @@ export class ApplyLoop {
     if (hasConfiguration) listener.configurationApplied(group.configuration);
     reads.advance(last.index);
     if (notices.length > 0) events.announce(notices);
-    listener.entriesApplied(bytes, batchedCommands);
+    listener.entriesApplied(bytes, batchedCommands, this.#unreportedMs);
+    this.#unreportedMs = 0;
   }
 
   async #restore({ index }: SnapshotMetadata): Promise<void> {
@@ -235,7 +240,7 @@ export class ApplyLoop {
       reads.advance(index);
       listener.configurationApplied(group.configuration);
       listener.handleEffects(findUpgrades(before, group.replica.machines.activations.all, index));
-      listener.entriesApplied(0, 0);
+      listener.entriesApplied(0, 0, 0);
     } finally {
       const restored = this.#restoring;
       this.#restoring = undefined;

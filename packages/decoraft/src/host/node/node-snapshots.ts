@@ -20,10 +20,11 @@ interface NodeSnapshotsOptions {
 export class NodeSnapshots {
   /** The size that a snapshot would have. */
   readonly gauge: SpaceGauge = {
-    read: () => ({
-      measuredBytes: this.#options.group.snapshotBytes,
-      maxBytes: this.#options.scheduler.maxBytes,
-    }),
+    read: () => {
+      const { group, scheduler } = this.#options;
+      const rowBytes = group.replica.rows.bytes;
+      return { measuredBytes: group.snapshotBytes + rowBytes, maxBytes: scheduler.maxBytes + rowBytes };
+    },
     measure: async () => {
       await this.#options.applyLoop.whenBetweenEntries();
       await this.#options.applyLoop.whenRestored();

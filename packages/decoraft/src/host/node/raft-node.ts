@@ -34,7 +34,7 @@ export class RaftNode implements NodeView {
   readonly id: NodeId;
   readonly disk: number;
   readonly address: string;
-  readonly driver: Pick<NodeDriver, 'start' | 'step' | 'stop'>;
+  readonly driver: Pick<NodeDriver, 'fail' | 'start' | 'step' | 'stop'>;
   readonly leadership: Omit<Leadership, 'stop' | 'update'>;
   readonly proposer: Pick<Proposer, 'proposeOwn' | 'proposeStamped'>;
   readonly reads: Pick<LinearizableReads, 'linearize'>;
@@ -120,6 +120,7 @@ export class RaftNode implements NodeView {
     const scheduler: SnapshotScheduler = new SnapshotScheduler({
       ...options,
       ...background,
+      rows: group.replica.rows,
       checker,
       transfers,
       whenBetweenEntries: () => applyLoop.whenBetweenEntries(),
@@ -133,8 +134,8 @@ export class RaftNode implements NodeView {
       events,
       listener: {
         configurationApplied: (configuration): void => driver.configurationApplied(configuration),
-        entriesApplied(bytes, batchedCommands) {
-          scheduler.applied(bytes, batchedCommands);
+        entriesApplied(bytes, batchedCommands, durationMs) {
+          scheduler.applied(bytes, batchedCommands, durationMs);
           checker.maybePropose();
           options.onApplied?.();
           // The core may have more entries to apply.

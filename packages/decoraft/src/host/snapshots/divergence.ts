@@ -25,7 +25,7 @@ import { callPeer } from '../peers/call-peer.js';
 
 /** Maximum attempts to report hashes. The leader may change in between. */
 const MAX_ATTEMPTS = 4;
-/** Each open view holds memory, and a file for each class of entities. */
+/** Each open view holds memory. */
 const MAX_OPEN_VIEWS = 8;
 
 /** Returns the reason for closing the view of a comparison unread. */
@@ -160,6 +160,7 @@ export class DivergenceChecker {
     const { group, yieldToEventLoop } = this.#options;
     const read = (): Promise<readonly MachineHash[]> => view.hashes(yieldToEventLoop);
     if (isShared) return view.closed.then(read);
+    view.rows.release();
     if (group.openViews.size <= MAX_OPEN_VIEWS) return group.readInTurn(read);
     view.close();
     throw createSkippedError();

@@ -7,20 +7,22 @@ import {
   getErrorMessageWithoutCode,
   hasCode,
   NO_BYTES,
+  type RowFile,
   ThrottledLogger,
   type Timer,
   type Wait,
 } from '../../base/index.js';
 import { GROUP_METHOD } from '../../protocol/index.js';
-import type {
-  IncomingSnapshot,
-  InstallSnapshotRequest,
-  LogStore,
-  NodeId,
-  RaftStatus,
-  SnapshotDescription,
-  SnapshotMetadata,
-  StoredSnapshot,
+import {
+  getContentBytes,
+  type IncomingSnapshot,
+  type InstallSnapshotRequest,
+  type LogStore,
+  type NodeId,
+  type RaftStatus,
+  type SnapshotDescription,
+  type SnapshotMetadata,
+  type StoredSnapshot,
 } from '../../raft/index.js';
 import { methodId } from '../../rpc/index.js';
 import type { MemberDirectory } from '../common/members.js';
@@ -49,6 +51,7 @@ export interface SnapshotChunk {
   readonly totalBytes: number;
   /** Checksum of the whole snapshot, verified before it replaces anything. */
   readonly checksum: number;
+  readonly files: readonly RowFile[];
   /** Position of the chunk in the snapshot. */
   readonly offset: number;
   readonly data: Uint8Array;
@@ -57,11 +60,13 @@ export interface SnapshotChunk {
 export function encodeSnapshotChunk({
   checksum,
   data,
+  files,
   header,
   offset,
   totalBytes,
 }: SnapshotChunk): Uint8Array {
   const writer = new ByteWriter(256 + data.length).bytes(encodeMessage(header));
+  writer.text(JSON.stringify(files));
   return finishWithChecksum(writer.u53(totalBytes).u32(checksum).u53(offset).raw(data));
 }
 
@@ -76,12 +81,27 @@ export function decodeSnapshotChunk(bytes: Uint8Array): SnapshotChunk {
       `a snapshot chunk must have an install-snapshot-request, got ${message.kind}`,
     );
   }
-  const place = { totalBytes: reader.u53(), checksum: reader.u32(), offset: reader.u53() };
+  const place = {
+    files: JSON.parse(reader.text()) as RowFile[],
+    totalBytes: reader.u53(),
+    checksum: reader.u32(),
+    offset: reader.u53(),
+  };
   return { header: { ...addressed, message }, ...place, data: reader.rest() };
 }
 
-export function getSnapshotDescription({ checksum, header, totalBytes }: SnapshotChunk): SnapshotDescription {
-  return { ...header.message.snapshot, dataBytes: totalBytes, checksum };
+export function getSnapshotDescription({
+  checksum,
+  files,
+  header,
+  totalBytes,
+}: SnapshotChunk): SnapshotDescription {
+  return {
+    ...header.message.snapshot,
+    dataBytes: files.reduce((rest, { bytes }) => rest - bytes, totalBytes),
+    checksum,
+    files,
+  };
 }
 
 /**
@@ -181,7 +201,7 @@ export class SnapshotReceiver {
   async #findOrStartTransfer(chunk: SnapshotChunk): Promise<IncomingTransfer> {
     const description = getSnapshotDescription(chunk);
     const { checksum, dataBytes, index, term } = description;
-    const key = [index, term, dataBytes, checksum].join('/');
+    const key = [index, term, dataBytes, checksum, JSON.stringify(chunk.files)].join('/');
     if (this.#transfer?.key !== key) {
       this.#transfer = { key, incoming: await this.#log.receiveSnapshot(description), isComplete: false };
     }
@@ -208,7 +228,7 @@ type SendChunk = (offset: number, data: Uint8Array) => Promise<number>;
 /** Sends a snapshot in chunks, starting at the follower's position. Rejects if `sendChunk` does. */
 async function sendChunks(snapshot: StoredSnapshot, sendChunk: SendChunk): Promise<void> {
   let from = await sendChunk(0, NO_BYTES);
-  for (let idleRounds = 0; from < snapshot.dataBytes;) {
+  for (let idleRounds = 0; from < getContentBytes(snapshot);) {
     const position = await sendRound(snapshot, from, sendChunk);
     idleRounds = position > from ? 0 : idleRounds + 1;
     if (idleRounds >= MAX_IDLE_ROUNDS)
@@ -249,7 +269,7 @@ async function* splitIntoChunks(
   from: number,
 ): AsyncGenerator<{ readonly offset: number; readonly data: Uint8Array }> {
   let offset = from;
-  for await (const chunk of snapshot.chunks(from)) {
+  for await (const chunk of snapshot.contents(from)) {
     for (let at = 0; at < chunk.length; at += CHUNK_BYTES) {
       const data = chunk.subarray(at, at + CHUNK_BYTES);
       yield { offset, data };
@@ -398,12 +418,13 @@ export class SnapshotSender {
     const channel = await ports.channels.channel(to, { signal });
     const snapshot = await this.#snapshotFor(request.to, signal);
     // It may be newer or older than the one the core requested; either serves the purpose.
-    const { checksum, configuration, dataBytes: totalBytes, index, term } = snapshot;
+    const { checksum, configuration, files, index, term } = snapshot;
+    const totalBytes = getContentBytes(snapshot);
     const header = addSender({ ...request, snapshot: { index, term, configuration } });
     progress.totalBytes = totalBytes;
     const sendChunk: SendChunk = async (offset, data) => {
       const isLast = data.length === 0 || offset + data.length === totalBytes;
-      const payload = encodeSnapshotChunk({ header, totalBytes, checksum, offset, data });
+      const payload = encodeSnapshotChunk({ header, totalBytes, checksum, files, offset, data });
       const timeoutMs = isLast ? FINAL_CHUNK_FACTOR * chunkTimeoutMs : chunkTimeoutMs;
       progress.sentBytes = decodeReceivedBytes(
         await channel.call(service, INSTALL, payload, { signal, timeoutMs }),

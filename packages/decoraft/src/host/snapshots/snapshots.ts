@@ -16,10 +16,12 @@ const RETRY_TICKS = 100;
 const RETRY_MEASUREMENT_MS = 5_000;
 /** Number of marks within `snapshotBytes`. */
 const MARKS_PER_SNAPSHOT = 64;
-/**
- * Number of further snapshots for which the entries after a snapshot in transfer are kept for its follower.
- */
-const MAX_DELAYED_SNAPSHOTS = 4;
+/** The entries after a snapshot in transfer are kept up to this multiple of `snapshotBytes`, or of the state. */
+const MAX_TRANSFER_TAIL_FACTOR = 2;
+/** The tail of the log has this part of the size of the rows, which a follower would have to copy instead. */
+const ROW_TAIL_FRACTION = 1 / 16;
+/** Ten times the time that a snapshot takes to encode a byte. */
+const APPLY_MS_PER_BYTE = 400 / 2 ** 20;
 /** Above this size, encoding takes long enough that a snapshot and a comparison should share it. */
 const LARGE_BYTES = 8 * 2 ** 20;
 /** A follower takes a large snapshot this much later, so that the leader's comparison usually comes first. */
@@ -32,7 +34,11 @@ export interface SnapshotSchedulerOptions {
   readonly settings: HostSettings;
   readonly logger: Logger;
   readonly yieldToEventLoop: YieldToEventLoop;
-  readonly group: Pick<GroupState, 'appliedIndex' | 'openViews' | 'readInTurn' | 'snapshotBytes' | 'view'>;
+  readonly group: Pick<
+    GroupState,
+    'appliedIndex' | 'encodedRowBytes' | 'openViews' | 'readInTurn' | 'snapshotBytes' | 'view'
+  >;
+  readonly rows: Pick<GroupState['replica']['rows'], 'bytes' | 'isOnDisk'>;
   readonly checker: Pick<DivergenceChecker, 'countAhead' | 'countReportsAfter' | 'viewToCompare'>;
   readonly transfers: Pick<SnapshotTransfers, 'oldestSent'>;
   /** See `ApplyLoop.whenBetweenEntries`. */
@@ -70,6 +76,8 @@ export class SnapshotScheduler {
   #coveredCommands = 0;
   /** The average between the last two snapshots. The tail is that much shorter in entries. */
   #commandsPerEntry = 1;
+  /** The time spent applying since the last snapshot began. */
+  #applyMs = 0;
 
   constructor(options: SnapshotSchedulerOptions) {
     this.#options = options;
@@ -97,7 +105,8 @@ export class SnapshotScheduler {
    * @param batchedCommands Commands that followed another one in their entry. Each takes as long to replay as
    *   an entry.
    */
-  applied(bytes: number, batchedCommands = 0): void {
+  applied(bytes: number, batchedCommands = 0, durationMs = 0): void {
+    this.#applyMs += durationMs;
     this.#batchedCommands += batchedCommands;
     this.#bytes.applied(this.#options.group.appliedIndex, bytes);
     this.#turn.update();
@@ -130,6 +139,8 @@ export class SnapshotScheduler {
     const { index } = view.metadata;
     const newest = this.#options.log.snapshot()?.index ?? 0;
     if (!this.#isLarge || this.#isBackingOff || index <= newest) return false;
+    // Later changes of rows wait in memory until then. The snapshot reports a failure.
+    view.rows.checkpoint(this.#options.yieldToEventLoop).catch(() => undefined);
     if (this.#taking) this.#replaceNext(view);
     else this.#follow(this.#start(view, this.#turn.wait(index, this.maxBytes)));
     return true;
@@ -197,7 +208,7 @@ export class SnapshotScheduler {
     return group.appliedIndex - (log.snapshot()?.index ?? 0) + this.#batchedCommands + this.#coveredCommands;
   }
 
-  /** An estimate: the state may have grown by the size of the entries since the last snapshot. */
+  /** An estimate without the rows: the state may have grown by the size of the entries since the last snapshot. */
   get maxBytes(): number {
     const { group, log } = this.#options;
     return group.snapshotBytes + this.#bytes.since(log.snapshot()?.index ?? 0);
@@ -216,9 +227,11 @@ export class SnapshotScheduler {
     // The leader's snapshot starts a comparison. If its reports made the next one due, that would never end.
     const commands = group.appliedIndex - index - checker.countReportsAfter(index) + this.#batchedCommands;
     if (commands === 0) return 0;
+    const encodedBytes = group.snapshotBytes + group.encodedRowBytes;
     return Math.max(
-      commands / (settings.snapshotEntries * getIntervalFactor(group.snapshotBytes)),
-      this.#bytes.since(index) / Math.max(settings.snapshotBytes, group.snapshotBytes),
+      commands / (settings.snapshotEntries * getIntervalFactor(encodedBytes)),
+      this.#bytes.since(index) / Math.max(settings.snapshotBytes, encodedBytes),
+      this.#applyMs / Math.max(settings.snapshotApplyMs, APPLY_MS_PER_BYTE * encodedBytes),
     );
   }
 
@@ -230,11 +243,13 @@ export class SnapshotScheduler {
   }
 
   get #isDue(): boolean {
-    const { group, log, node, settings } = this.#options;
+    const { group, log, node, rows, settings } = this.#options;
     const { appliedIndex } = group;
     const index = log.snapshot()?.index ?? 0;
     if (this.#isBackingOff || appliedIndex <= index) return false;
     if (index < this.#requiredIndex) return true;
+    // Each restart would import the rows of a backup again.
+    if (group.encodedRowBytes > 0 && rows.isOnDisk) return true;
     const delay = !node.isLeader && settings.stateCheckEntries > 0 && this.#isLarge ? FOLLOWER_DELAY : 1;
     return this.#getProgress(index) >= delay || this.#lacksMember;
   }
@@ -263,7 +278,7 @@ export class SnapshotScheduler {
   }
 
   async #take(given: GroupStateView | undefined, turn: Promise<void> | undefined): Promise<number> {
-    const { checker, group, log, whenBetweenEntries } = this.#options;
+    const { checker, group, log, whenBetweenEntries, yieldToEventLoop } = this.#options;
     const cancelled = this.#cancelled;
     let view = given ?? (await checker.viewToCompare());
     if (!view) await whenBetweenEntries();
@@ -273,10 +288,12 @@ export class SnapshotScheduler {
     const entries = metadata.index - (log.snapshot()?.index ?? 0);
     if (entries > 0) this.#commandsPerEntry = 1 + this.#batchedCommands / entries;
     [this.#coveredCommands, this.#batchedCommands] = [this.#batchedCommands, 0];
+    this.#applyMs = 0;
     try {
       if (turn) await turn;
       if (metadata.index > (log.snapshot()?.index ?? 0)) {
-        await group.readInTurn(() => log.saveSnapshot(metadata, this.#chunks(view, cancelled)));
+        const rows = await view.rows.checkpoint(yieldToEventLoop);
+        await group.readInTurn(() => log.saveSnapshot(metadata, this.#chunks(view, cancelled), rows));
       }
     } catch (thrown) {
       this.#batchedCommands += this.#coveredCommands;
@@ -296,7 +313,9 @@ export class SnapshotScheduler {
       bytes += chunk.length;
       yield chunk;
     }
-    this.#options.group.snapshotBytes = bytes;
+    const { group, rows } = this.#options;
+    group.encodedRowBytes = rows.isOnDisk ? 0 : view.rows.totals.bytes;
+    group.snapshotBytes = bytes - group.encodedRowBytes;
   }
 
   /** Keeps all entries that the log has now, and later ones, until the result is called. */
@@ -308,7 +327,7 @@ export class SnapshotScheduler {
   async #compact(): Promise<void> {
     const { limitCompaction, log } = this.#options;
     const newest = log.snapshot()?.index ?? 0;
-    this.#bytes.forget(newest - this.#options.settings.snapshotTailEntries);
+    this.#bytes.forget(log.firstIndex() - 1);
     let through = this.#compactThrough(newest);
     if (limitCompaction && through >= log.firstIndex()) {
       const cancelled = this.#cancelled;
@@ -320,11 +339,15 @@ export class SnapshotScheduler {
 
   /** Returns the last index to remove. Keeps at most half of `snapshotBytes`, so that the log shrinks. */
   #compactThrough(newest: number): number {
-    const { settings, transfers } = this.#options;
-    const { snapshotBytes, snapshotEntries, snapshotTailEntries } = settings;
-    const byBytes = this.#bytes.reachingBack(newest, snapshotBytes / 2);
-    const through = Math.max(newest - Math.floor(snapshotTailEntries / this.#commandsPerEntry), byBytes);
-    const earliest = newest - MAX_DELAYED_SNAPSHOTS * snapshotEntries;
+    const { group, rows, settings, transfers } = this.#options;
+    const { snapshotBytes, snapshotTailEntries } = settings;
+    const reachBack = (bytes: number): number => this.#bytes.reachingBack(newest, bytes);
+    const byEntries = newest - Math.floor(snapshotTailEntries / this.#commandsPerEntry);
+    const byRows = rows.bytes < LARGE_BYTES ? newest : reachBack(ROW_TAIL_FRACTION * rows.bytes);
+    const through = Math.max(Math.min(byEntries, byRows), reachBack(snapshotBytes / 2));
+    const earliest = reachBack(
+      MAX_TRANSFER_TAIL_FACTOR * Math.max(snapshotBytes, group.snapshotBytes + rows.bytes),
+    );
     return Math.min(through, Math.max(transfers.oldestSent ?? Infinity, earliest));
   }
 }

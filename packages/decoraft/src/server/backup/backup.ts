@@ -5,7 +5,7 @@ import { getNodeName, type GroupMember } from '../../protocol/index.js';
 import { type Entry, type LogStore, type StoredSnapshot, toIndex } from '../../raft/index.js';
 import { findTable } from '../../replay/index.js';
 import { decodeValue, encodeValue, type Method, type Service } from '../../rpc/index.js';
-import type { NodeLog } from '../../storage/index.js';
+import { crc32, exportSnapshot, type NodeLog } from '../../storage/index.js';
 
 /** Name of the server stream that serves backups. Never rename it. */
 export const BACKUP_METHOD = 'backup';
@@ -38,11 +38,11 @@ interface BackedUpGroup extends Pick<GroupHost, 'group' | 'ports' | 'servingNode
 
 /**
  * Serves backups from any node, as part of the group's service. The stream has a {@link BackupHeader}, then
- * the data in items of up to 64 KiB. Empty items may come first; they show that the snapshot is still being
- * taken.
+ * the data in items of up to 64 KiB, then its CRC-32. Empty items may come first; they show that the snapshot
+ * is still being taken.
  *
  * A backup includes everything acknowledged to any client before the call: this node confirms the leader's
- * commit index (§6.4), applies up to it and takes a snapshot. It then streams the snapshot file at the
+ * commit index (§6.4), applies up to it and takes a snapshot. It then exports the snapshot at the
  * caller's pace, so a slow caller costs no memory and delays no command.
  */
 export class BackupService implements Service {
@@ -119,7 +119,7 @@ export class BackupService implements Service {
     let release: (() => void) | undefined;
     try {
       while (await this.#isPending(preparing)) yield NO_BYTES;
-      const snapshot = await preparing;
+      const stored = await preparing;
       // After the snapshot, because a split may begin in the meantime.
       const needsEntries =
         node.replica.split.hasNeighbours ||
@@ -127,24 +127,27 @@ export class BackupService implements Service {
           ?.view()
           .groups.some(({ split }) => split);
       if (needsEntries) release = node.snapshots.holdLog();
-      const { checksum, configuration, dataBytes, index, term } = snapshot;
+      const snapshot = await exportSnapshot(stored, ports.soon);
+      const { configuration, dataBytes, index, term } = snapshot;
       yield encodeValue({
         configuration,
         index,
         term,
         timeMs: Math.floor(ports.clock.now()),
         dataBytes,
-        checksum,
         clusterId: node.members.clusterId,
         nodeId: getNodeName(node.id),
         members: listMembers(node.members, configuration),
         needsEntries,
       } satisfies BackupHeader);
+      let checksum = 0;
       for await (const chunk of snapshot.chunks()) {
+        checksum = crc32(chunk, checksum);
         for (let at = 0; at < chunk.length; at += MAX_ITEM_BYTES)
           yield chunk.subarray(at, at + MAX_ITEM_BYTES);
       }
       this.#group.meters.lastBackupMs = ports.clock.now();
+      yield encodeValue(checksum);
       if (needsEntries && !signal.aborted)
         await new Promise<void>((resolve) => onAbort(signal, () => resolve()));
     } finally {

@@ -1,4 +1,10 @@
-import { type AddEntries, type AddSnapshot, assertLocation, writeNewArchive } from '../../archive/index.js';
+import {
+  type AddEntries,
+  type AddSnapshot,
+  assertLocation,
+  type SnapshotHeader,
+  writeNewArchive,
+} from '../../archive/index.js';
 import {
   type Clock,
   DecoraftError,
@@ -20,7 +26,7 @@ import {
   methodId,
   serviceId,
 } from '../../rpc/index.js';
-import type { ObjectStore } from '../../storage/index.js';
+import { crc32, type ObjectStore } from '../../storage/index.js';
 import { BACKUP_ENTRIES_METHOD, BACKUP_METHOD, type BackupHeader, PLACED_GROUPS_METHOD } from './backup.js';
 
 /** A cluster with authentication requires credentials with the role `admin`. */
@@ -241,22 +247,33 @@ async function download(attempt: Attempt, tails: Map<string, Tail>): Promise<Bac
   const first = await iterator.next();
   if (first.done === true) throw new DecoraftError('Unavailable', `${address} sent no backup`);
   const header = { ...(decodeValue(first.value) as BackupHeader), group };
-  const { checksum: _, configuration: __, needsEntries, ...description } = header;
+  const { configuration: _, needsEntries, ...description } = header;
   const onRead = (doneBytes: number): void => onProgress?.({ address, description, doneBytes });
-  const chunks = needsEntries ? takeBytes(iterator, header.dataBytes) : iterator;
+  const chunks = readData(iterator, header);
   const addEntries = await add(header, countBytes(chunks, onRead, signal));
   if (needsEntries) tails.set(group, { address, addEntries, index: header.index });
+  else await iterator.next();
   return description;
 }
 
-/** Leaves the stream open. */
-async function* takeBytes(items: AsyncIterator<Uint8Array>, bytes: number): AsyncGenerator<Uint8Array> {
-  for (let left = bytes; left > 0;) {
-    const next = await items.next();
-    if (next.done === true) return;
-    left -= next.value.length;
+/** Throws at the end if the data is incomplete or damaged, so that no object appears. Leaves the stream open. */
+async function* readData(
+  items: AsyncIterator<Uint8Array>,
+  { dataBytes, group, nodeId }: SnapshotHeader,
+): AsyncGenerator<Uint8Array> {
+  let [bytes, checksum] = [0, 0];
+  let next = await items.next();
+  for (; next.done !== true && bytes < dataBytes; next = await items.next()) {
+    bytes += next.value.length;
+    checksum = crc32(next.value, checksum);
     yield next.value;
   }
+  if (bytes === dataBytes && next.done !== true && decodeValue(next.value) === checksum) return;
+  const problem = bytes === dataBytes ? 'does not match its checksum' : `has ${bytes} of ${dataBytes} bytes`;
+  throw new DecoraftError(
+    'Corrupted',
+    `the snapshot of group ${group} from node ${nodeId} ${problem}; retry`,
+  );
 }
 
 async function downloadEntries(

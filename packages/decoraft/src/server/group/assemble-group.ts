@@ -1,16 +1,14 @@
 import {
   afterEventLoopTurn,
   createChildLogger,
-  createMemoryTable,
   createSafeLogger,
-  type CreateScratchTable,
   emitSafely,
   type EventEmitter,
   IS_LEADER,
   type Logger,
   PendingWaits,
-  systemClock,
   secureRandom,
+  systemClock,
 } from '../../base/index.js';
 import { CommandHistory } from '../../console/index.js';
 import {
@@ -29,6 +27,7 @@ import {
   type RaftNodeOptions,
   resolveSettings,
 } from '../../host/index.js';
+import { localProject } from '../../project/index.js';
 import {
   checkGroupLimits,
   checkMaxMessageBytes,
@@ -41,7 +40,6 @@ import {
 } from '../../protocol/index.js';
 import { nodeId } from '../../raft/index.js';
 import { decodeValue, encodeValue, type Method, serviceId } from '../../rpc/index.js';
-import { localProject } from '../../project/index.js';
 import { Configuration, Master } from '../../service/standard/index.js';
 import { EntityMemory, type NondeterministicCommand, Replica } from '../../state-machine/index.js';
 import { BackupService } from '../backup/backup.js';
@@ -82,7 +80,6 @@ interface LocalState {
   readonly replica: Replica;
   readonly history: CommandHistory;
   group: GroupState;
-  createScratchTable?: CreateScratchTable | undefined;
 }
 
 /**
@@ -108,10 +105,18 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   const steps: LifecycleSteps = {
     openLog() {
       links.open((payload, call) => rpc.messages.step(payload, call));
-      return storage.open({ nodeId: nodeId(id), onDiskFull: (isFull) => rpc.disk.setFull(isFull) });
+      return storage.open({
+        nodeId: nodeId(id),
+        onDiskFull: (isFull) => rpc.disk.setFull(isFull),
+        onDamage(error) {
+          // During a start, the restore reports the damage.
+          const { node } = lifecycle;
+          soon(() => node?.driver.fail(error));
+        },
+      });
     },
-    async openState() {
-      if (replica.entities.stores.size > 0) state.createScratchTable = await storage.prepareScratch?.();
+    async openState(log) {
+      if (replica.rows.isUsed && log.loadRowEngine) replica.rows.useEngine(await log.loadRowEngine());
     },
     restoreState(log, { hints }) {
       state.group = new GroupState(new MemberDirectory(hints), replica);
@@ -137,7 +142,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
         limitCompaction: backup?.limitCompaction.bind(backup),
       });
     },
-    closeState: () => replica.entities.close(),
+    closeState: () => replica.close(),
   };
   const lifecycle = new GroupLifecycle({ ...options, ...common, links, steps });
   const rpc = new GroupService({
@@ -196,7 +201,6 @@ function createState(
     { encode: encodeValue, decode: decodeValue },
     {
       getExternalHashes: () => state.group.getExternalHashes(),
-      createScratchTable: () => (state.createScratchTable ?? createMemoryTable)(),
       entityMemory,
       project: localProject,
       onLargeEntity: (entity) => logger.log('warn', LARGE_ENTITY, { ...entity }),

@@ -63,7 +63,7 @@ type NodeLocation = Pick<RaftNodeOptions, 'address' | 'peers'>;
 /** Each step runs at most once, in this order. An error or a close skips to the last one. */
 export interface LifecycleSteps {
   openLog(): Promise<NodeLog>;
-  openState(): Promise<void>;
+  openState(log: NodeLog): Promise<void>;
   restoreState(log: NodeLog, context: StartupContext): Promise<unknown>;
   createNode(
     log: NodeLog,
@@ -162,7 +162,7 @@ export class GroupLifecycle implements GroupHost {
       const log = await this.#opening;
       this.#assertOpen();
       this.#log = log;
-      await steps.openState();
+      await steps.openState(log);
       this.#assertOpen();
       const prepared = await prepare(log);
       this.#assertOpen();

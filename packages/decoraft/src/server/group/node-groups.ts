@@ -155,6 +155,5 @@ function throttleByLevel({ clock, logger }: NodePorts): Logger {
 function limitOpening(storage: Storage, opening: Semaphore): Storage {
   return {
     open: (options) => opening.run(() => storage.open(options)),
-    prepareScratch: async () => storage.prepareScratch?.(),
   };
 }

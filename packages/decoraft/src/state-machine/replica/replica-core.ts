@@ -4,8 +4,9 @@ import {
   concatBytes,
   DecoraftError,
   hash128,
-  NO_BYTES,
   type LoggedPrincipal,
+  NO_BYTES,
+  type RowDatabase,
 } from '../../base/index.js';
 import {
   type Call,
@@ -21,7 +22,9 @@ import {
   type SubscribeProposal,
   type SubscriptionId,
 } from '../../protocol/index.js';
+import { GroupRows, type RowImport } from '../../rows/index.js';
 import type { StateMachine, ValueCodec } from '../api/machine.js';
+import { MachineDecoder } from '../state/machine-decoder.js';
 import type { YieldToEventLoop } from '../state/machine-state.js';
 import { PIECE_BYTES } from '../state/state-source.js';
 import { CallChecker } from './calls/call-checker.js';
@@ -40,9 +43,10 @@ import {
 import { Subscriptions } from './events/subscriptions.js';
 import { MachineRegistry } from './machines/machine-registry.js';
 import type { RunnableVersion } from './machines/machine-versions.js';
+import type { RegisteredMachine } from './machines/registration.js';
 import { Semantics } from './machines/semantics.js';
-import type { Project } from './machines/versioned-machine.js';
 import { Upgrades } from './machines/upgrades.js';
+import type { Project } from './machines/versioned-machine.js';
 import { Pausable, type Steps } from './pausable.js';
 import { type Feature, Features } from './seams.js';
 import { AgreedLimits, Sessions } from './sessions.js';
@@ -52,7 +56,6 @@ import { MachineViews, ReplicaView } from './snapshot/replica-view.js';
 import { type ChunksBySection, decodeSections, type SectionData } from './snapshot/sections.js';
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { Timers } from './timers.js';
-import type { RegisteredMachine } from './machines/registration.js';
 
 /**
  * The number of due timers per machine that fire at one entry, and of items that ended sessions release
@@ -80,6 +83,20 @@ export interface CoreOptions extends CommandListeners {
   readonly project?: Project;
 }
 
+interface RestoreOptions {
+  /** The opened files of the snapshot, if its chunks do not include the rows. The replica closes them. */
+  readonly checkpoint?: RowDatabase | undefined;
+  /** Accepts a snapshot that is older than the state. */
+  readonly mayRewind?: boolean;
+}
+
+/** The parts of a snapshot that have arrived. */
+interface SnapshotReading {
+  readonly reader: SnapshotReader;
+  readonly chunksBySection: ChunksBySection;
+  readonly rows: RowImport;
+}
+
 const never = (): boolean => false;
 
 /**
@@ -98,6 +115,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly timers = new Timers(this.limits, (machine) => this.features.delivery.takesTimers(machine));
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;
+  readonly rows = new GroupRows();
   #time = 0;
   #applied = 0;
 
@@ -133,7 +151,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.dispatcher = dispatcher;
     this.checker = new CallChecker({ ...common, sessions });
     this.commands = new CommandRunner({ ...common, timers, views, listeners: options });
-    this.queries = new QueryRunner({ ...common, checker: this.checker });
+    this.queries = new QueryRunner({ ...common, checker: this.checker, rows: this.rows });
     this.upgrades = new Upgrades(common);
     machines.register(SEMANTICS_NAME, new Semantics());
   }
@@ -203,7 +221,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    * proposal, then messages.
    *
    * @throws DecoraftError `SchemaMismatch` if this build cannot decode or run the entry. The entry has had no
-   *   effect, and the owner must stop the replica. It must also stop after an error of `Feature.assertHealthy`.
+   *   effect, and the owner must stop the replica. It must also stop after an error of the disk.
    */
   apply(entry: LogEntry): Applied;
   /**
@@ -214,9 +232,12 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    */
   apply(entry: LogEntry, shouldPause: () => boolean): Applied | undefined;
   apply(entry: LogEntry, shouldPause = never): Applied | undefined {
-    const applied = this.#apply(entry, shouldPause);
-    this.features.assertHealthy();
-    return applied;
+    try {
+      return this.#apply(entry, shouldPause);
+    } finally {
+      // A command may have caught the error.
+      this.rows.assertHealthy();
+    }
   }
 
   #apply(entry: LogEntry, shouldPause: () => boolean): Applied | undefined {
@@ -291,6 +312,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       saved,
       externalHashes,
       states: viewMachines(this.machines),
+      rows: this.rows.openView(),
     });
   }
 
@@ -326,9 +348,13 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    *   and must not be used.
    */
   restore(snapshot: Uint8Array): void {
-    const { chunksBySection, reader } = this.#createReader();
-    reader.push(snapshot);
-    this.#finishRestore(this.#readReplicaSnapshot(reader), chunksBySection);
+    const reading = this.#beginRestore();
+    try {
+      reading.reader.push(snapshot);
+      this.#finishRestore(this.#readReplicaSnapshot(reading.reader), reading);
+    } finally {
+      reading.rows.close();
+    }
   }
 
   /**
@@ -341,26 +367,34 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   async restoreFrom(
     chunks: AsyncIterable<Uint8Array>,
     yieldToEventLoop: YieldToEventLoop = async () => {},
-    { mayRewind = false } = {},
+    { checkpoint, mayRewind }: RestoreOptions = {},
   ): Promise<void> {
-    const { chunksBySection, reader } = this.#createReader();
-    for await (const chunk of chunks) {
-      for (let at = 0; at < chunk.length; at += PIECE_BYTES) {
-        reader.push(chunk.subarray(at, at + PIECE_BYTES));
-        if (at + PIECE_BYTES <= chunk.length) await yieldToEventLoop();
+    const reading = this.#beginRestore(checkpoint);
+    const { reader, rows } = reading;
+    try {
+      for await (const chunk of chunks) {
+        for (let at = 0; at < chunk.length; at += PIECE_BYTES) {
+          reader.push(chunk.subarray(at, at + PIECE_BYTES));
+          if (at + PIECE_BYTES <= chunk.length) await yieldToEventLoop();
+        }
+        await rows.drain();
       }
+      this.#finishRestore(mayRewind ? reader.end() : this.#readReplicaSnapshot(reader), reading);
+    } finally {
+      rows.close();
     }
-    this.#finishRestore(mayRewind ? reader.end() : this.#readReplicaSnapshot(reader), chunksBySection);
   }
 
-  #createReader(): { readonly reader: SnapshotReader; readonly chunksBySection: ChunksBySection } {
+  #beginRestore(checkpoint?: RowDatabase): SnapshotReading {
+    const rows = this.rows.beginImport(checkpoint);
     const { features, machines } = this;
     const chunksBySection = new Map<string, Uint8Array[]>(features.sections.map(({ name }) => [name, []]));
     const reader = new SnapshotReader(
-      (id) => machines.find(id) && machines.getInstances(id).createDecoder(),
+      (id) => machines.find(id) && new MachineDecoder(),
       (name, chunk) => chunksBySection.get(name)?.push(chunk),
+      (frames) => rows.addFrames(frames),
     );
-    return { reader, chunksBySection };
+    return { reader, chunksBySection, rows };
   }
 
   #readReplicaSnapshot(reader: SnapshotReader): ReplicaSnapshot {
@@ -372,12 +406,13 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     );
   }
 
-  #finishRestore(snapshot: ReplicaSnapshot, chunks: ChunksBySection): void {
+  #finishRestore(snapshot: ReplicaSnapshot, { chunksBySection, rows }: SnapshotReading): void {
     const { index, isHeld, limits, sessions, subscriptions, time, timers } = snapshot;
-    this.features.assertHealthy();
+    rows.verify(snapshot.rows);
     const machines = decodeMachines(this.machines, snapshot);
-    const installSections = decodeSections(this.features.sections, snapshot, chunks);
+    const installSections = decodeSections(this.features.sections, snapshot, chunksBySection);
     this.live.invalidateAll();
+    rows.install();
     machines.install();
     for (const install of installSections) install();
     this.limits.restore(limits);
@@ -390,6 +425,13 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.#started = undefined;
     this.#time = time;
     machines.announce();
+    this.rows.assertHealthy();
+  }
+
+  /** Frees the rows and their files. The replica cannot be used afterwards. */
+  close(): void {
+    for (const feature of this.features.all) feature.close?.();
+    this.rows.close();
   }
 
   /**
@@ -398,7 +440,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    * `ReplicaView.hashes`. Neither includes the texts of errors.
    */
   stateHash(): string {
-    return hash128(concatBytes([...this.#createView({ hasTexts: false }).chunksNow()]));
+    const view = this.#createView({ hasTexts: false });
+    view.rows.release();
+    return hash128(concatBytes([...view.chunksNow()]));
   }
 
   /** Runs a query on the current state. Never throws: errors are part of the outcome. */

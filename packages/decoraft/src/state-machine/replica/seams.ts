@@ -59,8 +59,8 @@ export interface Feature {
   sessionRemoved?(id: SessionId): void;
   /** Limits, activated versions or the events that a sink takes may have changed. */
   settingsChanged?(): void;
-  /** Called after each entry and before a restore. Throws a failure that only this node has had. */
-  assertHealthy?(): void;
+  /** Frees memory that the groups of a node share. Called outside of the log. */
+  close?(): void;
 }
 
 export type EntryHandlers = {
@@ -200,9 +200,5 @@ export class Features {
 
   settingsChanged(): void {
     for (const feature of this.all) feature.settingsChanged?.();
-  }
-
-  assertHealthy(): void {
-    for (const feature of this.all) feature.assertHealthy?.();
   }
 }

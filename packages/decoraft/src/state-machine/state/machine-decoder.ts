@@ -23,19 +23,14 @@ export class MachineDecoder {
   #decoder: StateDecoder;
   #kind: DecodedState['kind'] | undefined;
   readonly #chunks: unknown[] = [];
-  readonly #onChunk: (chunk: unknown) => void;
   /** The bytes of the next chunk's length that have arrived. */
   #length: number[] = [];
   /** The missing bytes of the current chunk. */
   #left = 0;
   #failure: { readonly cause: unknown } | undefined;
 
-  /**
-   * @param isCheckOnly See `StateDecoder`.
-   * @param onChunk Receives the chunks of a stream, instead of the result of {@link end}. May throw.
-   */
-  constructor(isCheckOnly = false, onChunk?: (chunk: unknown) => void) {
-    this.#onChunk = onChunk ?? ((chunk) => this.#chunks.push(chunk));
+  /** @param isCheckOnly See `StateDecoder`. */
+  constructor(isCheckOnly = false) {
     this.#isCheckOnly = isCheckOnly;
     this.#decoder = new StateDecoder(isCheckOnly);
   }
@@ -83,7 +78,7 @@ export class MachineDecoder {
       this.#left -= bytes.length;
       if (this.#left > 0) return this.#decoder.push(bytes);
       const chunk = this.#decoder.end(bytes);
-      if (!this.#isCheckOnly) this.#onChunk(chunk);
+      if (!this.#isCheckOnly) this.#chunks.push(chunk);
       this.#decoder = new StateDecoder(this.#isCheckOnly);
       this.#length = [];
     }

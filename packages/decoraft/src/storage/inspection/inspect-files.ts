@@ -1,4 +1,4 @@
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { DecoraftError } from '../../base/index.js';
 import { type DiskFile, readAll } from '../disk.js';
 import { corrupted, systemCode } from '../errors.js';
@@ -14,12 +14,15 @@ import {
   scanSegment,
   type StartedSegment,
 } from '../log/segment-reader.js';
-import { readOnlyDisk } from '../node-disk.js';
+import { getPathKind, readOnlyDisk } from '../node-disk.js';
+import { verifyRowFiles } from '../rows/row-files.js';
+import { getFolderPath } from '../rows/row-folders.js';
 import {
   locateData,
   locateSnapshot,
   parseSnapshotName,
   readData,
+  type SnapshotHeader,
   type SnapshotPosition,
 } from '../snapshots/snapshot-file.js';
 import type {
@@ -311,11 +314,29 @@ async function inspectOne(
         for await (const piece of readData(file, path, located)) read?.(piece.length);
       });
     }
-    const check = damages.isIn(path) ? 'damaged' : readsData ? 'all' : 'ends';
+    const hasRows =
+      located && (await damages.catchDamage(() => inspectRows(path, located.header, readsData)));
+    if (hasRows === false) return undefined;
+    const check = damages.isIn(path) || !hasRows ? 'damaged' : readsData ? 'all' : 'ends';
     const { configuration } = located?.header ?? {};
     return { file: path, fileBytes, ...place, ...(configuration && { configuration }), counts, check };
   } finally {
     await file.close();
+  }
+}
+
+/** Returns false if a running node has removed the snapshot meanwhile. */
+async function inspectRows(
+  path: string,
+  { files, folder }: SnapshotHeader,
+  readsData: boolean,
+): Promise<boolean> {
+  try {
+    await verifyRowFiles(readOnlyDisk, getFolderPath(dirname(path), folder), files, readsData);
+    return true;
+  } catch (error) {
+    if (await getPathKind(path)) throw error;
+    return false;
   }
 }
 

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { DecoraftError } from '../../base/index.js';
-import type { LogReader, StoredSnapshot } from '../../raft/index.js';
+import { DecoraftError, noopLogger } from '../../base/index.js';
+import type { LogReader } from '../../raft/index.js';
 import { systemCode, toStorageError } from '../errors.js';
 import { LogView } from '../log/log-view.js';
 import { createEntryReader } from '../log/read-entries.js';
@@ -8,13 +8,15 @@ import { recoverLog } from '../log/recovery.js';
 import { METADATA_FILE, readMetadata } from '../metadata.js';
 import { readOnlyDisk as disk } from '../node-disk.js';
 import { getPlacedDirectory } from '../replica-store.js';
+import { RowDirectory } from '../rows/row-directory.js';
+import { type ExportedSnapshot, exportSnapshot } from '../snapshots/export.js';
 import { openSnapshotFile, parseSnapshotName, type SnapshotPosition } from '../snapshots/snapshot-file.js';
 
 /** A log as it was when it was read. If its node runs, files may vanish, and reads throw `Corrupted`. */
 export interface ReadOnlyLog {
   readonly log: LogReader;
   /** The snapshots from which the log continues, oldest first. */
-  readonly snapshots: readonly Pick<StoredSnapshot, 'chunks' | 'dataBytes' | 'index' | 'term'>[];
+  readonly snapshots: readonly ExportedSnapshot[];
 }
 
 /**
@@ -33,10 +35,16 @@ export async function readLog(directory: string): Promise<ReadOnlyLog> {
       .flatMap((name) => parseSnapshotName(name) ?? [])
       .filter((position) => log.term(position.index) === position.term)
       .toSorted((left, right) => left.index - right.index);
+    const rows = new RowDirectory({ disk, directory, logger: noopLogger });
     const snapshots = positions.map(async (position) => {
       const file = await openSnapshotFile(disk, directory, position, true);
       await file.close();
-      return { ...position, dataBytes: file.dataBytes, chunks: () => readSnapshot(directory, position) };
+      await rows.verify(file.header);
+      return exportSnapshot({
+        ...file.header,
+        chunks: () => readSnapshot(directory, position),
+        openRows: () => rows.open(file.header, 'read'),
+      });
     });
     return { log, snapshots: await Promise.all(snapshots) };
   } catch (thrown) {

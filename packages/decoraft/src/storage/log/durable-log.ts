@@ -1,11 +1,13 @@
 import {
   type Clock,
   createDeferred,
+  type CreateRowDatabase,
   DecoraftError,
   type Deferred,
   DurationHistogram,
   getErrorMessage,
   type Logger,
+  type RowCheckpoint,
 } from '../../base/index.js';
 import type {
   AppendBatch,
@@ -20,7 +22,9 @@ import type {
 } from '../../raft/index.js';
 import { type DirectoryLock, type Disk, isDiskFull } from '../disk.js';
 import { isCorrupted, toStorageError } from '../errors.js';
-import { SnapshotSourceFailed, wrapIncomingSnapshot } from '../snapshots/snapshot-file.js';
+import type { RowDirectory } from '../rows/row-directory.js';
+import { wrapIncomingSnapshot } from '../snapshots/incoming-snapshot.js';
+import { SnapshotSourceFailed } from '../snapshots/snapshot-file.js';
 import type { SnapshotFiles } from '../snapshots/snapshot-store.js';
 import type { DiskUsage, LogOwner, LogStatistics, LogStoreWithStatistics } from '../storage.js';
 import { type LogBase, type LogChange, toLogChange } from './log-change.js';
@@ -42,6 +46,7 @@ export interface DurableLogParts {
   readonly view: LogView;
   readonly segments: SegmentWriter;
   readonly snapshots: SnapshotFiles;
+  readonly rows: RowDirectory;
   readonly lock: DirectoryLock;
   readonly logger: Logger;
   readonly clock: Clock;
@@ -153,8 +158,15 @@ export class DurableLog implements LogStoreWithStatistics {
 
   /** Callers share a pending measurement: on a disk that hangs, each would block another thread. */
   async measureUsage(): Promise<DiskUsage | undefined> {
-    const { directory, disk } = this.#parts;
-    return (this.#measuring ??= disk.measureUsage?.(directory).finally(() => (this.#measuring = undefined)));
+    const { directory, disk, snapshots } = this.#parts;
+    const usage = await (this.#measuring ??= disk
+      .measureUsage?.(directory)
+      .finally(() => (this.#measuring = undefined)));
+    return usage && { ...usage, snapshotBytes: usage.snapshotBytes + snapshots.rowBytes };
+  }
+
+  loadRowEngine(): Promise<CreateRowDatabase> {
+    return this.#parts.rows.loadEngine();
   }
 
   get #flushingMs(): number {
@@ -182,11 +194,15 @@ export class DurableLog implements LogStoreWithStatistics {
     this.#evict(RELEASED_CACHE_BYTES, through);
   }
 
-  async saveSnapshot(metadata: SnapshotMetadata, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  async saveSnapshot(
+    metadata: SnapshotMetadata,
+    chunks: AsyncIterable<Uint8Array>,
+    rows?: RowCheckpoint,
+  ): Promise<void> {
     const { view } = this.#parts;
     const rejection = this.#getRejection(view.getSnapshotProblem(metadata));
     if (rejection) throw rejection;
-    const saved = this.#save(metadata, chunks);
+    const saved = this.#save(metadata, chunks, rows);
     // Drop the results, which would keep those of all earlier calls in memory.
     this.#saving = Promise.allSettled([this.#saving, saved]).then(() => undefined);
     return saved;
@@ -245,13 +261,17 @@ export class DurableLog implements LogStoreWithStatistics {
     return durable;
   }
 
-  async #save(metadata: SnapshotMetadata, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  async #save(
+    metadata: SnapshotMetadata,
+    chunks: AsyncIterable<Uint8Array>,
+    rows?: RowCheckpoint,
+  ): Promise<void> {
     const { snapshots, view } = this.#parts;
     // After a crash, a snapshot is only valid if the log has its index and term.
     await this.#queue.allDurable?.promise;
     if (this.#failure) throw this.#failure;
     try {
-      await snapshots.save(metadata, chunks);
+      await snapshots.save(metadata, chunks, rows);
     } catch (error) {
       if (error instanceof SnapshotSourceFailed) throw error.cause;
       throw isDiskFull(error) ? error : this.#fail(error);
@@ -362,11 +382,12 @@ export class DurableLog implements LogStoreWithStatistics {
 
   async #close(): Promise<void> {
     if (this.#writingOwner) await this.#writingOwner.catch(() => undefined);
-    const { lock, segments, snapshots } = this.#parts;
+    const { lock, rows, segments, snapshots } = this.#parts;
     segments.stopWaiting();
     await this.#flushing;
     await this.#saving;
     await snapshots.close();
+    await rows.close();
     try {
       await segments.close();
     } finally {

@@ -18,7 +18,7 @@ export async function beginWithSnapshot(
     dataBytes += chunk.length;
     checksum = crc32(chunk, checksum);
   }
-  const incoming = await log.receiveSnapshot({ ...metadata, checksum, dataBytes });
+  const incoming = await log.receiveSnapshot({ ...metadata, checksum, dataBytes, files: [] });
   let skipped = incoming.receivedBytes;
   for await (const chunk of read(dataBytes)) {
     if (chunk.length > skipped) await incoming.write(chunk.subarray(skipped));

@@ -2,25 +2,34 @@ import { join } from 'node:path';
 import { ByteReader, ByteWriter, DecoraftError, hasCode, MalformedBytes } from '../../base/index.js';
 import type {
   Configuration,
-  IncomingSnapshot,
   Index,
   NodeId,
   SnapshotDescription,
   SnapshotMetadata,
-  StoredSnapshot,
   Term,
 } from '../../raft/index.js';
 import { crc32 } from '../checksum.js';
-import { type Disk, type DiskFile, isDiskFull, readAll, withDiskFullError, writeAll } from '../disk.js';
-import { corrupted, isCorrupted, systemCode } from '../errors.js';
+import {
+  type Disk,
+  type DiskFile,
+  isDiskFull,
+  PeriodicFlush,
+  readAll,
+  withDiskFullError,
+  writeAll,
+} from '../disk.js';
+import { corrupted, ifExists, systemCode } from '../errors.js';
 import { type LogBase, withoutSnapshotData } from '../log/log-change.js';
 import { unknownFormat } from '../metadata.js';
 
 /** Independent of the version of the log's format. */
-const SNAPSHOT_FORMAT_VERSION = 2;
+const SNAPSHOT_FORMAT_VERSION = 3;
 
 /** The header of a snapshot file. See FORMAT.md for the layout. */
-export type SnapshotHeader = SnapshotDescription;
+export interface SnapshotHeader extends SnapshotDescription {
+  /** The folder of the files on this node; empty if there are none. */
+  readonly folder: string;
+}
 
 /** Number of bytes that contain the header's length. */
 const SNAPSHOT_PREFIX_BYTES = 16;
@@ -36,6 +45,8 @@ export function encodeSnapshotHeader(header: SnapshotHeader): Uint8Array {
     .u53(header.dataBytes)
     .u32(header.checksum);
   writeConfiguration(writer, header.configuration);
+  writer.text(header.folder).u32(header.files.length);
+  for (const { bytes, checksum, name } of header.files) writer.text(name).u53(bytes).u32(checksum);
   const fields = writer.finish();
   const prefixed = new ByteWriter()
     .raw(MAGIC)
@@ -76,8 +87,14 @@ function decodeSnapshotHeader(header: Uint8Array): SnapshotHeader {
   const dataBytes = reader.u53();
   const checksum = reader.u32();
   const configuration = readConfiguration(reader);
+  const folder = reader.text();
+  const files = Array.from({ length: reader.u32() }, () => ({
+    name: reader.text(),
+    bytes: reader.u53(),
+    checksum: reader.u32(),
+  }));
   reader.end();
-  return { index, term, configuration, dataBytes, checksum };
+  return { index, term, configuration, dataBytes, checksum, folder, files };
 }
 
 function writeConfiguration(writer: ByteWriter, configuration: Configuration): void {
@@ -162,33 +179,26 @@ export async function checkSnapshotFile(
 ): Promise<SnapshotMetadata> {
   const file = await openSnapshotFile(disk, directory, position);
   await file.close();
-  return withoutSnapshotData(file);
+  return withoutSnapshotData(file.header);
 }
 
 /** An open snapshot file. Remains readable after the file was deleted. */
-export class SnapshotFile implements StoredSnapshot {
-  readonly index: Index;
-  readonly term: Term;
-  readonly configuration: Configuration;
-  readonly dataBytes: number;
-  readonly checksum: number;
+export class SnapshotFile {
+  readonly header: SnapshotHeader;
   readonly #file: DiskFile;
   readonly #path: string;
   readonly #located: LocatedSnapshot;
-  /** Called when the file is closed. */
-  onClosed: () => void = () => undefined;
   #closing: Promise<void> | undefined;
 
   constructor(file: DiskFile, path: string, located: LocatedSnapshot) {
-    const { checksum, configuration, dataBytes, index, term } = located.header;
-    this.index = index;
-    this.term = term;
-    this.configuration = configuration;
-    this.dataBytes = dataBytes;
-    this.checksum = checksum;
+    this.header = located.header;
     this.#file = file;
     this.#path = path;
     this.#located = located;
+  }
+
+  get isClosed(): boolean {
+    return this.#closing !== undefined;
   }
 
   async *chunks(from = 0): AsyncGenerator<Uint8Array> {
@@ -201,7 +211,6 @@ export class SnapshotFile implements StoredSnapshot {
 
   close(): Promise<void> {
     this.#closing ??= this.#file.close();
-    this.onClosed();
     return this.#closing;
   }
 
@@ -255,6 +264,19 @@ export async function locateData(file: DiskFile, path: string, bytes: number): P
   }
 }
 
+/** Returns `undefined` if the file is missing, or its header is unreadable. */
+export async function findHeader(disk: Disk, path: string): Promise<SnapshotHeader | undefined> {
+  const file = await ifExists(disk.open(path, 'existing'));
+  try {
+    return file && (await locateData(file, path, await file.size())).header;
+  } catch (error) {
+    if (hasCode(error, 'Corrupted', 'Unimplemented')) return undefined;
+    throw error;
+  } finally {
+    await file?.close();
+  }
+}
+
 /** Reads the data from byte `from` on. A full read from byte 0 also verifies the checksum, at the end. */
 export async function* readData(
   file: DiskFile,
@@ -277,8 +299,8 @@ export async function* readData(
 
 const TEMPORARY_FILE = 'snapshot.tmp';
 const DESCRIPTION = 'the snapshot';
-/** Flush regularly: one large flush at the end would delay the log's flushes. */
-const FLUSHED_BYTES = 8 << 20;
+
+type NewSnapshot = Omit<SnapshotHeader, 'checksum' | 'dataBytes'>;
 
 /** The source of a snapshot's chunks failed. Nothing was changed on disk. */
 export class SnapshotSourceFailed extends Error {
@@ -286,8 +308,7 @@ export class SnapshotSourceFailed extends Error {
 }
 
 /**
- * Writes a snapshot file atomically: writes a temporary file, flushes it, renames it and flushes the
- * directory. The file is durable when this resolves. Holds one chunk in memory at a time.
+ * Writes a snapshot to a temporary file, flushes it, and returns its path. Holds one chunk in memory at a time.
  *
  * Rejects with `DiskFull` if there is no space, and with {@link SnapshotSourceFailed} if `chunks` throws;
  * both leave nothing behind. Other errors are the operating system's.
@@ -295,9 +316,9 @@ export class SnapshotSourceFailed extends Error {
 export async function writeSnapshotFile(
   disk: Disk,
   directory: string,
-  metadata: SnapshotMetadata,
+  metadata: NewSnapshot,
   chunks: AsyncIterable<Uint8Array>,
-): Promise<void> {
+): Promise<string> {
   const temporaryPath = join(directory, TEMPORARY_FILE);
   try {
     await writeTemporaryFile(disk, temporaryPath, metadata, chunks);
@@ -306,25 +327,7 @@ export async function writeSnapshotFile(
     if (leavesDiskIntact(error)) await disk.remove(temporaryPath).catch(() => undefined);
     throw error;
   }
-  await disk.rename(temporaryPath, snapshotPath(directory, metadata));
-  await disk.fsyncDirectory(directory);
-}
-
-/** Flushes a growing file at regular intervals. */
-export class PeriodicFlush {
-  readonly #file: DiskFile;
-  #unflushedBytes = 0;
-
-  constructor(file: DiskFile) {
-    this.#file = file;
-  }
-
-  async recordWrite(bytes: number): Promise<void> {
-    this.#unflushedBytes += bytes;
-    if (this.#unflushedBytes < FLUSHED_BYTES) return;
-    this.#unflushedBytes = 0;
-    await this.#file.fdatasync();
-  }
+  return temporaryPath;
 }
 
 const leavesDiskIntact = (error: unknown): boolean =>
@@ -333,7 +336,7 @@ const leavesDiskIntact = (error: unknown): boolean =>
 async function writeTemporaryFile(
   disk: Disk,
   temporaryPath: string,
-  metadata: SnapshotMetadata,
+  metadata: NewSnapshot,
   chunks: AsyncIterable<Uint8Array>,
 ): Promise<void> {
   const file = await withDiskFullError(temporaryPath, DESCRIPTION, () => disk.open(temporaryPath, 'create'));
@@ -350,10 +353,10 @@ async function writeTemporaryFile(
 async function writeContent(
   file: DiskFile,
   temporaryPath: string,
-  { configuration, index, term }: SnapshotMetadata,
+  metadata: NewSnapshot,
   chunks: AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  let header: SnapshotHeader = { index, term, configuration, dataBytes: 0, checksum: 0 };
+  let header: SnapshotHeader = { ...metadata, dataBytes: 0, checksum: 0 };
   const dataAt = encodeSnapshotHeader(header).length;
   const flusher = new PeriodicFlush(file);
   for await (const chunk of markSourceErrors(chunks)) {
@@ -382,149 +385,4 @@ async function* markSourceErrors(chunks: AsyncIterable<Uint8Array>): AsyncGenera
   } finally {
     if (!isDone) await iterator.return?.();
   }
-}
-
-/**
- * The file of a partially received snapshot. Its header is written first, so that the transfer can resume
- * after a crash.
- */
-export const INCOMING_FILE = 'incoming.tmp';
-const INCOMING_DESCRIPTION = 'the snapshot from the leader';
-
-/** Whether both descriptions are of the same snapshot, whichever leader sends it. */
-export function isSameSnapshot(one: SnapshotDescription, other: SnapshotDescription): boolean {
-  return (
-    one.index === other.index &&
-    one.term === other.term &&
-    one.dataBytes === other.dataBytes &&
-    one.checksum === other.checksum
-  );
-}
-
-/** Wraps a received snapshot so that `run` executes every call. */
-export function wrapIncomingSnapshot(
-  incoming: IncomingSnapshot,
-  run: <Result>(work: () => Promise<Result>) => Promise<Result>,
-): IncomingSnapshot {
-  return {
-    get receivedBytes() {
-      return incoming.receivedBytes;
-    },
-    write: (data) => run(() => incoming.write(data)),
-    finish: () => run(() => incoming.finish()),
-  };
-}
-
-/**
- * The file of a snapshot being received. After a crash only its length is trusted: `finish` verifies all
- * data.
- */
-export class IncomingSnapshotFile implements IncomingSnapshot {
-  readonly description: SnapshotDescription;
-  readonly path: string;
-  readonly #file: DiskFile;
-  readonly #dataAt: number;
-  readonly #flusher: PeriodicFlush;
-  #receivedBytes: number;
-
-  private constructor(description: SnapshotDescription, path: string, file: DiskFile, received: number) {
-    this.description = description;
-    this.path = path;
-    this.#file = file;
-    this.#dataAt = encodeHeader(description).length;
-    this.#flusher = new PeriodicFlush(file);
-    this.#receivedBytes = received;
-  }
-
-  /**
-   * Resumes the existing file if it is of the same snapshot, or starts a new one. Rejects with `DiskFull`.
-   */
-  static async open(
-    disk: Disk,
-    directory: string,
-    description: SnapshotDescription,
-  ): Promise<IncomingSnapshotFile> {
-    const path = join(directory, INCOMING_FILE);
-    const left = await reopen(disk, path, description);
-    if (left) return new IncomingSnapshotFile(description, path, left.file, left.receivedBytes);
-    const file = await withDiskFullError(path, INCOMING_DESCRIPTION, () => disk.open(path, 'create'));
-    try {
-      await withDiskFullError(path, INCOMING_DESCRIPTION, () => writeAll(file, encodeHeader(description), 0));
-      return new IncomingSnapshotFile(description, path, file, 0);
-    } catch (error) {
-      await file.close();
-      if (isDiskFull(error)) await disk.remove(path).catch(() => undefined);
-      throw error;
-    }
-  }
-
-  get receivedBytes(): number {
-    return this.#receivedBytes;
-  }
-
-  async write(data: Uint8Array): Promise<void> {
-    const end = this.#receivedBytes + data.length;
-    if (end > this.description.dataBytes) {
-      throw new DecoraftError(
-        'InvalidArgument',
-        `${this.path}: the chunk exceeds the snapshot's size of ${this.description.dataBytes} bytes`,
-      );
-    }
-    await withDiskFullError(this.path, INCOMING_DESCRIPTION, () =>
-      writeAll(this.#file, data, this.#dataAt + this.#receivedBytes),
-    );
-    this.#receivedBytes = end;
-    await this.#flusher.recordWrite(data.length);
-  }
-
-  /** Verifies the data as read back from the file, not as received. */
-  async finish(): Promise<boolean> {
-    const { checksum, configuration, dataBytes, index, term } = this.description;
-    const header = { index, term, configuration, dataBytes, checksum };
-    try {
-      for await (const _ of readData(this.#file, this.path, { dataAt: this.#dataAt, header })) void _;
-    } catch (error) {
-      if (!isCorrupted(error)) throw error;
-      this.#receivedBytes = 0;
-      return false;
-    }
-    await this.#file.fdatasync();
-    return true;
-  }
-
-  close(): Promise<void> {
-    return this.#file.close();
-  }
-}
-
-const encodeHeader = ({ checksum, configuration, dataBytes, index, term }: SnapshotDescription): Uint8Array =>
-  encodeSnapshotHeader({ index, term, configuration, dataBytes, checksum });
-
-async function reopen(
-  disk: Disk,
-  path: string,
-  description: SnapshotDescription,
-): Promise<{ readonly file: DiskFile; readonly receivedBytes: number } | undefined> {
-  const file = await disk.open(path, 'existing').catch((error: unknown) => {
-    if (systemCode(error) === 'ENOENT') return undefined;
-    throw error;
-  });
-  if (!file) return undefined;
-  try {
-    const bytes = await file.size();
-    const { dataAt, header } = await locateData(file, path, bytes);
-    // The configuration must match, too, because the header is not written again.
-    if (
-      isSameSnapshot(header, description) &&
-      dataAt === encodeHeader(description).length &&
-      bytes >= dataAt
-    ) {
-      return { file, receivedBytes: Math.min(bytes - dataAt, header.dataBytes) };
-    }
-  } catch (error) {
-    const isUnreadable = hasCode(error, 'Corrupted', 'Unimplemented');
-    if (!isUnreadable) throw error;
-  }
-  await file.close();
-  return undefined;
 }

@@ -1,5 +1,12 @@
 import { join } from 'node:path';
-import { DecoraftError, getErrorMessage, type Logger } from '../../base/index.js';
+import {
+  DecoraftError,
+  getErrorMessage,
+  type Logger,
+  type RowCheckpoint,
+  type RowFile,
+  Semaphore,
+} from '../../base/index.js';
 import type {
   AppendBatch,
   IncomingSnapshot,
@@ -11,11 +18,16 @@ import type {
 import { type Disk, isDiskFull } from '../disk.js';
 import { corrupted, isCorrupted } from '../errors.js';
 import type { LogView } from '../log/log-view.js';
+import type { RowDirectory } from '../rows/row-directory.js';
 import {
-  checkSnapshotFile,
   INCOMING_FILE,
   IncomingSnapshotFile,
   isSameSnapshot,
+  removeSnapshotFile,
+} from './incoming-snapshot.js';
+import {
+  checkSnapshotFile,
+  findHeader,
   openSnapshotFile,
   parseSnapshotName,
   type SnapshotFile,
@@ -23,6 +35,7 @@ import {
   type SnapshotPosition,
   writeSnapshotFile,
 } from './snapshot-file.js';
+import { toStoredSnapshot } from './stored-snapshot.js';
 
 export interface SnapshotFilesOptions {
   readonly disk: Disk;
@@ -30,6 +43,7 @@ export interface SnapshotFilesOptions {
   readonly logger: Logger;
   /** Number of snapshots to keep, at least 1. Older ones are used if the disk damages the newest. */
   readonly keptSnapshots: number;
+  readonly rows: RowDirectory;
 }
 
 /**
@@ -47,10 +61,13 @@ export class SnapshotFiles {
   #justChecked: SnapshotPosition | undefined;
   #last: Promise<unknown> = Promise.resolve();
   #lastIncoming: Promise<unknown> = Promise.resolve();
+  readonly #commits = new Semaphore(1);
   #incoming: IncomingSnapshotFile | undefined;
   /** Complete, durable snapshots from leaders that are not installed yet, by index and term. */
   readonly #received = new Map<string, SnapshotPosition>();
   readonly #open = new Set<SnapshotFile>();
+  /** The size of the files of the snapshot that was last saved or opened. */
+  rowBytes = 0;
 
   /** @param known The snapshots found by recovery. The first one is verified. */
   constructor(known: readonly SnapshotPosition[], options: SnapshotFilesOptions) {
@@ -59,12 +76,41 @@ export class SnapshotFiles {
     this.#options = options;
   }
 
+  /** Deletes the rows that no snapshot lists. Must precede all other calls. */
+  async recoverRows(): Promise<void> {
+    const { directory, disk, rows } = this.#options;
+    for (const name of await disk.list(directory)) {
+      const path = join(directory, name);
+      if (name === INCOMING_FILE || parseSnapshotName(name))
+        rows.folders.hold(path, (await findHeader(disk, path))?.folder);
+    }
+    await rows.recover();
+  }
+
   /** Saves a snapshot durably, unless there is a newer one. */
-  save(metadata: SnapshotMetadata, chunks: AsyncIterable<Uint8Array>): Promise<void> {
+  save(
+    metadata: SnapshotMetadata,
+    chunks: AsyncIterable<Uint8Array>,
+    checkpoint?: RowCheckpoint,
+  ): Promise<void> {
     return this.#inTurn(async () => {
       if (metadata.index <= (this.#known[0]?.index ?? 0)) return;
-      const { directory, disk } = this.#options;
-      await writeSnapshotFile(disk, directory, metadata, chunks);
+      const { directory, disk, rows } = this.#options;
+      const { files = [], folder = '' } = checkpoint ?? {};
+      // The owner of the checkpoint releases it after the last chunk.
+      rows.folders.hold(this, folder);
+      const temporary = await writeSnapshotFile(
+        disk,
+        directory,
+        { ...metadata, files, folder },
+        chunks,
+      ).catch((error: unknown) => {
+        rows.folders.release(this);
+        throw error;
+      });
+      await this.#commit(temporary, { ...metadata, folder });
+      rows.folders.release(this);
+      this.rowBytes = sumBytes(files);
       await this.#activate(metadata);
     });
   }
@@ -75,10 +121,10 @@ export class SnapshotFiles {
    */
   receive(description: SnapshotDescription): Promise<IncomingSnapshot> {
     return this.#inIncomingTurn(async () => {
-      if (!this.#incoming || !isSameSnapshot(this.#incoming.description, description)) {
+      if (!this.#incoming || !isSameSnapshot(this.#incoming.header, description)) {
         await this.#discardIncoming();
-        const { directory, disk } = this.#options;
-        this.#incoming = await IncomingSnapshotFile.open(disk, directory, description);
+        const { directory, rows } = this.#options;
+        this.#incoming = await IncomingSnapshotFile.open(rows, directory, description);
       }
       return this.#guard(this.#incoming);
     });
@@ -145,13 +191,33 @@ export class SnapshotFiles {
     return done;
   }
 
-  async #openFile(position: SnapshotPosition): Promise<SnapshotFile> {
+  async #openFile(position: SnapshotPosition): Promise<StoredSnapshot> {
+    const { directory, disk, rows } = this.#options;
     const isChecked = position === this.#justChecked;
     this.#justChecked = undefined;
-    const file = await openSnapshotFile(this.#options.disk, this.#options.directory, position, isChecked);
+    const file = await openSnapshotFile(disk, directory, position, isChecked);
     this.#open.add(file);
-    file.onClosed = () => void this.#open.delete(file);
-    return file;
+    const stored = toStoredSnapshot(file, rows, () => this.#open.delete(file));
+    try {
+      await rows.verify(file.header);
+    } catch (error) {
+      await stored.close();
+      throw error;
+    }
+    this.rowBytes = sumBytes(stored.files);
+    return stored;
+  }
+
+  /** Gives a flushed file its name. One at a time: an own and a received snapshot may have the same name. */
+  #commit(temporary: string, snapshot: SnapshotPosition & { readonly folder: string }): Promise<void> {
+    const { directory, disk, rows } = this.#options;
+    const path = snapshotPath(directory, snapshot);
+    return this.#commits.run(async () => {
+      await disk.rename(temporary, path);
+      await disk.fsyncDirectory(directory);
+      rows.folders.hold(path, snapshot.folder);
+      rows.folders.release(temporary);
+    });
   }
 
   /** Rejects calls after the log was closed or another snapshot replaced this one. */
@@ -185,12 +251,10 @@ export class SnapshotFiles {
 
   async #finish(incoming: IncomingSnapshotFile): Promise<boolean> {
     if (!(await incoming.finish())) return false;
-    const { directory, disk } = this.#options;
-    const { index, term } = incoming.description;
+    const { index, term } = incoming.header;
     this.#incoming = undefined;
     await incoming.close();
-    await disk.rename(incoming.path, snapshotPath(directory, { index, term }));
-    await disk.fsyncDirectory(directory);
+    await this.#commit(incoming.path, incoming.header);
     this.#received.set(toKey({ index, term }), { index, term });
     return true;
   }
@@ -201,7 +265,7 @@ export class SnapshotFiles {
     this.#incoming = undefined;
     await incoming.close();
     // If this fails, the next snapshot overwrites the file.
-    await this.#options.disk.remove(incoming.path).catch(() => undefined);
+    await removeSnapshotFile(this.#options.rows, incoming.path).catch(() => undefined);
   }
 
   async #activate({ index, term }: SnapshotPosition, before = this.#incoming): Promise<void> {
@@ -210,6 +274,7 @@ export class SnapshotFiles {
     this.#known = [{ index, term }, ...older].slice(0, keptSnapshots);
     for (const [key, position] of this.#received) if (position.index <= index) this.#received.delete(key);
     try {
+      await this.#options.rows.forgetDamage();
       await this.#removeOlder();
       await this.#inIncomingTurn(() => this.#removeIncoming(index, before));
     } catch (error) {
@@ -224,7 +289,8 @@ export class SnapshotFiles {
     if (!oldest) return;
     for (const name of await disk.list(directory)) {
       const position = parseSnapshotName(name);
-      if (position && position.index < oldest.index) await disk.remove(join(directory, name));
+      if (position && position.index < oldest.index)
+        await removeSnapshotFile(this.#options.rows, join(directory, name));
     }
   }
 
@@ -235,14 +301,16 @@ export class SnapshotFiles {
   async #removeIncoming(index: Index, before: IncomingSnapshotFile | undefined): Promise<void> {
     const { directory, disk } = this.#options;
     if (this.#incoming) {
-      const incomingIndex = this.#incoming.description.index;
+      const incomingIndex = this.#incoming.header.index;
       const isLate = incomingIndex < index || (incomingIndex === index && this.#incoming === before);
       if (isLate) await this.#discardIncoming();
     } else if ((await disk.list(directory)).includes(INCOMING_FILE)) {
-      await disk.remove(join(directory, INCOMING_FILE));
+      await removeSnapshotFile(this.#options.rows, join(directory, INCOMING_FILE));
     }
   }
 }
+
+const sumBytes = (files: readonly RowFile[]): number => files.reduce((sum, { bytes }) => sum + bytes, 0);
 
 const toKey = ({ index, term }: SnapshotPosition): string => `${index}/${term}`;
 
@@ -268,7 +336,7 @@ export interface RecoveredSnapshots {
  * with `Corrupted`.
  */
 export async function recoverSnapshots(
-  options: Omit<SnapshotFilesOptions, 'keptSnapshots'>,
+  options: Omit<SnapshotFilesOptions, 'keptSnapshots' | 'rows'>,
   log: LogView,
 ): Promise<RecoveredSnapshots> {
   const { directory, disk, logger } = options;

@@ -1,10 +1,11 @@
 import { getErrorMessage } from '../../base/index.js';
 import { createRestoredSnapshot, GroupState, MemberDirectory, readNodeSnapshot } from '../../host/index.js';
 import { machineId, MASTER_MACHINE, memberRecord } from '../../protocol/index.js';
-import type { LogStore, StoredSnapshot } from '../../raft/index.js';
+import type { LogStore } from '../../raft/index.js';
 import { decodeValue, encodeValue } from '../../rpc/index.js';
 import { DEFAULT_QUOTAS } from '../../rpc/server/index.js';
 import { Replica } from '../../state-machine/index.js';
+import { type ExportedSnapshot, exportSnapshot } from '../../storage/index.js';
 import type { StateHashes } from '../checkers/client-guarantees.js';
 import { InvariantViolated } from '../checkers/history.js';
 import { PROBE, ProgressProbe } from '../client-monitor.js';
@@ -81,20 +82,22 @@ async function checkSnapshot(
 }
 
 /** Returns the newest snapshot with its data in memory. */
-async function readWhole(log: LogStore): Promise<StoredSnapshot | undefined> {
+async function readWhole(log: LogStore): Promise<ExportedSnapshot | undefined> {
   const stored = await log.readSnapshot();
   if (!stored) return undefined;
   const chunks: Uint8Array[] = [];
   try {
-    for await (const chunk of stored.chunks()) chunks.push(new Uint8Array(chunk));
+    const exported = await exportSnapshot(stored, (task) => task());
+    for await (const chunk of exported.chunks()) chunks.push(new Uint8Array(chunk));
+    return {
+      ...exported,
+      async *chunks() {
+        yield* chunks;
+      },
+    };
   } finally {
     await stored.close();
   }
-  const { checksum, configuration, dataBytes, index, term } = stored;
-  const readChunks = async function* (): AsyncGenerator<Uint8Array> {
-    yield* chunks;
-  };
-  return { checksum, configuration, dataBytes, index, term, chunks: readChunks, close: proceed };
 }
 
 function createReplica(machines: Machines): Replica {

@@ -67,7 +67,7 @@ export async function read(log: LogStore): Promise<Snapshot | undefined> {
 }
 
 export function createDescription({ data, ...place }: Snapshot): SnapshotDescription {
-  return { ...place, dataBytes: data.length, checksum: crc32(data) };
+  return { ...place, dataBytes: data.length, files: [], checksum: crc32(data) };
 }
 
 /** Receives a complete snapshot, as from a leader. */

@@ -72,11 +72,7 @@ export function createEntityInstances(
       const source = store.openView();
       return { machine: store.machine.id, source, close: () => source.close() };
     },
-    createDecoder: () => store.createDecoder(),
-    decode(version, _table, stored) {
-      if (stored) store.checkRestored(stored, version);
-      return () => store.install(stored !== undefined);
-    },
+    decode: (version, _table, stored) => store.decode(stored, version),
     beforeSwitch: () => store.noteSwitch(),
     behaviourChanged: (before) => store.beginMigration(before),
   };

@@ -4,11 +4,12 @@
  * One instance of a class per key. The replicated state is one record per entity (`record.ts`). The place of
  * a record differs between replicas, and no command can notice it:
  *
- * - `rows.ts`: all records and their indexes, in a scratch table that every restore rebuilds.
- * - `entity.ts`, `entity-cache.ts`: recently used entities, whose rows are written when they leave the cache.
+ * - `rows.ts`: all records and their indexes, as rows of the group.
+ * - `entity.ts`, `entity-cache.ts`: recently used entities, whose rows are written when they leave the cache,
+ *   or when a snapshot needs them.
  * - `footprint.ts`: the memory of one entity in the cache.
  * - `meter.ts`, `usage.ts`: the share of each user in an entity, for its quotas.
- * - `entity-snapshot.ts`: snapshots copy the rows, and encode only changed entities.
+ * - `entity-snapshot.ts`: the counts that a snapshot has in addition to the rows.
  *
  * Replicas sleep and wake an entity at different times, so neither may fail on its own. A command fails if the
  * hooks of its class refuse the fields that it leaves. Other code may still refuse a record, when it wakes the
@@ -16,27 +17,23 @@
  *
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
-import {
-  type CreateScratchTable,
-  DecoraftError,
-  getErrorMessageWithoutCode,
-  NO_BYTES,
-} from '../../../base/index.js';
+import { DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
 import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
+import type { MachineRows } from '../../../rows/index.js';
 import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { Steps } from '../../replica/pausable.js';
 import type { Ownership } from '../../replica/seams.js';
 import type { Timer } from '../../replica/timers.js';
-import { MachineDecoder } from '../../state/machine-decoder.js';
-import { type MachineStateSource, StreamSource } from '../../state/state-source.js';
+import type { MachineDecoder } from '../../state/machine-decoder.js';
+import type { MachineStateSource } from '../../state/state-source.js';
 import { Entity } from './entity.js';
 import { EntityCache, type EntityMemory } from './entity-cache.js';
-import { EntityView, type Migration, RestoredEntities } from './entity-snapshot.js';
+import { decodeEntitiesHead, encodeEntitiesHead, type Migration, NO_ENTITIES } from './entity-snapshot.js';
 import { decodeRecord, type EndedSession } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
 import type { Usage } from './usage.js';
-import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
 const LARGE_BYTES = 1_000_000;
@@ -57,7 +54,7 @@ export interface EntityStoreOptions {
   readonly ownership: Ownership;
   readonly cacheBytes: number;
   readonly memory: EntityMemory;
-  readonly createTable: CreateScratchTable;
+  readonly rows: MachineRows;
   /** Called once per release for an entity that cannot wake. */
   readonly onFailed: (key: string, error: DecoraftError) => void;
   /** Calls `sessionEnded()` of an entity, which is to release everything at once. */
@@ -83,22 +80,19 @@ export interface EntityChange {
 /** The entities of one machine. */
 export class EntityStore {
   readonly #options: EntityStoreOptions;
-  #rows: EntityRows;
+  readonly #rows: EntityRows;
   readonly #cache: EntityCache;
   /** The key of the last query, if that may have filled derived fields. */
   #queried: string | undefined;
   /** The number of entities by the version of their records. */
   #counts = new Map<number, number>();
   #migration: Migration | undefined;
-  readonly #views = new Set<EntityView>();
-  /** The entities of a snapshot that is being read. */
-  #restored: RestoredEntities | undefined;
   #largeBytes = LARGE_BYTES;
   #switchCount = 0;
 
   constructor(options: EntityStoreOptions) {
     this.#options = options;
-    this.#rows = new EntityRows(options.createTable);
+    this.#rows = new EntityRows(options.rows);
     this.#cache = new EntityCache(options.cacheBytes, options.memory, (entity) => this.#trySave(entity));
   }
 
@@ -142,7 +136,7 @@ export class EntityStore {
       return cached;
     }
     if (cached) {
-      this.#save(cached);
+      cached.unsaved?.save();
       this.#cache.delete(cached);
     }
     checkEntityKey(this.machine.name, key);
@@ -201,7 +195,7 @@ export class EntityStore {
     try {
       return this.#rows.listFailed(getBehaviour(), limit).filter((key) => ownership.holds(key));
     } catch {
-      // Monitoring must continue after the table has failed or closed.
+      // Monitoring must continue after the disk has failed.
       return [];
     }
   }
@@ -221,8 +215,8 @@ export class EntityStore {
   }
 
   /** Must be called before an entity or its header may change. */
-  prepareChange({ key }: Entity): void {
-    for (const view of this.#views) view.preserve(key);
+  prepareChange({ key, unsaved }: Entity): void {
+    unsaved?.prepareChange();
     this.#options.ownership.noteChange(this.machine.id, key);
   }
 
@@ -277,8 +271,7 @@ export class EntityStore {
 
   /** Returns `undefined` if the entity does not exist. */
   readRecord(key: string): Uint8Array | undefined {
-    const entity = this.#cache.get(key);
-    return (entity && this.#save(entity)) ?? this.#rows.get(key);
+    return this.#rows.get(key);
   }
 
   /** Whether a record from another group has a version that this one has not activated. */
@@ -288,7 +281,6 @@ export class EntityStore {
 
   /** Replaces an entity by a record from another group, or removes it. Runs none of its code. */
   replace(key: string, record: Uint8Array | undefined): void {
-    for (const view of this.#views) view.preserve(key);
     this.#destroy(this.#cache.get(key) ?? new Entity(key, this.#rows.get(key)));
     if (!record) return;
     const { header } = decodeRecord(record);
@@ -302,23 +294,6 @@ export class EntityStore {
     if (this.#options.ownership.holds(key)) return false;
     this.replace(key, undefined);
     return true;
-  }
-
-  /** Starts a new file for the entities that stay after a split. */
-  beginPurge(): void {
-    this.#rows.beginRewrite();
-  }
-
-  /** Removes an entity that has moved, or else writes its rows again. */
-  purge(key: string): void {
-    if (this.discardIfMoved(key)) return;
-    const record = this.#rows.get(key)!;
-    this.#rows.rewrite(key, record, this.#cache.get(key)?.indexed ?? decodeRecord(record).header);
-  }
-
-  /** Frees the old file, once {@link purge} was called for all keys. */
-  endPurge(): void {
-    this.#rows.endRewrite();
   }
 
   /** Includes those of entities that have moved, until they are purged. */
@@ -396,57 +371,25 @@ export class EntityStore {
     this.#migration = hasMore ? { after: keys.at(-1)!, dueMs: timeMs + MIGRATION_INTERVAL_MS } : undefined;
   }
 
-  /** Returns the entities as they are now, for a snapshot. */
+  /** Returns the state in addition to the rows, for a snapshot. */
   openView(): MachineStateSource {
-    const { createTable } = this.#options;
-    const view = new EntityView({
-      rows: this.#rows,
-      read: (key) => this.readRecord(key),
-      migration: this.#migration,
-      createTable,
-    });
-    this.#views.add(view);
-    const source = new StreamSource(view.chunks(), this.machine.name);
-    return {
-      next: () => source.next(),
-      close: () => {
-        source.close();
-        if (this.#views.delete(view)) view.close();
-      },
+    const head = { counts: this.#counts, timerCount: this.timerCount, migration: this.#migration };
+    return encodeEntitiesHead(head, this.machine.name);
+  }
+
+  /** See `Instances.decode`. Throws `SchemaMismatch` unless this build can wake all entities. */
+  decode(stored: MachineDecoder | undefined, active: RegisteredMachine): () => void {
+    const { counts, migration, timerCount } = stored ? decodeEntitiesHead(stored, active.name) : NO_ENTITIES;
+    this.#options.machine.getSteps({ version: Math.min(...counts.keys()) }, active);
+    return () => {
+      this.#cache.clear();
+      this.#rows.restored(timerCount);
+      this.#counts = new Map(counts);
+      this.#migration = migration;
     };
   }
 
-  /** Returns the decoder for the entities of a snapshot. Nothing changes before {@link install}. */
-  createDecoder(): MachineDecoder {
-    this.#restored?.rows.close();
-    const restored = (this.#restored = new RestoredEntities(this.#options.createTable));
-    return new MachineDecoder(false, (chunk) => restored.add(chunk));
-  }
-
-  /** @throws DecoraftError `Corrupted`; `SchemaMismatch` unless this build can wake all decoded entities. */
-  checkRestored(decoder: MachineDecoder, active: RegisteredMachine): void {
-    decoder.end(`machine ${active.name}`);
-    if (this.#restored)
-      this.#options.machine.getSteps({ version: this.#restored.getOldestVersion(active.name) }, active);
-  }
-
-  /** Replaces all entities: by the decoded ones, or by none. */
-  install(isDecoded: boolean): void {
-    const restored = isDecoded ? this.#restored : undefined;
-    if (restored) this.#restored = undefined;
-    this.close();
-    this.#rows = restored?.rows ?? new EntityRows(this.#options.createTable);
-    this.#counts = restored?.counts ?? new Map();
-    this.#migration = restored?.migration;
-  }
-
-  /** Discards all entities, and frees their files. */
   close(): void {
-    for (const view of this.#views)
-      view.fail(new DecoraftError('Cancelled', 'the entities were replaced or closed'));
-    this.#rows.close();
-    this.#restored?.rows.close();
-    this.#restored = undefined;
     this.#cache.clear();
   }
 
@@ -489,8 +432,6 @@ export class EntityStore {
   }
 
   #create(entity: Entity): void {
-    // An empty row lists the key. The entity is in the cache until it has a record.
-    this.#rows.set(entity.key, NO_BYTES);
     entity.exists = true;
     this.#cache.add(entity);
   }
@@ -499,6 +440,7 @@ export class EntityStore {
     if (!entity.exists) return;
     this.#rows.updateIndexes(entity.key, entity.indexed, NOT_INDEXED);
     this.#rows.delete(entity.key);
+    entity.unsaved = undefined;
     this.#cache.delete(entity);
     this.#count(entity.header.version, -1);
   }
@@ -518,17 +460,14 @@ export class EntityStore {
 
   #markChanged(entity: Entity): void {
     const { header, indexed, key } = entity;
-    entity.isChanged = true;
+    entity.unsaved ??= this.#rows.defer(key, () => this.#encode(entity));
     this.#rows.updateIndexes(key, indexed, header);
     entity.indexed = { ...header };
   }
 
-  /** Writes the row of a changed entity, and returns its record. */
-  #save(entity: Entity): Uint8Array | undefined {
-    if (!entity.isChanged) return undefined;
+  #encode(entity: Entity): Uint8Array {
     const record = entity.encode();
-    this.#rows.set(entity.key, record);
-    entity.isChanged = false;
+    entity.unsaved = undefined;
     if (record.length > this.#largeBytes) {
       this.#largeBytes = 2 * record.length;
       this.#options.onLarge?.({ machine: this.machine.name, key: entity.key, bytes: record.length });
@@ -536,10 +475,10 @@ export class EntityStore {
     return record;
   }
 
-  /** An entity stays awake if its table has failed, which `ScratchGuard` reports. */
+  /** An entity stays awake if the disk has failed, which stops the node. */
   #trySave(entity: Entity): boolean {
     try {
-      this.#save(entity);
+      entity.unsaved?.save();
       return true;
     } catch {
       return false;

@@ -1,5 +1,6 @@
 import { assertInvariant, DecoraftError } from '../../../base/index.js';
 import type { MachineId, TimerId } from '../../../protocol/index.js';
+import type { DeferredRow } from '../../../rows/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
 import { type CommandCause, getAllowance } from '../../replica/delivery.js';
 import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
@@ -9,6 +10,7 @@ import {
   type MigrationStep,
   type StoredFields,
 } from '../../replica/machines/migration.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { Timer, TimerStore } from '../../replica/timers.js';
 import {
@@ -23,7 +25,6 @@ import { weighState } from '../../state/memory.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer } from './record.js';
 import { type Indexed, NOT_INDEXED } from './rows.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
 
 /** Each sleep encodes all of them. */
 const MAX_TIMERS = 1_000;
@@ -43,8 +44,8 @@ export class Entity implements TimerStore {
   failure: string | undefined;
   /** False until the first successful command. */
   exists: boolean;
-  /** Whether the record differs from the stored one. */
-  isChanged = false;
+  /** Set while the record differs from the stored one. */
+  unsaved: DeferredRow | undefined;
   /** Whether it was called since the cache last looked at it. */
   isUsed = true;
   /** The number of tables that its store had switched to when it was loaded. A later one needs a new instance. */

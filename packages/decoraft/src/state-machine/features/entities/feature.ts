@@ -1,23 +1,15 @@
-import {
-  createMemoryTable,
-  type CreateScratchTable,
-  type DecoraftError,
-  getErrorMessageWithoutCode,
-} from '../../../base/index.js';
+import { type DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import type { Instances } from '../../replica/machines/instances.js';
+import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { Steps } from '../../replica/pausable.js';
 import type { CoreOptions, ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature } from '../../replica/seams.js';
 import { EntityMemory } from './entity-cache.js';
 import { createEntityInstances } from './entity-instances.js';
 import { EntityStore, type LargeEntity } from './entity-store.js';
-import { ScratchGuard } from './scratch-guard.js';
-import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 
 export interface EntityStoresOptions {
-  /** Creates the tables in which entities sleep; in memory by default. */
-  readonly createScratchTable?: CreateScratchTable;
   /** Shared with the other groups of the node. */
   readonly entityMemory?: EntityMemory;
   /** Receives entities of more than 1 MB when they are encoded. Must not throw. */
@@ -33,23 +25,21 @@ export class EntityStores implements Feature {
   /** Sorted by machine ID: the order must be the same on every replica. */
   readonly stores = new Map<MachineId, EntityStore>();
   readonly #core: Core;
-  readonly #scratch: ScratchGuard;
 
   constructor(core: Core) {
     this.#core = core;
-    this.#scratch = new ScratchGuard(core.options.createScratchTable ?? createMemoryTable);
   }
 
   host(machine: VersionedMachine): Instances | undefined {
     const { entityOptions } = machine.newest;
     if (!entityOptions) return undefined;
-    const { commands, features, machines, options } = this.#core;
+    const { commands, features, machines, options, rows } = this.#core;
     const store = new EntityStore({
       ...entityOptions,
       machine,
       memory: options.entityMemory ?? new EntityMemory(),
       ownership: features.ownership,
-      createTable: this.#scratch.createTable,
+      rows: rows.forMachine(machine.id),
       onFailed: (key, error) => this.#reportFailure(machine.active.name, key, error),
       getVersion: () => machines.activations.of(machine.id)?.activated.version ?? machine.active.version,
       getBehaviour: () => machines.activations.of(machine.id)?.behaviour ?? 0,
@@ -98,13 +88,7 @@ export class EntityStores implements Feature {
     });
   }
 
-  assertHealthy(): void {
-    this.#scratch.assertHealthy();
-  }
-
-  /** Frees the files of entities. They cannot be used afterwards. */
   close(): void {
-    this.#scratch.close();
     for (const store of this.stores.values()) store.close();
   }
 

@@ -1,24 +1,31 @@
 import {
   ByteReader,
+  bytesToKey,
   ByteWriter,
-  compareBytes,
-  type CreateScratchTable,
   hash128,
+  keyToBytes,
   NO_BYTES,
-  type ScratchTable,
+  type RowKey,
 } from '../../../base/index.js';
 import { compareKeys, type SessionId } from '../../../protocol/index.js';
+import {
+  decodeText,
+  type DeferredRow,
+  encodeText,
+  type MachineRows,
+  toPrefixRange,
+} from '../../../rows/index.js';
 import { type EntityHeader, getNextDueMs } from './record.js';
 import { compareUsage, type Usage } from './usage.js';
 
 /** The first byte of each row's key. The key of the entity, or the ID of the user, comes last. */
-const [RECORD, DUE_TIME, SESSION, FAILED, USAGE] = [1, 2, 3, 4, 5];
-const RECORDS = Uint8Array.of(RECORD);
+const [RECORD, DUE_TIME, SESSION, FAILED, USAGE] = ['\x01', '\x02', '\x03', '\x04', '\x05'];
 const NUMBERED_PREFIX_BYTES = 9;
 /** The key of a row is limited, so a hash stands for the rest of a longer ID. */
 const MAX_USER_BYTES = 256;
 
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
+const numberBytes = new Uint8Array(8);
+const numberView = new DataView(numberBytes.buffer);
 
 /** The parts of a header that have an index. */
 export type Indexed = Pick<EntityHeader, 'failedBehaviour' | 'meter' | 'sessions' | 'timers'>;
@@ -26,66 +33,70 @@ export const NOT_INDEXED: Indexed = { failedBehaviour: 0, meter: undefined, sess
 
 /** The records of entities and their indexes by due time, session, failure and user, all outside of the heap. */
 export class EntityRows {
-  readonly #create: CreateScratchTable;
-  #table: ScratchTable | undefined;
-  /** During a rewrite, the rows that were not set since it began. */
-  #old: ScratchTable | undefined;
+  readonly #rows: MachineRows;
   /** No timer is due before this time. Too early after a timer was cancelled, until {@link listDue}. */
   nextDueMs = Infinity;
   timerCount = 0;
 
-  /** @param create Called at the first write. */
-  constructor(create: CreateScratchTable) {
-    this.#create = create;
+  constructor(rows: MachineRows) {
+    this.#rows = rows;
+  }
+
+  /** Must be called after a snapshot has replaced the rows. */
+  restored(timerCount: number): void {
+    this.timerCount = timerCount;
+    this.listDue(0, 1);
   }
 
   get(key: string): Uint8Array | undefined {
-    return this.#get(toRow(RECORDS, key));
+    return this.#rows.get(toRow(RECORD, key));
   }
 
   getUsage(user: string): Usage {
-    const value = this.#get(toUserRow(user));
+    const value = this.#rows.get(toUserRow(user));
     const reader = value && new ByteReader(value);
     return { entities: reader?.u53() ?? 0, storedBytes: reader?.u53() ?? 0, timers: reader?.u53() ?? 0 };
   }
 
   set(key: string, record: Uint8Array): void {
-    this.#set(toRow(RECORDS, key), record);
+    this.#rows.set(toRow(RECORD, key), record);
+  }
+
+  defer(key: string, encode: () => Uint8Array): DeferredRow {
+    return this.#rows.defer(toRow(RECORD, key), encode);
   }
 
   delete(key: string): void {
-    this.#delete(toRow(RECORDS, key));
+    this.#rows.delete(toRow(RECORD, key));
   }
 
   /** Returns the first keys that follow `after` and start with `prefix`. */
   listKeys(after: string, limit: number, prefix = ''): readonly string[] {
     // The first string after another one ends with an additional zero.
-    const first = toRow(RECORDS, compareKeys(prefix, after) > 0 ? prefix : `${after}\0`);
-    return this.#list(first, toRow(RECORDS, prefix), limit).map((row) => decoder.decode(row.subarray(1)));
+    const first = toRow(RECORD, compareKeys(prefix, after) > 0 ? prefix : `${after}\0`);
+    return this.#list(toRow(RECORD, prefix), limit, first).map((row) => decodeText(row.slice(1)));
   }
 
   /** Returns the entities with a due timer, the earliest first. */
   listDue(timeMs: number, limit: number): readonly string[] {
-    const prefix = Uint8Array.of(DUE_TIME);
-    const rows = this.#list(prefix, prefix, limit);
+    const rows = this.#list(DUE_TIME, limit);
     this.nextDueMs = rows[0] ? readNumber(rows[0]) : Infinity;
     return rows.filter((row) => readNumber(row) <= timeMs).map(readKey);
   }
 
   /** Like {@link listDue}, for any time. Changes nothing, so it may run outside of the log. */
   listScheduled(limit: number): readonly string[] {
-    const prefix = Uint8Array.of(DUE_TIME);
-    return this.#list(prefix, prefix, limit).map(readKey);
+    return this.#list(DUE_TIME, limit).map(readKey);
   }
 
   listOfSession(session: SessionId, limit: number): readonly string[] {
     const prefix = toPrefix(SESSION, session);
-    return this.#list(prefix, prefix, limit).map(readKey);
+    return this.#list(prefix, limit).map(readKey);
   }
 
   listFailed(behaviour: number, limit: number): readonly string[] {
     const prefix = toPrefix(FAILED, behaviour);
-    return this.#list(prefix, prefix, limit).map(readKey);
+    return this.#list(prefix, limit).map(readKey);
   }
 
   updateIndexes(key: string, before: Indexed, after: Indexed): void {
@@ -107,85 +118,44 @@ export class EntityRows {
       );
   }
 
-  /** Writes to a new table from now on, because the file of a table never shrinks. Changes no row. */
-  beginRewrite(): void {
-    if (!this.#old) [this.#old, this.#table] = [this.#table, undefined];
-  }
-
-  /** Sets the rows of an entity again. */
-  rewrite(key: string, record: Uint8Array, indexed: Indexed): void {
-    this.set(key, record);
-    this.updateIndexes(key, indexed, NOT_INDEXED);
-    this.updateIndexes(key, NOT_INDEXED, indexed);
-  }
-
-  /** Frees the previous table, if all its rows were set again or deleted. */
-  endRewrite(): void {
-    if (this.#old?.listKeys(RECORDS, 1).length !== 0) return;
-    this.#old.close();
-    this.#old = undefined;
-  }
-
-  close(): void {
-    this.#table?.close();
-    this.#old?.close();
-  }
-
   #addUsage(user: string, change: Usage): void {
     const { entities, storedBytes, timers } = this.getUsage(user);
     const sums = [entities + change.entities, storedBytes + change.storedBytes, timers + change.timers];
-    if (!sums.some(Boolean)) return this.#delete(toUserRow(user));
-    this.#set(toUserRow(user), sums.reduce((writer, sum) => writer.u53(sum), new ByteWriter(24)).finish());
+    if (!sums.some(Boolean)) return this.#rows.delete(toUserRow(user));
+    this.#rows.set(
+      toUserRow(user),
+      sums.reduce((writer, sum) => writer.u53(sum), new ByteWriter(24)).finish(),
+    );
   }
 
-  #get(row: Uint8Array): Uint8Array | undefined {
-    return this.#table?.get(row) ?? this.#old?.get(row);
-  }
-
-  #set(row: Uint8Array, value: Uint8Array): void {
-    (this.#table ??= this.#create()).set(row, value);
-    this.#old?.delete(row);
-  }
-
-  #delete(row: Uint8Array): void {
-    this.#table?.delete(row);
-    this.#old?.delete(row);
-  }
-
-  #move(index: number, key: string, from: readonly number[], to: readonly number[]): void {
+  #move(index: RowKey, key: string, from: readonly number[], to: readonly number[]): void {
     const added = new Set(to);
-    for (const number of from) if (!added.delete(number)) this.#delete(toRow(toPrefix(index, number), key));
-    for (const number of added) this.#set(toRow(toPrefix(index, number), key), NO_BYTES);
+    for (const number of from)
+      if (!added.delete(number)) this.#rows.delete(toRow(toPrefix(index, number), key));
+    for (const number of added) this.#rows.set(toRow(toPrefix(index, number), key), NO_BYTES);
   }
 
-  #list(first: Uint8Array, prefix: Uint8Array, limit: number): readonly Uint8Array[] {
-    let rows = this.#table?.listKeys(first, limit) ?? [];
-    if (this.#old)
-      rows = [...rows, ...this.#old.listKeys(first, limit)].toSorted(compareBytes).slice(0, limit);
-    return rows.filter((row) => prefix.every((byte, at) => row[at] === byte));
+  #list(prefix: RowKey, limit: number, from = prefix): readonly RowKey[] {
+    return this.#rows.list({ ...toPrefixRange(prefix), from, isKeysOnly: true }, limit).map(([row]) => row);
   }
 }
 
-function toRow(prefix: Uint8Array, key: string): Uint8Array {
-  return new ByteWriter(prefix.length + key.length).raw(prefix).rawText(key).finish();
-}
+const toRow = (prefix: RowKey, key: string): RowKey => prefix + encodeText(key);
 
-function toUserRow(user: string): Uint8Array {
-  const row = toRow(Uint8Array.of(USAGE), user);
-  return row.length <= MAX_USER_BYTES ? row : toRow(row.subarray(0, MAX_USER_BYTES), hash128(row));
+function toUserRow(user: string): RowKey {
+  const row = toRow(USAGE, user);
+  return row.length <= MAX_USER_BYTES ? row : row.slice(0, MAX_USER_BYTES) + hash128(keyToBytes(row));
 }
 
 /** Big-endian floating-point numbers of at least 0 sort like their bytes. */
-function toPrefix(index: number, number: number): Uint8Array {
-  const prefix = new Uint8Array(NUMBERED_PREFIX_BYTES).fill(index, 0, 1);
-  new DataView(prefix.buffer).setFloat64(1, number);
-  return prefix;
+function toPrefix(index: RowKey, number: number): RowKey {
+  numberView.setFloat64(0, number);
+  return index + bytesToKey(numberBytes);
 }
 
-function readNumber({ buffer, byteOffset }: Uint8Array): number {
-  return new DataView(buffer, byteOffset).getFloat64(1);
+function readNumber(row: RowKey): number {
+  numberBytes.set(keyToBytes(row.slice(1, NUMBERED_PREFIX_BYTES)));
+  return numberView.getFloat64(0);
 }
 
-function readKey(row: Uint8Array): string {
-  return decoder.decode(row.subarray(NUMBERED_PREFIX_BYTES));
-}
+const readKey = (row: RowKey): string => decodeText(row.slice(NUMBERED_PREFIX_BYTES));

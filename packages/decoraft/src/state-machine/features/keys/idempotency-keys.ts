@@ -2,8 +2,8 @@
  * The outcomes of commands with idempotency keys: see `keyed-calls.ts` of `protocol/`. The fields and numbers
  * in this file are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
-import { createRefusal, DecoraftError } from '../../../base/index.js';
-import { bytesToKey, type KeyedCall, keyToBytes, ONCE, type Outcome } from '../../../protocol/index.js';
+import { bytesToKey, createRefusal, DecoraftError, keyToBytes } from '../../../base/index.js';
+import { type KeyedCall, ONCE, type Outcome } from '../../../protocol/index.js';
 import { cmd } from '../../api/decorators.js';
 import { StateMachine, type ValueCodec } from '../../api/machine.js';
 import { defineOperations } from '../../replica/machines/definition.js';

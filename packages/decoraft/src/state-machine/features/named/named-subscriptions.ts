@@ -2,15 +2,20 @@
  * Subscriptions that outlive sessions: see `named-subscriptions.ts` of `protocol/`. The numbers in this file
  * are part of the log's semantics.
  */
-import { compareText, DecoraftError, getErrorMessage, type Principal } from '../../../base/index.js';
 import {
   bytesToKey,
+  compareText,
+  DecoraftError,
+  getErrorMessage,
+  keyToBytes,
+  type Principal,
+} from '../../../base/index.js';
+import {
   checkNamedSelection,
   createContract,
   type EventContracts,
   type EventPosition,
   formatPosition,
-  keyToBytes,
   machineId,
   MAX_NAMED_SUBSCRIPTIONS,
   type NamedSelection,

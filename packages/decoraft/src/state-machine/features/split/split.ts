@@ -109,13 +109,12 @@ export class Splitter {
     const { state } = this.#split;
     if (!state.purge || state.purge.dueMs > timeMs) return;
     const hasMore = this.#visit(state.purge.cursor, (store, key) => {
-      store.purge(key);
+      store.discardIfMoved(key);
       return true;
     });
     state.purge.dueMs = timeMs + PURGE_INTERVAL_MS;
     if (hasMore) return;
     state.purge = undefined;
-    for (const store of this.#replica.entities.stores.values()) store.endPurge();
     effects.addEffects([{ kind: 'entities-purged', index }]);
   }
 
@@ -125,9 +124,8 @@ export class Splitter {
     const { state } = this.#split;
     if (!state.isImporting) return 'a group that holds no entities, but this one has finished its split';
     if (item.kind === 'begin') {
+      if (this.#removeSome()) return 'the removal of the entities of an earlier attempt';
       Object.assign(state, { from: item.from, to: item.to, lastSession: 0 });
-      for (const store of this.#replica.entities.stores.values())
-        if (store.status.count > 0) store.install(false);
       sessions.restore([]);
       messages.reset();
     } else if (item.kind === 'entity') {
@@ -147,6 +145,14 @@ export class Splitter {
       for (const store of this.#replica.entities.stores.values()) store.beginMigration();
     }
     return undefined;
+  }
+
+  /** Returns whether entities may be left. */
+  #removeSome(): boolean {
+    return this.#visit(createCursor(), (store, key) => {
+      store.replace(key, undefined);
+      return true;
+    });
   }
 
   #begin(copy: Copy): void {
@@ -178,7 +184,6 @@ export class Splitter {
       copy: undefined,
       purge: { cursor: createCursor(), dueMs: 0 },
     });
-    for (const store of this.#replica.entities.stores.values()) store.beginPurge();
     effects.addNotices(notices);
     live.invalidateAll();
   }

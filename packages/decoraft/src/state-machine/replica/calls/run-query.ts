@@ -6,6 +6,7 @@ import {
   type Operation,
   type Outcome,
 } from '../../../protocol/index.js';
+import type { GroupRows } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import { QueryCaller } from '../../api/query-context.js';
 import { detachError, toErrorOutcome } from '../entry-result.js';
@@ -19,6 +20,7 @@ export interface QueryRunnerOptions {
   readonly checker: CallChecker;
   readonly live: LiveResults;
   readonly features: Features;
+  readonly rows: GroupRows;
 }
 
 /** Runs queries on the current state, once or until their result may have changed. */
@@ -83,7 +85,12 @@ export class QueryRunner {
 
   #verify(machine: RegisteredMachine, operation: Operation, query: () => Uint8Array): Uint8Array {
     const { queryVerifier } = this.#options.features;
-    return queryVerifier ? queryVerifier.run(machine, operation, query) : query();
+    try {
+      return queryVerifier ? queryVerifier.run(machine, operation, query) : query();
+    } finally {
+      // The query may have caught the error.
+      this.#options.rows.assertReadable();
+    }
   }
 }
 

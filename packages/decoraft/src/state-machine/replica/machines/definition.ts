@@ -1,10 +1,8 @@
 /** Connects a class with the facts that the generator has read from its source. */
-import { DecoraftError } from '../../../base/index.js';
+import { bytesToKey, DecoraftError, keyToBytes } from '../../../base/index.js';
 import {
-  bytesToKey,
   type Code,
   isPlainObject,
-  keyToBytes,
   type OperationTable,
   parseTable,
   type Sources,

@@ -49,12 +49,10 @@ export interface Instances {
 
   /** Returns the current state, for a snapshot. Later commands must not affect it. */
   openView(): MachineView;
-  /** Returns the receiver of the state in a snapshot that is being read. */
-  createDecoder(): MachineDecoder;
   /**
    * Validates a state for the given class, and returns the function that installs it.
    *
-   * @param stored From {@link createDecoder}; `undefined` for the initial state.
+   * @param stored `undefined` for the initial state.
    * @throws DecoraftError `Corrupted` or `SchemaMismatch`; nothing has changed then.
    */
   decode(version: RunnableVersion, table?: ActivatedOperations, stored?: MachineDecoder): () => void;

@@ -1,5 +1,5 @@
 import { DecoraftError } from '../../../base/index.js';
-import { type DecodedState, MachineDecoder } from '../../state/machine-decoder.js';
+import type { DecodedState } from '../../state/machine-decoder.js';
 import { callRestoredHook, decodeMachineState, restoreMachineState } from '../../state/machine-state.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
 import type { Instances } from './instances.js';
@@ -19,7 +19,6 @@ export function createSingleInstance(
       return machine.active.instance.sessionEnded !== undefined && release(limit);
     },
     openView: () => views.open(machine.active),
-    createDecoder: () => new MachineDecoder(),
     decode(version, table, stored) {
       const decoded = decodeMachineState(version, stored ?? version.initial);
       if (stored) assertNoFieldsLost(version, table, decoded);

@@ -1,21 +1,21 @@
 import {
   ByteReader,
+  bytesToKey,
   ByteWriter,
   DecoraftError,
   type ErrorCode,
   getErrorMessageWithoutCode,
   isErrorCode,
+  keyToBytes,
   NO_BYTES,
   type Principal,
   SequenceMap,
   unreachable,
 } from '../../../base/index.js';
 import {
-  bytesToKey,
   compareEventPositions,
   type EventPosition,
   type GroupLimits,
-  keyToBytes,
   type MachineDefinition,
   type MachineId,
   type OperationId,

@@ -1,5 +1,6 @@
 import { DecoraftError, getErrorMessageWithoutCode, Hasher128 } from '../../../base/index.js';
 import { type MachineHash, type MachineId, MASTER_MACHINE } from '../../../protocol/index.js';
+import type { RowView } from '../../../rows/index.js';
 import { MachineDecoder } from '../../state/machine-decoder.js';
 import { openMachineState, type YieldToEventLoop } from '../../state/machine-state.js';
 import type { AccessObserver } from '../../state/object-graph.js';
@@ -34,6 +35,7 @@ export interface ReplicaViewOptions {
   readonly saved: ReadonlyMap<string, SectionData>;
   /** Sorted by machine ID. */
   readonly states: readonly MachineView[];
+  readonly rows: RowView;
   /** Hashes of replicated state that is held elsewhere. */
   readonly externalHashes: readonly MachineHash[];
 }
@@ -53,6 +55,10 @@ function* writeSectionChunks(
 
 type Step = { readonly kind: 'chunk'; readonly chunk: Uint8Array } | { readonly kind: 'pause' };
 
+function* takeFull(chunks: FixedSizeChunker): Iterable<Step> {
+  for (let chunk = chunks.full(); chunk; chunk = chunks.full()) yield { kind: 'chunk', chunk };
+}
+
 /**
  * The whole state of a replica at one log index, readable while later entries are applied. Can be read only
  * once. Close it unless you read it to its end: until then, commands copy what they change.
@@ -60,6 +66,8 @@ type Step = { readonly kind: 'chunk'; readonly chunk: Uint8Array } | { readonly 
 export class ReplicaView {
   /** The log index of the last entry included. */
   readonly index: number;
+  /** The chunks include the rows, unless these have a checkpoint or are released. */
+  readonly rows: RowView;
   readonly #states: readonly MachineView[];
   readonly #hashes: MachineHash[];
   readonly #steps: Generator<Step, void>;
@@ -68,8 +76,9 @@ export class ReplicaView {
   /** Why the view was closed before its end, if that is known. */
   #failure: DecoraftError | undefined;
 
-  constructor({ comparedHead, externalHashes, head, index, states, saved }: ReplicaViewOptions) {
+  constructor({ comparedHead, externalHashes, head, index, rows, states, saved }: ReplicaViewOptions) {
     this.index = index;
+    this.rows = rows;
     this.#states = states;
     this.#hashes = [...externalHashes];
     this.#steps = this.#read(head, comparedHead, saved);
@@ -119,12 +128,14 @@ export class ReplicaView {
    * @throws DecoraftError See {@link chunks}; `InvalidArgument` if it was closed early without a reason.
    */
   async hashes(yieldToEventLoop: YieldToEventLoop): Promise<readonly MachineHash[]> {
+    this.rows.release();
     for await (const _ of this.chunks(yieldToEventLoop)) await yieldToEventLoop();
     return this.#getHashes();
   }
 
   /** Like {@link hashes}, but synchronous. */
   hashesNow(): readonly MachineHash[] {
+    this.rows.release();
     for (const _ of this.chunksNow()) void _;
     return this.#getHashes();
   }
@@ -138,6 +149,7 @@ export class ReplicaView {
     if (this.#isClosed) return;
     [this.#isClosed, this.#failure] = [true, reason];
     this.#steps.return();
+    this.rows.close();
     for (const state of this.#states) state.close();
   }
 
@@ -154,13 +166,15 @@ export class ReplicaView {
     comparedHead: Uint8Array,
     saved: ReplicaViewOptions['saved'],
   ): Generator<Step, void> {
+    for (const _ of this.rows.saveDeferred()) yield { kind: 'pause' };
+    const { totals } = this.rows;
     const chunks = new FixedSizeChunker(CHUNK_BYTES);
     chunks.add(headBytes(head));
     const others = new Hasher128();
     for (const [name, section] of saved) {
       for (const bytes of writeSectionChunks(name, section, others)) {
         chunks.add(bytes);
-        for (let chunk = chunks.full(); chunk; chunk = chunks.full()) yield { kind: 'chunk', chunk };
+        yield* takeFull(chunks);
         yield { kind: 'pause' };
       }
     }
@@ -171,19 +185,24 @@ export class ReplicaView {
       for (let bytes = source.next(); bytes; bytes = source.next()) {
         hasher.update(bytes);
         for (const block of blocks.add(bytes)) chunks.add(block);
-        for (let chunk = chunks.full(); chunk; chunk = chunks.full()) yield { kind: 'chunk', chunk };
+        yield* takeFull(chunks);
         unpausedBytes += bytes.length;
         if (unpausedBytes < PIECE_BYTES) continue;
         unpausedBytes = 0;
         yield { kind: 'pause' };
       }
       for (const block of blocks.end()) chunks.add(block);
-      this.#hashes.push({ machine, hash: hasher.digest() });
+      this.#hashes.push({ machine, hash: hasher.update(totals.encodeMachine(machine)).digest() });
       close();
     }
     // Hashed last: with many sessions, encoding the head has filled the first turn.
     this.#hashes.unshift({ machine: MASTER_MACHINE, hash: others.update(comparedHead).digest() });
-    chunks.add(snapshotEnd());
+    chunks.add(snapshotEnd(totals));
+    for (const bytes of this.rows.frames()) {
+      chunks.add(bytes);
+      yield* takeFull(chunks);
+      yield { kind: 'pause' };
+    }
     this.#isComplete = true;
     for (let chunk = chunks.full() ?? chunks.rest(); chunk; chunk = chunks.full() ?? chunks.rest()) {
       yield { kind: 'chunk', chunk };

@@ -1,11 +1,14 @@
-import { ByteReader, ByteWriter, concatBytes, DecoraftError, Hasher128 } from '../../../base/index.js';
 import {
+  ByteReader,
   bytesToKey,
+  ByteWriter,
+  concatBytes,
+  DecoraftError,
+  Hasher128,
   keyToBytes,
-  type MachineHash,
-  type MachineId,
-  MASTER_MACHINE,
-} from '../../../protocol/index.js';
+} from '../../../base/index.js';
+import { type MachineHash, type MachineId, MASTER_MACHINE } from '../../../protocol/index.js';
+import { RowTotals } from '../../../rows/index.js';
 import { MachineDecoder } from '../../state/machine-decoder.js';
 import { toEnded } from '../sessions.js';
 import {
@@ -19,13 +22,14 @@ import { getSection, type Section } from './sections.js';
 
 /**
  * The snapshot format, a stream: the format byte, the head with its length, the chunks of sections, and the
- * state of every machine, sorted by ID. The byte 0 ends the stream.
+ * state of every machine, sorted by ID. The byte 0 ends them, followed by the totals of the rows with their
+ * length. The rest of the stream is the frames of the rows, unless files have them.
  *
  * A chunk is the byte 2, or 3 if replicas do not compare it, then the name of its section and its bytes, with a
  * length each. A machine is the byte 1, its ID, and blocks with a length each; an empty block ends it, so
  * its length need not be known in advance.
  */
-const FORMAT = 7;
+const FORMAT = 8;
 const [END, MACHINE, SECTION_CHUNK, SECTION_TEXTS] = [0, 1, 2, 3];
 
 /** The size of every snapshot chunk except the last. */
@@ -51,7 +55,8 @@ export const machineHead = (machine: MachineId): Uint8Array =>
 
 const machineEnd = (): Uint8Array => new ByteWriter(4).u32(0).finish();
 
-export const snapshotEnd = (): Uint8Array => Uint8Array.of(END);
+export const snapshotEnd = (totals = new RowTotals()): Uint8Array =>
+  new ByteWriter().u8(END).bytes(totals.encode()).finish();
 
 /** Collects bytes and returns them in arrays of a fixed length. */
 export class FixedSizeChunker {
@@ -127,6 +132,7 @@ export interface StoredMachine {
 export interface ReplicaSnapshot extends ReplicaSnapshotHeader {
   /** Sorted by machine ID, since nodes may register machines in any order. */
   readonly states: readonly StoredMachine[];
+  readonly rows: RowTotals;
 }
 
 /** Returns the decoder for the state of a machine; `undefined` to only check the state. */
@@ -138,12 +144,18 @@ export type OnSectionChunk = (name: string, chunk: Uint8Array, isCompared: boole
 /** Reads a snapshot from its chunks, however they are split. Decodes states while they arrive. */
 export class SnapshotReader {
   readonly #parser: Parser<ReplicaSnapshot>;
+  readonly #onFrames: ((bytes: Uint8Array) => void) | undefined;
   #step: IteratorResult<number, ReplicaSnapshot>;
   /** Bytes that are not parsed yet. */
   #pending: Uint8Array[] = [];
   #pendingBytes = 0;
 
-  constructor(createDecoder: CreateDecoder, onChunk?: OnSectionChunk) {
+  constructor(
+    createDecoder: CreateDecoder,
+    onChunk?: OnSectionChunk,
+    onFrames?: (bytes: Uint8Array) => void,
+  ) {
+    this.#onFrames = onFrames;
     this.#parser = parse(createDecoder, onChunk);
     this.#step = this.#parser.next();
   }
@@ -160,6 +172,9 @@ export class SnapshotReader {
     while (this.#step.done !== true && this.#step.value <= this.#pendingBytes) {
       this.#step = this.#parser.next(this.#take(this.#step.value));
     }
+    if (this.#step.done !== true || this.#step.value.rows.bytes === 0) return;
+    const frames = this.#take(this.#pendingBytes);
+    this.#onFrames?.(frames);
   }
 
   /**
@@ -222,10 +237,13 @@ export async function hashSnapshot(chunks: AsyncIterable<Uint8Array>): Promise<r
     (_name, chunk, isCompared) => isCompared && others.update(chunk),
   );
   for await (const chunk of chunks) reader.push(chunk);
-  const { states, ...head } = reader.end();
+  const { rows, states, ...head } = reader.end();
   return [
     { machine: MASTER_MACHINE, hash: others.update(encodeHead(withoutErrorTexts(head))).digest() },
-    ...states.map(({ decoder, machine }) => ({ machine, hash: (decoder as MachineHasher).hasher.digest() })),
+    ...states.map(({ decoder, machine }) => ({
+      machine,
+      hash: (decoder as MachineHasher).hasher.update(rows.encodeMachine(machine)).digest(),
+    })),
   ];
 }
 
@@ -248,7 +266,7 @@ function* parse(createDecoder: CreateDecoder, onChunk?: OnSectionChunk): Parser<
     if (machine <= (states.at(-1)?.machine ?? -1)) throw corrupted(`machine ${machine} is out of order`);
     states.push(yield* storedMachine(machine, createDecoder(machine)));
   }
-  return { ...head, states };
+  return { ...head, states, rows: RowTotals.decode(yield* sized()) };
 }
 
 function* byte(): Parser<number> {

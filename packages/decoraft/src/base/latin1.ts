@@ -1,0 +1,19 @@
+/** Bytes converted to text at once. Each byte becomes an argument, and engines limit their number. */
+const CHUNK_BYTES = 4_096;
+
+/** Returns a text with one character per byte. */
+export function bytesToKey(bytes: Uint8Array): string {
+  const chunks: string[] = [];
+  for (let at = 0; at < bytes.length; at += CHUNK_BYTES) {
+    // Spreading would use the iterator, which is far slower.
+    chunks.push(Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + CHUNK_BYTES)));
+  }
+  return chunks.join('');
+}
+
+/** Reverses {@link bytesToKey}. A loop: `Uint8Array.from` is far slower. */
+export function keyToBytes(key: string): Uint8Array {
+  const bytes = new Uint8Array(key.length);
+  for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at);
+  return bytes;
+}

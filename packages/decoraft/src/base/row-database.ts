@@ -1,0 +1,58 @@
+/** The port to the engine that keeps rows outside of the heap. See `rows/index.ts`. */
+
+/** Up to 2,000 bytes, one per character, so that `<` compares keys as the engine does. */
+export type RowKey = string;
+
+/** No holder of a value may change it. */
+export type Row = readonly [key: RowKey, value: Uint8Array];
+
+/** A deletion has no value. */
+export type RowChange = readonly [key: RowKey, value: Uint8Array | undefined];
+
+/** The keys from `from` up to, not including, `to`. */
+export interface RowRange {
+  readonly from: RowKey;
+  readonly to: RowKey;
+  /** Starts at the last key. */
+  readonly isReversed?: boolean | undefined;
+  /** The caller ignores the values, so they may be empty. */
+  readonly isKeysOnly?: boolean | undefined;
+}
+
+/** A file of an engine. Never changes. */
+export interface RowFile {
+  readonly name: string;
+  readonly bytes: number;
+  /** CRC-32 */
+  readonly checksum: number;
+}
+
+/** Durable files with all rows of one moment. */
+export interface RowCheckpoint {
+  readonly folder: string;
+  readonly files: readonly RowFile[];
+  /** Deletes the files, unless a snapshot lists them. */
+  release(): void;
+}
+
+/** Sorted rows. Only their checkpoints survive the process. Methods throw `Corrupted` or `DiskFailed`. */
+export interface RowDatabase {
+  get(key: RowKey): Uint8Array | undefined;
+  /** Reads on demand. Write nothing until the iteration has ended. */
+  scan(range: RowRange): Iterable<Row>;
+  /** Returns false while the disk is full or too slow. Some of the changes may be written then. */
+  write(changes: readonly RowChange[]): boolean;
+  /** Resolves when a refused {@link write} should be retried. */
+  backOff(): Promise<void>;
+  /**
+   * Write nothing until it settles. Also rejects with `DiskFull`. Absent without a disk.
+   *
+   * @param bytes The size of all rows. If the files are far larger, the engine compacts them.
+   */
+  checkpoint?(bytes: number): Promise<RowCheckpoint>;
+  /** Discards the rows. Never throws. */
+  close(): void;
+}
+
+/** Creates an empty database. */
+export type CreateRowDatabase = () => RowDatabase;

@@ -1,0 +1,71 @@
+/** Rows as a stream, sorted by key. A frame is the length of the key (u16), that of the value (u32), and both. */
+import {
+  ByteReader,
+  bytesToKey,
+  ByteWriter,
+  concatBytes,
+  DecoraftError,
+  keyToBytes,
+  NO_BYTES,
+  type Row,
+  type RowDatabase,
+} from '../base/index.js';
+import { ALL_ROWS, TOTALS_KEY } from './keys.js';
+import { digestRow, ROW_HEAD_BYTES, RowTotals } from './totals.js';
+
+const CHUNK_BYTES = 2 ** 16;
+
+export function* writeFrames(rows: Iterable<Row>): Iterable<Uint8Array> {
+  let writer = new ByteWriter();
+  for (const [key, value] of rows) {
+    writer.u16(key.length).u32(value.length).raw(keyToBytes(key)).raw(value);
+    if (writer.length < CHUNK_BYTES) continue;
+    yield writer.finish();
+    writer = new ByteWriter(2 * CHUNK_BYTES);
+  }
+  if (writer.length > 0) yield writer.finish();
+}
+
+/** Reads frames, however their bytes are split. */
+export class FrameReader {
+  #pending: Uint8Array[] = [];
+  #missingBytes = 0;
+
+  /** Returns the rows that are complete now. The bytes must not change afterwards. */
+  push(bytes: Uint8Array): readonly Row[] {
+    const rows: Row[] = [];
+    this.#pending.push(bytes);
+    if ((this.#missingBytes -= bytes.length) > 0) return rows;
+    const all = concatBytes(this.#pending);
+    const reader = new ByteReader(all);
+    let unread = all.length;
+    for (; unread >= ROW_HEAD_BYTES; unread = reader.remaining) {
+      const [keyBytes, valueBytes] = [reader.u16(), reader.u32()];
+      if ((this.#missingBytes = keyBytes + valueBytes - reader.remaining) > 0) break;
+      rows.push([bytesToKey(reader.raw(keyBytes)), reader.raw(valueBytes)]);
+    }
+    this.#pending = unread > 0 ? [all.subarray(-unread)] : [];
+    return rows;
+  }
+
+  /** @throws DecoraftError `Corrupted` */
+  end(): void {
+    if (this.#pending.length > 0)
+      throw new DecoraftError('Corrupted', 'cannot read the snapshot: it ends within a row');
+  }
+}
+
+/** Returns the totals that a checkpoint has recorded. */
+export function readTotals(checkpoint: RowDatabase): RowTotals {
+  return RowTotals.decode(checkpoint.get(TOTALS_KEY) ?? NO_BYTES);
+}
+
+/** Yields the rows of a checkpoint. @throws DecoraftError `Corrupted` at the end, if their totals differ. */
+export function* readVerified(checkpoint: RowDatabase): Iterable<Row> {
+  const totals = new RowTotals();
+  for (const row of checkpoint.scan(ALL_ROWS)) {
+    totals.add(digestRow(...row), 1);
+    yield row;
+  }
+  totals.assertRecorded(readTotals(checkpoint));
+}

@@ -1,0 +1,103 @@
+import type { CreateRowDatabase, Row, RowDatabase, RowKey, RowRange } from '../base/index.js';
+import { MACHINE_PREFIX_BYTES, toMachinePrefix } from './keys.js';
+import type { DeferredRow } from './layer.js';
+import { MemoryDatabase } from './memory-database.js';
+import { RowImport } from './row-import.js';
+import { RowStore } from './row-store.js';
+import { RowView } from './row-view.js';
+
+/**
+ * The rows of one machine. They are replicated state: only an entry may change them. The first byte of a key
+ * must be below 255. All methods throw `Unavailable` if the disk has failed, which also stops the node.
+ */
+export interface MachineRows {
+  get(key: RowKey): Uint8Array | undefined;
+  set(key: RowKey, value: Uint8Array): void;
+  delete(key: RowKey): void;
+  /**
+   * Like {@link set}, for a value that often changes again before it is read. Until the row is saved,
+   * {@link list} only has its key. A later write of the key ends the deferral.
+   */
+  defer(key: RowKey, encode: () => Uint8Array): DeferredRow;
+  /** Returns the first rows of a range, until there are `limit` or they take `maxBytes` of memory. */
+  list(range: RowRange, limit: number, maxBytes?: number): readonly Row[];
+}
+
+/** The rows of a replica, across restores. */
+export class GroupRows {
+  /** Whether a machine may write rows. If not, the node loads no engine. */
+  isUsed = false;
+  #create: CreateRowDatabase = () => new MemoryDatabase();
+  #store = new RowStore(this.#create());
+  #isClosed = false;
+
+  /** About the size of all rows, in bytes. */
+  get bytes(): number {
+    return this.#store.totals.bytes;
+  }
+
+  /** Whether a snapshot can link the rows instead of encoding them. */
+  get isOnDisk(): boolean {
+    return this.#store.isOnDisk;
+  }
+
+  /** Whether the next entry should wait for {@link drain}. */
+  get isFull(): boolean {
+    return this.#store.isFull && !this.#isClosed;
+  }
+
+  /** Replaces the engine in memory. Must precede the first entry or snapshot. */
+  useEngine(create: CreateRowDatabase): void {
+    this.#create = create;
+    this.beginImport().install();
+  }
+
+  /** Call it when the machine is registered. The result stays valid. */
+  forMachine(machine: number): MachineRows {
+    const prefix = toMachinePrefix(machine);
+    this.isUsed = true;
+    return {
+      get: (key) => this.#store.get(prefix + key),
+      set: (key, value) => this.#store.set(prefix + key, value),
+      delete: (key) => this.#store.set(prefix + key, undefined),
+      defer: (key, encode) => this.#store.defer(prefix + key, encode),
+      list: (range, limit, maxBytes) =>
+        this.#store
+          .list({ ...range, from: prefix + range.from, to: prefix + range.to }, limit, maxBytes)
+          .map(([key, value]) => [key.slice(MACHINE_PREFIX_BYTES), value]),
+    };
+  }
+
+  /** Resolves when the write buffer has room. Waits for a checkpoint in progress, and for space on the disk. */
+  async drain(): Promise<void> {
+    while (this.isFull) await this.#store.drainSome();
+  }
+
+  openView(): RowView {
+    return new RowView(this.#store);
+  }
+
+  /** @param checkpoint The opened files of the snapshot, if it has any. */
+  beginImport(checkpoint?: RowDatabase): RowImport {
+    return new RowImport(checkpoint ?? this.#create(), (store) => {
+      this.#store.close();
+      this.#store = store;
+      if (this.#isClosed) store.close();
+    });
+  }
+
+  /** @throws DecoraftError The first error of the disk. */
+  assertHealthy(): void {
+    if (this.#store.failure) throw this.#store.failure;
+  }
+
+  /** Like {@link assertHealthy}, with an error for clients. */
+  assertReadable(): void {
+    if (this.#store.failure) this.#store.use(() => undefined);
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#store.close();
+  }
+}

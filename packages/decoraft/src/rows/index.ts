@@ -1,0 +1,24 @@
+/**
+ * # Rows
+ *
+ * The state of a group that does not stay in the heap: sorted bytes, each row under the ID of its machine.
+ * Snapshot and log remain the truth. A snapshot links the files of the engine instead of encoding rows, and a
+ * restart discards all later writes, because it replays the log.
+ *
+ * Does no I/O: `storage/rows/` implements the port `RowDatabase`. Read in this order:
+ *
+ * - `group-rows.ts`: the rows as a machine uses them. `keys.ts`: their keys.
+ * - `row-store.ts`, `layer.ts`: the write buffer, with one layer for each open view.
+ * - `totals.ts`: the running hash, which lets replicas compare rows without reading them.
+ * - `row-view.ts`: the rows of one moment, as a checkpoint or as a stream.
+ * - `frames.ts`, `row-import.ts`: that stream, which needs no engine. Backups contain it.
+ * - `memory-database.ts`: the engine without a disk.
+ */
+export { FrameReader, readTotals, readVerified, writeFrames } from './frames.js';
+export { GroupRows, type MachineRows } from './group-rows.js';
+export { ALL_ROWS, decodeText, encodeText, toPrefixRange } from './keys.js';
+export type { DeferredRow } from './layer.js';
+export { MemoryDatabase } from './memory-database.js';
+export type { RowImport } from './row-import.js';
+export type { RowView } from './row-view.js';
+export { RowTotals } from './totals.js';

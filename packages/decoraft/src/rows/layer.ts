@@ -1,0 +1,82 @@
+import type { Deferred, Row, RowChange, RowDatabase, RowKey, RowRange } from '../base/index.js';
+import { createSortedMap, scanMap } from './memory-database.js';
+import type { RowTotals } from './totals.js';
+
+/** The memory of a change, without its key and value. */
+const CHANGE_BYTES = 256;
+/** Writing or encoding this much takes a few milliseconds. */
+export const BATCH_BYTES = 2 ** 17;
+
+/** A row whose value is only encoded when it is read, or when a view needs it. */
+export interface DeferredRow {
+  /** Must be called before the source of the value changes. Saves the row if an open view includes it. */
+  prepareChange(): void;
+  /** Encodes and writes the value, which ends the deferral. Returns its weight in the write buffer. */
+  save(): number;
+}
+
+export const weigh = (key: RowKey, value: Uint8Array | null | undefined): number =>
+  CHANGE_BYTES + key.length + (value?.length ?? 0);
+
+/** The changes between two views that the database does not have yet. */
+export class Layer {
+  /** Of all rows after these changes, without the deferred rows of this layer and earlier ones. */
+  readonly totals: RowTotals;
+  readonly deferred = new Map<RowKey, DeferredRow>();
+  /** Set while a view needs the database without the changes of later layers. */
+  hold: Deferred<void> | undefined;
+  bytes = 0;
+  /** A deleted row is `null`. */
+  readonly #changes = createSortedMap<Uint8Array | null>();
+
+  constructor(totals: RowTotals) {
+    this.totals = totals;
+  }
+
+  get(key: RowKey): Uint8Array | null | undefined {
+    return this.#changes.get(key);
+  }
+
+  set(key: RowKey, value: Uint8Array | null): void {
+    const before = this.#changes.get(key);
+    this.#changes.set(key, value);
+    this.bytes += weigh(key, value) - (before === undefined ? 0 : weigh(key, before));
+  }
+
+  /** Takes over the contents of the layer before this one. */
+  absorb(earlier: Layer): void {
+    for (const [key, value] of earlier.#changes.entries()) if (!this.#changes.has(key)) this.set(key, value);
+    for (const [key, row] of earlier.deferred) this.deferred.set(key, row);
+  }
+
+  /** Yields the rows of a range after these changes. @param earlier The same range before them. */
+  *overlay(earlier: Iterable<Row>, range: RowRange): Iterable<Row> {
+    const changes = scanMap(this.#changes, range);
+    const isReached = (key: RowKey, [bound]: Row): boolean =>
+      range.isReversed ? key >= bound : key <= bound;
+    let change = changes.next().value;
+    for (const row of earlier) {
+      let isReplaced = false;
+      for (; change && isReached(change[0], row); change = changes.next().value) {
+        isReplaced = change[0] === row[0];
+        if (change[1]) yield change as Row;
+      }
+      if (!isReplaced) yield row;
+    }
+    for (; change; change = changes.next().value) if (change[1]) yield change as Row;
+  }
+
+  /** Moves a batch of changes to the database. Returns false if that has refused them. */
+  writeSome(database: RowDatabase): boolean {
+    const batch: RowChange[] = [];
+    let bytes = 0;
+    for (const [key, value] of this.#changes.entries()) {
+      batch.push([key, value ?? undefined]);
+      if ((bytes += weigh(key, value)) >= BATCH_BYTES) break;
+    }
+    if (!database.write(batch)) return false;
+    this.#changes.deleteRange(batch[0]![0], batch.at(-1)![0], true);
+    this.bytes -= bytes;
+    return true;
+  }
+}

@@ -1,0 +1,182 @@
+import {
+  createDeferred,
+  DecoraftError,
+  NO_BYTES,
+  type Row,
+  type RowChange,
+  type RowDatabase,
+  type RowKey,
+  type RowRange,
+} from '../base/index.js';
+import { BATCH_BYTES, type DeferredRow, Layer, weigh } from './layer.js';
+import { digestRow, RowTotals } from './totals.js';
+
+/** Above this size of the write buffer, no further entry should be applied. */
+const MAX_BUFFERED_BYTES = 16 * 2 ** 20;
+
+/**
+ * The rows of one state: a database, and a write buffer in front of it. A view freezes the top layer of the
+ * buffer. Later changes stay in a new layer until the view has its checkpoint, so commands need not wait.
+ */
+export class RowStore {
+  /** The first error of the database. It is local to this node, and a command may have caught it. */
+  failure: DecoraftError | undefined;
+  readonly #database: RowDatabase;
+  /** The oldest first. Each but the last belongs to an open view. */
+  readonly #layers: Layer[];
+  /** A write needs the old value for the totals, and usually follows a read of it. */
+  #lastRead: RowChange | undefined;
+  #isClosed = false;
+
+  constructor(database: RowDatabase, totals = new RowTotals()) {
+    this.#database = database;
+    this.#layers = [new Layer(totals)];
+  }
+
+  /** Without the deferred rows. */
+  get totals(): RowTotals {
+    return this.#top.totals;
+  }
+
+  get isOnDisk(): boolean {
+    return this.#database.checkpoint !== undefined;
+  }
+
+  get isFull(): boolean {
+    return this.#layers.reduce((sum, { bytes }) => sum + bytes, 0) > MAX_BUFFERED_BYTES;
+  }
+
+  get #top(): Layer {
+    return this.#layers.at(-1)!;
+  }
+
+  get(key: RowKey): Uint8Array | undefined {
+    this.#findDeferring(key)?.deferred.get(key)!.save();
+    if (this.#lastRead?.[0] !== key) this.#lastRead = [key, this.#read(key)];
+    return this.#lastRead[1];
+  }
+
+  /** Deletes the row if there is no value. */
+  set(key: RowKey, value: Uint8Array | undefined): void {
+    if (this.#subtract(key) || value) this.#add(this.#top, key, value);
+  }
+
+  /** Like {@link set}, for a key that has no row. */
+  insert(key: RowKey, value: Uint8Array): void {
+    this.#add(this.#top, key, value);
+  }
+
+  defer(key: RowKey, encode: () => Uint8Array): DeferredRow {
+    // An empty row lists the key meanwhile.
+    if (!this.#subtract(key)) this.#top.set(key, NO_BYTES);
+    const row: DeferredRow = {
+      prepareChange: () => {
+        if (this.#layers.length > 1 && !this.#top.deferred.has(key)) row.save();
+      },
+      save: () => {
+        const [layer, value] = [this.#findDeferring(key)!, encode()];
+        layer.deferred.delete(key);
+        this.#add(layer, key, value);
+        return weigh(key, value);
+      },
+    };
+    this.#top.deferred.set(key, row);
+    return row;
+  }
+
+  /**
+   * Returns the first rows of a range, until there are `limit` or they have `maxBytes`. Deferred rows have
+   * outdated values.
+   */
+  list(range: RowRange, limit: number, maxBytes = Infinity, last = this.#top): Row[] {
+    const rows: Row[] = [];
+    if (limit <= 0 || range.from >= range.to) return rows;
+    return this.use((database) => {
+      let [all, bytes] = [database.scan(range), 0];
+      for (const layer of this.getLayers(last)) all = layer.overlay(all, range);
+      for (const row of all) if (rows.push(row) >= limit || (bytes += weigh(...row)) >= maxBytes) break;
+      return rows;
+    });
+  }
+
+  /** Returns the top layer, held, and begins a new one. */
+  freeze(): Layer {
+    const frozen = this.#top;
+    frozen.hold = createDeferred();
+    this.#layers.push(new Layer(frozen.totals.copy()));
+    return frozen;
+  }
+
+  /** Reverses {@link freeze}. */
+  thaw(frozen: Layer): void {
+    const at = this.#layers.indexOf(frozen);
+    this.#layers.splice(at, 1);
+    this.#layers[at]!.absorb(frozen);
+  }
+
+  getLayers(last: Layer): readonly Layer[] {
+    return this.#layers.slice(0, this.#layers.indexOf(last) + 1);
+  }
+
+  /** Writes a batch of the oldest changes, or else waits until that may be possible. */
+  async drainSome(): Promise<void> {
+    const oldest = this.#findOldest();
+    if (oldest.bytes === 0) await oldest.hold?.promise;
+    else if (!this.use((database) => oldest.writeSome(database))) await this.#database.backOff();
+  }
+
+  /** @throws DecoraftError `Unavailable` after a {@link failure}, so that clients continue on another node. */
+  use<Result>(work: (database: RowDatabase) => Result): Result {
+    if (this.#isClosed) throw new DecoraftError('Unavailable', 'the node has stopped');
+    try {
+      if (!this.failure) return work(this.#database);
+    } catch (thrown) {
+      this.failure = DecoraftError.from(thrown);
+    }
+    throw new DecoraftError('Unavailable', 'the disk of this node has failed; retry on another node', {
+      cause: this.failure,
+    });
+  }
+
+  close(): void {
+    if (!this.#isClosed) this.#database.close();
+    this.#isClosed = true;
+  }
+
+  #read(key: RowKey): Uint8Array | undefined {
+    for (let at = this.#layers.length - 1; at >= 0; at--) {
+      const value = this.#layers[at]!.get(key);
+      if (value !== undefined) return value ?? undefined;
+    }
+    return this.use((database) => database.get(key));
+  }
+
+  #findDeferring(key: RowKey): Layer | undefined {
+    return this.#layers.find(({ deferred }) => deferred.has(key));
+  }
+
+  /** Returns the layer that is written next, or that keeps the later ones from being written. */
+  #findOldest(): Layer {
+    return this.#layers.find(({ bytes, hold }) => bytes > 0 || hold) ?? this.#top;
+  }
+
+  /** Takes a row out of the current totals. Returns whether it exists. */
+  #subtract(key: RowKey): boolean {
+    if (this.#top.deferred.delete(key)) return true;
+    const value = this.get(key);
+    if (value) this.totals.add(digestRow(key, value), -1);
+    return value !== undefined;
+  }
+
+  #add(layer: Layer, key: RowKey, value: Uint8Array | undefined): void {
+    if (this.#lastRead?.[0] === key) this.#lastRead = undefined;
+    layer.set(key, value ?? null);
+    if (value) {
+      const digest = digestRow(key, value);
+      for (const { totals } of this.#layers.slice(this.#layers.indexOf(layer))) totals.add(digest, 1);
+    }
+    if (layer.bytes < BATCH_BYTES) return;
+    const oldest = this.#findOldest();
+    if (oldest.bytes > 0) this.use((database) => oldest.writeSome(database));
+  }
+}

@@ -1,0 +1,93 @@
+import { DecoraftError, type RowCheckpoint } from '../base/index.js';
+import { writeFrames } from './frames.js';
+import { ALL_ROWS, TOTALS_KEY } from './keys.js';
+import { BATCH_BYTES, type Layer } from './layer.js';
+import type { RowStore } from './row-store.js';
+import type { RowTotals } from './totals.js';
+
+/**
+ * The rows of one moment. Later changes stay in memory until it has a checkpoint, is released or is closed.
+ */
+export class RowView {
+  readonly #store: RowStore;
+  readonly #layer: Layer;
+  #checkpoint: Promise<RowCheckpoint | undefined> | undefined;
+  #isClosed = false;
+
+  constructor(store: RowStore) {
+    this.#store = store;
+    this.#layer = store.freeze();
+  }
+
+  /** Complete after {@link saveDeferred}. */
+  get totals(): RowTotals {
+    return this.#layer.totals;
+  }
+
+  /** Encodes the deferred rows. Yields after every few milliseconds of work. */
+  *saveDeferred(): Iterable<void> {
+    for (let layer = this.#findDeferring(); layer; layer = this.#findDeferring()) {
+      let bytes = 0;
+      for (const row of layer.deferred.values()) if ((bytes += row.save()) >= BATCH_BYTES) break;
+      yield;
+    }
+  }
+
+  /** Yields the rows, unless the view is released. Must follow {@link saveDeferred}. */
+  *frames(): Iterable<Uint8Array> {
+    for (let { from } = ALL_ROWS; this.#layer.hold;) {
+      const rows = this.#store.list({ ...ALL_ROWS, from }, Infinity, BATCH_BYTES, this.#layer);
+      if (rows.length === 0) return;
+      from = `${rows.at(-1)![0]}\0`;
+      yield* writeFrames(rows);
+    }
+  }
+
+  /**
+   * Stores the rows as files, which last until {@link close}, and releases the view. Further calls return the
+   * same promise.
+   *
+   * @returns `undefined` if there are no rows, or no disk: {@link frames} has the rows then.
+   * @throws DecoraftError `Cancelled` after {@link close}; the errors of the database.
+   */
+  checkpoint(pause: () => Promise<void>): Promise<RowCheckpoint | undefined> {
+    return (this.#checkpoint ??= this.#createCheckpoint(pause));
+  }
+
+  /** Keeps only the {@link totals}. */
+  release(): void {
+    this.#layer.hold?.resolve();
+    this.#layer.hold = undefined;
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.release();
+    this.#store.thaw(this.#layer);
+    this.#checkpoint?.then((checkpoint) => checkpoint?.release()).catch(() => undefined);
+  }
+
+  async #createCheckpoint(pause: () => Promise<void>): Promise<RowCheckpoint | undefined> {
+    const [store, layer, { totals }] = [this.#store, this.#layer, this];
+    for (const _ of this.saveDeferred()) await pause();
+    this.#assertHeld();
+    if (totals.bytes === 0) return void this.release();
+    if (!store.isOnDisk) return undefined;
+    layer.set(TOTALS_KEY, totals.encode());
+    while (store.getLayers(layer).some(({ bytes }) => bytes > 0)) {
+      await store.drainSome();
+      await pause();
+    }
+    this.#assertHeld();
+    return store.use((database) => database.checkpoint!(totals.bytes)).finally(() => this.release());
+  }
+
+  #findDeferring(): Layer | undefined {
+    return this.#store.getLayers(this.#layer).find(({ deferred }) => deferred.size > 0);
+  }
+
+  #assertHeld(): void {
+    if (!this.#layer.hold) throw new DecoraftError('Cancelled', 'the view of the rows was closed');
+  }
+}

@@ -1,0 +1,44 @@
+import type { RocksDatabase, RocksDatabaseOptions } from '@harperfast/rocksdb-js';
+import { DecoraftError, getErrorMessage } from '../../base/index.js';
+
+/** Not a literal in the import, so that bundlers leave the native module alone. */
+const PACKAGE = '@harperfast/rocksdb-js';
+const VERSION = '2.15.0';
+
+/** For all groups of the process together, like the engine's block cache of 32 MiB. */
+const WRITE_BUFFER_BYTES = 64 * 2 ** 20;
+
+const OPTIONS = {
+  // The log of Raft takes its place.
+  disableWAL: true,
+  encoding: 'binary',
+  keyEncoder: {
+    writeKey: (key: string, target: Buffer, start: number) => start + target.write(key, start, 'latin1'),
+    readKey: (source: Buffer, start: number, end: number) => source.toString('latin1', start, end),
+  },
+  infoLogLevel: 3,
+  maxLogFileSize: 2 ** 20,
+  maxWriteBufferNumber: 4,
+} as RocksDatabaseOptions;
+
+/** Opens the database in a folder, or creates it. */
+export type OpenEngine = (path: string, options?: { readonly readOnly: boolean }) => RocksDatabase;
+
+let loading: Promise<OpenEngine> | undefined;
+
+/** @throws DecoraftError `Unimplemented` with the command that installs RocksDB. */
+export function loadEngine(): Promise<OpenEngine> {
+  return (loading ??= load());
+}
+
+async function load(): Promise<OpenEngine> {
+  try {
+    const { RocksDatabase: engine } = (await import(PACKAGE)) as { RocksDatabase: typeof RocksDatabase };
+    // Parallel validation would allocate 2.5 MiB of locks for each group.
+    engine.config({ occValidation: 'serial', writeBufferManagerSize: WRITE_BUFFER_BYTES });
+    return (path, options) => engine.open(path, { ...OPTIONS, ...options });
+  } catch (cause) {
+    const message = `entities and tables need RocksDB, which did not load: ${getErrorMessage(cause)}; run \`npm install ${PACKAGE}@${VERSION}\`, and keep it out of bundles`;
+    throw new DecoraftError('Unimplemented', message, { cause });
+  }
+}

@@ -1,0 +1,289 @@
+import { mkdirSync, rmSync } from 'node:fs';
+import { copyFile, link, readdir, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { RocksDatabase } from '@harperfast/rocksdb-js';
+import {
+  DecoraftError,
+  getErrorMessage,
+  NO_BYTES,
+  type Row,
+  type RowChange,
+  type RowCheckpoint,
+  type RowDatabase,
+  type RowFile,
+  type RowKey,
+  type RowRange,
+  sleep,
+  systemClock,
+} from '../../base/index.js';
+import { corrupted, ifExists, isCorrupted, toStorageError } from '../errors.js';
+import type { OpenEngine } from './engine.js';
+import { Gaps } from './gaps.js';
+import type { RowDirectory } from './row-directory.js';
+import { isTableFile, measureRowFile, verifyRowFiles } from './row-files.js';
+
+const NO_SPACE = /no space|quota exceeded|not enough space/i;
+const DAMAGE = /corruption|no such file/i;
+const BACKOFF_MS = 20;
+const FULL_DISK_RETRY_MS = 500;
+/** A slower step of a scan has probably passed hundreds of deleted rows. */
+const SLOW_STEP_MS = 0.15;
+/** Files are compacted at once when they have this multiple of the size of the rows, plus the slack. */
+const [MAX_SPACE_FACTOR, SLACK_BYTES] = [3, 64 * 2 ** 20];
+/** One file is read in this time, so that damage is found before a peer or a command needs the rows. */
+const SCRUB_INTERVAL_MS = 30_000;
+
+/** The binding applies the first two to the lower and the upper bound, also in reverse. */
+const SCAN_OPTIONS = { exclusiveStart: false, inclusiveEnd: false, fillCache: true, asyncIO: false };
+
+interface EngineRow {
+  readonly key: RowKey;
+  readonly value?: Buffer;
+}
+
+/** Rows in RocksDB. An empty database has no files until its first write. */
+export class RocksRows implements RowDatabase {
+  readonly #directory: RowDirectory;
+  readonly #open: OpenEngine;
+  readonly #gaps = new Gaps();
+  #path = '';
+  #database: RocksDatabase | undefined;
+  /** The table files of the last checkpoint, the next one to scrub first. */
+  readonly #tables = new Map<string, RowFile>();
+  #scrubbing: NodeJS.Timeout | undefined;
+  #probing: NodeJS.Timeout | undefined;
+  #checkpointing: Promise<unknown> | undefined;
+  #isCompacting = false;
+  /** Above 0 while the disk is full. */
+  #retryAtMs = 0;
+
+  constructor(directory: RowDirectory, open: OpenEngine) {
+    this.#directory = directory;
+    this.#open = open;
+  }
+
+  /** Opens the files of a snapshot: in place if they are only read, or else through links in a new folder. */
+  async load(path: string, files: readonly RowFile[], readOnly: boolean): Promise<this> {
+    try {
+      if (readOnly) this.#path = path;
+      else await this.#link(path, files);
+      this.#database = this.#open(this.#path, { readOnly });
+      return this;
+    } catch (thrown) {
+      const error = this.#explain(thrown);
+      this.close();
+      throw error;
+    }
+  }
+
+  get(key: RowKey): Uint8Array | undefined {
+    try {
+      const value = this.#database?.getBinarySync(key) as Buffer | undefined;
+      return value && toBytes(value);
+    } catch (thrown) {
+      throw this.#explain(thrown);
+    }
+  }
+
+  *scan(range: RowRange): Iterable<Row> {
+    try {
+      if (this.#database)
+        for (const part of this.#gaps.divide(range)) yield* this.#scan(this.#database, part);
+    } catch (thrown) {
+      throw this.#explain(thrown);
+    }
+  }
+
+  write(changes: readonly RowChange[]): boolean {
+    if (performance.now() < this.#retryAtMs) return false;
+    try {
+      const database = (this.#database ??= this.#open(this.#createFolder()));
+      if (this.#retryAtMs > 0 && !tryResume(database)) return !this.#setFull(true);
+      // A write would block the event loop until the compaction has caught up.
+      if (database.isWriteStalled()) return false;
+      for (const [key, value] of changes) {
+        if (value) this.#gaps.fill(key);
+        if (value) database.putSync(key, value);
+        else database.removeSync(key);
+      }
+    } catch (thrown) {
+      const error = this.#explain(thrown);
+      if (error.code !== 'DiskFull') throw error;
+      return !this.#setFull(true);
+    }
+    return !this.#setFull(false);
+  }
+
+  backOff(): Promise<void> {
+    return sleep(systemClock, BACKOFF_MS);
+  }
+
+  checkpoint(bytes: number): Promise<RowCheckpoint> {
+    const [database, earlier] = [this.#database!, this.#checkpointing];
+    const creating = this.#directory.createCheckpoint(async (path) => {
+      try {
+        await earlier;
+        await database.createCheckpoint(path);
+        const files = await this.#measure(path);
+        this.#compactIfSparse(database, bytes);
+        return files;
+      } catch (thrown) {
+        throw this.#explain(thrown);
+      }
+    });
+    this.#checkpointing = creating.catch(() => undefined);
+    return creating;
+  }
+
+  close(): void {
+    this.#directory.closeAfter(this.#close());
+  }
+
+  async #close(): Promise<void> {
+    this.#setFull(false);
+    // The engine would wait for it synchronously.
+    await this.#checkpointing;
+    clearInterval(this.#scrubbing);
+    try {
+      // Unlike a close, this also succeeds on a full disk.
+      if (this.#database?.readOnly) this.#database.close();
+      else this.#database?.destroy();
+    } finally {
+      this.#directory.folders.release(this);
+    }
+  }
+
+  *#scan(database: RocksDatabase, range: RowRange): Iterable<Row> {
+    const { from, isKeysOnly, isReversed: reverse = false, to } = range;
+    const [start, end] = reverse ? [to, from] : [from, to];
+    const options = { start, end, reverse, values: !isKeysOnly, ...SCAN_OPTIONS };
+    let [bound, sinceMs] = [start, performance.now()];
+    const noteStep = (next: RowKey): void => {
+      if (performance.now() - sinceMs < SLOW_STEP_MS || database.readOnly) return;
+      this.#gaps.add(reverse ? { ...range, from: next, to: bound } : { ...range, from: bound, to: next });
+    };
+    for (const { key, value } of database.getRange(options) as Iterable<EngineRow>) {
+      noteStep(reverse ? `${key}\0` : key);
+      yield [key, value ? toBytes(value) : NO_BYTES];
+      [bound, sinceMs] = [reverse ? key : `${key}\0`, performance.now()];
+    }
+    noteStep(end);
+  }
+
+  #createFolder(): string {
+    const { folders } = this.#directory;
+    this.#path ||= folders.getPath(folders.add(this, 'live'));
+    // An attempt on a full disk may have left files.
+    rmSync(this.#path, { recursive: true, force: true });
+    mkdirSync(this.#path, { recursive: true, mode: 0o700 });
+    return this.#path;
+  }
+
+  async #link(from: string, files: readonly RowFile[]): Promise<void> {
+    const to = this.#createFolder();
+    for (const { name } of files) {
+      const paths = [join(from, name), join(to, name)] as const;
+      await (isTableFile(name) ? link(...paths).catch(() => copyFile(...paths)) : copyFile(...paths));
+    }
+    this.#setTables(files);
+  }
+
+  /** Reads only the files that the last checkpoint did not have. */
+  async #measure(path: string): Promise<readonly RowFile[]> {
+    const files: RowFile[] = [];
+    for (const name of (await readdir(path)).toSorted())
+      files.push(this.#tables.get(name) ?? (await measureRowFile(this.#directory.disk, path, name)));
+    if (!this.#scrubbing)
+      await this.#warnOfCopies(
+        path,
+        files.find(({ name }) => isTableFile(name))!,
+      );
+    this.#setTables(files);
+    return files;
+  }
+
+  async #warnOfCopies(path: string, { name }: RowFile): Promise<void> {
+    if ((await ifExists(stat(join(this.#path, name))))?.nlink !== 1) return;
+    const message = `${path} has no hard links, so each snapshot copies all rows; use another file system`;
+    this.#directory.logger.log('warn', message);
+  }
+
+  #setTables(files: readonly RowFile[]): void {
+    const names = new Set(files.map(({ name }) => name));
+    for (const name of this.#tables.keys()) if (!names.has(name)) this.#tables.delete(name);
+    for (const file of files) if (isTableFile(file.name)) this.#tables.set(file.name, file);
+    this.#scrubbing ??= setInterval(() => void this.#scrub(), SCRUB_INTERVAL_MS).unref();
+  }
+
+  async #scrub(): Promise<void> {
+    const [file] = this.#tables.values();
+    if (!file) return;
+    this.#tables.delete(file.name);
+    this.#tables.set(file.name, file);
+    try {
+      await verifyRowFiles(this.#directory.disk, this.#path, [file], true);
+    } catch (thrown) {
+      // A compaction may have replaced the file.
+      const exists = await stat(join(this.#path, file.name)).catch(() => undefined);
+      if (exists && isCorrupted(thrown)) this.#directory.reportDamage(thrown);
+    }
+  }
+
+  #compactIfSparse(database: RocksDatabase, rowBytes: number): void {
+    const fileBytes = [...this.#tables.values()].reduce((sum, { bytes }) => sum + bytes, 0);
+    if (this.#isCompacting || fileBytes < MAX_SPACE_FACTOR * rowBytes + SLACK_BYTES) return;
+    this.#isCompacting = true;
+    // The next write reports a failure.
+    void database
+      .compact({ bottommost: true })
+      .catch(() => undefined)
+      .then(() => (this.#isCompacting = false));
+  }
+
+  /** Returns `isFull`. */
+  #setFull(isFull: boolean): boolean {
+    if (isFull !== this.#retryAtMs > 0) this.#directory.reportSpace(isFull);
+    this.#retryAtMs = isFull ? performance.now() + FULL_DISK_RETRY_MS : 0;
+    // Commands are refused meanwhile, so no write would notice that there is space.
+    clearTimeout(this.#probing);
+    if (isFull) this.#probing = setTimeout(() => this.#probe(), 2 * FULL_DISK_RETRY_MS).unref();
+    return isFull;
+  }
+
+  #probe(): void {
+    try {
+      if (!this.write([])) this.#setFull(true);
+    } catch {
+      // The directory has received the error.
+    }
+  }
+
+  /** Converts an error of the engine, and reports it unless the disk is only full. */
+  #explain(cause: unknown): DecoraftError {
+    const reason = getErrorMessage(cause);
+    if (NO_SPACE.test(reason))
+      return new DecoraftError('DiskFull', `${this.#path}: no disk space for rows; the log is unchanged`, {
+        cause,
+      });
+    const file = join(this.#path, /\d+\.(?:sst|blob)/.exec(reason)?.[0] ?? '');
+    const error = DAMAGE.test(reason)
+      ? corrupted(file, Number(/offset (\d+)/.exec(reason)?.[1] ?? 0), reason, cause)
+      : toStorageError(cause, `could not use the rows in ${this.#path}`);
+    this.#directory.reportDamage(error);
+    return error;
+  }
+}
+
+/** A Buffer behaves differently, and no replica may notice where a row was. */
+const toBytes = ({ buffer, byteOffset, length }: Buffer): Uint8Array =>
+  new Uint8Array(buffer, byteOffset, length);
+
+/** Fails while the engine recovers by itself, which it tries every five seconds. */
+function tryResume(database: RocksDatabase): boolean {
+  try {
+    database.resume();
+    return true;
+  } catch {
+    return false;
+  }
+}

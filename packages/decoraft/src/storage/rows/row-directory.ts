@@ -1,0 +1,133 @@
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import type {
+  CreateRowDatabase,
+  DecoraftError,
+  Logger,
+  RowCheckpoint,
+  RowDatabase,
+  RowFile,
+} from '../../base/index.js';
+import { crc32 } from '../checksum.js';
+import type { Disk } from '../disk.js';
+import { corrupted, ifExists, toStorageError } from '../errors.js';
+import { nodeDisk } from '../node-disk.js';
+import type { OpenOptions } from '../storage.js';
+import { loadEngine } from './engine.js';
+import { RocksRows } from './rocks-database.js';
+import { isTableFile, readSmallFile, verifyRowFiles } from './row-files.js';
+import { RowFolders, type RowFoldersOptions } from './row-folders.js';
+import { SINGLE_FILE, SingleFileDatabase } from './single-file-database.js';
+
+/** Makes the next start read all files. Contains the name and checksum of the file that has failed. */
+const DAMAGE_NOTE = 'damaged';
+
+/** The files that a snapshot lists. */
+type ListedFiles = Pick<RowCheckpoint, 'files' | 'folder'>;
+
+type RowDirectoryOptions = RowFoldersOptions & Pick<OpenOptions, 'onDamage' | 'onDiskFull'>;
+
+/** The rows of one log: creates and opens their databases, and receives the failures of these. */
+export class RowDirectory {
+  readonly disk: Disk;
+  readonly logger: Logger;
+  readonly folders: RowFolders;
+  readonly #options: RowDirectoryOptions;
+  #closing: Promise<unknown> = Promise.resolve();
+  #damageNote: string | undefined;
+
+  constructor(options: RowDirectoryOptions) {
+    this.#options = options;
+    this.disk = options.disk;
+    this.logger = options.logger;
+    this.folders = new RowFolders(options);
+  }
+
+  /** See `RowFolders.removeUnused`. */
+  async recover(): Promise<void> {
+    await this.folders.removeUnused();
+    const note = await readSmallFile(this.disk, this.folders.getPath(DAMAGE_NOTE));
+    this.#damageNote = note && new TextDecoder().decode(note);
+  }
+
+  /** See `NodeLog.loadRowEngine`. */
+  async loadEngine(): Promise<CreateRowDatabase> {
+    if (this.disk !== nodeDisk) return () => new SingleFileDatabase(this);
+    const open = await loadEngine();
+    return () => new RocksRows(this, open);
+  }
+
+  /** See `StoredSnapshot.openRows`. */
+  async open({ files, folder }: ListedFiles, mode: 'copy' | 'read'): Promise<RowDatabase | undefined> {
+    const [path, first] = [this.folders.getPath(folder), files[0]];
+    if (!first) return undefined;
+    if (first.name === SINGLE_FILE) return new SingleFileDatabase(this).load(path, first);
+    return new RocksRows(this, await loadEngine()).load(path, files, mode === 'read');
+  }
+
+  /** Reads the table files only after damage, so that a start is fast. @throws DecoraftError `Corrupted` */
+  async verify({ files, folder }: ListedFiles): Promise<void> {
+    const path = this.folders.getPath(folder);
+    await verifyRowFiles(this.disk, path, files, this.#damageNote !== undefined);
+    const noted = files.find((file) => toNote(file) === this.#damageNote);
+    if (noted)
+      throw corrupted(join(path, noted.name), 0, 'the file was damaged before it entered the snapshot');
+  }
+
+  /** @param write Creates the folder, with durable files. */
+  async createCheckpoint(write: (path: string) => Promise<readonly RowFile[]>): Promise<RowCheckpoint> {
+    const release = (): void => this.folders.release(release);
+    const folder = this.folders.add(release, 'snapshot');
+    try {
+      const files = await write(this.folders.getPath(folder));
+      await this.disk.fsyncDirectory(this.folders.getPath(''));
+      return { folder, files, release };
+    } catch (thrown) {
+      release();
+      throw toStorageError(thrown, `could not write ${this.folders.getPath(folder)}`);
+    }
+  }
+
+  reportSpace(isFull: boolean): void {
+    this.logger.log(
+      'warn',
+      isFull
+        ? 'the disk is full; rows wait in memory until it has space'
+        : 'the disk has space for rows again',
+    );
+    this.#options.onDiskFull?.(isFull);
+  }
+
+  /** Synchronous, because the process may end next. */
+  reportDamage(error: DecoraftError): void {
+    const { file = '' } = (error.data ?? {}) as { readonly file?: string };
+    this.#damageNote ??= '';
+    try {
+      if (isTableFile(file) && existsSync(file))
+        this.#damageNote = toNote({ name: basename(file), checksum: crc32(readFileSync(file)) });
+      if (this.disk === nodeDisk) writeFileSync(this.folders.getPath(DAMAGE_NOTE), this.#damageNote);
+    } catch {
+      // The engine finds the damage again.
+    }
+    this.#options.onDamage?.(error);
+  }
+
+  /** Must be called when a new snapshot has replaced those that may be damaged. */
+  async forgetDamage(): Promise<void> {
+    if (this.#damageNote === undefined) return;
+    this.#damageNote = undefined;
+    await ifExists(this.disk.remove(this.folders.getPath(DAMAGE_NOTE)));
+  }
+
+  /** Makes {@link close} wait for a database that is closing. If that fails, the next start deletes it. */
+  closeAfter(closing: Promise<void>): void {
+    this.#closing = Promise.allSettled([this.#closing, closing]).then(() => undefined);
+  }
+
+  async close(): Promise<void> {
+    await this.#closing;
+    await this.folders.close();
+  }
+}
+
+const toNote = ({ checksum, name }: Omit<RowFile, 'bytes'>): string => `${name} ${checksum}\n`;
