@@ -113,3 +113,4 @@ export {
   SHUTDOWN_TIMEOUT_MS,
   type Workers,
 } from './workers.js';
+export type { KeyPart, KeyPrefix, KeyRange, OrderedKey } from './key-range.js';

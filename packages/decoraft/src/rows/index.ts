@@ -8,6 +8,7 @@
  * Does no I/O: `storage/rows/` implements the port `RowDatabase`. Read in this order:
  *
  * - `group-rows.ts`: the rows as a machine uses them. `keys.ts`: their keys.
+ * - `ordered-keys.ts`: the keys and ranges of users. `intervals.ts`: the ranges that live queries have read.
  * - `row-store.ts`, `layer.ts`: the write buffer, with one layer for each open view.
  * - `totals.ts`: the running hash, which lets replicas compare rows without reading them.
  * - `row-view.ts`: the rows of one moment, as a checkpoint or as a stream.
@@ -16,9 +17,11 @@
  */
 export { FrameReader, readTotals, readVerified, writeFrames } from './frames.js';
 export { GroupRows, type MachineRows } from './group-rows.js';
+export { Intervals } from './intervals.js';
 export { ALL_ROWS, decodeText, encodeText, toPrefixRange } from './keys.js';
 export type { DeferredRow } from './layer.js';
 export { MemoryDatabase } from './memory-database.js';
+export { decodeKey, encodeKey, toRowRange } from './ordered-keys.js';
 export type { RowImport } from './row-import.js';
 export type { RowView } from './row-view.js';
 export { RowTotals } from './totals.js';

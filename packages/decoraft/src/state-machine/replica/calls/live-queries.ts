@@ -5,10 +5,11 @@
  * The proxies of the undo log report the reads of a query and the writes of a command, as pairs of an object
  * and a key. Objects count by identity, so the path to them does not matter. If the undo log cannot run, a
  * query counts as reading the whole machine, and a command as writing all of it, unless they name
- * their keys.
+ * their keys. Rows count by the intervals that a query has read.
  */
-import { areEqualBytes, getBytes } from '../../../base/index.js';
+import { areEqualBytes, getBytes, type RowKey, type RowRange } from '../../../base/index.js';
 import type { Call, MachineId, Outcome } from '../../../protocol/index.js';
+import { Intervals, type MachineRows } from '../../../rows/index.js';
 import type { QueryCaller } from '../../api/query-context.js';
 import { type AccessObserver, ALL_KEYS, type Properties } from '../../state/object-graph.js';
 import { hasPrivateState } from '../../state/private-fields.js';
@@ -27,6 +28,12 @@ const KEYS = {};
 
 /** Set while a query or command runs whose reads or writes the undo log cannot see. */
 let keyObserver: Pick<AccessObserver, 'read' | 'write'> | undefined;
+
+/** Set while a live query runs. */
+let runningReads: ReadSet | undefined;
+
+/** Rows whose reads and writes live queries follow. */
+export type WatchedRows = Omit<MachineRows, 'defer'>;
 
 /**
  * Declares that the result of the running query only changes when a command calls {@link invalidateKey} with
@@ -63,7 +70,7 @@ const usesUndoLog = ({ hasPrivateFields, isTransactional }: RegisteredMachine): 
 /** The result of a query, until a command may have changed it. Shared by equal calls, unless it has read its caller. */
 export interface WatchedResult {
   readonly outcome: Outcome;
-  /** The number of objects and keys that the query has read. Each stays in an index. */
+  /** The number of objects, keys and ranges that the query has read. Each stays in an index. */
   readonly readCount: number;
   /** Removes a listener that has not been called yet. */
   unwatch(onChange: () => void): void;
@@ -81,6 +88,7 @@ const acceptsProxy = new WeakMap<object, boolean>();
 /** The reads of one run of a query. */
 export class ReadSet implements AccessObserver {
   readonly keys = new Map<object, Set<unknown>>();
+  readonly ranges: RowRange[] = [];
   #count = 0;
   #log: UndoLog | undefined;
 
@@ -119,6 +127,12 @@ export class ReadSet implements AccessObserver {
     if (key === ALL_KEYS) keys.clear();
     keys.add(key);
     if (++this.#count > MAX_READS) this.#log?.abort();
+  }
+
+  /** Beyond the limit, the last range grows to cover all further ones. */
+  readRows({ from, to }: RowRange): void {
+    const last = this.ranges.length < MAX_READS ? { from, to } : this.ranges.pop()!;
+    this.ranges.push({ from: from < last.from ? from : last.from, to: to > last.to ? to : last.to });
   }
 
   write(): void {
@@ -192,6 +206,8 @@ function getContent(value: object): Uint8Array {
 interface Entry extends WatchedResult {
   readonly id: string;
   readonly reads: ReadSet['keys'];
+  /** Each removes one of its ranges from the index. */
+  readonly removals: (() => void)[];
   readonly listeners: Set<() => void>;
 }
 
@@ -199,17 +215,19 @@ interface Entry extends WatchedResult {
 class MachineResults {
   readonly entries = new Map<string, Entry>();
   readonly #readers = new Map<object, Map<unknown, Set<Entry>>>();
+  readonly #rowReaders = new Intervals<Entry>();
   /** The machine's fields at the last comparison. Assignments to `this` pass no proxy. */
   #fields: Properties | undefined;
 
-  add(id: string, outcome: Outcome, reads: ReadSet['keys']): Entry {
+  add(id: string, outcome: Outcome, { keys: reads, ranges }: ReadSet): Entry {
     const listeners = new Set<() => void>();
     const unwatch = (onChange: () => void): void => {
       if (listeners.delete(onChange) && listeners.size === 0) this.#invalidate(entry);
     };
-    let readCount = 0;
+    let readCount = ranges.length;
     for (const keys of reads.values()) readCount += keys.size;
-    const entry: Entry = { id, outcome, readCount, reads, listeners, unwatch };
+    const entry: Entry = { id, outcome, readCount, reads, removals: [], listeners, unwatch };
+    for (const range of ranges) entry.removals.push(this.#rowReaders.add(range, entry));
     this.entries.set(id, entry);
     for (const [target, keys] of reads) {
       let byKey = this.#readers.get(target);
@@ -247,6 +265,10 @@ class MachineResults {
     for (const entry of this.entries.values()) this.#invalidate(entry);
   }
 
+  invalidateRow(key: RowKey): void {
+    for (const entry of new Set(this.#rowReaders.find(key))) this.#invalidate(entry);
+  }
+
   #compareFields(instance: object): void {
     const before = this.#fields;
     if (!before) return;
@@ -274,6 +296,7 @@ class MachineResults {
       if (byKey.size === 0) this.#readers.delete(target);
     }
     entry.reads.clear();
+    for (const remove of entry.removals.splice(0)) remove();
     for (const onChange of entry.listeners) onChange();
     entry.listeners.clear();
   }
@@ -296,17 +319,47 @@ export class LiveResults {
     const getOwnId = (): string => id + JSON.stringify(call.caller.principal);
     let entry = results.entries.get(id) ?? results.entries.get(getOwnId());
     if (!entry) {
-      const reads = new ReadSet();
-      const outcome = run(reads);
-      entry = results.add(call.caller.wasRead ? getOwnId() : id, outcome, reads.keys);
+      const reads = (runningReads = new ReadSet());
+      try {
+        const outcome = run(reads);
+        entry = results.add(call.caller.wasRead ? getOwnId() : id, outcome, reads);
+      } finally {
+        runningReads = undefined;
+      }
       if (machine.key === undefined) results.noteFields(machine.instance);
     }
     entry.listeners.add(onChange);
     return entry;
   }
 
+  /** Returns the rows of a machine such that a write invalidates the results that have read its key. */
+  watchRows(machine: MachineId, rows: MachineRows): WatchedRows {
+    return {
+      get: (key) => {
+        runningReads?.readRows({ from: key, to: `${key}\0` });
+        return rows.get(key);
+      },
+      list: (range, limit, maxBytes) => {
+        const found = rows.list(range, limit, maxBytes);
+        // A full page does not depend on the rows that follow it.
+        const last = found[limit - 1]?.[0];
+        const end = last && (range.isReversed ? { from: last } : { to: `${last}\0` });
+        runningReads?.readRows({ ...range, ...end });
+        return found;
+      },
+      set: (key, value) => {
+        rows.set(key, value);
+        this.find(machine)?.invalidateRow(key);
+      },
+      delete: (key) => {
+        rows.delete(key);
+        this.find(machine)?.invalidateRow(key);
+      },
+    };
+  }
+
   /** Returns `undefined` if the machine has no valid result, so that its commands need no tracking. */
-  find(machine: MachineId): Pick<MachineResults, 'runCommand'> | undefined {
+  find(machine: MachineId): Pick<MachineResults, 'invalidateRow' | 'runCommand'> | undefined {
     const results = this.#machines.size > 0 ? this.#machines.get(machine) : undefined;
     return results?.entries.size ? results : undefined;
   }
