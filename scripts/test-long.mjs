@@ -14,7 +14,7 @@ const PARTS = {
     'npm run blackbox -- --minutes 10',
     'npm run soak:jobs -- --minutes 30',
   ],
-  drills: ['npm run drill', 'npm run drill:grow', 'npm run drill:transfers'],
+  drills: ['npm run drill', 'npm run drill:disk', 'npm run drill:grow', 'npm run drill:transfers'],
   stacks: ['npm run stacks'],
   parity: ['npm run parity'],
   site: ['npm run docs:test'],

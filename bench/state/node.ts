@@ -9,7 +9,7 @@ import { Customers, Note } from './generated/operations.js';
 import { LinedNote } from './lined-note.js';
 
 process.env['NODE_ENV'] ??= 'production';
-process.env['DECORAFT_INSECURE'] ??= 'true';
+if (!process.env['DECORAFT_SECRET']) process.env['DECORAFT_INSECURE'] ??= 'true';
 const [id = '', dataDir = '', peers = '', more = '{}'] = process.argv.slice(2);
 
 export interface NodeStatus {
@@ -18,6 +18,7 @@ export interface NodeStatus {
   readonly appliedIndex: number;
   readonly snapshotIndex: number;
   readonly heapMB: number;
+  readonly residentMB: number;
   readonly cpuMs: number;
 }
 
@@ -43,6 +44,7 @@ const node = await startNode({
         appliedIndex: node.raft.appliedIndex,
         snapshotIndex: node.raft.log?.snapshot()?.index ?? 0,
         heapMB: getHeapStatistics().used_heap_size / 1e6,
+        residentMB: process.memoryUsage.rss() / 1e6,
         cpuMs: (process.cpuUsage().user + process.cpuUsage().system) / 1_000,
       }),
     }),

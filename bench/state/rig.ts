@@ -12,7 +12,7 @@ const LONG = { timeoutMs: 1_800_000 };
 const PROBE_PAUSE_MS = 10;
 const POLL_MS = 200;
 
-/** Three node processes with default settings, and a client. */
+/** Node processes with default settings, and a client. They use TLS if `DECORAFT_SECRET` is set. */
 export class Rig implements AsyncDisposable {
   readonly nodes: NodeProcess[] = [];
   cluster!: Cluster;
@@ -25,9 +25,9 @@ export class Rig implements AsyncDisposable {
   }
 
   /** @param flags The flags of each Node.js process. */
-  static async start(flags: readonly string[] = []): Promise<Rig> {
+  static async start(flags: readonly string[] = [], ids?: readonly string[]): Promise<Rig> {
     const rig = new Rig(await mkdtemp(join(tmpdir(), 'decoraft-state-')), flags);
-    const peers = await freePeers();
+    const peers = await freePeers(ids);
     await Promise.all(Object.keys(peers).map((id) => rig.add(id, peers).whenReady()));
     rig.cluster = await rig.connect();
     return rig;
@@ -44,7 +44,7 @@ export class Rig implements AsyncDisposable {
   connect(): Promise<Cluster> {
     return connect(
       this.nodes.map(({ address }) => address),
-      { onSessionExpired: 'renew' },
+      { onSessionExpired: 'renew', secret: process.env['DECORAFT_SECRET'] },
     );
   }
 

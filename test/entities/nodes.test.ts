@@ -1,7 +1,8 @@
 import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { entities, type NodeOptions, startNode } from 'decoraft/server';
-import { mkdtemp, readdir, readFile, rm, stat, writeFile } from 'node:fs/promises';
+import { randomBytes } from 'node:crypto';
+import { mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
@@ -15,7 +16,7 @@ let peers: Record<string, string>;
 beforeEach(async () => {
   dataDir = await mkdtemp(join(tmpdir(), 'decoraft-entities-'));
   peers = await freePeers(['a']);
-  return () => rm(dataDir, { recursive: true });
+  onTestFinished(() => rm(dataDir, { recursive: true }));
 });
 
 async function start(options: Partial<NodeOptions> = {}) {
@@ -33,28 +34,31 @@ async function collect(keys: AsyncIterable<string>): Promise<string[]> {
   return all;
 }
 
-it('a split frees the disk of the parent without further commands', { tags: 'slow' }, async () => {
+const listTables = async (folder: string): Promise<string[]> =>
+  (await readdir(folder, { recursive: true })).flatMap((name) =>
+    name.endsWith('.sst') ? join(folder, name) : [],
+  );
+
+it('a split compacts the rows of the parent without further commands', { tags: 'slow' }, async () => {
   const { cluster, node } = await start({
     machines: {},
     groups: { chat: () => ({ machines: { rooms: entities(Room, { cacheBytes: 0 }) } }) },
   });
   const rooms = RoomClient.entities(cluster.group('chat'), 'rooms');
   const keys = Array.from({ length: 40 }, (_, at) => `room-${at}`);
-  await Promise.all(keys.flatMap((key) => [rooms.get(key).post('x'.repeat(5_000)), rooms.get(key).enter()]));
+  await Promise.all(
+    keys.flatMap((key) => [rooms.get(key).post(randomBytes(750).toString('base64')), rooms.get(key).enter()]),
+  );
   await node.groups.get('chat')!.takeSnapshot();
-  const directory = join(dataDir, 'placed', 'chat');
-  const measure = async (folder: string, ending: string): Promise<number> => {
-    const newest = (await readdir(folder)).filter((name) => name.endsWith(ending)).toSorted();
-    return (await stat(join(folder, newest.at(-1)!))).size;
+  const live = join(dataDir, 'placed', 'chat', 'rows', 'live-1');
+  const measure = async (): Promise<number> => {
+    const sizes = await Promise.all((await listTables(live)).map((path) => stat(path)));
+    return sizes.reduce((sum, { size }) => sum + size, 0);
   };
-  const before = await measure(directory, '.snapshot');
+  const before = await measure();
 
   await node.splitGroup('chat');
-  await vi.waitFor(
-    async () => expect(await measure(directory, '.snapshot')).toBeLessThan(0.7 * before),
-    20_000,
-  );
-  expect(await readdir(join(directory, 'scratch'))).not.toContain('table.1');
+  await vi.waitFor(async () => expect(await measure()).toBeLessThan(0.7 * before), 20_000);
   await cluster.close();
   await using other = await connect(Object.values(peers), { group: 'chat' });
   const listAll = () => Promise.all(keys.map((key) => RoomClient.entities(other, 'rooms').get(key).list()));
@@ -69,7 +73,7 @@ it('entities sleep on disk, and return with their timers after a restart', async
   const keys = Array.from({ length: 1_200 }, (_, at) => `team-${1_000 + at}`);
   await Promise.all([...keys, 'lobby'].map((key) => first.rooms.get(key).post(`to ${key}`)));
   await first.rooms.get('lobby').remind(600_000, 'later');
-  expect(await readdir(join(dataDir, 'scratch'))).toContain('table.1');
+  expect(await readdir(join(dataDir, 'rows'))).toContain('live-1');
   await first.node.raft.takeSnapshot();
   await first.rooms.get('lobby').post('after the snapshot');
   await first.close();
@@ -104,17 +108,14 @@ it('events and live queries follow one entity, from before it exists until after
 
 it('a damaged sleeping entity stops the node, and is not the result of a command', async () => {
   const onFatal = vi.fn();
-  const { close, rooms } = await start({ onFatal });
+  const { close, node, rooms } = await start({ onFatal });
   for (const key of ['damaged', 'b', 'c']) await rooms.get(key).post(`the text of ${key}`);
-  // A listing writes all waiting changes.
-  await collect(rooms.keys());
-  const path = join(dataDir, 'scratch', 'table.1');
-  const text = (await readFile(path, 'latin1')).replaceAll('the text of damaged', 'THE text of damaged');
-  await writeFile(path, text, { encoding: 'latin1', flag: 'r+' });
+  await node.raft.takeSnapshot();
+  for (const path of await listTables(dataDir)) await writeFile(path, 'damage', { flag: 'r+' });
 
   const posting = rooms.get('damaged').post('again');
   const failure = posting.catch((thrown: unknown) => thrown);
-  await expect.poll(() => onFatal.mock.calls).toMatchObject([[{ code: 'DiskFailed' }]]);
+  await expect.poll(() => onFatal.mock.calls).toMatchObject([[{ code: 'Corrupted' }]]);
   await close();
   expect(await failure).toMatchObject({ mayHaveHappened: true });
   const restarted = (await start()).rooms.get('damaged').with({ consistency: 'linearizable' });

@@ -47,7 +47,7 @@ export interface RowDatabase {
   /**
    * Write nothing until it settles. Also rejects with `DiskFull`. Absent without a disk.
    *
-   * @param bytes The size of all rows. If the files are far larger, the engine compacts them.
+   * @param bytes The size of all rows. If it has shrunk, the engine compacts its files.
    */
   checkpoint?(bytes: number): Promise<RowCheckpoint>;
   /** Discards the rows. Never throws. */

@@ -5,7 +5,9 @@ import { join } from 'node:path';
 import { DecoraftError, sleep, systemClock } from '../base/index.js';
 import type { DirectoryLock } from './disk.js';
 import { systemCode } from './errors.js';
-import type { LockState } from './inspection/inspect-directory.js';
+
+/** `holder` is text such as `process 7 on db-0`. */
+export type LockState = { readonly kind: 'held'; readonly holder: string } | { readonly kind: 'free' };
 
 /**
  * Never removed: two processes could then lock two files of this name. Its text only names the holder in

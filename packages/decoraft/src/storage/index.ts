@@ -32,10 +32,10 @@ export type {
   Inspection,
   InspectionProgress,
   InspectOptions,
-  LockState,
   SegmentState,
 } from './inspection/inspect-directory.js';
 export { assertNoStaticGroups, getGroupDirectory, listStoredGroups, readLog } from './inspection/read-log.js';
+export type { LockState } from './directory-lock.js';
 export { crc32 } from './checksum.js';
 export { RowDirectory } from './rows/row-directory.js';
 export { type ExportedSnapshot, exportSnapshot } from './snapshots/export.js';

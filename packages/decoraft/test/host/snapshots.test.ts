@@ -103,7 +103,25 @@ async function apply(snapshots: SnapshotScheduler, count: number, bytes = 1): Pr
   }
 }
 
+it('the tail of the log grows with the rows that a follower would have to copy', async () => {
+  const snapshots = snapshotsWith({ snapshotEntries: 10, snapshotTailEntries: 1 }, { rowBytes: 2 ** 28 });
+  await apply(snapshots, 10, 2 ** 22);
+  expect(log.firstIndex()).toBe(7);
+});
+
 describe('a snapshot is due', () => {
+  it.each([
+    [0, 500],
+    [4 * 2 ** 20, 1_600],
+  ])('with %i bytes in the heap after %i ms of applying, whatever the rows', async (snapshotBytes, ms) => {
+    const snapshots = snapshotsWith({}, { snapshotBytes, rowBytes: 1e10 });
+    await apply(snapshots, 1);
+    snapshots.applied(0, 0, ms - 1);
+    expect(snapshots.isTaking).toBe(false);
+    snapshots.applied(0, 0, 1);
+    expect(snapshots.isTaking).toBe(true);
+  });
+
   it('after snapshotEntries', async () => {
     const snapshots = snapshotsWith({ snapshotEntries: 10, snapshotTailEntries: 3 });
     await apply(snapshots, 9);
@@ -273,8 +291,8 @@ describe('a cancelled snapshot', () => {
 });
 
 describe('the entries after a snapshot in transfer', () => {
-  it('are kept, but only for a limited time', async () => {
-    const snapshots = snapshotsWith({ snapshotEntries: 10, snapshotTailEntries: 3 });
+  it('are kept, but only up to a size', async () => {
+    const snapshots = snapshotsWith({ snapshotBytes: 20, snapshotEntries: 10, snapshotTailEntries: 3 });
     await apply(snapshots, 10);
     oldestSent = 10;
     await apply(snapshots, 30);

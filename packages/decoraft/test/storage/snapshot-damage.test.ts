@@ -79,7 +79,7 @@ describe('a damaged snapshot that the log needs', () => {
     });
   });
 
-  it.each([1, 3])('of format %i is rejected by its version', async (format) => {
+  it.each([2, 4])('of format %i is rejected by its version', async (format) => {
     const disk = await diskWithSnapshots(5);
     const header = Buffer.from(disk.content(NEWEST).buffer, 0, HEADER_BYTES);
     header.writeUInt32LE(format, 8);
@@ -87,7 +87,7 @@ describe('a damaged snapshot that the log needs', () => {
     expect(await catchRejection(disk)).toMatchObject({
       code: 'Unimplemented',
       message: expect.stringContaining(
-        `format version ${format}, but this release supports only version 2`,
+        `format version ${format}, but this release supports only version 3`,
       ) as unknown,
     });
   });
@@ -194,7 +194,8 @@ it('a start reads the data of its snapshot twice: to verify and to restore it', 
     return reads;
   };
   await withLog(disk, async (log) => {
-    const opening = reads;
+    // A start reads each header once more, for the folder of its rows.
+    const opening = reads - 2;
     const first = await countReads(log);
     expect(opening).toBeGreaterThan(0);
     expect(first).toBe(opening);

@@ -154,7 +154,7 @@ const SETTINGS = is.options<HostSettings>({
   maxLeaderlessMs: is.withDefault(is.integer(1), 5_000),
   snapshotEntries: is.withDefault(is.integer(1), 100_000),
   snapshotBytes: is.withDefault(is.integer(1), 256 * MEBIBYTE),
-  snapshotApplyMs: is.withDefault(is.integer(1), 1_000),
+  snapshotApplyMs: is.withDefault(is.integer(1), 500),
   snapshotTailEntries: is.withDefault(is.integer(0), 10_000),
   maxSnapshotBytes: is.withDefault(is.integer(1), 16_384 * MEBIBYTE),
   maxHeapFraction: is.withDefault(is.number(0.01, 1), 0.5),

@@ -2,7 +2,7 @@ import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { DecoraftError, getErrorMessage, systemClock } from '../../base/index.js';
 import type { Entry, HardState, Index, SnapshotMetadata } from '../../raft/index.js';
-import { LOCK_FILE, readLockState } from '../directory-lock.js';
+import { LOCK_FILE, type LockState, readLockState } from '../directory-lock.js';
 import { type Disk, lengthWithoutTrailingZeros } from '../disk.js';
 import { corrupted, systemCode } from '../errors.js';
 import type { TermRange } from '../log/log-change.js';
@@ -10,7 +10,7 @@ import { LogView } from '../log/log-view.js';
 import { createEntryReader } from '../log/read-entries.js';
 import { readRecordLength, RECORD_HEADER_BYTES } from '../log/record.js';
 import { type RecoveredLog, recoverLog } from '../log/recovery.js';
-import { parseSegmentName, segmentPath, FORMAT_VERSION } from '../log/segment.js';
+import { FORMAT_VERSION, parseSegmentName, segmentPath } from '../log/segment.js';
 import { type FoundSegment, readSegment, type RecoverySource } from '../log/segment-reader.js';
 import { type Metadata, METADATA_FILE, readMetadata } from '../metadata.js';
 import { readOnlyDisk } from '../node-disk.js';
@@ -63,9 +63,6 @@ interface DirectoryOwner {
   /** See `NodeLog.diskId`. */
   readonly diskId: number;
 }
-
-/** `holder` is text such as `process 7 on db-0`. */
-export type LockState = { readonly kind: 'held'; readonly holder: string } | { readonly kind: 'free' };
 
 export interface InspectedLog {
   readonly hardState: HardState;

@@ -19,6 +19,8 @@ const OPTIONS = {
   infoLogLevel: 3,
   maxLogFileSize: 2 ** 20,
   maxWriteBufferNumber: 4,
+  // Further compactions only start when one falls behind.
+  parallelismThreads: 4,
 } as RocksDatabaseOptions;
 
 /** Opens the database in a folder, or creates it. */

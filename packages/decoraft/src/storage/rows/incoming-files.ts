@@ -34,15 +34,16 @@ interface PartialFile {
 export class IncomingFiles {
   readonly #disk: Disk;
   readonly #path: string;
-  /** Those that are not verified and flushed yet. */
-  readonly #missing: RowFile[];
+  readonly #files: readonly RowFile[];
+  /** The files that are not verified and flushed yet. */
+  #missing: RowFile[] = [];
   #completeBytes = 0;
   #partial: PartialFile | undefined;
 
   constructor(disk: Disk, path: string, files: readonly RowFile[]) {
     this.#disk = disk;
     this.#path = path;
-    this.#missing = [...files];
+    this.#files = files;
   }
 
   get receivedBytes(): number {
@@ -53,11 +54,13 @@ export class IncomingFiles {
     return this.#missing.length === 0;
   }
 
-  /** Finds the position that an earlier process has reached. */
-  async resume(): Promise<void> {
+  /** Begins at the first byte, or at the position that an earlier process has reached. */
+  async begin({ resumes = false } = {}): Promise<void> {
+    await this.close();
+    [this.#missing, this.#completeBytes] = [[...this.#files], 0];
     if (this.isComplete) return;
     await withDiskFullError(this.#path, DESCRIPTION, () => this.#disk.createDirectory(this.#path));
-    for (const { bytes, name } of this.#missing.slice()) {
+    for (const { bytes, name } of resumes ? this.#files : []) {
       const found = await ifExists(measureRowFile(this.#disk, this.#path, name));
       if (!found || found.bytes > bytes) break;
       const file = await this.#disk.open(join(this.#path, name), 'existing');

@@ -13,6 +13,7 @@ import {
   type RowFile,
   type RowKey,
   type RowRange,
+  Semaphore,
   sleep,
   systemClock,
 } from '../../base/index.js';
@@ -28,13 +29,16 @@ const BACKOFF_MS = 20;
 const FULL_DISK_RETRY_MS = 500;
 /** A slower step of a scan has probably passed hundreds of deleted rows. */
 const SLOW_STEP_MS = 0.15;
-/** Files are compacted at once when they have this multiple of the size of the rows, plus the slack. */
-const [MAX_SPACE_FACTOR, SLACK_BYTES] = [3, 64 * 2 ** 20];
+/** The engine only compacts after further writes, so it is forced to when the rows shrink to this part. */
+const SHRUNK_FRACTION = 2 / 3;
 /** One file is read in this time, so that damage is found before a peer or a command needs the rows. */
 const SCRUB_INTERVAL_MS = 30_000;
 
 /** The binding applies the first two to the lower and the upper bound, also in reverse. */
 const SCAN_OPTIONS = { exclusiveStart: false, inclusiveEnd: false, fillCache: true, asyncIO: false };
+
+/** Each blocks one of the four threads that the logs of all groups need for their writes. */
+const [checkpoints, compactions] = [new Semaphore(2), new Semaphore(1)];
 
 interface EngineRow {
   readonly key: RowKey;
@@ -53,7 +57,8 @@ export class RocksRows implements RowDatabase {
   #scrubbing: NodeJS.Timeout | undefined;
   #probing: NodeJS.Timeout | undefined;
   #checkpointing: Promise<unknown> | undefined;
-  #isCompacting = false;
+  /** The largest size of the rows since the last forced compaction. */
+  #peakBytes = 0;
   /** Above 0 while the disk is full. */
   #retryAtMs = 0;
 
@@ -123,9 +128,9 @@ export class RocksRows implements RowDatabase {
     const creating = this.#directory.createCheckpoint(async (path) => {
       try {
         await earlier;
-        await database.createCheckpoint(path);
+        await checkpoints.run(() => database.createCheckpoint(path));
         const files = await this.#measure(path);
-        this.#compactIfSparse(database, bytes);
+        this.#compactIfShrunk(database, bytes);
         return files;
       } catch (thrown) {
         throw this.#explain(thrown);
@@ -229,15 +234,12 @@ export class RocksRows implements RowDatabase {
     }
   }
 
-  #compactIfSparse(database: RocksDatabase, rowBytes: number): void {
-    const fileBytes = [...this.#tables.values()].reduce((sum, { bytes }) => sum + bytes, 0);
-    if (this.#isCompacting || fileBytes < MAX_SPACE_FACTOR * rowBytes + SLACK_BYTES) return;
-    this.#isCompacting = true;
+  #compactIfShrunk(database: RocksDatabase, rowBytes: number): void {
+    this.#peakBytes = Math.max(this.#peakBytes, rowBytes);
+    if (rowBytes > SHRUNK_FRACTION * this.#peakBytes) return;
+    this.#peakBytes = rowBytes;
     // The next write reports a failure.
-    void database
-      .compact({ bottommost: true })
-      .catch(() => undefined)
-      .then(() => (this.#isCompacting = false));
+    compactions.run(() => database.compact({ bottommost: true })).catch(() => undefined);
   }
 
   /** Returns `isFull`. */

@@ -29,7 +29,7 @@ export class SingleFileDatabase extends MemoryDatabase {
       const files = [{ name: SINGLE_FILE, bytes: data.length, checksum: crc32(data) }];
       const writer = new IncomingFiles(this.#directory.disk, path, files);
       try {
-        await writer.resume();
+        await writer.begin();
         await writer.write(data);
       } finally {
         await writer.close();

@@ -89,7 +89,7 @@ export class IncomingSnapshotFile implements IncomingSnapshot {
     try {
       if (isResumed) incoming.#dataBytes = Math.min((await file.size()) - incoming.#dataAt, header.dataBytes);
       else await incoming.#writeAt(0, encodeSnapshotHeader(header));
-      await incoming.#rows.resume();
+      await incoming.#rows.begin({ resumes: isResumed && incoming.#dataBytes === header.dataBytes });
       return incoming;
     } catch (error) {
       await incoming.close();
@@ -99,7 +99,7 @@ export class IncomingSnapshotFile implements IncomingSnapshot {
   }
 
   get receivedBytes(): number {
-    return this.#dataBytes + (this.#dataBytes < this.header.dataBytes ? 0 : this.#rows.receivedBytes);
+    return this.#dataBytes + this.#rows.receivedBytes;
   }
 
   async write(chunk: Uint8Array): Promise<void> {
@@ -114,8 +114,7 @@ export class IncomingSnapshotFile implements IncomingSnapshot {
     await this.#writeAt(this.#dataAt + this.#dataBytes, data);
     this.#dataBytes += data.length;
     await this.#flusher.recordWrite(data.length);
-    // A crash may have cost a part of the data, but not the files after it.
-    if (end > this.receivedBytes) await this.#rows.write(chunk.subarray(this.receivedBytes - end));
+    if (chunk.length > data.length) await this.#rows.write(chunk.subarray(data.length));
   }
 
   /** Verifies the data as read back from the file, not as received. */
@@ -126,6 +125,7 @@ export class IncomingSnapshotFile implements IncomingSnapshot {
     } catch (error) {
       if (!isCorrupted(error)) throw error;
       this.#dataBytes = 0;
+      await this.#rows.begin();
       return false;
     }
     await this.#file.fdatasync();

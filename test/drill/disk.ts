@@ -1,0 +1,132 @@
+/**
+ * Kills a follower at every step of a snapshot and of a transfer, then damages its files, and compares all its
+ * entities each time. A step is a system call that flushes, links, renames or deletes, also within RocksDB.
+ * Needs `strace`.
+ */
+import { deepStrictEqual, ok } from 'node:assert';
+import { spawn } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
+import { once } from 'node:events';
+import { readdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import { fileURLToPath } from 'node:url';
+import { RoomClient } from '../entities/generated/room.client.js';
+import { type NodeProcess, until } from '../support/node-process.js';
+import { ProcessCluster } from '../support/process-cluster.js';
+
+const STEPS = '/^(f(data)?sync|(un)?link|rename|mkdir|rmdir)';
+const KEYS = Array.from({ length: 300 }, (_, at) => `room-${at}`);
+
+const nodes = await ProcessCluster.start({
+  program: ['--import=tsx', fileURLToPath(new URL('disk-node.ts', import.meta.url))],
+});
+const first = await nodes.leader();
+const victim = nodes.nodes.find((node) => node !== first)!;
+const others = nodes.nodes.filter((node) => node !== victim);
+const cluster = await nodes.connect(others.map(({ address }) => address));
+const rooms = RoomClient.entities(cluster, 'rooms', { timeoutMs: 60_000 });
+const expected = KEYS.map((): string[] => []);
+
+async function write(): Promise<void> {
+  const post = (key: string, at: number): Promise<unknown> => {
+    expected[at]!.push(randomBytes(at >> 1).toString('base64'));
+    return rooms.get(key).post(expected[at]!.at(-1)!);
+  };
+  await Promise.all(KEYS.flatMap((key, at) => (Math.random() < 0.3 ? post(key, at) : [])));
+}
+
+async function takeSnapshot(node: NodeProcess): Promise<void> {
+  const { length } = node.output;
+  node.signal('SIGUSR2');
+  await until('a snapshot', () => node.output.includes('SNAPSHOT', length) || !node.isRunning);
+}
+
+/** Reads from the victim alone. Restarts it like a supervisor. */
+async function verify(): Promise<void> {
+  const { commitIndex } = await cluster.info();
+  const read = async (): Promise<unknown> => {
+    if (!victim.isRunning) victim.start();
+    if ((await readAppliedIndex()) < commitIndex) return undefined;
+    return cluster.node(victim.address).service('drill').call('list', [KEYS]);
+  };
+  deepStrictEqual(await until('the victim has caught up', () => read().catch(() => undefined)), expected);
+}
+
+async function readAppliedIndex(): Promise<number> {
+  const metrics = await (await fetch(`http://${victim.address}/metrics`)).text();
+  return Number(/^decoraft_\w*applied_index\S* (\d+)/m.exec(metrics)?.[1] ?? 0);
+}
+
+/** Returns false if the work has fewer steps. */
+async function killAt(step: number, work: () => Promise<unknown>): Promise<boolean> {
+  const options = [
+    '-f',
+    '-p',
+    String(victim.pid),
+    '-e',
+    `trace=${STEPS}`,
+    '-e',
+    `inject=${STEPS}:delay_exit=10000`,
+  ];
+  const tracer = spawn('strace', options);
+  const lines = createInterface(tracer.stderr);
+  await once(lines, 'line');
+  let left = step;
+  lines.on('line', (line) => {
+    if (line.includes('DELAYED') && --left === 0) void victim.kill();
+  });
+  await work();
+  await victim.kill();
+  await verify();
+  return left <= 0;
+}
+
+async function transfer(step: number): Promise<boolean> {
+  await victim.kill();
+  await write();
+  for (const node of others) await takeSnapshot(node);
+  const { commitIndex } = await cluster.info();
+  for (const node of others) node.signal('SIGSTOP');
+  victim.start();
+  await until('the victim runs', async () => (await readAppliedIndex().catch(() => 0)) > 0);
+  return killAt(step, () => {
+    for (const node of others) node.signal('SIGCONT');
+    return until(
+      'a transfer',
+      async () => !victim.isRunning || (await readAppliedIndex().catch(() => 0)) >= commitIndex,
+    );
+  });
+}
+
+async function damage(spoil: (path: string) => Promise<void>): Promise<void> {
+  await write();
+  await takeSnapshot(victim);
+  await victim.kill();
+  const rows = join(victim.dataDir, 'rows');
+  for (const name of await readdir(rows, { recursive: true }))
+    if (/\.(sst|blob)$/.test(name)) await spoil(join(rows, name));
+  const { length } = victim.output;
+  await verify();
+  ok(/\d+\.(sst|blob)/.test(victim.output.slice(length)), 'the node names the file');
+}
+
+try {
+  for (const [name, run] of Object.entries({
+    snapshot: (step: number) => write().then(() => killAt(step, () => takeSnapshot(victim))),
+    transfer,
+  })) {
+    let step = 1;
+    while (await run(step)) step++;
+    ok(step > 10, `strace has seen only ${step - 1} steps`);
+    console.log(`killed at each of ${step - 1} steps of a ${name}: all entities were right`);
+  }
+  await damage((path) => rm(path));
+  await damage((path) => writeFile(path, randomBytes(200), { flag: 'r+' }));
+  console.log('missing and damaged files: the node was filled from a peer');
+} catch (thrown) {
+  console.error(victim.output.slice(-5_000));
+  throw thrown;
+} finally {
+  await nodes.close();
+}
