@@ -4,7 +4,10 @@ import { createConfiguration, type Index, type Message, nodeId, type Term } from
 import { type Channel, methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import { crc32 } from 'node:zlib';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { encodeSnapshotChunk } from '../../packages/decoraft/src/host/snapshots/snapshot-transfer.js';
+import {
+  encodeSnapshotOffer,
+  encodeSnapshotRequest,
+} from '../../packages/decoraft/src/host/snapshots/snapshot-messages.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 const SERVICE = serviceId(groupServiceName('main'));
@@ -93,13 +96,19 @@ describe('a sender of another cluster, or with another identity', () => {
     const configuration = createConfiguration({ voters: [nodeId('x')] });
     const snapshot = { index: 1_000 as Index, term: head().term, configuration };
     const message = { kind: 'install-snapshot-request', ...head(), snapshot } as const;
-    const piece = { header: { ...from(), message }, totalBytes: DATA.length, checksum: crc32(DATA) };
-    const whole = encodeSnapshotChunk({ ...piece, offset: 0, data: DATA });
-    await expect(call(GROUP_METHOD.installSnapshot, whole)).rejects.toMatchObject({
+    const header = { ...from(), message };
+    const offer = encodeSnapshotOffer({ header, dataBytes: DATA.length, checksum: crc32(DATA), files: [] });
+    await expect(call(GROUP_METHOD.installSnapshot, offer)).rejects.toMatchObject({
       code: 'ClusterMismatch',
     });
     await cluster.pass(1_000);
     expect(cluster.node(follower).term).toBe(term);
+  });
+
+  it.each(strangers)('%s, cannot read a snapshot', async (_, from) => {
+    const request = encodeSnapshotRequest({ member: { ...from(), id: head().from }, index: 1, offset: 0 });
+    const chunks = channel.stream(SERVICE, methodId(GROUP_METHOD.readSnapshot), request);
+    await expect(cluster.during(chunks[Symbol.asyncIterator]().next())).rejects.toThrow('ClusterMismatch');
   });
 
   it('does not prevent messages from a valid sender', async () => {

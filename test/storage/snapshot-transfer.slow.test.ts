@@ -1,4 +1,3 @@
-import type { Logger } from 'decoraft/internal/base';
 import { type Dialer, splitFrames } from 'decoraft/internal/rpc';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
@@ -19,7 +18,7 @@ function heavy(): Counter {
   return Object.assign(new Counter(), { ballast: new Uint8Array(BALLAST_BYTES).fill(7) });
 }
 
-/** Links to one address that count large messages, and can delay them or break. */
+/** Links that count the large messages from the dialled side, and can delay them or break. */
 class Link {
   bytes = 0;
   /** Breaks the link after this many bytes of large messages. */
@@ -27,41 +26,31 @@ class Link {
   breaks = 0;
   isSlow = false;
 
-  constructor(readonly address: string) {}
-
   over(network: Dialer): Dialer {
     return {
       dial: async (address, events, options) => {
-        const connection = await network.dial(address, events, options);
-        if (address !== this.address) return connection;
         let left = this.breaksAfter;
         let last = Promise.resolve();
-        const sendInOrder = (bytes: Uint8Array, delayMs: number): void => {
-          last = after(last, delayMs, () => connection.send(bytes));
+        const deliver = (bytes: Uint8Array, countedBytes: number): void => {
+          if (left < 0) return;
+          this.bytes += countedBytes;
+          left -= countedBytes;
+          if (left >= 0) return events.message(bytes);
+          this.breaks += 1;
+          connection.close(1_006, 'the link is lost');
         };
-        return {
-          get bufferedBytes() {
-            return connection.bufferedBytes;
-          },
-          close: (code, reason) => connection.close(code, reason),
-          send: (message) => {
-            if (splitFrames(message)[0]?.kind !== 'part') {
-              // Only Raft's messages may overtake others: they have no numbers.
-              for (const { bytes, kind } of splitFrames(message)) {
-                if (kind === 'send') connection.send(bytes);
-                else sendInOrder(bytes, 0);
-              }
-              return;
-            }
-            this.bytes += message.length;
-            left -= message.length;
-            if (left < 0) {
-              this.breaks += 1;
-              return connection.close(1_006, 'the link is lost');
-            }
-            sendInOrder(message, this.isSlow ? SLOW_MS : 0);
-          },
+        const message = (bytes: Uint8Array): void => {
+          const isLarge = splitFrames(bytes)[0]?.kind === 'part';
+          last = after(last, isLarge && this.isSlow ? SLOW_MS : 0, () =>
+            deliver(bytes, isLarge ? bytes.length : 0),
+          );
         };
+        const closed = (code: number, reason: string): void => {
+          left = -1;
+          events.closed(code, reason);
+        };
+        const connection = await network.dial(address, { ...events, closed, message }, options);
+        return connection;
       },
     };
   }
@@ -76,7 +65,6 @@ async function after(earlier: Promise<void>, delayMs: number, act: () => void): 
 
 interface WithoutC {
   readonly settings?: { readonly maxSnapshotBytes: number };
-  readonly logger?: Logger;
 }
 
 /** Advances all nodes except c until c needs a snapshot. */
@@ -95,7 +83,7 @@ async function withoutC(link: Link, options: WithoutC = {}): Promise<CounterClie
 
 describe('a follower that needs a snapshot', () => {
   it('receives it over a link that breaks repeatedly, and hardly any chunk twice', async () => {
-    const link = new Link('host-c:1');
+    const link = new Link();
     await withoutC(link);
     link.breaksAfter = LINK_BYTES;
     await cluster.startNode('c');
@@ -111,7 +99,7 @@ describe('a follower that needs a snapshot', () => {
   });
 
   it('resumes the transfer after a restart', async () => {
-    const link = new Link('host-c:1');
+    const link = new Link();
     await withoutC(link);
     link.isSlow = true;
     await cluster.startNode('c');
@@ -128,29 +116,14 @@ describe('a follower that needs a snapshot', () => {
     expect(link.bytes - before).toBeLessThan(BALLAST_BYTES / 2 + 8 * PIECE_BYTES);
   });
 
-  it('logs size, limit and setting if the snapshot exceeds its limit, on both nodes and not at every attempt', async () => {
-    const lines: string[] = [];
-    const log: Logger['log'] = (_, message, fields = {}) =>
-      void lines.push(`${String(fields['node'])}: ${message} ${JSON.stringify(fields['reason'])}`);
-    await withoutC(new Link('host-c:1'), { settings: { maxSnapshotBytes: 1_000_000 }, logger: { log } });
+  it('receives it although it exceeds maxSnapshotBytes', async () => {
+    await withoutC(new Link(), { settings: { maxSnapshotBytes: 1_000_000 } });
     await cluster.startNode('c');
-    const leader = await cluster.leader();
-    await cluster.pass(30_000);
-    const reason =
-      /the snapshot has 3\d{6} bytes, but this node accepts at most 1000000; raise its maxSnapshotBytes/;
-    const from = (id: string): readonly string[] =>
-      lines.filter((line) => line.startsWith(`${id}: `) && reason.test(line));
-    for (const id of [leader, 'c']) {
-      expect(from(id).length).toBeGreaterThan(0);
-      expect(from(id).length).toBeLessThan(8);
-    }
-    const [wait] = cluster.node(leader).waiting.filter(({ what }) => what === 'c to receive a snapshot');
-    expect(wait?.details).toMatch(reason);
-    expect(wait?.waitedMs).toBeGreaterThan(20_000);
+    await cluster.until('c has all', () => cluster.node('c').appliedIndex > 50);
   });
 
   it('delays no other node: they commit and apply entries during the transfer', async () => {
-    const link = new Link('host-c:1');
+    const link = new Link();
     const count = await withoutC(link);
     link.isSlow = true;
     await cluster.startNode('c');
@@ -169,7 +142,7 @@ describe('a follower that needs a snapshot', () => {
   });
 
   it('stops with an error if the machine cannot be restored, and keeps the snapshot on disk', async () => {
-    const link = new Link('host-c:1');
+    const link = new Link();
     await withoutC(link);
     link.isSlow = true;
     await cluster.startNode('c');

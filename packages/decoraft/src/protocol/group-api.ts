@@ -145,8 +145,10 @@ export const GROUP_METHOD = {
   checkMembership: 'check-membership',
   /** Unary, to the leader: the sender has no space for more data. Repeated for as long as that is true. */
   noSpace: 'no-space',
-  /** Unary, from the leader: a chunk of a snapshot. */
+  /** Unary, from the leader: offers a snapshot. Returns when the follower has downloaded it. */
   installSnapshot: 'install-snapshot',
+  /** Stream, between servers: the bytes of an offered snapshot, from an offset on. */
+  readSnapshot: 'read-snapshot',
 } as const;
 
 /** Result of a proposal or query. Deterministic for proposals: errors are part of the result. */

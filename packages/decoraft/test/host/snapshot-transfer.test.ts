@@ -1,12 +1,9 @@
-import { crc32 } from 'node:zlib';
+import { setImmediate } from 'node:timers/promises';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { DecoraftError, noopLogger, PendingWaits, VirtualClock } from '../../src/base/index.js';
-import {
-  decodeSnapshotChunk,
-  encodeReceivedBytes,
-  type SnapshotChunk,
-  SnapshotTransfers,
-} from '../../src/host/snapshots/snapshot-transfer.js';
+import type { Channels } from '../../src/host/index.js';
+import { decodeSnapshotOffer, decodeSnapshotRequest } from '../../src/host/snapshots/snapshot-messages.js';
+import { SnapshotReceiver, SnapshotSender } from '../../src/host/snapshots/snapshot-transfer.js';
 import {
   createConfiguration,
   type Entry,
@@ -14,14 +11,14 @@ import {
   type InstallSnapshotRequest,
   type LogStore,
   nodeId,
+  type RaftStatus,
   type SnapshotMetadata,
   type Term,
 } from '../../src/raft/index.js';
-import type { Channel, ChannelPool } from '../../src/rpc/index.js';
+import type { Channel } from '../../src/rpc/index.js';
 import { memoryStorage } from '../../src/storage/index.js';
 
 const DATA = Uint8Array.from({ length: 1_000_000 }, (_, at) => at % 251);
-const PIECE_BYTES = 131_072;
 const SNAPSHOT: SnapshotMetadata = {
   index: 9 as Index,
   term: 3 as Term,
@@ -38,28 +35,34 @@ function requestTo(to: string, term = 3): InstallSnapshotRequest {
   };
 }
 
-/** A fake follower that records the chunks it receives. */
-interface Follower {
-  readonly pieces: SnapshotChunk[];
-  readonly inFlight: () => number;
-  /** Total bytes received, including repeated ones. */
-  bytes: number;
-  take: (chunk: SnapshotChunk) => Promise<number>;
-}
-
 const clock = new VirtualClock(0);
+const waits = new PendingWaits(clock, noopLogger);
 let term: number;
+/** The leader's view of the log of c. */
+let match: number;
+let sentBytes: number;
 let reports: string[];
 let steps: InstallSnapshotRequest[];
-let followers: Map<string, Follower>;
+/** Carries a chunk to c. Node b never responds. */
+let carry: (chunk: Uint8Array) => Uint8Array | Promise<Uint8Array>;
 let log: LogStore;
-let exchange: SnapshotTransfers;
+let followerLog: LogStore;
+let sender: SnapshotSender;
+let receiver: SnapshotReceiver;
 
 beforeEach(async () => {
-  [term, reports, steps] = [3, [], []];
-  followers = new Map(['b', 'c'].map((id) => [`h:${id}`, createFollower()]));
+  [term, match, sentBytes, reports, steps, carry] = [3, 0, 0, [], [], (chunk) => chunk];
   log = await logWithSnapshot();
-  exchange = createTransfers(log);
+  followerLog = await memoryStorage().open({ nodeId: nodeId('c') });
+  sender = new SnapshotSender({
+    ...getOptions('a', log),
+    addSender: (message) => ({ cluster: 1, disk: 2, senderAddress: 'a', message }),
+    reportSnapshot: (to, outcome) => reports.push(`${to} ${outcome}`),
+  });
+  receiver = new SnapshotReceiver({
+    ...getOptions('c', followerLog),
+    step: (message) => steps.push(message),
+  });
 });
 
 async function logWithSnapshot(): Promise<LogStore> {
@@ -82,224 +85,165 @@ function save(store: LogStore, index: number, data: Uint8Array): Promise<void> {
   return store.saveSnapshot({ ...SNAPSHOT, index: index as Index }, chunks());
 }
 
-function createTransfers(store: LogStore): SnapshotTransfers {
-  return new SnapshotTransfers({
-    node: { members: { findAddress: (id) => `h:${id}` }, status: () => ({ term: term as Term }) },
-    addSender: (message) => ({ cluster: 1, disk: 2, senderAddress: 'h:a', message }),
-    step: (message) => steps.push(message),
-    reportSnapshot: (to, outcome) => reports.push(`${to} ${outcome}`),
-    service: 1,
-    log: store,
-    ports: {
-      clock,
-      logger: noopLogger,
-      waits: new PendingWaits(clock, noopLogger),
-      channels: { channel: (address: string) => Promise.resolve(channelTo(address)) } as ChannelPool,
-    },
-    maxBytes: 10_000_000,
-    chunkTimeoutMs: 1_000,
-  });
-}
+const status = () => ({ term, progress: [{ id: 'c', match }] }) as unknown as RaftStatus;
 
-/** Creates a follower that accepts every chunk. */
-function createFollower(): Follower {
-  let received = 0;
-  let inFlight = 0;
-  const take = (piece: SnapshotChunk): Promise<number> => {
-    if (piece.offset === received) received += piece.data.length;
-    return Promise.resolve(received);
-  };
-  const follower: Follower = {
-    pieces: [],
-    bytes: 0,
-    inFlight: () => inFlight,
-    take: async (piece) => {
-      inFlight += 1;
-      try {
-        return await take(piece);
-      } finally {
-        inFlight -= 1;
-      }
-    },
-  };
-  return follower;
-}
-
-function followerAt(id: string): Follower {
-  const follower = followers.get(`h:${id}`);
-  if (!follower) throw new Error(`there is no ${id}`);
-  return follower;
+function getOptions(id: string, store: LogStore) {
+  const channels = {
+    channel: async (address) => channelTo(address),
+    withOwnChannel: (address, _, download) => download(channelTo(address)),
+  } as Channels;
+  const node = { id, cluster: 1, disk: 2, members: { findAddress: String }, status };
+  return { node, service: 1, log: store, ports: { channels, clock, logger: noopLogger, waits } };
 }
 
 function channelTo(address: string): Channel {
-  const call = async (_service: number, _method: number, payload: Uint8Array): Promise<Uint8Array> => {
-    const follower = followers.get(address);
-    const piece = decodeSnapshotChunk(payload);
-    follower?.pieces.push(piece);
-    if (follower) follower.bytes += piece.data.length;
-    return encodeReceivedBytes((await follower?.take(piece)) ?? 0);
+  const channel: Pick<Channel, 'call' | 'stream'> = {
+    async call(_service, _method, payload) {
+      if (address === 'b') await new Promise(() => undefined);
+      await receiver.receive(decodeSnapshotOffer(payload), new AbortController().signal);
+      return new Uint8Array();
+    },
+    async *stream(_service, _method, payload) {
+      for await (const chunk of sender.read(decodeSnapshotRequest(payload))) {
+        const carried = await carry(chunk);
+        sentBytes += carried.length;
+        yield carried;
+      }
+    },
   };
-  return { call } as unknown as Channel;
+  return channel as Channel;
 }
 
-const silence = (): Promise<number> => new Promise(() => undefined);
+async function send(to = 'c', inTerm = 3): Promise<void> {
+  sender.send(requestTo(to, inTerm));
+  for (let turn = 0; turn < 10; turn++) await setImmediate();
+}
 
-const turns = async (count = 40): Promise<void> => {
-  for (let turn = 0; turn < count; turn++) await new Promise((resolve) => void setImmediate(resolve));
-};
+async function sendHalf(): Promise<void> {
+  carry = (chunk) =>
+    sentBytes < DATA.length / 2 ? chunk : Promise.reject(new DecoraftError('DiskFailed', 'broken'));
+  await send();
+  carry = (chunk) => chunk;
+}
+
+async function expectInstalled(data: Uint8Array): Promise<void> {
+  expect(steps).toHaveLength(1);
+  await followerLog.append({ snapshot: receiver.takeReceived(steps[0]!.snapshot), entries: [] });
+  const pieces: Uint8Array[] = [];
+  for await (const piece of (await followerLog.readSnapshot())!.chunks()) pieces.push(piece);
+  expect(Buffer.concat(pieces).equals(data)).toBe(true);
+}
 
 describe('snapshots to several followers', () => {
   it('are independent: one that never responds does not delay the others (C34)', async () => {
-    followerAt('b').take = silence;
-    exchange.send(requestTo('b'));
-    exchange.send(requestTo('c'));
-    await turns();
+    await Promise.all([send('b'), send('c')]);
     expect(reports).toEqual(['c finished']);
-    const { pieces } = followerAt('c');
-    expect(Buffer.concat(pieces.map(({ data }) => data)).equals(DATA)).toBe(true);
-    expect(pieces[0]).toMatchObject({ offset: 0, totalBytes: DATA.length, checksum: crc32(DATA) });
+    await expectInstalled(DATA);
   });
 
   it('are sent to each follower only once at a time', async () => {
-    exchange.send(requestTo('c'));
-    exchange.send(requestTo('c'));
-    await turns();
-    expect(reports).toEqual(['c finished']);
-    expect(followerAt('c').bytes).toBe(DATA.length);
+    await Promise.all([send(), send()]);
+    expect([reports, sentBytes]).toEqual([['c finished'], DATA.length]);
   });
 
   it('that are cancelled report nothing, because the next leader decides', async () => {
-    exchange.send(requestTo('c'));
-    exchange.cancelAll();
-    await turns();
-    expect(reports).toEqual([]);
-  });
-
-  it('have a limited number of chunks in flight', async () => {
-    followerAt('c').take = ({ data }) => (data.length === 0 ? Promise.resolve(0) : silence());
-    exchange.send(requestTo('c'));
-    await turns();
-    expect(followerAt('c').pieces.map(({ offset }) => offset / PIECE_BYTES)).toEqual([
-      0,
-      0,
-      1,
-      2,
-      300_000 / PIECE_BYTES,
-    ]);
+    const sending = send();
+    sender.cancelAll();
+    await sending;
+    expect([reports, sender.oldestSent]).toEqual([[], undefined]);
   });
 });
 
 describe('an interrupted transfer', () => {
   it('resumes with the same snapshot at the position of the follower, even if there is a newer one', async () => {
-    const follower = followerAt('c');
-    const takeAll = follower.take;
-    let left = 3;
-    const lostAfterAFew = (piece: SnapshotChunk): Promise<number> => {
-      if (left === 0) return Promise.reject(new Error('the connection is lost'));
-      left -= 1;
-      return takeAll(piece);
-    };
-    follower.take = lostAfterAFew;
-    let attempts = 0;
-    while (!reports.includes('c finished')) {
-      attempts += 1;
-      expect(attempts).toBeLessThan(20);
-      left = 4;
-      exchange.send(requestTo('c'));
-      await turns();
-      await save(log, 9 + attempts, DATA.slice(attempts));
-    }
-    expect(attempts).toBeGreaterThan(2);
-    expect(follower.pieces.at(-1)?.header.message.snapshot.index).toBe(9);
-    // Only the chunks in flight when a connection broke were sent twice.
-    expect(follower.bytes).toBeLessThan(DATA.length + attempts * 4 * PIECE_BYTES);
+    await sendHalf();
+    await save(log, 15, DATA.slice(1));
+    await send();
+    expect([reports, sentBytes]).toEqual([['c failed', 'c finished'], DATA.length]);
+    await expectInstalled(DATA);
+  });
+
+  it('resumes in a later term, and ignores a late chunk of the earlier one', async () => {
+    let deliver: (() => void) | undefined;
+    carry = (chunk) => (sentBytes === 0 ? chunk : new Promise((resolve) => (deliver = () => resolve(chunk))));
+    await send();
+    sender.cancelAll();
+    carry = (chunk) => setImmediate(chunk).finally(deliver);
+    await send('c', 4);
+    await expectInstalled(DATA);
   });
 
   it('restarts with the newest snapshot if the log no longer has the entries after the previous one', async () => {
-    const follower = followerAt('c');
-    const takeAll = follower.take;
-    follower.take = () => Promise.reject(new Error('the connection is lost'));
-    exchange.send(requestTo('c'));
-    await turns();
-    expect(exchange.oldestSent).toBe(9);
-    await save(log, 15, DATA);
+    await sendHalf();
+    await save(log, 15, DATA.slice(1));
     await log.compact(10 as Index);
-    follower.take = takeAll;
-    exchange.send(requestTo('c'));
-    await turns();
-    expect(reports).toEqual(['c failed', 'c finished']);
-    expect(follower.pieces.at(-1)?.header.message.snapshot.index).toBe(15);
-    expect(exchange.oldestSent).toBeUndefined();
+    await send();
+    await expectInstalled(DATA.slice(1));
   });
 
-  it('restarts with the newest snapshot if the follower has refused the previous one', async () => {
-    const follower = followerAt('c');
-    const takeAll = follower.take;
-    follower.take = () => Promise.reject(new DecoraftError('InvalidArgument', 'the snapshot is too large'));
-    exchange.send(requestTo('c'));
-    await turns();
-    // Opening it at every retry would read all of it.
-    expect(exchange.oldestSent).toBe(9);
-    await save(log, 15, DATA.slice(0, 100));
-    follower.take = takeAll;
-    exchange.send(requestTo('c'));
-    await turns();
-    expect(follower.pieces.at(-1)).toMatchObject({ totalBytes: 100 });
-  });
-
-  it('keeps its snapshot open for only a minute', async () => {
-    followerAt('c').take = () => Promise.reject(new Error('the connection is lost'));
-    exchange.send(requestTo('c'));
-    await turns();
+  it('is reported, and keeps its snapshot open for only a minute', async () => {
+    await sendHalf();
     clock.advance(59_000);
-    expect(exchange.oldestSent).toBe(9);
+    expect(JSON.stringify(waits.list())).toMatch(
+      /of 1000000 bytes sent; the last attempt failed: Unavailable.*broken/,
+    );
+    expect(sender.oldestSent).toBe(9);
     clock.advance(2_000);
-    expect(exchange.oldestSent).toBeUndefined();
+    expect(sender.oldestSent).toBeUndefined();
+  });
+});
+
+describe('the entries after a sent snapshot', () => {
+  beforeEach(async () => {
+    await send();
+    await save(log, 15, DATA);
   });
 
-  it('fails if the follower makes no progress', async () => {
-    followerAt('c').take = () => Promise.resolve(0);
-    exchange.send(requestTo('c'));
-    await turns(100);
-    expect(reports).toEqual(['c failed']);
+  it('are kept until the follower has caught up', () => {
+    const kept = [0, 12, 14, 15].map((index) => {
+      match = index;
+      clock.advance(50_000);
+      return sender.oldestSent;
+    });
+    expect(kept).toEqual([9, 12, 14, undefined]);
+  });
+
+  it('are released after a minute without progress', () => {
+    clock.advance(60_000);
+    expect(sender.oldestSent).toBeUndefined();
   });
 });
 
 describe('a snapshot from a leader', () => {
-  const whole = (inTerm: number): SnapshotChunk => ({
-    header: { cluster: 1, disk: 2, senderAddress: 'h:a', message: requestTo('b', inTerm) },
-    totalBytes: DATA.length,
-    files: [],
-    checksum: crc32(DATA),
-    offset: 0,
-    data: DATA,
-  });
-
-  beforeEach(async () => {
-    exchange = createTransfers(await memoryStorage().open({ nodeId: nodeId('b') }));
-  });
-
   it('of an earlier term is rejected without reaching the core (C31)', async () => {
-    await expect(exchange.receive(whole(2))).rejects.toThrow('NotLeader');
-    expect(steps).toEqual([]);
+    await send('c', 2);
+    expect([reports, steps, sentBytes]).toEqual([['c failed'], [], 0]);
   });
 
   it('whose term has ended when it is complete does not reach the core', async () => {
-    const received = exchange.receive(whole(3));
-    term = 4;
-    await expect(received).rejects.toThrow('NotLeader');
-    expect(steps).toEqual([]);
+    carry = (chunk) => {
+      term = 4;
+      return chunk;
+    };
+    await send();
+    expect([reports, steps]).toEqual([['c failed'], []]);
   });
 
-  it('is installed when the core requests it', async () => {
-    await exchange.receive(whole(3));
-    expect(steps).toEqual([requestTo('b')]);
-    expect(exchange.takeReceived(steps[0]?.snapshot)).toEqual(SNAPSHOT);
+  it.each([
+    ['was damaged in transit', (chunk: Uint8Array) => chunk.with(50, 255)],
+    ['exceeds its size', () => new Uint8Array(DATA.length + 1)],
+  ])('that %s is sent again', async (_, damage) => {
+    carry = damage;
+    await send();
+    carry = (chunk) => chunk;
+    await send();
+    expect(reports).toEqual(['c failed', 'c finished']);
+    await expectInstalled(DATA);
   });
 
   it('that the core ignored is dropped', async () => {
-    await exchange.receive(whole(3));
-    expect(exchange.takeReceived(undefined)).toBeUndefined();
-    expect(() => exchange.takeReceived(requestTo('b').snapshot)).toThrow('snapshots that are complete');
+    await send();
+    expect(receiver.takeReceived(undefined)).toBeUndefined();
+    expect(() => receiver.takeReceived(SNAPSHOT)).toThrow('snapshots that are complete');
   });
 });

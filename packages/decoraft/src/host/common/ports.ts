@@ -1,8 +1,18 @@
 import type { Clock, Logger, PendingWaits, Random } from '../../base/index.js';
-import type { ChannelPool } from '../../rpc/index.js';
+import type { Channel, ChannelPool } from '../../rpc/index.js';
 
 /** Connections to other servers, shared by all groups of this server. */
-export type Channels = Pick<ChannelPool, 'channel' | 'lastError' | 'peek'>;
+export interface Channels extends Pick<ChannelPool, 'channel' | 'lastError' | 'peek'> {
+  /**
+   * Runs `download` with a new connection, on which it delays no other message. Waits while several others
+   * run for this address. Also rejects like `openChannel`.
+   */
+  withOwnChannel(
+    address: string,
+    signal: AbortSignal,
+    download: (channel: Channel) => Promise<void>,
+  ): Promise<void>;
+}
 
 /** The size of something that is expensive to measure. */
 export interface SpaceGauge {

@@ -82,8 +82,8 @@ export interface HostSettings {
    */
   readonly snapshotTailEntries: number;
   /**
-   * Maximum size in bytes of a snapshot accepted from the leader. Above 80% of it, commands that add data
-   * fail with `NoSpace`.
+   * Quota in bytes for the state of a group, with its rows. Above 80% of it, commands that add data fail with
+   * `NoSpace`. A larger snapshot still reaches every follower.
    */
   readonly maxSnapshotBytes: number;
   /**

@@ -64,6 +64,7 @@ export class NodeDriver {
       proposals,
       quiescence,
       reads,
+      receiver,
       scheduler,
       transfers,
     } = this.#parts;
@@ -76,6 +77,7 @@ export class NodeDriver {
     applyLoop.stop();
     checker.stop();
     transfers.cancelAll();
+    receiver.cancel();
     void scheduler.cancel();
     const closed = createUnknownOutcomeError('the node was closed', 'Unavailable');
     proposals.abandon(closed);

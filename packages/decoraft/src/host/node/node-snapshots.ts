@@ -2,21 +2,23 @@ import { DecoraftError, hasCode } from '../../base/index.js';
 import { createClosedError } from '../common/errors.js';
 import type { GroupState } from '../common/group-state.js';
 import type { SpaceGauge } from '../common/ports.js';
-import type { SnapshotChunk, SnapshotTransfers } from '../snapshots/snapshot-transfer.js';
+import type { SnapshotOffer, SnapshotRequest } from '../snapshots/snapshot-messages.js';
+import type { SnapshotReceiver, SnapshotSender } from '../snapshots/snapshot-transfer.js';
 import type { SnapshotScheduler } from '../snapshots/snapshots.js';
 import type { ApplyLoop } from './apply-loop.js';
 
 interface NodeSnapshotsOptions {
   readonly group: GroupState;
   readonly scheduler: SnapshotScheduler;
-  readonly transfers: SnapshotTransfers;
+  readonly transfers: SnapshotSender;
+  readonly receiver: SnapshotReceiver;
   readonly applyLoop: ApplyLoop;
   readonly isStopped: () => boolean;
   /** Stops the node after a fatal error. */
   readonly fail: (error: unknown) => void;
 }
 
-/** Takes, measures and receives snapshots on request, in step with the apply loop. */
+/** Takes, measures and transfers snapshots on request, in step with the apply loop. */
 export class NodeSnapshots {
   /** The size that a snapshot would have. */
   readonly gauge: SpaceGauge = {
@@ -72,17 +74,16 @@ export class NodeSnapshots {
     return this.#options.applyLoop.whenRestored();
   }
 
-  /**
-   * Stores a chunk of the leader's snapshot. After the last chunk, passes the snapshot to the Raft core.
-   *
-   * @returns The number of bytes stored so far.
-   * @throws DecoraftError `NotLeader` for a chunk from an earlier term, `InvalidArgument`, `Unavailable`,
-   *   `DiskFull`
-   */
-  async receive(chunk: SnapshotChunk): Promise<number> {
+  /** See `OfferedSnapshots.read`. */
+  read(request: SnapshotRequest): AsyncIterable<Uint8Array> {
+    return this.#options.transfers.read(request);
+  }
+
+  /** See `SnapshotReceiver.receive`. */
+  async receive(offer: SnapshotOffer, signal: AbortSignal): Promise<void> {
     if (this.#options.isStopped()) throw createClosedError();
     try {
-      return await this.#options.transfers.receive(chunk);
+      await this.#options.receiver.receive(offer, signal);
     } catch (thrown) {
       if (hasCode(thrown, 'DiskFailed')) this.#options.fail(thrown);
       throw DecoraftError.from(thrown);

@@ -14,7 +14,7 @@ import { PeerMessenger } from '../peers/peers.js';
 import { Quiescence } from '../peers/quiescence.js';
 import type { AddressedMessage } from '../peers/raft-messages.js';
 import { DivergenceChecker } from '../snapshots/divergence.js';
-import { SnapshotTransfers } from '../snapshots/snapshot-transfer.js';
+import { SnapshotReceiver, SnapshotSender } from '../snapshots/snapshot-transfer.js';
 import { SnapshotScheduler } from '../snapshots/snapshots.js';
 import { ApplyLoop } from './apply-loop.js';
 import { EffectHandler } from './effects.js';
@@ -110,12 +110,10 @@ export class RaftNode implements NodeView {
     // The replicated state.
     const background = { ...common, yieldToEventLoop: createBackgroundYield(clock, common.yieldToEventLoop) };
     const checker = new DivergenceChecker(background);
-    const transfers = new SnapshotTransfers({
+    const receiver = new SnapshotReceiver({ ...common, step: (message): void => driver.step(message) });
+    const transfers = new SnapshotSender({
       ...common,
-      step: (message): void => driver.step(message),
       reportSnapshot: (to, outcome): void => loop.input(() => raft.reportSnapshot(to, outcome)),
-      maxBytes: settings.maxSnapshotBytes,
-      chunkTimeoutMs: 4 * electionTimeoutMs,
     });
     const scheduler: SnapshotScheduler = new SnapshotScheduler({
       ...options,
@@ -146,11 +144,11 @@ export class RaftNode implements NodeView {
         fail,
       },
     });
-    this.snapshots = new NodeSnapshots({ group, scheduler, transfers, applyLoop, isStopped, fail });
+    this.snapshots = new NodeSnapshots({ group, scheduler, transfers, receiver, applyLoop, isStopped, fail });
 
     // The loop that drives all of them.
     const quiescence = coordinator && new Quiescence({ ...common, coordinator });
-    const driven = { raft, peers, proposals, reads, applyLoop, transfers, quiescence };
+    const driven = { raft, peers, proposals, reads, applyLoop, transfers, receiver, quiescence };
     const loop = new ReadyLoop(options, {
       ...driven,
       updateState: (ready) => leadership.update(ready),

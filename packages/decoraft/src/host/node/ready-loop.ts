@@ -2,7 +2,7 @@ import { assertInvariant } from '../../base/index.js';
 import type { AppendBatch, LogStore, Message, Raft, Ready } from '../../raft/index.js';
 import type { PeerMessenger } from '../peers/peers.js';
 import type { Quiescence } from '../peers/quiescence.js';
-import type { SnapshotTransfers } from '../snapshots/snapshot-transfer.js';
+import type { SnapshotReceiver, SnapshotSender } from '../snapshots/snapshot-transfer.js';
 import type { ApplyLoop } from './apply-loop.js';
 import type { LinearizableReads } from './linearizable-reads.js';
 import type { RaftNodeOptions } from './node-options.js';
@@ -14,7 +14,8 @@ export interface ReadyLoopParts {
   readonly proposals: PendingProposals;
   readonly reads: LinearizableReads;
   readonly applyLoop: ApplyLoop;
-  readonly transfers: SnapshotTransfers;
+  readonly transfers: SnapshotSender;
+  readonly receiver: SnapshotReceiver;
   readonly quiescence: Quiescence | undefined;
   /** Updates role, leader and term. Called with every `Ready`, before its entries are applied. */
   readonly updateState: (ready: Ready) => void;
@@ -102,7 +103,7 @@ export class ReadyLoop {
   }
 
   #persist(ready: Ready): void {
-    const snapshot = this.#parts.transfers.takeReceived(ready.snapshot);
+    const snapshot = this.#parts.receiver.takeReceived(ready.snapshot);
     this.#writes.add({ ready, batch: { entries: ready.entries, hardState: ready.hardState, snapshot } });
   }
 

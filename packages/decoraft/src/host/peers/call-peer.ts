@@ -1,6 +1,6 @@
 import { DecoraftError, onAbort } from '../../base/index.js';
 import { methodId } from '../../rpc/index.js';
-import type { HostPorts } from '../common/ports.js';
+import type { Channels, HostPorts } from '../common/ports.js';
 
 export interface PeerCall {
   readonly address: string;
@@ -20,7 +20,7 @@ export interface PeerCall {
  *   signal aborts.
  */
 export async function callPeer(
-  { channels, clock }: Pick<HostPorts, 'channels' | 'clock'>,
+  { channels, clock }: Pick<HostPorts, 'clock'> & { readonly channels: Pick<Channels, 'channel'> },
   { address, method, payload, service, signal: cancelled, timeoutMs }: PeerCall,
 ): Promise<Uint8Array> {
   const ending = new AbortController();

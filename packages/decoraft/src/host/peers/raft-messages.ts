@@ -170,7 +170,7 @@ function readList<Item>(reader: ByteReader, read: () => Item): readonly Item[] {
 }
 
 /** Increase it when the layout below changes. Peers with another version are ignored. */
-const RAFT_MESSAGE_VERSION = 5;
+const RAFT_MESSAGE_VERSION = 6;
 
 /** One byte on the wire; never renumbered. */
 const KIND = {

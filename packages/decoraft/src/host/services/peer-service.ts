@@ -11,15 +11,20 @@ import {
 import type { CallContext, Method } from '../../rpc/index.js';
 import { createStartingError } from '../common/errors.js';
 import { createDiskMismatchError } from '../common/members.js';
+import type { NodeView } from '../common/node-view.js';
 import { handleBootstrapQuery, decodeBootstrapQuery, encodeBootstrapResponse } from '../members/bootstrap.js';
 import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-host.js';
 import { decodeIdentity, encodeIdentity } from '../peers/discovery.js';
 import { decodeStateHashReport } from '../snapshots/divergence.js';
-import { decodeSnapshotChunk, encodeReceivedBytes } from '../snapshots/snapshot-transfer.js';
+import {
+  decodeSnapshotOffer,
+  decodeSnapshotRequest,
+  type MemberIdentity,
+} from '../snapshots/snapshot-messages.js';
 
 /**
  * RPC methods for requests between servers, in addition to Raft's messages: to bootstrap, join, remove
- * members, transfer leadership, change limits, receive snapshots and compare states.
+ * members, transfer leadership, change limits, copy snapshots and compare states.
  */
 export class PeerService {
   readonly methods: readonly Method[];
@@ -43,6 +48,11 @@ export class PeerService {
         kind: 'unary',
         name: GROUP_METHOD.installSnapshot,
         handle: (payload, call) => this.#install(payload, call),
+      },
+      {
+        kind: 'stream',
+        name: GROUP_METHOD.readSnapshot,
+        handle: (payload, call) => this.#read(payload, call),
       },
       {
         kind: 'unary',
@@ -105,30 +115,30 @@ export class PeerService {
     return NO_BYTES;
   }
 
-  async #install(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
+  async #install(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const node = getStartedNode(this.#host);
-    const chunk = decodeSnapshotChunk(payload);
-    const { cluster, disk, message, senderAddress } = chunk.header;
-    caller?.assertIsNode(getNodeName(message.from));
-    if (cluster !== node.cluster) {
-      throw new DecoraftError('ClusterMismatch', 'the snapshot comes from another cluster');
-    }
-    if (node.members.isOtherDisk(message.from, disk)) throw createDiskMismatchError(message.from);
+    const offer = decodeSnapshotOffer(payload);
+    const { cluster, disk, message, senderAddress } = offer.header;
+    checkSender(node, { cluster, disk, id: message.from }, call);
     node.members.recordAddress(message.from, senderAddress);
-    return encodeReceivedBytes(await node.snapshots.receive(chunk));
+    await node.snapshots.receive(offer, call.signal);
+    return NO_BYTES;
+  }
+
+  #read(payload: Uint8Array, call: CallContext): AsyncIterable<Uint8Array> {
+    const node = getStartedNode(this.#host);
+    const request = decodeSnapshotRequest(payload);
+    checkSender(node, request.member, call);
+    return node.snapshots.read(request);
   }
 
   /**
    * Accepts hashes only from the server they describe, because they may put another server out of service.
    */
-  async #stateHashes(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
+  async #stateHashes(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const node = getLeaderNode(this.#host);
     const { cluster, disk, proposal } = decodeStateHashReport(payload);
-    caller?.assertIsNode(getNodeName(proposal.node));
-    if (cluster !== node.cluster) {
-      throw new DecoraftError('ClusterMismatch', 'the state hashes come from another cluster');
-    }
-    if (node.members.isOtherDisk(proposal.node, disk)) throw createDiskMismatchError(proposal.node);
+    checkSender(node, { cluster, disk, id: proposal.node }, call);
     await node.proposer.proposeOwn(proposal);
     return NO_BYTES;
   }
@@ -143,6 +153,18 @@ export class PeerService {
     if (answer) return encodeBootstrapResponse(answer);
     throw createStartingError(this.#host.ports);
   }
+}
+
+/** Makes the checks that Raft's messages pass. */
+function checkSender(node: NodeView, { cluster, disk, id }: MemberIdentity, { caller }: CallContext): void {
+  caller?.assertIsNode(getNodeName(id));
+  if (cluster !== node.cluster)
+    throw new DecoraftError('ClusterMismatch', `${id} belongs to another cluster`);
+  if (node.members.isRetired(id))
+    throw new DecoraftError('ClusterMismatch', `${id} was removed from the cluster`, {
+      data: { isRetired: true },
+    });
+  if (node.members.isOtherDisk(id, disk)) throw createDiskMismatchError(id);
 }
 
 export function decodeText(payload: Uint8Array): string {

@@ -6,7 +6,7 @@ import type { NodeView } from '../common/node-view.js';
 import { getIntervalFactor, type HostSettings } from '../common/settings.js';
 import { AppliedBytes } from './applied-bytes.js';
 import { createSkippedError, type DivergenceChecker } from './divergence.js';
-import type { SnapshotTransfers } from './snapshot-transfer.js';
+import type { SnapshotSender } from './snapshot-transfer.js';
 import { SnapshotTurn } from './snapshot-turn.js';
 
 /** Errors that leave log and state unchanged. */
@@ -40,7 +40,7 @@ export interface SnapshotSchedulerOptions {
   >;
   readonly rows: Pick<GroupState['replica']['rows'], 'bytes' | 'isOnDisk'>;
   readonly checker: Pick<DivergenceChecker, 'countAhead' | 'countReportsAfter' | 'viewToCompare'>;
-  readonly transfers: Pick<SnapshotTransfers, 'oldestSent'>;
+  readonly transfers: Pick<SnapshotSender, 'oldestSent'>;
   /** See `ApplyLoop.whenBetweenEntries`. */
   readonly whenBetweenEntries: () => Promise<void> | undefined;
   /** Returns the last index to remove instead of `through`, to keep entries for a backup. Never rejects. */

@@ -1,8 +1,9 @@
 import { DecoraftError, retry } from '../../base/index.js';
-import { callPeer, type HostPorts } from '../../host/index.js';
+import { callPeer, type Channels, type HostPorts } from '../../host/index.js';
 import { GROUP_METHOD } from '../../protocol/index.js';
 
-export interface LeaderClientOptions extends Pick<HostPorts, 'channels' | 'clock' | 'waits'> {
+export interface LeaderClientOptions extends Pick<HostPorts, 'clock' | 'waits'> {
+  readonly channels: Pick<Channels, 'channel'>;
   readonly service: number;
 }
 

@@ -5,9 +5,11 @@ import {
   type Logger,
   MAX_INT32,
   type Random,
+  Semaphore,
   ThrottledLogger,
 } from '../../base/index.js';
 import {
+  type Channels,
   decodeGroupMessages,
   decodeQuiescenceResponse,
   decodeQuiescenceHeartbeat,
@@ -28,6 +30,7 @@ import {
   ChannelPool,
   type Dialer,
   type Method,
+  openChannel,
   serviceId,
 } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
@@ -52,6 +55,10 @@ export interface PeerLinksOptions {
 /** Handles a Raft message for one group. */
 export type ReceiveRaftMessage = (payload: Uint8Array, call: CallContext) => void;
 
+/** Concurrent downloads from one server, and the bytes that each may have in flight. */
+const MAX_DOWNLOADS = 4;
+const DOWNLOAD_LIMITS = { streamWindowBytes: 4 * 2 ** 20 };
+
 const LINKS = new WeakMap<RpcServer, SharedPeerLinks>();
 
 /**
@@ -63,6 +70,9 @@ export class SharedPeerLinks {
   readonly connections: PeerConnections;
   readonly pacer: ElectionPacer;
   readonly #options: PeerLinksOptions;
+  readonly #transport: Dialer | undefined;
+  /** By address. */
+  readonly #downloads = new Map<string, Semaphore>();
   readonly #tickers = new Map<string, SharedTicker>();
   readonly #receivers = new Map<number, ReceiveRaftMessage>();
   readonly #rejections: ThrottledLogger;
@@ -72,7 +82,7 @@ export class SharedPeerLinks {
 
   private constructor(options: PeerLinksOptions) {
     const { clock, logger, node, random, server, soon } = options;
-    const transport = server.dialAsNode(node, options.transport);
+    const transport = (this.#transport = server.dialAsNode(node, options.transport));
     this.#options = options;
     this.#rejections = new ThrottledLogger(logger, clock);
     // Forwarded streams are limited by the peer alone.
@@ -118,6 +128,21 @@ export class SharedPeerLinks {
     this.#quiescence?.stop();
     this.channels.close();
   }
+
+  readonly withOwnChannel: Channels['withOwnChannel'] = (address, signal, download) => {
+    const turns = this.#downloads.get(address) ?? new Semaphore(MAX_DOWNLOADS);
+    this.#downloads.set(address, turns);
+    return turns.run(async () => {
+      const { clock } = this.#options;
+      const channel = await openChannel(address, {
+        clock,
+        limits: DOWNLOAD_LIMITS,
+        signal,
+        transport: this.#transport,
+      });
+      await download(channel).finally(() => channel.close());
+    });
+  };
 
   ticker({ electionTicks, tickMs }: HostSettings): SharedTicker {
     const key = `${electionTicks} of ${tickMs}`;
@@ -231,6 +256,9 @@ export class GroupPeerLinks {
   ): Promise<Channel> {
     return this.#getOpenLinks().channels.channel(address, options);
   }
+
+  readonly withOwnChannel: Channels['withOwnChannel'] = async (address, signal, download) =>
+    this.#getOpenLinks().withOwnChannel(address, signal, download);
 
   /** `undefined` for the main group, which others may depend on, and after {@link close}. */
   get pacer(): ElectionPacer | undefined {

@@ -1,0 +1,59 @@
+import { DecoraftError, getErrorMessage } from '../../base/index.js';
+import { GROUP_METHOD } from '../../protocol/index.js';
+import { getContentBytes, type LogStore } from '../../raft/index.js';
+import { methodId } from '../../rpc/index.js';
+import type { Channels } from '../common/ports.js';
+import { encodeSnapshotRequest, type MemberIdentity, type SnapshotOffer } from './snapshot-messages.js';
+
+const READ = methodId(GROUP_METHOD.readSnapshot);
+
+interface DownloadOptions {
+  readonly log: LogStore;
+  readonly channels: Pick<Channels, 'withOwnChannel'>;
+  readonly service: number;
+  /** This node. */
+  readonly member: MemberIdentity;
+  /** The node that has made the offer. */
+  readonly address: string;
+  /** Must abort before the next download to this log begins. No write starts afterwards. */
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Copies an offered snapshot to the disk, ready to be installed. Continues an earlier attempt at the same
+ * snapshot, also after a restart; another snapshot replaces that one (checklist C31).
+ *
+ * @throws DecoraftError Like `IncomingSnapshot` and `openChannel`; `Unavailable` for any error of the sender.
+ */
+export function downloadSnapshot(
+  { header, ...contents }: SnapshotOffer,
+  options: DownloadOptions,
+): Promise<void> {
+  const { address, channels, log, member, service, signal } = options;
+  const description = { ...header.message.snapshot, ...contents };
+  return channels.withOwnChannel(address, signal, async (channel) => {
+    signal.throwIfAborted();
+    const incoming = await log.receiveSnapshot(description);
+    let offset = incoming.receivedBytes;
+    const request = encodeSnapshotRequest({ member, index: description.index, offset });
+    for await (const chunk of withRemoteErrors(channel.stream(service, READ, request, { signal }))) {
+      signal.throwIfAborted();
+      await incoming.write(chunk);
+      offset += chunk.length;
+      if (offset !== incoming.receivedBytes) break;
+    }
+    signal.throwIfAborted();
+    if (incoming.receivedBytes === getContentBytes(description) && (await incoming.finish())) return;
+    const message = `a file of the snapshot was damaged; the transfer resumes at byte ${incoming.receivedBytes}`;
+    throw new DecoraftError('Unavailable', message);
+  });
+}
+
+/** The sender's `DiskFailed` must not stop this node. */
+async function* withRemoteErrors(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  try {
+    yield* chunks;
+  } catch (cause) {
+    throw new DecoraftError('Unavailable', `the download ended: ${getErrorMessage(cause)}`, { cause });
+  }
+}
