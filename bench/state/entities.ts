@@ -4,6 +4,7 @@
  * of disk.
  */
 import { writeFile } from 'node:fs/promises';
+import { setTimeout as pause } from 'node:timers/promises';
 import { freePeers, type NodeProcess } from '../../test/support/node-process.js';
 import { rounded } from '../support/rounded.js';
 import { CustomersClient } from './generated/customers.client.js';
@@ -18,6 +19,7 @@ const USERS = 200;
 const MAX_PAUSE_MS = 1_000;
 /** Fits in the default cache. */
 const FIRST_SIZE = 10_000;
+const SWEEP_MS = 20_000;
 const TEXT = 'A line of a note, 32 characters\n'.repeat(31);
 
 const total = Number(process.argv[2] ?? 1_000_000);
@@ -60,9 +62,9 @@ async function catchUp(node: NodeProcess): Promise<void> {
   await rig.waitFor(async () => ((await rig.call(node, 'status')) as NodeStatus).appliedIndex >= commitIndex);
 }
 
-async function isMigrated({ address }: NodeProcess): Promise<boolean> {
+async function isUpgraded({ address }: NodeProcess): Promise<boolean> {
   const metrics = await (await fetch(`http://${address}/metrics`)).text();
-  return /machine_version\{.*"notes"\} 2/.test(metrics) && /entities_outdated\{.*\} 0/.test(metrics);
+  return /machine_version\{.*"notes"\} 2/.test(metrics);
 }
 
 const customers = new CustomersClient(rig.cluster, 'customers');
@@ -94,8 +96,10 @@ await measureStep('new version', async () => {
     node.start();
     await catchUp(node);
   }
-  await rig.waitFor(() => isMigrated(follower));
+  await rig.waitFor(() => isUpgraded(follower));
 });
+// Nothing waits for the end of the sweep.
+await measureStep('sweep', () => pause(SWEEP_MS));
 
 await writeFile(`${follower.dataDir.slice(0, -1)}d.upgraded`, '');
 const joined = rig.add('d', await freePeers(['d']), { join: [follower.address] });

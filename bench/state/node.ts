@@ -5,7 +5,7 @@ import { Queues, RateLimits, ReplicatedMap, ReplicatedSet, ResultStore } from '@
 import { createFunctionService, entities, startNode } from 'decoraft/server';
 import { existsSync } from 'node:fs';
 import { getHeapStatistics } from 'node:v8';
-import { Customers, Note } from './generated/operations.js';
+import { Customers, Note, Purchase } from './generated/operations.js';
 import { LinedNote } from './lined-note.js';
 
 process.env['NODE_ENV'] ??= 'production';
@@ -33,6 +33,7 @@ const node = await startNode({
     queues: new Queues(),
     store: new ResultStore(),
     limits: new RateLimits(),
+    purchases: entities(Purchase),
     notes: existsSync(`${dataDir}.upgraded`) ? entities(LinedNote) : entities(Note),
   },
   services: {

@@ -1,4 +1,4 @@
-import { cmd, qry, StateMachine } from 'decoraft';
+import { cmd, index, qry, StateMachine } from 'decoraft';
 
 export interface Customer {
   id: string;
@@ -44,6 +44,19 @@ export class Note extends StateMachine {
 
   @qry getLength(): number {
     return this.text.length;
+  }
+}
+
+export class Purchase extends StateMachine {
+  private status = 'open';
+  private number = 0;
+
+  @index byStatus() {
+    return { key: [this.status, this.number], value: { title: `Purchase ${this.number}` } };
+  }
+
+  @cmd set(status: string, number: number): void {
+    [this.status, this.number] = [status, number];
   }
 }
 

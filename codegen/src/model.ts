@@ -4,7 +4,7 @@ import type { Position } from './problem.js';
 import type { Definitions, TypeModel } from './type-model.js';
 
 /** Decorators that turn a member into an operation. */
-export type DecoratorName = 'cmd' | 'qry' | 'sub' | 'rpc';
+export type DecoratorName = 'cmd' | 'qry' | 'sub' | 'index' | 'rpc';
 
 /** A state machine or service, or a class that looks like one. Plain data for checks and emitters. */
 export type ClassModel = MachineModel | ServiceModel;
@@ -81,6 +81,8 @@ export interface MigrateModel extends HookModel {
   readonly from: number | undefined;
   /** The old fields that it reads; `undefined` if it passes the whole state on. */
   readonly reads: ReadonlySet<string> | undefined;
+  /** The fields that it returns; `undefined` unless it returns object literals that name them. */
+  readonly writes: readonly string[] | undefined;
   /** Absolute path of its file, and its offsets there. */
   readonly range: { readonly path: string; readonly start: number; readonly end: number };
 }
@@ -91,6 +93,8 @@ export interface CodeModel {
   readonly fingerprint: Fingerprint;
   /** The hash of `migrate()`, and the names of all properties that it uses. */
   readonly migrate: { readonly hash: string; readonly names: ReadonlySet<string> };
+  /** The fields that each index may read, by its part of the fingerprint. */
+  readonly indexed: Readonly<Record<string, readonly string[]>>;
   /** A hash of the code that a release runs without an effect on the state: queries and `input` schemas. */
   readonly queries: string;
   /** The commands of its timers and messages, as `Class.firstName`; `Class.*` if the name is computed. */
@@ -347,6 +351,8 @@ export function getFirstName({ decorators, name }: MemberModel): string {
 export function getOperationId(member: MemberModel): number {
   return stableHash(getFirstName(member));
 }
+
+export const isIndexMember = ({ decorators }: MemberModel): boolean => decorators[0]?.name === 'index';
 
 /** Whether the operation is hidden from clients. */
 export function isInternal({ decorators }: MemberModel): boolean {

@@ -42,6 +42,7 @@ export const PROBLEM_CODES = [
   'event-undecorated',
   'event-without-signature',
   'event-parameter',
+  'index-signature',
   'parameter-destructured',
   'stream-parameter',
   'input-mismatch',

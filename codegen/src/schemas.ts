@@ -39,7 +39,7 @@ const NAMELESS: ReadonlySet<string> = new Set<TypeModel['kind']>([
 
 /** Converts types to schemas, and collects the named types that these refer to. */
 export class Schemas {
-  readonly #definitions: Definitions;
+  readonly definitions: Definitions;
   /** Names in the table by the keys of their definitions. */
   readonly #names = new Map<string, string>();
   readonly #taken = new Set<string>();
@@ -50,7 +50,7 @@ export class Schemas {
     definitions: Definitions,
     ofUnsupported: (type: TypeModel & { readonly kind: 'unsupported' }) => Schema = throwUnsupportedType,
   ) {
-    this.#definitions = definitions;
+    this.definitions = definitions;
     this.#ofUnsupported = ofUnsupported;
   }
 
@@ -58,7 +58,7 @@ export class Schemas {
     // The names grow in the meantime.
     const types = Array.from(
       this.#names,
-      ([key, name]) => [name, this.of(this.#definitions.get(key)!.structure)] as const,
+      ([key, name]) => [name, this.of(this.definitions.get(key)!.structure)] as const,
     );
     return Object.fromEntries(types.toSorted(([left], [right]) => compareText(left, right)));
   }
@@ -130,10 +130,10 @@ export class Schemas {
   }
 
   #named(type: TypeModel & { readonly kind: 'named' }): Schema {
-    const { name: declared, structure } = this.#definitions.get(type.definition)!;
+    const { name: declared, structure } = this.definitions.get(type.definition)!;
     if (isNameless(structure)) return this.of(structure);
     if (!this.#names.has(type.definition)) {
-      const full = getTypeName(type, this.#definitions);
+      const full = getTypeName(type, this.definitions);
       this.#names.set(type.definition, this.#takeName(PLAIN_NAME.test(full) ? full : declared));
     }
     return { kind: 'reference', name: this.#names.get(type.definition)! };

@@ -27,6 +27,7 @@ export class EntityLog {
   /** Restarts from a snapshot before each entry, and must stay equal. */
   twin: Replica | undefined;
   readonly session: SessionId;
+  timeMs = 1_000;
   #sequence = 0;
 
   constructor(type: new () => StateMachine, entityMemory = new EntityMemory()) {
@@ -60,13 +61,13 @@ export class EntityLog {
     return unwrap(this.append({ kind: 'command', origin, calls: [createCall(method, args, ID)] }).outcome);
   }
 
-  query(method: string, key: string): unknown {
+  query(method: string, key: unknown): unknown {
     return unwrap(this.replica.query(createCall(method, [key], ID)));
   }
 
   append(proposal: Proposal): Applied {
     const { replica, twin } = this;
-    const data = encodeTimestampedProposal(1_000, encodeProposal(proposal), { id: 'ada', roles: [] });
+    const data = encodeTimestampedProposal(this.timeMs, encodeProposal(proposal), { id: 'ada', roles: [] });
     const entry = { index: replica.appliedIndex + 1, term: 1, data };
     const applied = replica.apply(entry);
     twin?.restore(twin.snapshot());

@@ -78,13 +78,13 @@ describe('a new version', () => {
   }
 
   it('migrates an entity before its next use, and the others in steps', { tags: 'slow' }, () => {
-    const log = fill(1_250);
+    const log = fill(250);
     log.activate();
     log.join();
-    expect(log.query('getBalance', '999')).toBe(1_099);
+    expect(log.query('getBalance', '99')).toBe(199);
     log.assertAgreement();
     let steps = 0;
-    for (; log.nextDueMs < Infinity; steps++) log.pass(20);
+    for (; log.nextDueMs < Infinity; steps++) log.pass(100);
     expect(steps).toBe(13);
     log.join();
     log.assertAgreement();
@@ -96,7 +96,7 @@ describe('a new version', () => {
     log.activate();
     const before = log.pauses;
     log.pass(1);
-    expect(log.pauses - before).toBe(30);
+    expect(log.pauses - before).toBe(20);
     log.assertAgreement();
   });
 

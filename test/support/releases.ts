@@ -2,6 +2,8 @@
 import {
   type Code,
   encodeOperationTable,
+  INDEX_PART,
+  isIndex,
   type MachineDefinition,
   type Migration,
 } from 'decoraft/internal/protocol';
@@ -9,7 +11,7 @@ import { defineOperations, getDefinition, type Release, type Replica } from 'dec
 
 type Class = ReturnType<Release['load']>;
 
-/** Makes `type` the release after `older`, or the first. Its name stands for its code. */
+/** Makes `type` the release after `older`, or the first. Its name stands for its code, apart from indexes. */
 export function defineRelease(type: Class, older?: Class): void {
   const { code, version = 1 } = older ? getDefinition(older).table : {};
   define(type, older, version, code?.migrations ?? []);
@@ -53,10 +55,13 @@ function define(
   const releases = older
     ? [...(getDefinition(older).releases ?? []), { id: getId(older), load: () => older }]
     : [];
+  const indexes = table.operations
+    .filter(isIndex)
+    .map(({ name }) => [INDEX_PART + name, `${version} ${Reflect.get(type.prototype, name)}`]);
   const code: Code = {
     id: type.name,
     release: releases.length + 1,
-    fingerprint: { hooks: type.name },
+    fingerprint: { hooks: type.name, ...Object.fromEntries(indexes) },
     migrations,
   };
   defineOperations(type, { ...table, version }, { code, releases, takesArguments });

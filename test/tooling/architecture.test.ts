@@ -122,7 +122,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'state',
     'replica',
     'features/access features/keys features/entities features/messages',
-    'features/checks features/named features/quotas features/space features/split',
+    'features/checks features/indexes features/named features/quotas features/space features/split',
   ],
   host: ['common', 'peers', 'snapshots', 'members', 'node', 'duties', 'services'],
   server: ['backup', 'group', 'placement monitoring admin', 'node'],

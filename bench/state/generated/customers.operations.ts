@@ -25,7 +25,7 @@ export const Customers: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../records.machine.ts': '5ab66787',
+    '../records.machine.ts': '36aedb1d',
   },
 });
 export type Customers = Source;

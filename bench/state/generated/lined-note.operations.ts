@@ -23,7 +23,7 @@ export const LinedNote: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../records.machine.ts': '5ab66787',
+    '../records.machine.ts': '36aedb1d',
   },
 });
 export type LinedNote = Source;

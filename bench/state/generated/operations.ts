@@ -3,3 +3,4 @@
 export * from './customers.operations.js';
 export * from './lined-note.operations.js';
 export * from './note.operations.js';
+export * from './purchase.operations.js';

@@ -1,14 +1,16 @@
 import { CONSISTENCIES, matchesSchema, type OperationTable } from 'decoraft/internal/protocol';
 import { createOperationTable } from '../emit/operations.js';
-import type {
-  ClassModel,
-  DecoratorModel,
-  MachineModel,
-  MemberForm,
-  MemberModel,
-  MemberTrait,
-  NamedMachine,
-  ScheduleModel,
+import { isEntryType } from '../indexes.js';
+import {
+  type ClassModel,
+  type DecoratorModel,
+  isIndexMember,
+  type MachineModel,
+  type MemberForm,
+  type MemberModel,
+  type MemberTrait,
+  type NamedMachine,
+  type ScheduleModel,
 } from '../model.js';
 import type { Finding, Position } from '../problem.js';
 import { checkInputs } from './input-checks.js';
@@ -94,6 +96,7 @@ export function checkMember(model: ClassModel, member: MemberModel): readonly Fi
     ...checkForm(kind, member),
     ...checkName(kind, member),
     ...checkParameters(member),
+    ...(isIndexMember(member) && member.form === 'method' ? checkIndex(model, member) : []),
   ];
   const findings = problems.map((problem) => ({
     subject,
@@ -271,6 +274,21 @@ function checkName(kind: ClassModel['kind'], { name }: MemberModel): readonly Me
       remedy: 'Rename it.',
     },
   ];
+}
+
+function checkIndex(
+  { definitions }: ClassModel,
+  { name, parameters, result }: MemberModel,
+): readonly MemberProblem[] {
+  if (['all', 'get', 'keys'].includes(name)) {
+    const message = `cannot have the name ${name}: the result of entities() has a member with this name`;
+    return [{ code: 'member-reserved-name', message, remedy: 'Rename it.' }];
+  }
+  if (parameters.length === 0 && isEntryType(result, definitions)) return [];
+  const message = `is an index but ${parameters.length > 0 ? 'has parameters' : 'does not return an entry'}`;
+  const remedy =
+    'Take nothing, and return `{ key, value }` or `undefined`. A key is a string, a number, a boolean or a tuple of those.';
+  return [{ code: 'index-signature', message, remedy }];
 }
 
 function checkParameters({ form, parameters }: MemberModel): readonly MemberProblem[] {

@@ -1,6 +1,7 @@
 import { InvariantViolation, unreachable } from 'decoraft/internal/base';
 import {
   type ErrorModel,
+  isIndexMember,
   isInternal,
   type MemberModel,
   type NamedClass,
@@ -83,7 +84,7 @@ interface Runtime {
  */
 export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }: ClientOptions): string {
   const className = `${machine.name}Client`;
-  const members = machine.members.filter((member) => !isInternal(member));
+  const members = machine.members.filter((member) => !isInternal(member) && !isIndexMember(member));
   const errors = getErrorNames(machine.name, members);
   const imports = new Imports(file, [className, ...(errors ? [errors.errors, errors.guard] : [])]);
   const { client } = machine.runtime;
@@ -104,6 +105,7 @@ export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }
     '',
     ...emitMember({ member, types, runtime, link: links?.toMember(member.name) }),
   ]);
+  const indexes = emitIndexes(machine, imports, types, links);
   const declared = errors ? emitErrors(errors, members, { imports, types, client }) : [];
   return wrapLines([
     ...header(relativePath(file.path, machine.sourcePath)),
@@ -111,11 +113,34 @@ export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }
     '',
     ...emitClassDocumentation(machine, links),
     ...head,
-    ...indent([...methods, ...live]),
+    ...indent([...indexes, ...methods, ...live]),
     '}',
     '',
     ...declared,
   ]);
+}
+
+/** Emits the types that `MachineClient.entities` adds to its result, if the machine has indexes. */
+function emitIndexes(
+  machine: NamedMachine,
+  imports: Imports,
+  types: TypeText,
+  links: SourceLinks | undefined,
+): readonly string[] {
+  const indexes = machine.members
+    .filter(isIndexMember)
+    .flatMap((member) => [
+      ...emitDocumentation(member.documentation, links?.toMember(member.name)),
+      `readonly ${propertyName(member.name)}: ${imports.type(machine.runtime.client, 'IndexQuery')}<${types.emitResult(member)}>;`,
+    ]);
+  if (indexes.length === 0) return [];
+  return [
+    '',
+    '/** Only a type: call these on the result of `entities()`. */',
+    'static readonly indexes?: {',
+    ...indent(indexes),
+    '};',
+  ];
 }
 
 /** Emits the property `live`, if the machine has queries. */
@@ -179,8 +204,9 @@ function emitMember(method: Method): readonly string[] {
       return [...documentation, ...emitCall(method, kind === 'cmd' ? 'command' : 'query')];
     case 'sub':
       return emitEvent(method, documentation);
+    case 'index':
     case 'rpc':
-      throw new InvariantViolation(`${member.name} is a method of a service, not an operation of a machine`);
+      throw new InvariantViolation(`${member.name} is an @${kind}, not a method of a machine's client`);
     default:
       return unreachable(kind);
   }

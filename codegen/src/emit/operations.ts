@@ -7,6 +7,7 @@ import {
   type ServiceMethod,
   type ServiceTable,
 } from 'decoraft/internal/protocol';
+import { createIndexQuery } from '../indexes.js';
 import {
   getOperationId,
   isInternal,
@@ -44,6 +45,8 @@ export function createOperation(member: MemberModel, schemas: Schemas): Operatio
   const kind = member.decorators[0]?.name ?? 'sub';
   if (kind === 'rpc')
     throw new InvariantViolation(`${member.name} is a method of a service, not an operation of a machine`);
+  if (kind === 'index')
+    return { id: getOperationId(member), name: member.name, ...createIndexQuery(member, schemas) };
   return {
     id: getOperationId(member),
     name: member.name,

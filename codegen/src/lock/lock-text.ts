@@ -195,6 +195,7 @@ const MIGRATION = v.object({
   by: v.exactOptional(v.string()),
   method: v.exactOptional(ID),
   types: v.exactOptional(ID),
+  touches: v.exactOptional(v.array(v.string())),
 });
 
 const CODE = v.object({

@@ -46,6 +46,8 @@ export interface LockedMigration extends Migration {
   /** Hashes of `migrate()`, and of the types that its result must have. */
   readonly method?: string;
   readonly types?: string;
+  /** The fields that `migrate()` may change; `*` for all. Only recorded for a class with indexes. */
+  readonly touches?: readonly string[];
 }
 
 /** For each field, the values of the enums in its type: `{ tasks: { 'Priority.High': '1' } }`. */

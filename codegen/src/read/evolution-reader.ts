@@ -61,8 +61,22 @@ function readMigrate(node: MethodDeclaration, locate: Locate): MigrateModel {
     ...readHook(node, locate),
     from: to === from! + 1 ? from : undefined,
     reads: findReads(node),
+    writes: findWrites(node),
     range: { path: node.getSourceFile().getFilePath(), start: node.getStart(), end: node.getEnd() },
   };
+}
+
+function findWrites(method: MethodDeclaration): readonly string[] | undefined {
+  const old = method.getParameters()[0]?.getName();
+  const names = method
+    .getDescendantsOfKind(ts.SyntaxKind.ReturnStatement)
+    .filter(({ compilerNode }) => ts.findAncestor(compilerNode, ts.isFunctionLike) === method.compilerNode)
+    .flatMap(({ compilerNode: { expression } }) =>
+      expression && ts.isObjectLiteralExpression(expression) ? expression.properties : undefined,
+    )
+    .filter((property) => property?.getText() !== `...${old}`)
+    .map((property) => (property?.name && 'text' in property.name ? property.name.text : undefined));
+  return names.every((name) => name !== undefined) ? names : undefined;
 }
 
 function findReads(method: MethodDeclaration): ReadonlySet<string> | undefined {

@@ -37,7 +37,7 @@ import type { Locate } from './positions.js';
 import { argumentNodes, type Library, writtenAs } from './types/type-names.js';
 import { readOptional, type TypeContext } from './types/context.js';
 
-const DECORATORS: ReadonlySet<string> = new Set<DecoratorName>(['cmd', 'qry', 'sub', 'rpc']);
+const DECORATORS: ReadonlySet<string> = new Set<DecoratorName>(['cmd', 'qry', 'sub', 'index', 'rpc']);
 
 interface Owner {
   readonly kind: ClassModel['kind'];

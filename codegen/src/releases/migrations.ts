@@ -1,5 +1,5 @@
 import { compareText } from 'decoraft/internal/base';
-import { schemaText } from 'decoraft/internal/protocol';
+import { type Fingerprint, schemaText } from 'decoraft/internal/protocol';
 import { digest } from '../digest.js';
 import {
   type CurrentClass,
@@ -8,7 +8,7 @@ import {
   type LockedMigration,
   withOpaqueTypes,
 } from '../lock/lock.js';
-import type { NamedMachine } from '../model.js';
+import { type CodeModel, isIndexMember, type NamedMachine } from '../model.js';
 import { findStateLosses } from './losses.js';
 
 export type CurrentMachine = CurrentClass & { readonly model: NamedMachine };
@@ -67,7 +67,35 @@ export function findStep(older: LockedMachine, now: CurrentMachine): LockedMigra
 }
 
 function describeMethod(now: CurrentMachine) {
-  return { by: 'self', method: now.model.code.migrate.hash, types: digest(describeState(now)) };
+  const { code, evolution, members, state } = now.model;
+  const { reads, writes } = evolution.migrate ?? {};
+  // It may change the old values in place.
+  const touches = reads && writes && !state.snapshot ? [...new Set([...reads, ...writes])].toSorted() : ['*'];
+  return {
+    by: 'self',
+    method: code.migrate.hash,
+    types: digest(describeState(now)),
+    ...(members.some(isIndexMember) && { touches }),
+  };
+}
+
+/** Returns the parts of the indexes, which also change with each migration of a field that they read. */
+export function hashIndexes(
+  { fingerprint, indexed }: CodeModel,
+  migrations: readonly LockedMigration[],
+): Fingerprint {
+  const changes = migrations.map(({ dropped = [], method, renamed = {}, touches = ['*'] }) => [
+    ...dropped,
+    ...Object.entries(renamed).flat(),
+    ...(method ? touches : []),
+  ]);
+  const parts = Object.entries(indexed).map(([part, fields]) => {
+    const last = changes.findLastIndex((names) =>
+      names.some((name) => name === '*' || fields.includes(name)),
+    );
+    return [part, digest(fingerprint[part], last)] as const;
+  });
+  return Object.fromEntries(parts);
 }
 
 /** An entity that is older than a field shows its initial value, so it must store that before the value changes. */

@@ -15,7 +15,7 @@ import { digest } from '../digest.js';
 import { kebabCase } from '../emit/imports.js';
 import { type LockedClass, type LockedMachine, type LockedMigration } from '../lock/lock.js';
 import { listStoredEnums } from './enums.js';
-import { type CurrentMachine, describeState, findStep, planMigrations } from './migrations.js';
+import { type CurrentMachine, describeState, findStep, hashIndexes, planMigrations } from './migrations.js';
 import {
   getNextNumber,
   readDraft,
@@ -101,7 +101,11 @@ function identify(now: CurrentMachine, migrations: readonly LockedMigration[]) {
   const migration = digest(
     migrations.map(({ dropped, from, method, renamed, types }) => [from, renamed, dropped, method, types]),
   );
-  const fingerprint = { ...now.model.code.fingerprint, ...(version > 1 && { migration }) };
+  const fingerprint = {
+    ...now.model.code.fingerprint,
+    ...hashIndexes(now.model.code, migrations),
+    ...(version > 1 && { migration }),
+  };
   const owners = migrations.map(({ by }) => by);
   return {
     version,

@@ -9,12 +9,12 @@
  * - `bindings.ts` follows imports, `members.ts` follows `this`, and `modules.ts` hashes code without sources.
  * - `loading.ts` finds code that changes a variable before any command runs.
  */
-import { hashSource } from 'decoraft/internal/protocol';
+import { hashSource, INDEX_PART } from 'decoraft/internal/protocol';
 import { isAbsolute } from 'node:path';
 import { type Project, ts } from 'ts-morph';
 import { digest } from '../../digest.js';
 import { GENERATED_MARK } from '../../emit/source-text.js';
-import { type CodeModel, getFirstName, type MachineModel } from '../../model.js';
+import { type CodeModel, getFirstName, isIndexMember, type MachineModel } from '../../model.js';
 import type { ClassChain } from '../class-chain.js';
 import { Bindings } from './bindings.js';
 import { isMutable, listLoadSteps } from './loading.js';
@@ -26,6 +26,7 @@ import { findOption, Unit, type UnitContext } from './unit.js';
 export const NO_CODE: CodeModel = {
   fingerprint: {},
   migrate: { hash: '', names: new Set() },
+  indexed: {},
   queries: '',
   defers: [],
   takesArguments: false,
@@ -45,6 +46,8 @@ type Machine = Pick<MachineModel, 'members' | 'name' | 'runtime' | 'state'>;
 interface Closure {
   readonly hash: string;
   readonly units: readonly Unit[];
+  /** The fields of the machine among them. */
+  readonly fields: readonly string[];
 }
 
 export class FingerprintReader {
@@ -83,6 +86,9 @@ export class FingerprintReader {
         [...parts.keys()].toSorted().map((name) => [name, parts.get(name)!.hash]),
       ),
       migrate: { hash: migrate.hash, names: new Set(migrate.units.flatMap(({ names }) => [...names])) },
+      indexed: Object.fromEntries(
+        [...parts].flatMap(([name, { fields }]) => (name.startsWith(INDEX_PART) ? [[name, fields]] : [])),
+      ),
       queries: hashQueries(machine, members, outline),
       defers: [...new Set(units.flatMap(({ defers }) => defers))].toSorted(),
       takesArguments: (members.all.find(ts.isConstructorDeclaration)?.parameters.length ?? 0) > 0,
@@ -115,12 +121,16 @@ function listParts(
   const decorators = members.classes.flatMap((node) => ts.getDecorators(node) ?? []);
   const hooks = [...HOOKS, ''].map((name) => members.find(name));
   const access = listAccessCode(members, graph);
+  const waking = [...['restore', 'restored', ''].map((name) => members.find(name)), initializers, decorators];
   return new Map([
     // Also a part of its own, so that reports name it.
     ...(access.length > 0 ? [['access', graph.close(...access)] as const] : []),
     ...commands.map(
       (command) => [`command ${getFirstName(command)}`, graph.close(members.find(command.name))] as const,
     ),
+    ...operations
+      .filter(isIndexMember)
+      .map(({ name }) => [INDEX_PART + name, graph.close(members.find(name), ...waking)] as const),
     ...fields.map((name) => [`field ${name}`, graph.close(members.find(name))] as const),
     ['hooks', graph.close(...hooks, initializers, transactional, decorators, graph.listMixins(), ...access)],
   ]);
@@ -148,7 +158,7 @@ function hashQueries({ members: operations }: Machine, members: Members, graph: 
     .filter(({ decorators }) => decorators[0]?.name === 'qry')
     .map(({ name }) => name)
     .toSorted();
-  const inputs = members.all.flatMap((node) => findOption(node, 'input'));
+  const inputs = members.all.flatMap((node) => ['input', 'access'].flatMap((name) => findOption(node, name)));
   return digest(names, graph.close(...names.map((name) => members.find(name)), inputs).hash);
 }
 
@@ -219,7 +229,8 @@ class Graph {
         this.#context.members.className,
         units.map(({ variableNames }) => variableNames),
       );
-    return { hash: digest(rows), units };
+    const fields = [...numbers.keys()].filter(ts.isPropertyDeclaration).map(getName);
+    return { hash: digest(rows), units, fields };
   }
 
   #listLeaked(units: readonly Unit[]): readonly ts.ClassElement[] {

@@ -142,11 +142,15 @@ export class PurityReader {
           findEffects(visited, own, this.#changes).map((effect) => ({ ...effect, visited })),
         );
     };
+    const indexes = getNames('index', publicMembers);
     const inQueries = search(
       entries.filter(({ model }) => model.role === 'query'),
       (reference) =>
         (reference.kind === 'own' || reference.kind === 'super') && own.commands.has(reference.name),
-    ).filter(({ kind, node }) => kind !== 'reads-context' || !readsOnlyPrincipal(node));
+    ).filter(
+      ({ kind, node, visited }) =>
+        kind !== 'reads-context' || !readsOnlyPrincipal(node) || indexes.has(visited.entry.model.name),
+    );
     // These may change the state, and may create functions for commands to call.
     const inSetUp = search(entries.filter(isSetUp), ({ node }) => isInCallback(node)).filter(
       ({ kind, node }) => (kind === 'reads-context' || kind === 'schedules') && !isInCallback(node),
@@ -211,7 +215,7 @@ export class PurityReader {
 function* getEntries(machine: Classes, publicMembers: readonly PublicMember[]): Iterable<Entry> {
   for (const { decorators, node } of publicMembers) {
     const name = getMemberName(node);
-    const isQuery = decorators.some((decorator) => decorator.name === 'qry');
+    const isQuery = decorators.some((decorator) => decorator.name === 'qry' || decorator.name === 'index');
     const isOperation = isQuery || decorators.some((decorator) => decorator.name === 'cmd');
     if (!isOperation || !Node.isMethodDeclaration(node)) continue;
     yield createEntry({ role: isQuery ? 'query' : 'command', name }, node.compilerNode);

@@ -16,6 +16,7 @@ import {
   type Operation,
   type OperationKind,
   parseValue,
+  isIndex,
   takesEntityKey,
   toJson,
 } from 'decoraft/internal/protocol';
@@ -177,5 +178,12 @@ export function toCall(choice: Choice, texts: readonly string[]): MachineCall {
     throw new UsageError(`${getErrorMessageWithoutCode(cause)}\n  ${describeChoice(choice)}`, { cause });
   }
   const key = takesEntityKey(operation) ? (args[0] as string) : undefined;
-  return { machine: machine.name, operation: operation.id, name: operation.name, args, key };
+  return {
+    machine: machine.name,
+    operation: operation.id,
+    name: operation.name,
+    args,
+    key,
+    isIndex: isIndex(operation),
+  };
 }

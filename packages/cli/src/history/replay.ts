@@ -4,6 +4,7 @@ import {
   compareKeys,
   DEFAULT_GROUP,
   getRootGroup,
+  isIndex,
   LIST_KEYS,
   MAX_LISTED_KEYS,
   toJson,
@@ -297,7 +298,7 @@ async function get(
         operation,
       })),
     );
-    const queries = choices.filter(({ operation }) => operation.kind === 'qry');
+    const queries = choices.filter(({ operation }) => operation.kind === 'qry' && !isIndex(operation));
     const { args, key, machine, operation } = toCall(selectChoice(queries, 'qry', name), texts);
     const { split } = replay.replica;
     const holder = split.children.find((one) => one.group === split.findRoute(key));

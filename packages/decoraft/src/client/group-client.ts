@@ -8,12 +8,16 @@ import {
   GROUP_METHOD,
   groupServiceName,
   hasSlot,
+  type IndexPage,
+  type IndexRange,
   LIST_KEYS,
   MAX_LISTED_KEYS,
+  mergePages,
+  type PartPage,
   type SplitInfo,
   writeFreshness,
 } from '../protocol/index.js';
-import { decodeValue, methodId, serviceId } from '../rpc/index.js';
+import { decodeValue, encodeValue, methodId, serviceId } from '../rpc/index.js';
 import { CommandExecutor, type CommandExecutorOptions } from './commands/command-executor.js';
 import { settleWith } from './connection/call-tracker.js';
 import type { MachineCall, KeyRouter } from './connection/group-call.js';
@@ -21,6 +25,7 @@ import type { NodeRouter } from './connection/nodes.js';
 import type { CallOptions } from './connection/options.js';
 import { retryCall } from './connection/retry.js';
 import { EventDispatcher } from './events/event-dispatcher.js';
+import { LivePages, type PageSource } from './reads/live-pages.js';
 import { LiveStream } from './reads/live-stream.js';
 import { QueryExecutor } from './reads/query-executor.js';
 
@@ -66,6 +71,10 @@ export class GroupClient {
     this.live = new LiveStream(
       options,
       createRouter(({ live }) => live),
+      (sink, call, given) =>
+        call.isIndex
+          ? new LivePages(this.#toPageSource(call, given), call.args[0] as IndexRange, sink)
+          : this.live.watch(sink, call, given),
     );
     this.events = new EventDispatcher({
       ...options,
@@ -90,6 +99,7 @@ export class GroupClient {
 
   query(call: MachineCall, options: CallOptions, resolvers: Resolvers): void {
     if (call.operation === LIST_KEYS.id) settleWith(resolvers, this.#listKeys(call, options));
+    else if (call.isIndex) settleWith(resolvers, this.#readPage(call, options));
     else this.find(call).queries.query(call, options, resolvers);
   }
 
@@ -125,6 +135,27 @@ export class GroupClient {
     return [...new Set([own, ...others].flat())].toSorted(compareKeys).slice(0, MAX_LISTED_KEYS);
   }
 
+  async #readPage(call: MachineCall, options: CallOptions): Promise<IndexPage> {
+    // A copy, because the caller may change the range before the children are called.
+    const args = decodeValue(encodeValue(call.args)) as [IndexRange];
+    return mergePages(await this.#readParts({ ...call, args }, options), args[0], decodeValue);
+  }
+
+  async #readParts(call: MachineCall, options: CallOptions): Promise<readonly PartPage[]> {
+    const own = await new Promise<PartPage>((resolve, reject) =>
+      this.queries.query(call, options, { resolve, reject }),
+    );
+    const others = own.children.map((child) => this.#addChild(child).#readParts(call, options));
+    return [own, ...(await Promise.all(others)).flat()];
+  }
+
+  #toPageSource(call: MachineCall, options: CallOptions): PageSource {
+    return {
+      watch: (sink) => this.live.watch(sink, call, options),
+      getChild: (child) => this.#addChild(child).#toPageSource(call, options),
+    };
+  }
+
   /** Learns of the group's children. */
   async #describe(needed: Consistency, options: CallOptions): Promise<SplitInfo> {
     const { seen } = this.#options;
@@ -155,8 +186,9 @@ export class GroupClient {
     return { ...call, key };
   }
 
-  #addChild(child: ChildGroup): void {
-    if (this.#children.some(({ group }) => group === child.group)) return;
+  #addChild(child: ChildGroup): GroupClient {
+    const known = this.#children.find(({ group }) => group === child.group);
+    if (known) return known.client;
     const service = serviceId(groupServiceName(child.group));
     const seen = this.#path[0]!.#options.seen.ofDescendant(service);
     const client = new GroupClient({ ...this.#options, nodes: this.nodes.fork(), service, seen }, this.#path);
@@ -165,5 +197,6 @@ export class GroupClient {
       pending.filter(({ call: { key } }) => key !== undefined && hasSlot(child, getSlot(key))),
     );
     this.#children.push({ ...child, client });
+    return client;
   }
 }

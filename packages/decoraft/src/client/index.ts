@@ -11,7 +11,7 @@
  *   attempt, `group-call.ts` sends it, and `last-seen-index.ts` keeps reads from going back in time.
  * - `commands/`: ordered commands that are safe to retry. `command-executor.ts`, then `command-pipeline.ts`
  *   and `session.ts`. `session-doubt.ts` computes how long a heartbeat proves that the session is alive.
- * - `reads/`: queries, and one stream for all live queries.
+ * - `reads/`: queries, and one stream for all live queries. `live-pages.ts` merges those of an index.
  * - `events/`: `event-dispatcher.ts` serves many subscriptions from one event stream.
  *
  * The other files at the top are public classes:
@@ -21,7 +21,14 @@
  * - `named-subscription.ts`, with its worker `consumer.ts`: subscriptions that outlive sessions.
  */
 export type { PendingWait, Workers } from '../base/index.js';
-export type { NamedSubscriptionRecord, OldestEventRecord, WhenFull } from '../protocol/index.js';
+export type {
+  IndexPage,
+  IndexQuery,
+  IndexRange,
+  NamedSubscriptionRecord,
+  OldestEventRecord,
+  WhenFull,
+} from '../protocol/index.js';
 export {
   type ClientCredentials,
   type Dialer,

@@ -3,7 +3,9 @@ import {
   type Consistency,
   getStrongerConsistency,
   isConsistency,
+  isIndex,
   LIST_KEYS,
+  type Operation,
   parseTable,
 } from '../protocol/index.js';
 import type { Cluster } from './cluster.js';
@@ -12,24 +14,21 @@ import { checkMachineName, type MachineCall } from './connection/group-call.js';
 import type { CallOptions } from './connection/options.js';
 import { EntityClients } from './entity-clients.js';
 import type { Subscription, Unsubscribe } from './events/subscription.js';
-import type { LiveQuery } from './reads/live-query.js';
+import type { LiveQueries, LiveQuery } from './reads/live-query.js';
 
 /** A method of a generated client, bound to that client. */
 type BoundMethod = ((...args: unknown[]) => unknown) & {
-  client?: MachineClient & { live?: Record<string, unknown> };
+  client?: object & { live?: Record<string, unknown> };
   operation?: string;
 };
 
-const namesByTable = new Map<string, readonly string[]>();
+type WithLive<Indexes> = unknown extends Indexes
+  ? unknown
+  : Indexes & { readonly live: LiveQueries<Indexes, keyof Indexes> };
 
-function getOperationNames(text: string): readonly string[] {
-  let names = namesByTable.get(text);
-  if (!names) {
-    const table = parseTable(text);
-    names = 'service' in table ? [] : table.operations.map(({ name }) => name);
-    namesByTable.set(text, names);
-  }
-  return names;
+function listOperations(text: string | undefined): readonly Operation[] {
+  const table = text === undefined ? undefined : parseTable(text);
+  return table && 'operations' in table ? table.operations : [];
 }
 
 /**
@@ -83,8 +82,8 @@ export abstract class MachineClient {
     this.options = options;
     const { table } = new.target;
     const methods = this as unknown as Record<string, BoundMethod | undefined>;
-    for (const name of table ? getOperationNames(table) : []) {
-      // Internal operations have no method.
+    for (const { name } of listOperations(table)) {
+      // Internal operations and indexes have no method.
       const bound: BoundMethod | undefined = methods[name]?.bind(this);
       if (!bound) continue;
       bound.client = this;
@@ -95,7 +94,7 @@ export abstract class MachineClient {
 
   /**
    * Returns the clients of a class that the nodes host with `entities(…)`. The parameters are those of the
-   * constructor.
+   * constructor. The result has a method for each `@index`, and their live forms in `live`.
    *
    * @example
    * ```ts
@@ -103,24 +102,28 @@ export abstract class MachineClient {
    * await rooms.get('lobby').post('hello');
    * ```
    */
-  static entities<Client extends MachineClient>(
-    this: new (cluster: Cluster, machineName: string, options?: CallOptions) => Client,
+  static entities<Client extends MachineClient, Indexes = unknown>(
+    this: {
+      new (cluster: Cluster, machineName: string, options?: CallOptions): Client;
+      readonly indexes?: Indexes;
+    },
     cluster: Cluster,
     machineName: string,
     options?: CallOptions,
-  ): EntityClients<Client> {
+  ): EntityClients<Client> & WithLive<Indexes> {
     const create = (leading: readonly string[]): Client => {
       const client = new this(cluster, machineName, options);
       client.#leading = leading;
       return client;
     };
     const all = create([]);
-    return new EntityClients({
+    const clients = new EntityClients({
       machine: machineName,
       all,
       createClient: (key) => create([key]),
       listKeys: (prefix, after) => all.query(LIST_KEYS.name, [prefix, after]),
     });
+    return Object.assign(clients, create([]).#bindIndexes() as WithLive<Indexes>);
   }
 
   /**
@@ -179,6 +182,19 @@ export abstract class MachineClient {
     return this.cluster.listen(call, this.options, listener as (value: unknown) => void);
   }
 
+  #bindIndexes(): object {
+    const { table } = this.constructor as typeof MachineClient;
+    const indexes = listOperations(table).filter(isIndex);
+    const client = {
+      live: this.liveQueries<Record<string, unknown>>(
+        Object.fromEntries(indexes.map(({ name }) => [name, 'session'])),
+      ),
+    };
+    const bind = (operation: string): BoundMethod =>
+      Object.assign((range: unknown) => this.query(operation, [range]), { client, operation });
+    return { ...client, ...Object.fromEntries(indexes.map(({ name }) => [name, bind(name)])) };
+  }
+
   #call(name: string, given: readonly unknown[]) {
     const args = this.#leading ? [...this.#leading, ...given] : given;
     const { table } = this.constructor as typeof MachineClient;
@@ -189,6 +205,7 @@ export abstract class MachineClient {
       name,
       args,
       key: this.#leading?.[0],
+      isIndex: contract && isIndex(contract.operation),
       contract,
       encode,
     };

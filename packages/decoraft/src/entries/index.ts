@@ -18,6 +18,10 @@ export {
   type ErrorCode,
   NEXT_STEP,
   type NextStep,
+  type KeyPart,
+  type KeyPrefix,
+  type KeyRange,
+  type OrderedKey,
   type Logger,
   type LogLevel,
   type Principal,
@@ -41,6 +45,7 @@ export {
 } from '../dashboard/index.js';
 export {
   canonicalKey,
+  type IndexEntry,
   type InputSchema,
   type SessionId,
   type TimerId,
@@ -62,6 +67,8 @@ export {
   type EventSource,
   type EventValue,
   field,
+  index,
+  type IndexOptions,
   invalidateKey,
   type OperationOptions,
   type Notifier,

@@ -4,6 +4,7 @@
  */
 import { DecoraftError, isWellFormed } from '../base/index.js';
 import { operationId } from './ids.js';
+import { isIndex } from './indexes.js';
 import type { Operation, OperationTable, ParameterSchema } from './schema.js';
 
 /** The name of the parameter that holds the key. */
@@ -30,7 +31,7 @@ export function toEntityTable(table: OperationTable): OperationTable {
   const key = createText(KEY);
   const operations = table.operations.map((operation) => ({
     ...operation,
-    parameters: [key, ...operation.parameters],
+    parameters: isIndex(operation) ? operation.parameters : [key, ...operation.parameters],
   }));
   return { ...table, operations: [...operations, LIST_KEYS] };
 }

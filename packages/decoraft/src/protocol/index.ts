@@ -231,3 +231,4 @@ export {
   type ResolveMessagesProposal,
   writeMessageSelection,
 } from './messages.js';
+export * from './indexes.js';

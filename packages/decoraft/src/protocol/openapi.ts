@@ -4,6 +4,7 @@
  */
 import { NEXT_STEP, unreachable } from '../base/index.js';
 import { LIST_KEYS, MAX_LISTED_KEYS } from './entities.js';
+import { isIndex } from './indexes.js';
 import { BIGINT_TEXT } from './json-values.js';
 import { MAX_IDEMPOTENCY_KEY_LENGTH } from './keyed-calls.js';
 import {
@@ -49,9 +50,11 @@ export const LIST_ENTITIES: ApiOperation = {
   description: `Lists the first ${MAX_LISTED_KEYS} keys that start with \`prefix\` and follow \`after\`.`,
 };
 
-/** Leaves out internal operations, and methods that receive a stream. */
+/** Leaves out internal operations, indexes, and methods that receive a stream. */
 export function listApiOperations({ operations }: ApiTarget): readonly ApiOperation[] {
-  return operations.filter((operation) => !('internal' in operation) && !('source' in operation));
+  return operations.filter(
+    (operation) => !('internal' in operation) && !('source' in operation) && !isIndex(operation),
+  );
 }
 
 /** `POST` also reads if the arguments have structure, because few generated clients put JSON into a URL. */

@@ -9,8 +9,13 @@ import {
   checkArguments,
   encodeProposal,
   encodeTimestampedProposal,
+  type IndexPage,
+  type IndexRange,
+  isIndex,
   LIST_KEYS,
   type MachineId,
+  mergePages,
+  type PartPage,
   type Operation,
   type OperationId,
   type OperationTable,
@@ -94,6 +99,17 @@ export interface TestEntities<Machine extends StateMachine> extends TestMachineC
   keys(): string[];
 }
 
+/** The indexes of entities under test. Types cannot tell them from other methods that return a `key`. */
+type TestIndexes<Machine> = {
+  readonly [
+    Name in keyof Machine as Machine[Name] extends IndexMethod ? Name : never
+  ]: Machine[Name] extends IndexMethod
+    ? (range: IndexRange<ReturnType<Machine[Name]>>) => IndexPage<ReturnType<Machine[Name]>>
+    : never;
+};
+
+type IndexMethod = () => { readonly key: unknown } | undefined;
+
 type TestOperations<Machine extends StateMachine> = {
   readonly [
     Name in Exclude<keyof Machine, keyof StateMachine> as Machine[Name] extends AnyFunction ? Name : never
@@ -136,7 +152,7 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
 export function testMachine<Machine extends StateMachine>(
   machine: Entities<Machine>,
   options?: TestMachineOptions,
-): TestEntities<Machine>;
+): TestEntities<Machine> & TestIndexes<Machine>;
 export function testMachine<Machine extends StateMachine>(
   machine: Machine,
   options?: TestMachineOptions,
@@ -186,7 +202,11 @@ class MachineDriver implements TestMachineControls {
     this.#principal = principal && toPrincipal(principal);
     this.$session = this.$openSession();
     const methods = getEntityOptions(machine)
-      ? { get: (key: string) => this.#createMethods([key]), keys: () => this.#call(LIST_KEYS, ['', '']) }
+      ? {
+          get: (key: string) => this.#createMethods([key]),
+          keys: () => this.#call(LIST_KEYS, ['', '']),
+          ...this.#createIndexes(),
+        }
       : this.#createMethods([]);
     for (const [method, value] of Object.entries(methods)) Object.defineProperty(this, method, { value });
   }
@@ -198,6 +218,14 @@ class MachineDriver implements TestMachineControls {
       (...args: unknown[]) =>
         this.#call(operation, [...leading, ...args]);
     return Object.fromEntries(this.#table.operations.map((operation) => [operation.name, bind(operation)]));
+  }
+
+  #createIndexes(): object {
+    const bind = (index: Operation) => (range: IndexRange) =>
+      mergePages([this.#call(index, [range]) as PartPage], range, decodeValue);
+    return Object.fromEntries(
+      this.#table.operations.filter(isIndex).map((index) => [index.name, bind(index)]),
+    );
   }
 
   get $principal(): Principal | undefined {

@@ -48,6 +48,8 @@ export interface MachineCall {
   readonly args: readonly unknown[];
   /** The key of the entity that is called. It selects the group after a split, and keeps calls in order. */
   readonly key?: string | undefined;
+  /** Whether the query is an index over entities, which all parts of a split group serve together. */
+  readonly isIndex?: boolean | undefined;
   /** The contract that the caller was generated from. */
   readonly contract?: Contract | undefined;
   /** The generated encoder of the arguments; without one they are sent as MessagePack. */

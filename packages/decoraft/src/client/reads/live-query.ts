@@ -44,12 +44,18 @@ export type LiveQueries<Client, Names extends keyof Client> = {
     : never;
 };
 
-/** Connects a {@link LiveStore} to its node. */
-export interface LiveSource {
-  start(): void;
+/** Receives the results of a {@link RunningQuery}. */
+export type LiveSink = Pick<LiveStore, 'markStale' | 'receive'>;
+
+export interface RunningQuery {
   stop(): void;
   /** Requests a result that includes all that this client has seen. No older result arrives afterwards. */
   refresh(): void;
+}
+
+/** Connects a {@link LiveStore} to its node. */
+export interface LiveSource extends RunningQuery {
+  start(): void;
 }
 
 type Snapshot = LiveSnapshot<unknown>;

@@ -38,7 +38,7 @@ import {
 import type { Route } from '../connection/nodes.js';
 import type { CallOptions } from '../connection/options.js';
 import { ATTEMPT_TIMEOUT_MS, isTransient } from '../connection/retry.js';
-import { LiveStore } from './live-query.js';
+import { type LiveSink, LiveStore, type RunningQuery } from './live-query.js';
 
 /** How many queries without a subscriber keep their last value. */
 const MAX_IDLE = 1_000;
@@ -48,7 +48,7 @@ const BACKOFF = { baseMs: 20, maxMs: 1_000 } as const;
 
 /** A live query with subscribers. */
 interface Watch {
-  readonly store: LiveStore;
+  readonly store: LiveSink;
   call: MachineCall;
   /** The stream of the group that holds its entity. */
   stream: LiveStream;
@@ -67,10 +67,14 @@ export type Intercept = (
   start: (call: MachineCall, options: CallOptions) => void,
 ) => Promise<unknown>;
 
+/** Starts a query, with one {@link LiveStream.watch} or several. */
+type Open = (sink: LiveSink, call: MachineCall, options: CallOptions) => RunningQuery;
+
 /** Runs all live queries of a connection over one stream, and moves them to another node when it ends. */
 export class LiveStream {
   readonly #caller: GroupCallContext;
   readonly #router: KeyRouter<LiveStream>;
+  readonly #open: Open;
   readonly #active = new Map<string, LiveStore>();
   /** The oldest first. */
   readonly #idle = new Map<string, LiveStore>();
@@ -86,9 +90,10 @@ export class LiveStream {
   #failures = 0;
   #wake: (() => void) | undefined;
 
-  constructor(caller: GroupCallContext, router: KeyRouter<LiveStream>) {
+  constructor(caller: GroupCallContext, router: KeyRouter<LiveStream>, open: Open) {
     this.#caller = caller;
     this.#router = router;
+    this.#open = open;
   }
 
   waits(): readonly Wait[] {
@@ -120,15 +125,22 @@ export class LiveStream {
     );
   }
 
+  /** Starts a query in the group that holds its entity; without a key, in this group. */
+  watch(sink: LiveSink, call: MachineCall, options: CallOptions): RunningQuery {
+    const watch = this.#createWatch(sink, call, options);
+    this.#request(watch);
+    return { stop: () => watch.stream.#remove(watch), refresh: () => this.#request(watch) };
+  }
+
   #create(key: string, call: MachineCall, options: CallOptions, intercept: Intercept): LiveStore {
-    let watch: Watch | undefined;
+    let running: RunningQuery | undefined;
     /** A new array for each period with subscribers. */
     let cleanUps: (() => void)[] = [];
     const stop = (): void => {
       for (const cleanUp of cleanUps) cleanUp();
       cleanUps = [];
-      if (watch) watch.stream.#remove(watch);
-      watch = undefined;
+      running?.stop();
+      running = undefined;
       if (this.#active.get(key) === store) this.#active.delete(key);
       if (this.#idle.set(key, store).size > MAX_IDLE) this.#idle.delete(this.#idle.keys().next().value!);
     };
@@ -143,16 +155,16 @@ export class LiveStream {
       this.#active.set(key, store);
       const own = (cleanUps = signals.map((signal) => onAbort(signal, end)));
       intercept(call, options, (...changed) => {
-        if (own === cleanUps) this.#request((watch ??= this.#createWatch(store, ...changed)));
+        if (own === cleanUps) running ??= this.#open(store, ...changed);
       }).catch((thrown: unknown) => own === cleanUps && fail(store, thrown));
     };
-    const store: LiveStore = new LiveStore({ start, stop, refresh: () => watch && this.#request(watch) });
+    const store: LiveStore = new LiveStore({ start, stop, refresh: () => running?.refresh() });
     stop();
     return store;
   }
 
   #createWatch(
-    store: LiveStore,
+    store: LiveSink,
     call: MachineCall,
     { consistency = 'session', readToken }: CallOptions,
   ): Watch {
@@ -167,7 +179,8 @@ export class LiveStream {
 
   #request(watch: Watch): void {
     watch.stream.#remove(watch);
-    const stream = (watch.stream = this.#router.find(watch.call));
+    if (watch.call.key !== undefined) watch.stream = this.#router.find(watch.call);
+    const { stream } = watch;
     stream.#unsent.add(watch);
     if (stream.#isRunning) stream.#wake?.();
     else void stream.#run();
@@ -327,6 +340,6 @@ export class LiveStream {
   }
 }
 
-function fail(store: LiveStore, thrown: unknown): void {
+function fail(store: LiveSink, thrown: unknown): void {
   store.receive({ status: 'failed', error: DecoraftError.from(thrown) });
 }

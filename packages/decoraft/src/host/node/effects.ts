@@ -20,7 +20,7 @@ const FAILURES = {
   'message-waits': 'a message waits',
   'timer-waits': 'a timer waits',
   'session-end-failed': 'a machine failed as a session ended',
-  'entity-failed': 'an entity could not be woken or migrated',
+  'entity-failed': 'an entity could not be woken, migrated or indexed',
 } as const;
 
 export interface EffectHandlerParts {

@@ -1,4 +1,4 @@
-import { EVERY_USER, toRoles } from '../../base/index.js';
+import { EVERY_USER, type KeyPart, type Principal, toRoles } from '../../base/index.js';
 import 'reflect-metadata';
 import {
   type Consistency,
@@ -69,17 +69,31 @@ export interface CommandOptions extends OperationOptions, InputOptions {}
 
 export type SubscriptionOptions = OperationOptions;
 
+export interface IndexOptions {
+  /**
+   * The users that may list the index, whatever the `access` of the class. By default none: only the secret and the
+   * roles `backend` and `admin` may. A refused call fails with `PermissionDenied`.
+   *
+   * - `'owner'`: the `prefix` of the range must begin with the ID of the user.
+   * - A function: must return true for the parts of the `prefix`, which may be none.
+   * - `'everybody'`: all users may list all entries.
+   */
+  readonly access?: 'owner' | 'everybody' | ((caller: Principal, prefix: readonly KeyPart[]) => boolean);
+  /** The caller also needs one of these roles, or `admin`. With `access`, defaults to the `roles` of the class. */
+  readonly roles?: readonly string[];
+}
+
 /** `@derived` has no options; this type only allows writing `@derived()`. */
 export type DerivedOptions = Readonly<Record<string, never>>;
 
 /**
- * The kind of a decorated member: an operation, a derived field, or a method of a service. Machines cannot
+ * The kind of a decorated member: an operation, an index, a derived field, or a method of a service. Machines cannot
  * have the last one; it is listed so that the mistake can be reported.
  */
-export type TagKind = OperationKind | 'derived' | 'rpc';
+export type TagKind = OperationKind | 'index' | 'derived' | 'rpc';
 
 /** The tag that a decorator has recorded for a member. */
-export interface MemberTag extends OperationOptions {
+export interface MemberTag extends OperationOptions, IndexOptions {
   readonly kind: TagKind;
   readonly member: string;
   readonly input?: InputSchemas;
@@ -110,6 +124,22 @@ export const cmd = memberDecorator<MethodTag, CommandOptions>('cmd');
 
 /** A method that reads the machine's state and never changes it. It runs only on the node that responds. */
 export const qry = memberDecorator<MethodTag, QueryOptions>('qry');
+
+/**
+ * A method of an entity that returns its entry in a sorted list of all entities, or `undefined` to leave it out.
+ * It runs at the end of every command, and can only read the state. If it throws, or its key or value is invalid,
+ * the command fails with `CommandRejected`. A new or changed index is built in the background.
+ *
+ * @example
+ * ```ts
+ * @index byStatus(): IndexEntry<[Status, number], { total: number }> {
+ *   return { key: [this.status, this.placedAt], value: { total: this.total } };
+ * }
+ * // In a client:
+ * await OrderClient.entities(cluster, 'orders').byStatus({ prefix: ['paid'], limit: 50 });
+ * ```
+ */
+export const index = memberDecorator<MethodTag, IndexOptions>('index');
 
 /**
  * A field that holds an {@link event}: clients subscribe to it, and commands notify it.
@@ -179,14 +209,16 @@ const METADATA: symbol = ((Symbol as { metadata?: symbol }).metadata ??= Symbol.
 const TAGS = 'decoraft:tags';
 
 /**
- * Picks the roles, the schemas, and the options needed to detect an outdated operation table.
+ * Picks the roles, the access rule, the schemas, and the options needed to detect an outdated operation table.
  */
 function toOptions(options: unknown): Omit<MemberTag, 'kind' | 'member'> {
   const given = Object(options) as Readonly<Record<string, unknown>>;
   const { was, internal } = given;
+  const { access } = given as IndexOptions;
   return {
     // Rejects `undefined` too: a missing constant must not open a method to all callers.
     ...('roles' in given ? { roles: toRoles(given['roles'], 'the option roles') } : {}),
+    ...(access && { access }),
     ...('input' in given ? { input: toInputSchemas(given['input']) } : {}),
     ...(typeof was === 'string' ? { was } : {}),
     ...(typeof internal === 'boolean' ? { internal } : {}),
@@ -254,8 +286,17 @@ export function getRoles(instance: object, member: string): readonly string[] | 
     .flat()
     .find((each) => each.member === member && each.roles);
   const { access, name, roles } = instance.constructor as { name: string; access?: unknown; roles?: unknown };
-  const implied = access === undefined || access === 'everybody' ? undefined : [EVERY_USER];
+  const indexTag = findIndexTag(instance, member);
+  if (indexTag && !indexTag.access) return tag?.roles ?? ['backend'];
+  const implied = indexTag || (access !== undefined && access !== 'everybody') ? [EVERY_USER] : undefined;
   return tag?.roles ?? (roles === undefined ? implied : toRoles(roles, `${name}.roles`));
+}
+
+/** An override that is decorated again does not inherit `access`, because its keys may differ. */
+export function findIndexTag(instance: object, member: string): MemberTag | undefined {
+  return getMemberTags(instance)
+    .flat()
+    .find((each) => each.member === member && each.kind === 'index');
 }
 
 /** Returns the schemas that a member, or the member that it overrides, declares for its arguments. */

@@ -6,6 +6,7 @@
 import type { CheckAccess, Principal } from '../../base/index.js';
 import type {
   Call,
+  ChildGroup,
   MachineId,
   Operation,
   Outcome,
@@ -13,6 +14,7 @@ import type {
   SessionId,
   SubscribeProposal,
 } from '../../protocol/index.js';
+import type { BoundOperation } from './calls/operation.js';
 import type { CommandExecution, CommandRun } from './calls/running-command.js';
 import type { Backlog, Delivery, Message } from './delivery.js';
 import type { EventSink } from './events/event-sink.js';
@@ -39,6 +41,7 @@ export interface Feature {
   readonly delivery?: Delivery;
   readonly users?: Users;
   readonly guard?: Guard;
+  readonly lister?: Lister;
   readonly commandVerifier?: CommandVerifier | undefined;
   readonly queryVerifier?: QueryVerifier | undefined;
   /** The log time at which {@link runDue} or {@link runLast} has work. Read for every entry. */
@@ -109,6 +112,8 @@ export interface Ownership {
   readonly isImporting: boolean;
   /** Whether keys have moved to other groups, with their subscriptions. */
   readonly hasHandedOver: boolean;
+  /** The groups that have received those keys. */
+  readonly children: readonly ChildGroup[];
   readonly holdsAnyKey: boolean;
   holds(key: string): boolean;
   /** @throws DecoraftError `Moved`; `InvalidArgument` if the key was never here; like {@link assertReady}. */
@@ -132,6 +137,7 @@ const OWNS_EVERYTHING: Ownership = {
   hasNeighbours: false,
   isImporting: false,
   hasHandedOver: false,
+  children: [],
   holdsAnyKey: true,
   holds: () => true,
   assertHolds() {},
@@ -156,6 +162,15 @@ export interface Guard {
   changed(instance: RegisteredMachine): void;
 }
 
+/** Serves the queries that span all instances of a machine: see `isIndex`. Runs outside of the log. */
+export interface Lister {
+  /**
+   * Throws if the call is refused now. Otherwise returns its query, which may only read watched rows: all callers
+   * with equal arguments share a live result.
+   */
+  open(bound: BoundOperation, args: readonly unknown[], caller: Principal | undefined): () => unknown;
+}
+
 /** Looks for mistakes in commands, on this node only. */
 export interface CommandVerifier {
   /** Returns or throws what `perform(run)` does. May call `perform` again with a copy of the machine. */
@@ -176,9 +191,10 @@ export class Features {
   readonly sinks: EventSink[] = [];
   readonly sections: Section[] = [];
   ownership = OWNS_EVERYTHING;
-  /** Every replica needs a feature that has one, and one that has {@link users}. */
+  /** Every replica needs a feature that has one, as well as {@link users} and a {@link lister}. */
   delivery!: Delivery;
   users!: Users;
+  lister!: Lister;
   guard: Guard | undefined;
   commandVerifier: CommandVerifier | undefined;
   queryVerifier: QueryVerifier | undefined;
@@ -194,6 +210,7 @@ export class Features {
     if (delivery) this.delivery = delivery;
     this.guard ??= feature.guard;
     if (feature.users) this.users = feature.users;
+    if (feature.lister) this.lister = feature.lister;
     this.commandVerifier ??= commandVerifier;
     this.queryVerifier ??= queryVerifier;
   }

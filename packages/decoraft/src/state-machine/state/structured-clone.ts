@@ -5,20 +5,21 @@
 import { copyGraph } from './object-graph.js';
 
 let original = globalThis.structuredClone;
-let running: { abort(): never } | undefined;
+/** The innermost last. */
+const running: { abort(): never }[] = [];
 
 /**
  * Must be followed by {@link restoreClones}, in the same turn. A value that cannot be cloned aborts `log`.
  */
 export function interceptClones(log: { abort(): never }): void {
+  if (running.push(log) > 1) return;
   original = globalThis.structuredClone;
-  running = log;
   globalThis.structuredClone = cloneWithoutProxies;
 }
 
 export function restoreClones(): void {
-  globalThis.structuredClone = original;
-  running = undefined;
+  running.pop();
+  if (running.length === 0) globalThis.structuredClone = original;
 }
 
 /** The same function for all commands: a new closure in the global object cost a third of a short command. */
@@ -28,7 +29,7 @@ function cloneWithoutProxies<Value>(value: Value, options?: Parameters<typeof st
     return clone(copyGraph(value) as Value, options);
   } catch (thrown) {
     // A command may have kept this function.
-    if (!running) throw thrown;
-    return running.abort();
+    if (running.length === 0) throw thrown;
+    return running.at(-1)!.abort();
   }
 }

@@ -90,6 +90,19 @@ export class UndoLog implements Owner {
     }
   }
 
+  /** Like {@link run}, but always undoes the changes. May be called within the run of another log. */
+  inspect<Result>(read: () => Result): Result {
+    interceptClones(this);
+    try {
+      this.#wrapFields();
+      const result = read();
+      return this.isAborted ? this.abort() : result;
+    } finally {
+      this.#rollBack();
+      restoreClones();
+    }
+  }
+
   /** Ends the run before something happens that could not be undone. */
   abort(): never {
     this.isAborted = true;
@@ -439,10 +452,12 @@ function replaceMethods<Self>(
   const replacements = new Map<unknown, unknown>();
   for (const [name, method] of Object.entries(methods)) {
     const native = (prototype as Record<string, (...args: unknown[]) => unknown>)[name];
-    replacements.set(native, function (this: object, ...args: unknown[]) {
+    const replacement = function (this: object, ...args: unknown[]) {
       const handler = findHandler(this);
       return handler ? method(handler as Self, ...args) : native?.apply(this, args);
-    });
+    };
+    // The target may be the proxy of an outer log.
+    replacements.set(native, replacement).set(replacement, replacement);
   }
   return replacements;
 }

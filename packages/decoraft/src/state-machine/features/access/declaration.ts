@@ -1,5 +1,6 @@
 /** Reads and validates `StateMachine.access`. */
 import { DecoraftError } from '../../../base/index.js';
+import { isIndex } from '../../../protocol/index.js';
 import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { getOperations } from '../../replica/machines/definition.js';
@@ -36,7 +37,7 @@ function findProblem(...[machine, getRoles]: Parameters<typeof assertAccessDecla
   if (access === 'owner' || access === 'everybody' || typeof access === 'function') return undefined;
   if (access !== undefined) return `is ${JSON.stringify(access)}; ${ADVICE}`;
   const open = getOperations(machine).operations.find(
-    ({ internal, name }) => !internal && getRoles(name)?.every(isTrusted) === false,
+    (each) => !each.internal && !isIndex(each) && getRoles(each.name)?.every(isTrusted) === false,
   );
   return open && `is missing, so a user could call ${open.name} on the entity of another; ${ADVICE}`;
 }

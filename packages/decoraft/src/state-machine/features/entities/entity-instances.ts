@@ -3,6 +3,7 @@ import type { Instances } from '../../replica/machines/instances.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { RUNS_PER_TURN, type Users } from '../../replica/users.js';
 import type { EntityStore } from './entity-store.js';
+import { NO_ENTRIES } from './indexer.js';
 import { MeteredCommand } from './usage.js';
 
 /** A machine with one instance per key. */
@@ -38,18 +39,28 @@ export function createEntityInstances(
       const metered =
         (header.meter ?? position.principal?.quotas) &&
         new MeteredCommand({ users, entity, version: store.version, position, argumentBytes: args.length });
+      const { indexer } = store;
+      const { entries: before } = header;
+      let entries = NO_ENTRIES;
+      const inspect = (self: RegisteredMachine): void => {
+        const read = hasHooks || indexer.id === '' ? NO_ENTRIES : indexer.read(self);
+        // The checks of development also run a copy.
+        if (self === machine) entries = read;
+      };
       const verify = (): void => {
+        header.entries = hasHooks && indexer.id !== '' ? indexer.read(store.copyAwake(entity)) : entries;
         metered?.verify();
         if (hasHooks) store.verify(entity);
         header.meter = metered?.meter;
       };
       try {
-        const execution = execute({ machine, name, observer, run, verify }, args, position);
+        const execution = execute({ machine, name, observer, run, inspect, verify }, args, position);
         const session =
           machine.instance.sessionEnded && position.cause !== 'session-end' ? position.session : undefined;
         store.commit(entity, { session, argumentBytes: args.length, isDestroyed: execution.isDestroyed });
         return execution;
       } catch (thrown) {
+        header.entries = before;
         // A rollback may have run the hooks on filled fields.
         if (hasHooks) entity.machine = undefined;
         throw thrown;

@@ -3,10 +3,14 @@ import { DecoraftError, isObject } from '../../../base/index.js';
 import type { MachineDecoder } from '../../state/machine-decoder.js';
 import { type MachineStateSource, StreamSource } from '../../state/state-source.js';
 
-const FORMAT = 2;
+const FORMAT = 3;
 
-/** The progress of migrating all entities to the active version. */
+/** The progress of migrating all entities to the active version and indexes. */
 export interface Migration {
+  /** Identifies both. A release that keeps them does not restart the sweep. */
+  readonly goal: string;
+  /** Whether entities that could not wake wait for another try. */
+  readonly isRetry: boolean;
   /** The last key that was migrated; empty at the start. */
   readonly after: string;
   /** The log time of the next step. */

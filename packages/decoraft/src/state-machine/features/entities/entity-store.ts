@@ -9,6 +9,7 @@
  *   or when a snapshot needs them.
  * - `footprint.ts`: the memory of one entity in the cache.
  * - `meter.ts`, `usage.ts`: the share of each user in an entity, for its quotas.
+ * - `indexer.ts`: its entries in the indexes that the class declares.
  * - `entity-snapshot.ts`: the counts that a snapshot has in addition to the rows.
  *
  * Replicas sleep and wake an entity at different times, so neither may fail on its own. A command fails if the
@@ -31,15 +32,19 @@ import type { MachineStateSource } from '../../state/state-source.js';
 import { Entity } from './entity.js';
 import { EntityCache, type EntityMemory } from './entity-cache.js';
 import { decodeEntitiesHead, encodeEntitiesHead, type Migration, NO_ENTITIES } from './entity-snapshot.js';
+import type { Indexer } from './indexer.js';
 import { decodeRecord, type EndedSession } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
 import type { Usage } from './usage.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
 const LARGE_BYTES = 1_000_000;
-/** Commands wait for at most one step of a migration. A change needs a new `SEMANTICS_VERSION`. */
-const MIGRATED_PER_STEP = 100;
-const MIGRATION_INTERVAL_MS = 20;
+/**
+ * The pace of a migration: fast while an index or a failed entity waits for it. Commands wait for at most one step.
+ * A change needs a new `SEMANTICS_VERSION`.
+ */
+const SLOW_SWEEP = { keysPerStep: 20, intervalMs: 100 };
+const FAST_SWEEP = { keysPerStep: 100, intervalMs: 20 };
 const MAX_FAILURE_LENGTH = 500;
 
 /** An entity whose size deserves a warning. */
@@ -55,6 +60,7 @@ export interface EntityStoreOptions {
   readonly cacheBytes: number;
   readonly memory: EntityMemory;
   readonly rows: MachineRows;
+  readonly indexer: Indexer;
   /** Called once per release for an entity that cannot wake. */
   readonly onFailed: (key: string, error: DecoraftError) => void;
   /** Calls `sessionEnded()` of an entity, which is to release everything at once. */
@@ -92,12 +98,16 @@ export class EntityStore {
 
   constructor(options: EntityStoreOptions) {
     this.#options = options;
-    this.#rows = new EntityRows(options.rows);
+    this.#rows = new EntityRows(options.rows, options.indexer);
     this.#cache = new EntityCache(options.cacheBytes, options.memory, (entity) => this.#trySave(entity));
   }
 
   get machine(): RunnableVersion {
     return this.#options.machine.active;
+  }
+
+  get indexer(): Indexer {
+    return this.#options.indexer;
   }
 
   /** The version that the group has activated. */
@@ -175,6 +185,11 @@ export class EntityStore {
   /** See `InstanceKeys.copy`. */
   copy(key: string): RunnableVersion {
     return this.#wakeLocally(new Entity(key, this.readRecord(key)));
+  }
+
+  /** Returns an entity with hooks as it would wake, so that its derived fields are equal on all replicas. */
+  copyAwake(entity: Entity): RunnableVersion {
+    return this.#options.connect(entity.rehearseSleep(this.machine).copy, entity);
   }
 
   #wakeLocally(entity: Entity): RunnableVersion {
@@ -350,25 +365,34 @@ export class EntityStore {
   }
 
   /**
-   * Migrates outdated entities at later entries, so that their release can be pruned one day.
+   * Migrates outdated entities at later entries, so that their release can be pruned one day, and builds indexes.
    *
    * @param replaced `hashBehaviour` of the code that was active until now. The entities that it has failed to wake get another try.
    */
   beginMigration(replaced = 0): void {
-    if (this.status.outdated > 0 || this.#rows.listFailed(replaced, 1).length > 0)
-      this.#migration = { after: '', dueMs: 0 };
+    const goal = `${this.version}/${this.indexer.id}`;
+    const hasFailed = this.#rows.listFailed(replaced, 1).length > 0;
+    if (goal === this.#migration?.goal && !hasFailed) return;
+    const isRetry = hasFailed || this.#migration?.isRetry === true;
+    if (isRetry || this.status.outdated > 0 || this.indexer.needsSweep)
+      this.#migration = { goal, isRetry, after: '', dueMs: 0 };
+    else this.#migration = undefined;
   }
 
   /** Does the next step of a migration, if it is due. An entity whose migration throws keeps its fields. */
   *migrateSome(timeMs: number): Steps {
     if (!this.#migration || this.#migration.dueMs > timeMs) return;
-    const keys = this.#rows.listKeys(this.#migration.after, MIGRATED_PER_STEP);
+    const { after, isRetry } = this.#migration;
+    const { intervalMs, keysPerStep } = isRetry || this.indexer.isBuilding ? FAST_SWEEP : SLOW_SWEEP;
+    const keys = this.#rows.listKeys(after, keysPerStep);
     for (const key of keys) {
       if (!this.discardIfMoved(key)) this.#migrate(this.load(key));
       yield;
     }
-    const hasMore = keys.length === MIGRATED_PER_STEP;
-    this.#migration = hasMore ? { after: keys.at(-1)!, dueMs: timeMs + MIGRATION_INTERVAL_MS } : undefined;
+    const hasMore = keys.length === keysPerStep;
+    this.#migration = hasMore
+      ? { ...this.#migration, after: keys.at(-1)!, dueMs: timeMs + intervalMs }
+      : undefined;
   }
 
   /** Returns the state in addition to the rows, for a snapshot. */
@@ -415,20 +439,33 @@ export class EntityStore {
   }
 
   #migrate(entity: Entity): void {
-    const { endedSessions, failedBehaviour, version } = entity.header;
-    if (version === this.#options.getVersion() && failedBehaviour === 0 && endedSessions.length === 0) return;
+    const { endedSessions, entries, failedBehaviour, version } = entity.header;
+    const isCurrent = version === this.version && this.indexer.isCurrent(entries);
+    if (isCurrent && failedBehaviour === 0 && endedSessions.length === 0) return;
     try {
       this.wake(entity);
       this.prepareChange(entity);
       if (entity.hasHooks) this.verify(entity);
+      this.#reindex(
+        entity,
+        entity.hasHooks && this.indexer.id !== '' ? this.copyAwake(entity) : entity.machine,
+      );
     } catch {
       // `wake` has reported it.
-      return;
+      this.prepareChange(entity);
+      this.#reindex(entity, undefined);
+      return this.#markChanged(entity);
     }
     entity.header.endedSessions = [];
     this.commit(entity, { session: undefined, argumentBytes: 0, isDestroyed: false });
     for (const session of this.machine.instance.sessionEnded ? endedSessions : [])
       if (this.load(entity.key).exists) this.#options.release(entity.key, session);
+  }
+
+  #reindex({ header }: Entity, awake: RunnableVersion | undefined): void {
+    header.entries = this.indexer.rebuild(header.entries, awake);
+    // As after a migration, the next writer does not pay for the growth.
+    header.meter &&= { ...header.meter, version: 0 };
   }
 
   #create(entity: Entity): void {

@@ -23,6 +23,7 @@ import {
 } from '../../state/machine-state.js';
 import { weighState } from '../../state/memory.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';
+import { weighEntries } from './indexer.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer } from './record.js';
 import { type Indexed, NOT_INDEXED } from './rows.js';
 
@@ -55,7 +56,7 @@ export class Entity implements TimerStore {
   bytes = 0;
   /** The header as the indexes show it. */
   indexed: Indexed;
-  /** The last result of {@link measure}, plus all that was stored since. Differs between replicas. */
+  /** Key and state at the last {@link measure}, plus all that was stored since. Differs between replicas. */
   #maxBytes = Infinity;
 
   /** @param record `undefined` for an entity that does not exist. */
@@ -72,6 +73,7 @@ export class Entity implements TimerStore {
       endedSessions: [],
       deletedFields: [],
       meter: undefined,
+      entries: NOT_INDEXED.entries,
     };
     this.state = stored?.state;
     this.exists = stored !== undefined;
@@ -99,12 +101,13 @@ export class Entity implements TimerStore {
     this.state ??= decodeRecord(this.encode()).state;
   }
 
-  /** Returns the size of the key and the state of the awake entity. */
+  /** Returns the size of the key, the state and the index entries of the awake entity. */
   measure(): number {
     const machine = this.machine!;
     const given = machine.instance.snapshot && decodeMachineState(machine, this.#encodeFields(machine).state);
     const parts = given?.kind === 'stream' ? given.chunks : [given ? given.state : getFields(machine)];
-    return (this.#maxBytes = this.key.length + weighState(parts));
+    this.#maxBytes = this.key.length + weighState(parts);
+    return this.#maxBytes + weighEntries(this.key, this.header.entries);
   }
 
   /** Equals `measure() > bytes`, so all replicas agree. The undo log only saves most of the measurements. */
@@ -112,7 +115,8 @@ export class Entity implements TimerStore {
     const { derived, pending } = this.machine!;
     // The undo log does not count an object that moves into the state from another field.
     const isBounded = !this.hasHooks && derived.names.size + pending.names.size === 0;
-    return (!isBounded || this.#maxBytes > bytes) && this.measure() > bytes;
+    const maxBytes = this.#maxBytes + weighEntries(this.key, this.header.entries);
+    return (!isBounded || maxBytes > bytes) && this.measure() > bytes;
   }
 
   /**

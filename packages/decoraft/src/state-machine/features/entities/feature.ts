@@ -8,6 +8,7 @@ import type { Feature } from '../../replica/seams.js';
 import { EntityMemory } from './entity-cache.js';
 import { createEntityInstances } from './entity-instances.js';
 import { EntityStore, type LargeEntity } from './entity-store.js';
+import type { Indexer } from './indexer.js';
 
 export interface EntityStoresOptions {
   /** Shared with the other groups of the node. */
@@ -25,9 +26,11 @@ export class EntityStores implements Feature {
   /** Sorted by machine ID: the order must be the same on every replica. */
   readonly stores = new Map<MachineId, EntityStore>();
   readonly #core: Core;
+  readonly #indexers: ReadonlyMap<MachineId, Indexer>;
 
-  constructor(core: Core) {
+  constructor(core: Core, indexers: ReadonlyMap<MachineId, Indexer>) {
     this.#core = core;
+    this.#indexers = indexers;
   }
 
   host(machine: VersionedMachine): Instances | undefined {
@@ -40,6 +43,7 @@ export class EntityStores implements Feature {
       memory: options.entityMemory ?? new EntityMemory(),
       ownership: features.ownership,
       rows: rows.forMachine(machine.id),
+      indexer: this.#indexers.get(machine.id)!,
       onFailed: (key, error) => this.#reportFailure(machine.active.name, key, error),
       getVersion: () => machines.activations.of(machine.id)?.activated.version ?? machine.active.version,
       getBehaviour: () => machines.activations.of(machine.id)?.behaviour ?? 0,

@@ -6,6 +6,7 @@ import type { EntityHeader } from './record.js';
 const OVERHEAD_BYTES = 1_024;
 export const TIMER_BYTES = 256;
 const SHARE_BYTES = 128;
+const ENTRY_BYTES = 384;
 /** `#` fields are invisible, so they count with a multiple of their encoding. */
 const HIDDEN_FACTOR = 5;
 
@@ -50,6 +51,10 @@ export class Footprint {
     const meterBytes = header.meter
       ? SHARE_BYTES * (header.meter.shares.length + header.meter.writes.length)
       : 0;
-    return this.#measuredBytes + meterBytes + this.#addedBytes + this.#argumentBytes + stateBytes;
+    let entryBytes = 0;
+    for (const { key, value } of header.entries) entryBytes += ENTRY_BYTES + key.length + value.length;
+    return (
+      this.#measuredBytes + entryBytes + meterBytes + this.#addedBytes + this.#argumentBytes + stateBytes
+    );
   }
 }

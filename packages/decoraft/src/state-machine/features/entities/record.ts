@@ -6,6 +6,7 @@ import {
   type TimerId,
   writePrincipal,
 } from '../../../protocol/index.js';
+import { type Entries, readEntries, writeEntries } from './indexer.js';
 import { type Meter, readMeter, writeMeter } from './meter.js';
 
 /** A timer of one entity. Its arguments start with the key. */
@@ -38,6 +39,8 @@ export interface EntityHeader {
   /** Declared fields that a command has deleted. Other missing fields are newer than the record. */
   deletedFields: readonly string[];
   meter: Meter | undefined;
+  /** One for each index that was active at its last command or sweep. */
+  entries: Entries;
 }
 
 /** An entity as it sleeps, and as snapshots contain it. */
@@ -47,7 +50,7 @@ export interface EntityRecord {
   readonly state: Uint8Array;
 }
 
-const FORMAT = 4;
+const FORMAT = 5;
 
 export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   const { deletedFields, endedSessions, failedBehaviour, nextTimer, sessions, timers, version } = header;
@@ -67,6 +70,7 @@ export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   for (const field of deletedFields) writer.text(field);
   writer.u8(header.meter ? 1 : 0);
   if (header.meter) writeMeter(writer, header.meter);
+  writeEntries(writer, header.entries);
   return writer.raw(state).finish();
 }
 
@@ -89,6 +93,7 @@ export function decodeRecord(bytes: Uint8Array): EntityRecord {
     endedSessions: readList(() => ({ id: reader.u53() as SessionId, ...readCaller(reader) })),
     deletedFields: readList(() => reader.text()),
     meter: reader.u8() === 1 ? readMeter(reader) : undefined,
+    entries: readEntries(reader),
   };
   return { header, state: reader.rest() };
 }

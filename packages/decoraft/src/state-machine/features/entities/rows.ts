@@ -15,6 +15,7 @@ import {
   type MachineRows,
   toPrefixRange,
 } from '../../../rows/index.js';
+import { type Indexer, NO_ENTRIES } from './indexer.js';
 import { type EntityHeader, getNextDueMs } from './record.js';
 import { compareUsage, type Usage } from './usage.js';
 
@@ -28,18 +29,26 @@ const numberBytes = new Uint8Array(8);
 const numberView = new DataView(numberBytes.buffer);
 
 /** The parts of a header that have an index. */
-export type Indexed = Pick<EntityHeader, 'failedBehaviour' | 'meter' | 'sessions' | 'timers'>;
-export const NOT_INDEXED: Indexed = { failedBehaviour: 0, meter: undefined, sessions: [], timers: [] };
+export type Indexed = Pick<EntityHeader, 'entries' | 'failedBehaviour' | 'meter' | 'sessions' | 'timers'>;
+export const NOT_INDEXED: Indexed = {
+  entries: NO_ENTRIES,
+  failedBehaviour: 0,
+  meter: undefined,
+  sessions: [],
+  timers: [],
+};
 
 /** The records of entities and their indexes by due time, session, failure and user, all outside of the heap. */
 export class EntityRows {
   readonly #rows: MachineRows;
+  readonly #indexer: Indexer;
   /** No timer is due before this time. Too early after a timer was cancelled, until {@link listDue}. */
   nextDueMs = Infinity;
   timerCount = 0;
 
-  constructor(rows: MachineRows) {
+  constructor(rows: MachineRows, indexer: Indexer) {
     this.#rows = rows;
+    this.#indexer = indexer;
   }
 
   /** Must be called after a snapshot has replaced the rows. */
@@ -100,6 +109,7 @@ export class EntityRows {
   }
 
   updateIndexes(key: string, before: Indexed, after: Indexed): void {
+    if (before.entries !== after.entries) this.#indexer.update(key, before.entries, after.entries);
     if (before.meter ?? after.meter)
       for (const [user, change] of compareUsage(before, after)) this.#addUsage(user, change);
     if (before.timers !== after.timers) {

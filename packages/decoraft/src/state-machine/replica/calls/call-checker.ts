@@ -1,6 +1,7 @@
 import { type CheckAccess, DecoraftError, type Principal } from '../../../base/index.js';
 import {
   type Call,
+  isIndex,
   isReservedMachine,
   type MachineId,
   type OperationKind,
@@ -134,7 +135,8 @@ export class CallChecker {
     // The newest class may have wider roles only because it guards its keys, which the active class still decides.
     const { active } = machines.find(machine)!;
     if (active !== own && active.roles.has(id)) checkAccess(active.roles.get(id), name, readArguments);
-    features.guard?.admit(call, caller, readArguments);
+    // The active class decides, because it runs the call: the lister checks an index.
+    if (!isIndex(active.operations.get(id) ?? operation)) features.guard?.admit(call, caller, readArguments);
     return caller;
   }
 

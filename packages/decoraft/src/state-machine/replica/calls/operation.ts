@@ -46,6 +46,8 @@ export interface CommandMethod {
    * @returns The encoded result.
    */
   readonly run: (self: RegisteredMachine, args: Uint8Array) => Uint8Array;
+  /** Follows each {@link run} that keeps the instance: within the transaction, but without a context. May throw. */
+  readonly inspect?: ((self: RegisteredMachine) => void) | undefined;
   /** Checks the fields that the method has left. To fail the command, it restores them and throws. */
   readonly verify?: (() => void) | undefined;
 }

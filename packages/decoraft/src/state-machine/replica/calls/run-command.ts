@@ -386,6 +386,12 @@ export class CommandRunner {
 
   /** Calls the method with its context. Neither rolls back nor publishes. */
   attempt(method: CommandMethod, args: Uint8Array, run: CommandRun): CommandExecution {
+    const execution = this.#callInContext(method, args, run);
+    if (!execution.isDestroyed) method.inspect?.(run.machine);
+    return execution;
+  }
+
+  #callInContext(method: CommandMethod, args: Uint8Array, run: CommandRun): CommandExecution {
     const running = new RunningCommand(run);
     setRunning(run.machine.instance, (this.#running = running));
     try {

@@ -1,6 +1,7 @@
 import type { CheckAccess } from '../../../base/index.js';
 import {
   type Call,
+  isIndex,
   isReservedMachine,
   LIST_KEYS,
   type Operation,
@@ -37,11 +38,12 @@ export class QueryRunner {
    * @throws DecoraftError For an invalid or refused call; `CommandRejected` if the query throws.
    */
   run(call: Call, checkAccess?: CheckAccess): Uint8Array {
-    const { checker, codec } = this.#options;
+    const { checker, codec, features } = this.#options;
     const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
     const args = bound.readNew(bound.parse(call.args));
     const { instances, observer, operation } = bound;
     if (operation === LIST_KEYS) return codec.encode(instances.keys?.listKeys(...(args as [string, string])));
+    if (isIndex(operation)) return codec.encode(features.lister.open(bound, args, principal)());
     const machine = instances.read(args[0]);
     let result: Uint8Array | undefined;
     observer?.started();
@@ -57,15 +59,21 @@ export class QueryRunner {
 
   /** See `ReplicaCore.watch`. Throws for an invalid or refused call. */
   watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult | { outcome: Outcome } {
-    const { checker, codec, live } = this.#options;
+    const { checker, codec, features, live } = this.#options;
     if (isReservedMachine(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: toKeptOutcome(this.run(call, checkAccess)) };
     const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
     const args = bound.parse(call.args);
     bound.check(args);
     const { instances, operation } = bound;
-    const machine = instances.read(instances.keys && bound.read(args)[0]);
     const caller = new QueryCaller(principal);
+    if (isIndex(operation)) {
+      const list = features.lister.open(bound, bound.read(args), principal);
+      return live.watch(bound.machine, { ...call, args, caller }, onChange, () =>
+        toKeptOutcome(codec.encode(list())),
+      );
+    }
+    const machine = instances.read(instances.keys && bound.read(args)[0]);
     const query = (self: RegisteredMachine): Uint8Array => {
       try {
         return caller.run(() => bound.run(self, args));

@@ -3,6 +3,7 @@ import {
   findStaleField,
   getInputParameters,
   type InputParameter,
+  isIndex,
   isReservedMachine,
   LIST_KEYS,
   type MachineId,
@@ -350,7 +351,8 @@ function describeStaleness(
   { kind, member, internal = false, was = member }: MemberTag,
   operation: Operation | undefined,
 ): string | undefined {
-  if (operation?.kind !== kind) return `is @${kind} here but not in the generated table`;
+  if (!operation || (isIndex(operation) ? 'index' : operation.kind) !== kind)
+    return `is @${kind} here but not in the generated table`;
   if (operation.id !== operationId(was)) return `does not have the ID of ${was} in the generated table`;
   if ((operation.internal ?? false) === internal) return undefined;
   return internal

@@ -10,8 +10,10 @@ import {
   createContract,
   describeDifference,
   findArgumentDifferences,
+  findChangedParts,
   findResultDifferences,
   getContractHash,
+  INDEX_PART,
   isSameState,
   type Operation,
 } from '../../../protocol/index.js';
@@ -40,10 +42,12 @@ export function describeUpgrade(
 /**
  * Whether the activation of a class can wait for a call that needs it. A new field cannot: any command may
  * write to it, and that write would be lost. Another type of result cannot either: clients must compare their
- * contracts with it.
+ * contracts with it. Nor can a new index, whose build begins then.
  */
 export function canWaitForUse(activated: ActivatedOperations, own: RegisteredMachine): boolean {
   if (activated.fields?.join() !== own.table.fields?.join()) return false;
+  const added = findChangedParts(own.table.code?.fingerprint, activated.code?.fingerprint);
+  if (added.some((part) => part.startsWith(INDEX_PART))) return false;
   return [...activated.operations.values()].every((before) => {
     const operation = own.operations.get(before.id);
     if (!operation || before.kind === 'qry') return true;

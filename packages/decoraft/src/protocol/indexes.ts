@@ -1,0 +1,96 @@
+/**
+ * An index over entities is a query whose only parameter is a range. Each part of a split group replies with a
+ * {@link PartPage}, and the caller merges them into the declared result.
+ */
+import { compareText, DecoraftError, getDetail, type KeyRange, type OrderedKey } from '../base/index.js';
+import type { Operation } from './schema.js';
+import type { ChildGroup } from './splits.js';
+
+/** The name of the parameter. */
+export const INDEX_RANGE = '$range';
+/** Precedes the name of an index in a fingerprint. */
+export const INDEX_PART = 'index ';
+
+/** The result of an `@index` method. The `value` takes at most 1,000 encoded bytes. */
+export type IndexEntry<Key extends OrderedKey, Value> = { readonly key: Key; readonly value: Value };
+
+type AnyEntry = { readonly key: unknown } | undefined;
+
+/** Selects a page of an index. `after` takes the `next` of the page before. */
+export type IndexRange<Entry extends AnyEntry = { key: OrderedKey }> = KeyRange<
+  NonNullable<Entry>['key'],
+  string
+>;
+
+/** Entries in the order of their keys, then of their entities. */
+export interface IndexPage<Entry extends AnyEntry = IndexEntry<OrderedKey, unknown>> {
+  /** May be fewer than the limit although more follow: above 1 MB, and shortly after a split. */
+  readonly items: readonly (NonNullable<Entry> & { readonly entity: string })[];
+  /** Pass it as `after` for the next page. Absent on the last one. */
+  readonly next?: string;
+  /** Set while the index lacks an entity, in any range, because its code threw when the index was built. */
+  readonly isIncomplete?: true;
+}
+
+/**
+ * Returns a page of an index.
+ *
+ * @throws DecoraftError `Unavailable` while the index is being built; `PermissionDenied`; `InvalidArgument` for
+ *   an invalid range, or an `after` from before a release has changed the index.
+ */
+export type IndexQuery<Entry extends AnyEntry> = (range: IndexRange<Entry>) => Promise<IndexPage<Entry>>;
+
+/** Positions have one byte per character, and sort like the entries. */
+export type PartItem = readonly [position: string, entity: string, key: OrderedKey, value: Uint8Array];
+
+export interface PartPage {
+  /** Changes with the code of the index. */
+  readonly id: string;
+  /** Up to one more than the limit, which shows that another page follows. */
+  readonly items: readonly PartItem[];
+  /** The last position that the part has read; `null` if that was the whole range. */
+  readonly end: string | null;
+  readonly isIncomplete: boolean;
+  /** The groups that held the other entities at the same moment, so that each entity counts exactly once. */
+  readonly children: readonly ChildGroup[];
+}
+
+export function isIndex({ parameters }: Pick<Operation, 'parameters'>): boolean {
+  return parameters[0]?.name === INDEX_RANGE;
+}
+
+export function createBuildingError(problem: string): DecoraftError {
+  return new DecoraftError('Unavailable', `${problem}; retry later`, { data: { isBuilding: true } });
+}
+
+export const isBuilding = (thrown: unknown): boolean => getDetail(thrown, 'isBuilding') === true;
+
+/** @throws DecoraftError `Unavailable` while the parts have different code for the index. */
+export function mergePages(
+  parts: readonly PartPage[],
+  { limit, reverse }: IndexRange,
+  decode: (value: Uint8Array) => unknown,
+): IndexPage {
+  if (parts.some(({ id }) => id !== parts[0]!.id))
+    throw createBuildingError('a change of the index has not reached all parts of the split group');
+  const compare = (one: string, other: string): number => (reverse ? -1 : 1) * compareText(one, other);
+  const [end] = parts.flatMap((part) => part.end ?? []).toSorted(compare);
+  const items = parts
+    .flatMap((part) => part.items)
+    .filter(([position]) => end === undefined || compare(position, end) <= 0)
+    .toSorted(([one], [other]) => compare(one, other));
+  const last = items.length > limit ? items[limit - 1]![0] : end;
+  return {
+    items: items.slice(0, limit).map(([, entity, key, value]) => ({ entity, key, value: decode(value) })),
+    ...(last !== undefined && { next: btoa(parts[0]!.id + last) }),
+    ...(parts.some((part) => part.isIncomplete) && { isIncomplete: true }),
+  };
+}
+
+/** Returns the position in {@link IndexPage.next}. @throws DecoraftError `InvalidArgument` */
+export function parseCursor(after: string, id: string, place: string): string {
+  const isReadable = after.length <= 2_000 && after.length % 4 === 0 && /^[A-Za-z\d+/]+={0,2}$/.test(after);
+  if (isReadable && atob(after).startsWith(id)) return atob(after).slice(id.length);
+  const problem = 'after is not the `next` of a page, or a release has changed the index since';
+  throw new DecoraftError('InvalidArgument', `${place}: ${problem}; start at the first page`);
+}

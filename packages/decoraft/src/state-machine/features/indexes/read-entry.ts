@@ -1,0 +1,44 @@
+import { DecoraftError, forbidContext, getErrorMessageWithoutCode, NO_BYTES } from '../../../base/index.js';
+import { encodeKey } from '../../../rows/index.js';
+import type { ValueCodec } from '../../api/machine.js';
+import { getMachineMember } from '../../replica/calls/operation.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import { copyGraph } from '../../state/object-graph.js';
+import { UndoLog } from '../../state/undo-log.js';
+import type { StoredEntry } from '../entities/indexer.js';
+
+/** A change needs a new `SEMANTICS_VERSION`. */
+const MAX_VALUE_BYTES = 1_000;
+
+type Entry = Omit<StoredEntry, 'index'>;
+type IndexMethod = () => { readonly key: unknown; readonly value: unknown } | undefined;
+
+/** Runs an index method. @throws DecoraftError `CommandRejected` */
+export function readEntry(entity: RegisteredMachine, name: string, codec: ValueCodec): Entry {
+  const where = `the index ${entity.name}.${name}`;
+  const method = getMachineMember(entity, name) as IndexMethod;
+  const read = (): Entry => encodeEntry(method.call(entity.instance), codec);
+  const log: UndoLog = new UndoLog(entity, { read() {}, expose() {}, write: () => log.abort() });
+  try {
+    // An entity with hooks is a copy, and may fill its derived fields.
+    const isCopy = entity.instance.restored ?? entity.instance.snapshot;
+    return forbidContext(where, isCopy ? read : () => log.inspect(read));
+  } catch (cause) {
+    const problem = log.isAborted
+      ? 'it changes the state, or passes it to native code; work on a copy, as toSorted() does'
+      : getErrorMessageWithoutCode(cause);
+    const message = `${where} has failed: ${problem}`;
+    throw new DecoraftError('CommandRejected', message, { cause, data: { message } });
+  }
+}
+
+function encodeEntry(entry: ReturnType<IndexMethod>, codec: ValueCodec): Entry {
+  if (entry === undefined) return { key: '', value: NO_BYTES };
+  const key = encodeKey(entry.key, 'its key is invalid');
+  const value = codec.encode(copyGraph(entry.value));
+  // A copy, because the codec's buffer is much larger.
+  if (value.length <= MAX_VALUE_BYTES) return { key, value: new Uint8Array(value) };
+  throw new RangeError(
+    `its value takes ${value.length} bytes, but the limit is ${MAX_VALUE_BYTES}; return only what a list shows`,
+  );
+}
