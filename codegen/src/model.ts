@@ -76,6 +76,7 @@ export interface EvolutionModel {
   }[];
 }
 
+/** `migrate()` and `migrateRows` together. */
 export interface MigrateModel extends HookModel {
   /** The version that its generated types convert; `undefined` if it has other types. */
   readonly from: number | undefined;
@@ -83,8 +84,10 @@ export interface MigrateModel extends HookModel {
   readonly reads: ReadonlySet<string> | undefined;
   /** The fields that it returns; `undefined` unless it returns object literals that name them. */
   readonly writes: readonly string[] | undefined;
-  /** Absolute path of its file, and its offsets there. */
-  readonly range: { readonly path: string; readonly start: number; readonly end: number };
+  /** The tables that `migrateRows` converts. */
+  readonly tables: readonly string[];
+  /** For each of the two: the absolute path of its file, and its offsets there. */
+  readonly ranges: readonly { readonly path: string; readonly start: number; readonly end: number }[];
 }
 
 /** The code that a machine reaches. */
@@ -174,7 +177,12 @@ export interface FieldModel {
   readonly isDerived: boolean;
   /** The first value found in its type that snapshots cannot contain. */
   readonly fault: StateFaultModel | undefined;
+  /** Set if the field is a table that is declared in a way that cannot work. */
+  readonly tableFault?: TableFault | undefined;
+  readonly isTable?: true;
 }
+
+export type TableFault = 'no-call' | 'no-state' | 'uses-this' | 'unreadable';
 
 export type StateFault = 'function' | 'symbol' | 'class' | 'promise' | 'library' | 'symbol-name';
 

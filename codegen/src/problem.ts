@@ -73,6 +73,7 @@ export const PROBLEM_CODES = [
   'state-class',
   'state-promise',
   'state-library',
+  'table-form',
   'snapshot-unpaired',
   'snapshot-form',
   'session-hook-form',

@@ -121,7 +121,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'api',
     'state',
     'replica',
-    'features/access features/keys features/entities features/messages',
+    'features/access features/keys features/entities features/messages features/tables',
     'features/checks features/indexes features/named features/quotas features/space features/split',
   ],
   host: ['common', 'peers', 'snapshots', 'members', 'node', 'duties', 'services'],

@@ -8,6 +8,7 @@ import type {
   OptionModel,
   StateFault,
   StateModel,
+  TableFault,
 } from '../model.js';
 import type { Finding, ProblemCode } from '../problem.js';
 
@@ -24,7 +25,9 @@ export function checkState(machine: MachineModel): readonly Finding[] {
   }));
   // A class with its own snapshot() and restore() may have any fields.
   const hasOwnSnapshot = state.hooks.has('snapshot') && state.hooks.has('restore');
-  const fields = hasOwnSnapshot ? [] : state.fields.flatMap((field) => checkField(name, field, state));
+  const fields = state.fields
+    .filter(({ isTable }) => isTable || !hasOwnSnapshot)
+    .flatMap((field) => checkField(name, field, state));
   return [...strayDerived, ...fields, ...checkPair(name, state), ...checkHookForms(name, state)];
 }
 
@@ -101,9 +104,34 @@ function describeDerivedOperation(operation: string): Message {
 
 function checkField(machine: string, field: FieldModel, state: StateModel): readonly Finding[] {
   const { name, position } = field;
-  const message = describeField(field, state);
+  const message = describeTable(field, state) ?? describeField(field, state);
   return message ? [{ subject: `${machine}.${name}`, position, ...message }] : [];
 }
+
+function describeTable(field: FieldModel, { hooks }: StateModel): Message | undefined {
+  const isState = !field.isDerived && !field.isHidden && !hooks.has('snapshot');
+  const fault = field.isTable && !isState ? 'no-state' : field.tableFault;
+  return fault && { code: 'table-form', ...TABLE_FAULTS[fault] };
+}
+
+const TABLE_FAULTS: Readonly<Record<TableFault, Omit<Message, 'code'>>> = {
+  'no-call': {
+    message: 'is a table that its declaration does not create',
+    remedy: 'Write `private rows = table<Key, Value>();`.',
+  },
+  'no-state': {
+    message: 'is a table, which must be an ordinary field of the state',
+    remedy: 'Use neither `#` nor @derived for it, and no snapshot() in its class.',
+  },
+  'uses-this': {
+    message: 'has an index that uses `this`, but it is only updated when its row changes',
+    remedy: 'Store all that the index needs in the row.',
+  },
+  unreadable: {
+    message: 'has indexes that the generator cannot read',
+    remedy: 'Write them in the call: `table({ indexes: { author: (row) => row.author } })`.',
+  },
+};
 
 function describeField(
   { fault, isDerived, isHidden, name }: FieldModel,

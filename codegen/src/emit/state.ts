@@ -1,5 +1,5 @@
-import { describeSchema, type Notation, type Schema } from 'decoraft/internal/protocol';
-import { getReferencedTypes, hasOwnSnapshot, type LockedClass } from '../lock/lock.js';
+import { describeSchema, findTableSchema, type Notation, type Schema } from 'decoraft/internal/protocol';
+import { getReferencedTypes, hasOwnSnapshot, type LockedClass, type LockedField } from '../lock/lock.js';
 import { type Build, findRelease } from '../releases/plan.js';
 import { relativePath } from './imports.js';
 import { header, quote, wrapLines } from './source-text.js';
@@ -32,10 +32,16 @@ function emitVersion(locked: LockedClass, name: string): readonly string[] {
   };
   const state: Schema = hasOwnSnapshot(locked)
     ? locked.fields[0]!.schema
-    : { kind: 'object', properties: locked.fields.map((field) => ({ ...field, optional: false })) };
+    : { kind: 'object', properties: locked.fields.map(toProperty) };
   return [
     '',
     `export type ${name} = ${describeSchema(state, notation)};`,
     ...names.map((type) => `type ${reference(type)} = ${describeSchema(types[type]!, notation)};`),
   ];
+}
+
+/** `migrate()` may return a Map for a new table, and receives no table. */
+function toProperty({ name, schema }: LockedField) {
+  const rows = findTableSchema(schema);
+  return { name, schema: rows ?? schema, optional: rows !== undefined };
 }

@@ -67,6 +67,11 @@ export class DecoraftImports {
     return undefined;
   }
 
+  isTable(type: Type): boolean {
+    const symbol = type.getNonNullableType().getSymbol();
+    return symbol?.getName() === 'Table' && this.#isOfDecoraft(symbol);
+  }
+
   /** Returns the modules that generated code for the classes of a file imports. */
   getRuntimeModules(file: SourceFile): RuntimeModel {
     const importsLayer = file

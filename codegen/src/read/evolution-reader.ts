@@ -1,13 +1,14 @@
-import { type ClassMemberTypes, type MethodDeclaration, Node, ts } from 'ts-morph';
+import { type ClassMemberTypes, type MethodDeclaration, Node, type PropertyDeclaration, ts } from 'ts-morph';
 import type { EvolutionModel, MigrateModel } from '../model.js';
 import { type ClassChain, getMemberName } from './class-chain.js';
 import type { DecoraftImports } from './decoraft-imports.js';
 import type { Locate } from './positions.js';
 import { findMethod, readHook } from './state-reader.js';
+import { readProperties } from './table-reader.js';
 
 export const NO_EVOLUTION: EvolutionModel = { renamed: {}, dropped: [], migrate: undefined, faults: [] };
 
-/** Reads `@field({ was })`, `static dropped` and `migrate()`. */
+/** Reads `@field({ was })`, `static dropped`, `static migrateRows` and `migrate()`. */
 export function readEvolution(
   { classes }: ClassChain,
   imports: DecoraftImports,
@@ -39,7 +40,7 @@ export function readEvolution(
     renamed: Object.fromEntries(renamed),
     dropped,
     faults,
-    migrate: migrate && readMigrate(migrate, locate),
+    migrate: readMigrate(migrate, findStatic('migrateRows')[0], locate),
   };
 }
 
@@ -52,18 +53,37 @@ function findFormerName(node: ClassMemberTypes, imports: DecoraftImports): reado
   });
 }
 
-function readMigrate(node: MethodDeclaration, locate: Locate): MigrateModel {
-  // By their names, because the types are generated only after this method is known.
-  const [from, to] = [node.getParameters()[0]?.getTypeNode(), node.getReturnTypeNode()].map((type) =>
-    Number(/State(\d+)\b/.exec(type?.getText() ?? '')?.[1]),
-  );
+function readMigrate(
+  method: MethodDeclaration | undefined,
+  rows: PropertyDeclaration | undefined,
+  locate: Locate,
+): MigrateModel | undefined {
+  const nodes = [method ?? [], rows ?? []].flat();
+  if (!nodes[0]) return undefined;
+  const [from, other] = [nodes[0], nodes.at(-1)!].map(readVersion);
   return {
-    ...readHook(node, locate),
-    from: to === from! + 1 ? from : undefined,
-    reads: findReads(node),
-    writes: findWrites(node),
-    range: { path: node.getSourceFile().getFilePath(), start: node.getStart(), end: node.getEnd() },
+    ...(method
+      ? readHook(method, locate)
+      : { position: locate(nodes[0].getNameNode()), isAsync: false, isGenerator: false }),
+    from: from === other ? from : undefined,
+    reads: method ? findReads(method) : new Set(),
+    writes: method ? findWrites(method) : [],
+    tables: [...(readProperties(rows?.getInitializer()?.compilerNode)?.keys() ?? [])],
+    ranges: nodes.map((node) => ({
+      path: node.getSourceFile().getFilePath(),
+      start: node.getStart(),
+      end: node.getEnd(),
+    })),
   };
+}
+
+/** Reads the names of the types, because they are generated only after the migration is known. */
+function readVersion(node: MethodDeclaration | PropertyDeclaration): number | undefined {
+  const types = Node.isMethodDeclaration(node)
+    ? [node.getParameters()[0]?.getTypeNode(), node.getReturnTypeNode()]
+    : (node.getTypeNode()?.asKind(ts.SyntaxKind.TypeReference)?.getTypeArguments() ?? []);
+  const [from, to] = types.map((type) => Number(/State(\d+)\b/.exec(type?.getText() ?? '')?.[1]));
+  return to === from! + 1 ? from : undefined;
 }
 
 function findWrites(method: MethodDeclaration): readonly string[] | undefined {

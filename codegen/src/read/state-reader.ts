@@ -30,6 +30,7 @@ import {
 } from './class-chain.js';
 import type { DecoraftImports } from './decoraft-imports.js';
 import type { Locate } from './positions.js';
+import { readTable } from './table-reader.js';
 import { findNonData } from './types/non-data.js';
 import type { TypeContext } from './types/context.js';
 
@@ -112,13 +113,23 @@ export class StateReader {
     const isAccessor = Node.isPropertyDeclaration(node) && node.hasAccessorKeyword();
     const isHidden = name.startsWith('#') || isAccessor;
     const isDerived = derived.has(name);
+    const isDeclared = Node.isPropertyDeclaration(node) && node.hasDeclareKeyword();
+    const field = { name, position: this.#locate(nameNode), isDeclared, isHidden, isDerived };
+    const call = node
+      .asKind(ts.SyntaxKind.PropertyDeclaration)
+      ?.getInitializerIfKind(ts.SyntaxKind.CallExpression);
+    if (call && this.#imports.findName(call.getExpression()) === 'table') {
+      const symbol = machine.getType().getProperty(name);
+      return {
+        ...field,
+        isTable: true,
+        ...readTable(call, symbol ? types.getType(symbol) : node.getType(), types),
+      };
+    }
     return {
-      name,
-      position: this.#locate(nameNode),
+      ...field,
+      ...(this.#imports.isTable(node.getType()) && { tableFault: 'no-call' }),
       type: isHidden || isDerived ? undefined : readFieldType(node, name, machine, types),
-      isDeclared: Node.isPropertyDeclaration(node) && node.hasDeclareKeyword(),
-      isHidden,
-      isDerived,
       fault: isHidden ? undefined : this.#findFault(node, name, machine, types),
     };
   }

@@ -2,7 +2,7 @@ import { IDENTIFIER } from 'decoraft/internal/base';
 import { hasOwnSnapshot, type LockedMachine } from '../lock/lock.js';
 import type { Finding } from '../problem.js';
 import { findRenumbered } from './enums.js';
-import { findCallLosses, findEventLosses, findStateLosses, type Loss } from './losses.js';
+import { classifyTables, findCallLosses, findEventLosses, findStateLosses, type Loss } from './losses.js';
 import { checkMigrations, describeMigrate, RESET } from './migration-checks.js';
 import { type Build, listSteps } from './plan.js';
 
@@ -58,19 +58,32 @@ export function findLosses(
 function findUnmigrated(older: LockedMachine, build: Build): readonly Loss[] {
   const steps = listSteps(older.version, build);
   if (!steps) return [];
-  const losses = [...findRenumbered(older, build, steps), ...findStateLosses(older, build, steps)];
+  const tables = classifyTables(older, build, steps);
+  const losses = [...findRenumbered(older, build, steps), ...findStateLosses(older, build, steps)].map(
+    (loss): Loss => {
+      const table = tables.get(loss.name.split('.')[0]!);
+      return table ? { ...loss, table } : loss;
+    },
+  );
   if (!steps.some(({ by }) => by)) return losses;
-  if (hasOwnSnapshot(older) || hasOwnSnapshot(build)) return [];
+  if (hasOwnSnapshot(older) || hasOwnSnapshot(build)) return tables.size > 0 ? losses : [];
   // A method that never names a field does not convert it. Earlier methods were checked at their release.
   const isCurrent = steps.length === 1 && steps[0]!.by === 'self';
   return losses.filter(
-    ({ code, name }) =>
+    ({ code, name, table }) =>
+      table === 'whole' ||
+      (isCurrent && table && !build.model.evolution.migrate?.tables.includes(name.split('.')[0]!)) ||
       (code === 'field-dropped' && !name.includes('.')) ||
       (isCurrent && !build.model.code.migrate.names.has(name.split('.').at(-1)!)),
   );
 }
 
-function describeLoss({ code, detail, name }: Loss, build: Build, origin: string, types: string): Finding {
+function describeLoss(
+  { code, detail, name, table }: Loss,
+  build: Build,
+  origin: string,
+  types: string,
+): Finding {
   const [member = ''] = name.split('.');
   const place = {
     code,
@@ -79,7 +92,12 @@ function describeLoss({ code, detail, name }: Loss, build: Build, origin: string
   };
   const adviseInternal = (kind: string): string =>
     `Keep it as it was, with \`@${kind}({ internal: true })\`, and give the new one another name. If it was only renamed, write \`@${kind}({ was: '${name}' })\`.`;
-  const convert = describeMigrate(build, types, IDENTIFIER.test(member) ? member : undefined);
+  const convert = describeMigrate(
+    build,
+    types,
+    IDENTIFIER.test(member) ? member : undefined,
+    table !== undefined,
+  );
   const drop =
     member === name
       ? `If it was renamed, write \`@field({ was: '${name}' })\` before the new field. To discard the data, write \`static override readonly dropped = ['${name}'];\`. To move it, read it here:${describeMigrate(build, types)}`
@@ -102,5 +120,6 @@ function describeLoss({ code, detail, name }: Loss, build: Build, origin: string
       remedy: `Make the type accept the old values too. Or: ${adviseInternal('sub')}`,
     },
   };
-  return { ...place, ...texts[code] };
+  const keep = `A migration cannot change the keys of a table, or read its rows. Keep the table until commands have moved them. To discard them, write \`static override readonly dropped = ['${name}'];\`. If it was renamed, write \`@field({ was: '${name}' })\` before the new field.`;
+  return { ...place, ...texts[code], ...(table === 'whole' && { remedy: keep }) };
 }

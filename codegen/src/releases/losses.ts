@@ -6,9 +6,11 @@ import {
   findChangedParts,
   findFieldChanges,
   findResultDifferences,
+  findTableSchema,
   getSchemaParts,
   type Migration,
   type Schema,
+  TABLE_ROWS,
 } from 'decoraft/internal/protocol';
 import {
   hasOwnSnapshot,
@@ -25,6 +27,8 @@ export interface Loss {
   /** An operation, a field, or the path of a property: `orders.note`. */
   readonly name: string;
   readonly detail: string;
+  /** Set if the older field is a table: whether only its values are affected, which `migrateRows` can convert. */
+  readonly table?: 'values' | 'whole';
 }
 
 type Step = Pick<Migration, 'dropped' | 'renamed'>;
@@ -54,12 +58,41 @@ export function findStateLosses(
     if (!own) return [name];
     return changes.some(({ field }) => field === name)
       ? []
-      : findLostProperties([schema], older, [own.schema], now).map((path) => name + path);
+      : findLostProperties([schema], older, [own.schema], now).map(
+          (path) => name + path.replace(`.${TABLE_ROWS}`, ''),
+        );
   });
   return [
-    ...changes.map(({ field, message }): Loss => ({ code: 'field-changed', name: field, detail: message })),
+    ...changes.map(({ field, message }): Loss => ({
+      code: 'field-changed',
+      name: field,
+      detail: message.replace(`.${TABLE_ROWS}`, ''),
+    })),
     ...gone.map((name): Loss => ({ code: 'field-dropped', name, detail: `${name} no longer exists` })),
   ];
+}
+
+/** Returns {@link Loss.table} for each table of `older`, by its name after the steps. */
+export function classifyTables(
+  older: LockedClass,
+  now: LockedClass,
+  steps: readonly Step[] = [],
+): ReadonlyMap<string, NonNullable<Loss['table']>> {
+  const [before, after] = [withTableKeys(older), withTableKeys(now)];
+  const lost = findStateLosses(before, after, steps).map(({ name }) => name);
+  const names = steps.reduce(
+    carryFields<true>,
+    Object.fromEntries(before.fields.map(({ name }) => [name, true as const])),
+  );
+  return new Map(Object.keys(names).map((name) => [name, lost.includes(name) ? 'whole' : 'values']));
+}
+
+function withTableKeys(locked: LockedClass): LockedClass {
+  const fields = locked.fields.flatMap(({ name, schema }) => {
+    const rows = findTableSchema(schema);
+    return rows ? { name, schema: rows.key } : [];
+  });
+  return { ...locked, fields };
 }
 
 /** Unlike a node, the generator also compares types without a schema, such as typed arrays. */

@@ -24,6 +24,7 @@ export function describeMigrate(
   { draft, name, releases, ...build }: Build,
   types: string,
   field?: string,
+  isTable = false,
 ): string {
   const version = Math.max(releases.at(-1)?.version ?? 1, draft?.version ?? 1);
   const [from, to] = [`${name}State${version}`, `${name}State${version + 1}`];
@@ -31,9 +32,17 @@ export function describeMigrate(
   return [
     '',
     `import type { ${from}, ${to} } from '${types}';`,
-    `override migrate(old: ${from}): ${result} {`,
-    `  return ${field ? `{ ${field}: convert(old.${field}) }` : 'convert(old)'};`,
-    '}',
+    ...(isTable
+      ? [
+          `static override readonly migrateRows: RowMigrations<${from}, ${to}> = {`,
+          `  ${field}: (old) => convert(old),`,
+          '};',
+        ]
+      : [
+          `override migrate(old: ${from}): ${result} {`,
+          `  return ${field ? `{ ${field}: convert(old.${field}) }` : 'convert(old)'};`,
+          '}',
+        ]),
   ].join('\n      ');
 }
 
@@ -163,24 +172,26 @@ export function checkMigrationTypes(
 ): readonly Finding[] {
   const isReleased = releases.at(-1)?.code.fingerprint['migration'] === code.fingerprint['migration'];
   if (isReleased || !code.migrations?.some(({ by }) => by === 'self')) return [];
-  const { position, range } = model.evolution.migrate!;
+  const { position, ranges } = model.evolution.migrate!;
   const { project } = new UserProject(tsconfig);
   project.createSourceFile(types.path, types.text, { overwrite: true });
-  const file = project.addSourceFileAtPath(range.path);
-  return project
-    .getProgram()
-    .getSemanticDiagnostics(file)
-    .map(({ compilerObject }) => compilerObject)
-    .filter(
-      ({ reportsUnnecessary, start = -1 }) =>
-        !reportsUnnecessary && start >= range.start && start < range.end,
-    )
-    .map(({ messageText, start }) => ({
-      code: 'migration-types',
-      position: { ...position, ...file.getLineAndColumnAtPos(start!) },
-      subject: `${name}.migrate`,
-      message: ts.flattenDiagnosticMessageText(messageText, ' '),
-      remedy:
-        'Read the fields of the old state, and return values that have the types of the new fields. Generated state types have plain values in place of brands and enums: cast them, as in `old.id as OrderId`.',
-    }));
+  return ranges.flatMap((range) => {
+    const file = project.addSourceFileAtPath(range.path);
+    return project
+      .getProgram()
+      .getSemanticDiagnostics(file)
+      .map(({ compilerObject }) => compilerObject)
+      .filter(
+        ({ reportsUnnecessary, start = -1 }) =>
+          !reportsUnnecessary && start >= range.start && start < range.end,
+      )
+      .map(({ messageText, start }) => ({
+        code: 'migration-types',
+        position: { ...position, ...file.getLineAndColumnAtPos(start!) },
+        subject: `${name}.migrate`,
+        message: ts.flattenDiagnosticMessageText(messageText, ' '),
+        remedy:
+          'Read the fields of the old state, and return values that have the types of the new fields. Generated state types have plain values in place of brands and enums: cast them, as in `old.id as OrderId`.',
+      }));
+  });
 }

@@ -9,7 +9,7 @@ import {
   withOpaqueTypes,
 } from '../lock/lock.js';
 import { type CodeModel, isIndexMember, type NamedMachine } from '../model.js';
-import { findStateLosses } from './losses.js';
+import { classifyTables, findStateLosses } from './losses.js';
 
 export type CurrentMachine = CurrentClass & { readonly model: NamedMachine };
 
@@ -51,8 +51,12 @@ export function findStep(older: LockedMachine, now: CurrentMachine): LockedMigra
     ([was, name]) => hasField(older, was) && !hasField(older, name),
   );
   const renamed = Object.fromEntries(pairs.toSorted(([one], [other]) => compareText(one, other)));
+  const tables = classifyTables(older, now);
   const isMoved = (name: string): boolean =>
-    method !== undefined && !hasField(now, name) && (method.reads ?? code.migrate.names).has(name);
+    method !== undefined &&
+    !tables.has(name) &&
+    !hasField(now, name) &&
+    (method.reads ?? code.migrate.names).has(name);
   const dropped = findStateLosses(older, now, [{ renamed }])
     .map(({ name }) => name)
     .filter((name) => hasField(older, name) && (evolution.dropped.includes(name) || isMoved(name)))

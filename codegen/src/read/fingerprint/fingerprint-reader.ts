@@ -9,13 +9,14 @@
  * - `bindings.ts` follows imports, `members.ts` follows `this`, and `modules.ts` hashes code without sources.
  * - `loading.ts` finds code that changes a variable before any command runs.
  */
-import { hashSource, INDEX_PART } from 'decoraft/internal/protocol';
+import { hashSource, INDEX_PART, toTableIndexPart } from 'decoraft/internal/protocol';
 import { isAbsolute } from 'node:path';
 import { type Project, ts } from 'ts-morph';
 import { digest } from '../../digest.js';
 import { GENERATED_MARK } from '../../emit/source-text.js';
 import { type CodeModel, getFirstName, isIndexMember, type MachineModel } from '../../model.js';
 import type { ClassChain } from '../class-chain.js';
+import { readIndexes } from '../table-reader.js';
 import { Bindings } from './bindings.js';
 import { isMutable, listLoadSteps } from './loading.js';
 import { getName, isStatic, Members } from './members.js';
@@ -71,7 +72,7 @@ export class FingerprintReader {
     const outline = new Graph({ ...context, modules: NO_MODULES });
     const graph = new Graph({ ...context, modules: this.#modules }, outline.listWriters());
     const parts = listParts(machine, members, graph);
-    const migrate = graph.close(members.find('migrate'));
+    const migrate = graph.close([...members.find('migrate'), ...members.find('migrateRows')]);
     const units = [...new Set([...parts.values(), migrate].flatMap((closure) => closure.units))];
     const modules = units.flatMap((unit) => unit.modules);
     const files = new Set([
@@ -132,8 +133,20 @@ function listParts(
       .filter(isIndexMember)
       .map(({ name }) => [INDEX_PART + name, graph.close(members.find(name), ...waking)] as const),
     ...fields.map((name) => [`field ${name}`, graph.close(members.find(name))] as const),
+    ...state.fields.flatMap(({ isTable, name }) => (isTable ? listTableParts(name, members, graph) : [])),
     ['hooks', graph.close(...hooks, initializers, transactional, decorators, graph.listMixins(), ...access)],
   ]);
+}
+
+/** A node builds an index again when its part changes. */
+function listTableParts(
+  table: string,
+  members: Members,
+  graph: Graph,
+): readonly (readonly [string, Closure])[] {
+  const call = members.find(table).find(ts.isPropertyDeclaration)?.initializer;
+  const indexes = call && ts.isCallExpression(call) ? readIndexes(call) : undefined;
+  return Array.from(indexes ?? [], ([name, node]) => [toTableIndexPart(table, name), graph.close([node])]);
 }
 
 /** Returns `static access`, and the members that it may use: it receives the machine as an argument. */

@@ -3,7 +3,7 @@ import { getFirstName, type MachineModel } from '../../model.js';
 import { hasModifier, isErased } from './bindings.js';
 
 /** Members that no command uses unless it names them. */
-const UNUSED = new Set(['commandsThatAddData', 'dashboard', 'dropped', 'migrate', 'roles']);
+const UNUSED = new Set(['commandsThatAddData', 'dashboard', 'dropped', 'migrate', 'migrateRows', 'roles']);
 
 export const isStatic = (node: ts.Node): boolean =>
   hasModifier(node, ts.SyntaxKind.StaticKeyword) || ts.isClassStaticBlockDeclaration(node);

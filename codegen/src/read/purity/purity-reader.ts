@@ -228,9 +228,10 @@ function* getEntries(machine: Classes, publicMembers: readonly PublicMember[]): 
   for (const name of HOOKS) {
     for (const code of getHooks(machine, name)) yield createEntry({ role: 'hook', name }, code);
   }
-  const access = machine
-    .flatMap(({ members }) => members)
-    .find((node) => isStatic(node) && node.name?.getText() === 'access');
+  const [access, rows] = ['access', 'migrateRows'].map((name) =>
+    machine.flatMap(({ members }) => members).find((node) => isStatic(node) && node.name?.getText() === name),
+  );
+  if (rows) yield createEntry({ role: 'hook', name: 'migrateRows' }, rows);
   if (access) yield createEntry({ role: 'query', name: 'access' }, access);
 }
 

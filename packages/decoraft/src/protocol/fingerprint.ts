@@ -7,6 +7,11 @@ export function findChangedParts(older: Fingerprint = {}, newer: Fingerprint = {
   return Object.keys(older).filter((part) => older[part] !== newer[part]);
 }
 
+/** Names the part of a fingerprint for an index of a table. */
+export const toTableIndexPart = (table: string, index: string): string => `table ${table}.${index}`;
+
+export const isTableIndexPart = (part: string): boolean => part.startsWith('table ');
+
 /** Returns a positive number that changes with the behaviour of a machine. Part of the log's semantics. */
 export function hashBehaviour(version: number, table: Pick<OperationTable, 'arguments' | 'code'>): number {
   const parts = Object.entries(table.code?.fingerprint ?? {}).map((part) => part.join());

@@ -17,7 +17,13 @@
 export * from './ids.js';
 export type * from './schema.js';
 export { getUnionOptions, isPlainObject, type Code, type Fingerprint, type Migration } from './schema.js';
-export { carryFields, findChangedParts, hashBehaviour } from './fingerprint.js';
+export {
+  carryFields,
+  findChangedParts,
+  hashBehaviour,
+  isTableIndexPart,
+  toTableIndexPart,
+} from './fingerprint.js';
 export { DRAFTS_DIRECTORY, hashSource, LOCK_FILE_NAME, type Sources, stripTrivia } from './project-files.js';
 export { findReferencedNames, getSchemaParts } from './schema-parts.js';
 export { checkArguments, checkValue, matchesSchema } from './check-arguments.js';
@@ -156,7 +162,10 @@ export {
   type FieldChange,
   findFieldChanges,
   findStaleField,
+  findTableSchema,
+  hasTables,
   isSameState,
+  TABLE_ROWS,
 } from './state-types.js';
 export { applyDelta, DELTA_COPY, DELTA_INSERT } from './delta.js';
 export {

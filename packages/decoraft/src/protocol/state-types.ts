@@ -27,6 +27,19 @@ export interface FieldChange {
 const NEVER: Schema = { kind: 'union', options: [] };
 const UNKNOWN: Schema = { kind: 'unknown' };
 
+/** A table has the type `{ $table: Map<Key, Value> }`, so it is compared like a Map, but never equals one. */
+export const TABLE_ROWS = '$table';
+
+/** Returns the Map in the type of a table; `undefined` for other fields. */
+export function findTableSchema(field: Schema | undefined): (Schema & { readonly kind: 'map' }) | undefined {
+  const [first] = field?.kind === 'object' ? field.properties : [];
+  return first?.name === TABLE_ROWS && first.schema.kind === 'map' ? first.schema : undefined;
+}
+
+export function hasTables(state: StateTypes | undefined): boolean {
+  return Object.values(state?.fields ?? {}).some((type) => findTableSchema(parseSchema(type)));
+}
+
 /**
  * Finds the fields of both sides whose older values may not have the newer type. Types without a schema are
  * not compared: their names depend on the compiler.

@@ -20,7 +20,7 @@ export { GroupRows, type MachineRows } from './group-rows.js';
 export { Intervals } from './intervals.js';
 export { ALL_ROWS, decodeText, encodeText, toPrefixRange } from './keys.js';
 export type { DeferredRow } from './layer.js';
-export { MemoryDatabase } from './memory-database.js';
+export { createSortedMap, MemoryDatabase, scanMap } from './memory-database.js';
 export { decodeKey, encodeKey, toRowRange } from './ordered-keys.js';
 export type { RowImport } from './row-import.js';
 export type { RowView } from './row-view.js';

@@ -21,6 +21,7 @@ const FAILURES = {
   'timer-waits': 'a timer waits',
   'session-end-failed': 'a machine failed as a session ended',
   'entity-failed': 'an entity could not be woken, migrated or indexed',
+  'row-failed': 'a row of a table could not be migrated or indexed',
 } as const;
 
 export interface EffectHandlerParts {

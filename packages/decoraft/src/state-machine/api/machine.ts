@@ -187,6 +187,25 @@ export abstract class StateMachine {
   static readonly commandsThatAddData: readonly string[] | undefined = undefined;
 
   /**
+   * Converts the rows of tables when their shape or meaning has changed: one function for each such table, which
+   * may only use its arguments. Rows migrate when they are read, and in the background. Like {@link migrate}, it
+   * can be removed after the next release.
+   *
+   * If a function throws, or its result does not have the new type, that row stays as it is and cannot be read.
+   * `decoraft release --repair` corrects that.
+   *
+   * @example
+   * ```ts
+   * static override readonly migrateRows: RowMigrations<RoomState1, RoomState2> = {
+   *   messages: ({ author, text }) => ({ author, lines: [text] }),
+   * };
+   * ```
+   */
+  static readonly migrateRows:
+    | Readonly<Record<string, ((old: never, key: never) => unknown) | undefined>>
+    | undefined = undefined;
+
+  /**
    * Converts the state when its shape or meaning has changed. Must be synchronous and deterministic. Releases
    * keep the method, so it can be removed or replaced after the next one.
    *
@@ -196,7 +215,7 @@ export abstract class StateMachine {
    * @param old The fields of the previous version, or the result of its {@link snapshot}: an array of chunks if
    *   that streams. You may change it. Its generated type names the version.
    * @returns The fields that change. The others keep their values, and new ones get their initial values. If the
-   *   class has {@link restore}, the argument for that.
+   *   class has {@link restore}, the argument for that. A new table takes its first rows from a Map.
    * @example
    * ```ts
    * import type { ShowState1, ShowState2 } from './generated/show.state.js';

@@ -92,9 +92,9 @@ export interface StateCheckDue {
   readonly nodes: readonly string[];
 }
 
-/** An entity cannot wake or migrate. It keeps its record, and its calls fail until the next release. */
+/** An entity cannot wake or migrate. It keeps its record, and its calls fail until the next release. Or the same for a row. */
 export interface EntityFailed {
-  readonly kind: 'entity-failed';
+  readonly kind: 'entity-failed' | 'row-failed';
   readonly index: number;
   readonly machine: string;
   readonly key: string;

@@ -1,9 +1,9 @@
 /**
  * The seams between the core of a replica and its features. A feature imports the core; the core only calls
- * these interfaces, `Instances`, `Delivery`, `Users`, `EventSink` and `Section`. They are internal, not an API
- * for plug-ins.
+ * these interfaces, `Instances`, `Delivery`, `Users`, `Tables`, `EventSink` and `Section`. They are internal,
+ * not an API for plug-ins.
  */
-import type { CheckAccess, Principal } from '../../base/index.js';
+import type { CheckAccess, Principal, RowKey } from '../../base/index.js';
 import type {
   Call,
   ChildGroup,
@@ -24,6 +24,7 @@ import type { RegisteredMachine } from './machines/registration.js';
 import type { Steps } from './pausable.js';
 import type { Session } from './sessions.js';
 import type { Section } from './snapshot/sections.js';
+import type { Tables } from './tables.js';
 import type { Users } from './users.js';
 import type { VersionedMachine } from './machines/versioned-machine.js';
 
@@ -40,6 +41,7 @@ export interface Feature {
   readonly ownership?: Ownership;
   readonly delivery?: Delivery;
   readonly users?: Users;
+  readonly tableFields?: Tables;
   readonly guard?: Guard;
   readonly lister?: Lister;
   readonly commandVerifier?: CommandVerifier | undefined;
@@ -57,6 +59,8 @@ export interface Feature {
   runLast?(limit: number): Steps;
   /** Called at registration. Returns `undefined` unless the feature holds the state of this machine. */
   host?(machine: VersionedMachine): Instances | undefined;
+  /** Called when the group has replaced the activated table of a machine. */
+  switched?(before: ActivatedOperations, after: ActivatedOperations): void;
   sessionOpened?(session: Session): void;
   /** Called when an ended session has released everything that it held. */
   sessionRemoved?(id: SessionId): void;
@@ -122,6 +126,8 @@ export interface Ownership {
   assertReady(session?: SessionId): void;
   /** Must be called before the state of a key changes. */
   noteChange(machine: MachineId, key: string): void;
+  /** Must be called when a row of a table changes. */
+  noteRowChange(machine: MachineId, row: RowKey): void;
   /** Returns the operations of a machine that only another group runs. */
   findRemote(machine: MachineId): ActivatedOperations | undefined;
   /** Returns the neighbour on the path to an instance, or to the single machines; `undefined` if that is here. */
@@ -143,6 +149,7 @@ const OWNS_EVERYTHING: Ownership = {
   assertHolds() {},
   assertReady() {},
   noteChange() {},
+  noteRowChange() {},
   findRemote: () => undefined,
   findRoute: () => undefined,
   getOutgoing: () => ({ count: 0, bytes: 0 }),
@@ -191,10 +198,11 @@ export class Features {
   readonly sinks: EventSink[] = [];
   readonly sections: Section[] = [];
   ownership = OWNS_EVERYTHING;
-  /** Every replica needs a feature that has one, as well as {@link users} and a {@link lister}. */
+  /** Every replica needs features that have these four. */
   delivery!: Delivery;
   users!: Users;
   lister!: Lister;
+  tables!: Tables;
   guard: Guard | undefined;
   commandVerifier: CommandVerifier | undefined;
   queryVerifier: QueryVerifier | undefined;
@@ -211,6 +219,7 @@ export class Features {
     this.guard ??= feature.guard;
     if (feature.users) this.users = feature.users;
     if (feature.lister) this.lister = feature.lister;
+    if (feature.tableFields) this.tables = feature.tableFields;
     this.commandVerifier ??= commandVerifier;
     this.queryVerifier ??= queryVerifier;
   }

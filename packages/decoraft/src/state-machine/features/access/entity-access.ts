@@ -56,30 +56,36 @@ export class EntityAccess implements Feature, Guard {
     // Subscribers still receive the last events of an entity that is gone.
     if (method.kind === 'sub' && !(features.ownership.holds(key) && instances.keys!.exists(key))) return;
     const entity = instances.read(key);
-    const check = (): void => assertAllowed(entity, method, caller);
+    const check = (): void => this.#check(entity, method, caller);
     if (features.queryVerifier) features.queryVerifier.run(entity, { name: 'access' }, check);
     else check();
   }
 
   checkCommand(entity: RegisteredMachine, name: string, caller: Principal): void {
-    assertAllowed(entity, { kind: 'cmd', name }, caller);
+    this.#check(entity, { kind: 'cmd', name }, caller);
   }
 
   checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void {
     const { machines, sessions } = this.#core;
     if (!hasRule(machines.find(proposal.machine)!.active)) return;
-    assertAllowed(machines.getInstances(proposal.machine).read(key), this.#getMethod(proposal), caller);
+    this.#check(machines.getInstances(proposal.machine).read(key), this.#getMethod(proposal), caller);
     // For later checks: a new token may have brought the role that the rule needs.
     sessions.get(proposal.origin.session)!.principal = caller;
   }
 
   changed(entity: RegisteredMachine): void {
     if (!hasRule(entity)) return;
-    const { effects, subscriptions } = this.#core;
-    const refused = [...this.#findRefused(entity)].toSorted((one, other) => one.id - other.id);
+    const { effects, features, subscriptions } = this.#core;
+    const refused = features.tables
+      .read(entity, () => [...this.#findRefused(entity)])
+      .toSorted((one, other) => one.id - other.id);
     if (refused.length === 0) return;
     const message = `the subscriber has lost its access to ${entity.name}[${JSON.stringify(entity.key)}]`;
     effects.addNotices(subscriptions.end(refused, new DecoraftError('PermissionDenied', message)));
+  }
+
+  #check(entity: RegisteredMachine, method: Method, caller: Principal): void {
+    this.#core.features.tables.read(entity, () => assertAllowed(entity, method, caller));
   }
 
   /** Decides once per session and event: the caller pays for this, and another user may have 2,000 subscriptions. */

@@ -21,6 +21,7 @@ import type { CommandVerifier } from '../../replica/seams.js';
 import { describeStep, type Step } from '../../state/format.js';
 import { adoptState, isState, openMachineState, resetMachineState } from '../../state/machine-state.js';
 import { getClassSources, hasPrivateState } from '../../state/private-fields.js';
+import { getTable, hideTables } from '../../state/table-fields.js';
 
 /** A request of a command to its timers, as data. */
 type TimerRequest =
@@ -269,6 +270,7 @@ export class ShadowMachine {
 
   private constructor(first: RegisteredMachine, instance: StateMachine, isConstructed: boolean) {
     if (first.key !== undefined) setKey(instance, first.key);
+    hideTables(instance, first.tables);
     this.machine = { ...first, instance };
     this.#isConstructed = isConstructed;
   }
@@ -291,6 +293,7 @@ export class ShadowMachine {
     for (const [name, value] of Object.entries(instance)) {
       if (isEvent(value)) Object.assign(copy, { [name]: event() });
     }
+    for (const name of first.tables) Object.assign(copy, { [name]: getTable(instance, name) });
     return new ShadowMachine(first, copy, false);
   }
 
@@ -400,15 +403,19 @@ export class DoubleExecutionVerifier implements CommandVerifier {
         ...difference,
       });
     } else if (second && !first.isRefused) {
-      const replay = timers.replay();
+      const [replay, tables] = [timers.replay(), run.tables?.reopen()];
       const secondRun = withClockOffset(() =>
-        this.#observe({ machine: second, timers: replay, position: { ...position, ordinals } }, perform),
+        this.#observe(
+          { machine: second, timers: replay, tables, position: { ...position, ordinals } },
+          perform,
+        ),
       );
       if (machine.isTransactional) memoizeOutcome(() => adoptState(second, command));
       const differed =
         createDifference('result', findFirstDifference(first.reply, secondRun.reply)) ??
         createDifference('events', findFirstDifference(first.notified, secondRun.notified)) ??
         createDifference('timers', findFirstDifference(timers.requests, replay.requests)) ??
+        createDifference('state', findFirstDifference(run.tables?.writes, tables?.writes)) ??
         createDifference(
           'state',
           isRolledBack || areEqualBytes(after, encodeForComparison(second))

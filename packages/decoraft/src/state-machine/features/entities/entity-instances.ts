@@ -1,7 +1,9 @@
 import type { MachineId } from '../../../protocol/index.js';
 import type { Instances } from '../../replica/machines/instances.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { RUNS_PER_TURN, type Users } from '../../replica/users.js';
+import type { Features } from '../../replica/seams.js';
+import type { OpenTables } from '../../replica/tables.js';
+import { RUNS_PER_TURN } from '../../replica/users.js';
 import type { EntityStore } from './entity-store.js';
 import { NO_ENTRIES } from './indexer.js';
 import { MeteredCommand } from './usage.js';
@@ -9,7 +11,7 @@ import { MeteredCommand } from './usage.js';
 /** A machine with one instance per key. */
 export function createEntityInstances(
   store: EntityStore,
-  users: Users,
+  { tables, users }: Features,
   beforeChange: ((machine: MachineId, key: string) => void) | undefined,
 ): Instances {
   return {
@@ -38,7 +40,14 @@ export function createEntityInstances(
       const { hasHooks, header } = entity;
       const metered =
         (header.meter ?? position.principal?.quotas) &&
-        new MeteredCommand({ users, entity, version: store.version, position, argumentBytes: args.length });
+        new MeteredCommand({
+          users,
+          entity,
+          tables: tables.open(machine),
+          version: store.version,
+          position,
+          argumentBytes: args.length,
+        });
       const { indexer } = store;
       const { entries: before } = header;
       let entries = NO_ENTRIES;
@@ -47,9 +56,9 @@ export function createEntityInstances(
         // The checks of development also run a copy.
         if (self === machine) entries = read;
       };
-      const verify = (): void => {
+      const verify = (changed: OpenTables | undefined): void => {
         header.entries = hasHooks && indexer.id !== '' ? indexer.read(store.copyAwake(entity)) : entries;
-        metered?.verify();
+        metered?.verify(changed?.bytes);
         if (hasHooks) store.verify(entity);
         header.meter = metered?.meter;
       };

@@ -26,6 +26,7 @@ import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { Steps } from '../../replica/pausable.js';
 import type { Ownership } from '../../replica/seams.js';
+import type { Tables } from '../../replica/tables.js';
 import type { Timer } from '../../replica/timers.js';
 import type { MachineDecoder } from '../../state/machine-decoder.js';
 import type { MachineStateSource } from '../../state/state-source.js';
@@ -61,6 +62,7 @@ export interface EntityStoreOptions {
   readonly memory: EntityMemory;
   readonly rows: MachineRows;
   readonly indexer: Indexer;
+  readonly tables: Tables;
   /** Called once per release for an entity that cannot wake. */
   readonly onFailed: (key: string, error: DecoraftError) => void;
   /** Calls `sessionEnded()` of an entity, which is to release everything at once. */
@@ -443,13 +445,14 @@ export class EntityStore {
     const isCurrent = version === this.version && this.indexer.isCurrent(entries);
     if (isCurrent && failedBehaviour === 0 && endedSessions.length === 0) return;
     try {
-      this.wake(entity);
+      const tables = this.#options.tables.open(this.wake(entity));
       this.prepareChange(entity);
       if (entity.hasHooks) this.verify(entity);
       this.#reindex(
         entity,
         entity.hasHooks && this.indexer.id !== '' ? this.copyAwake(entity) : entity.machine,
       );
+      tables?.commit();
     } catch {
       // `wake` has reported it.
       this.prepareChange(entity);

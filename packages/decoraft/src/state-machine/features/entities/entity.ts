@@ -4,13 +4,9 @@ import type { DeferredRow } from '../../../rows/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
 import { type CommandCause, getAllowance } from '../../replica/delivery.js';
 import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
-import {
-  listDeletedFields,
-  migrateState,
-  type MigrationStep,
-  type StoredFields,
-} from '../../replica/machines/migration.js';
+import { listDeletedFields, migrateState, type StoredFields } from '../../replica/machines/migration.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { MigrationStep } from '../../replica/machines/row-migration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { Timer, TimerStore } from '../../replica/timers.js';
 import {
@@ -22,6 +18,7 @@ import {
   restoreMachineState,
 } from '../../state/machine-state.js';
 import { weighState } from '../../state/memory.js';
+import { hideTables } from '../../state/table-fields.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';
 import { weighEntries } from './indexer.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer } from './record.js';
@@ -169,6 +166,7 @@ export class Entity implements TimerStore {
     const machine = { ...active, instance, key, pending, onGrowth: this.#grow };
     this.#maxBytes = Infinity;
     setKey(instance, key);
+    hideTables(instance, active.tables);
     adoptState(machine, machine.name);
     if (fields) restoreMachineState(machine, migrateState(fields, steps, machine));
     // Also for a new entity, which must not differ from one that has slept.

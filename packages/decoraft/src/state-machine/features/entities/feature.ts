@@ -44,6 +44,7 @@ export class EntityStores implements Feature {
       ownership: features.ownership,
       rows: rows.forMachine(machine.id),
       indexer: this.#indexers.get(machine.id)!,
+      tables: features.tables,
       onFailed: (key, error) => this.#reportFailure(machine.active.name, key, error),
       getVersion: () => machines.activations.of(machine.id)?.activated.version ?? machine.active.version,
       getBehaviour: () => machines.activations.of(machine.id)?.behaviour ?? 0,
@@ -54,7 +55,7 @@ export class EntityStores implements Feature {
     const sorted = [...this.stores.set(machine.id, store)].toSorted(([left], [right]) => left - right);
     this.stores.clear();
     for (const entry of sorted) this.stores.set(...entry);
-    return createEntityInstances(store, features.users, options.beforeChange);
+    return createEntityInstances(store, features, options.beforeChange);
   }
 
   get timerCount(): number {

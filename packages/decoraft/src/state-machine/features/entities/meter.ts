@@ -77,12 +77,12 @@ export function writeMeter(writer: ByteWriter, meter: Meter): void {
   writer.text(meter.creator).u32(meter.version).f64(meter.timeMs);
   for (const list of [meter.shares, meter.writes]) {
     writer.u32(list.length);
-    for (const [user, bytes] of list) writer.text(user).u32(bytes);
+    for (const [user, bytes] of list) writer.text(user).u53(bytes);
   }
 }
 
 export function readMeter(reader: ByteReader): Meter {
-  const readShares = () => readMany(reader, (): Share => [reader.text(), reader.u32()]);
+  const readShares = () => readMany(reader, (): Share => [reader.text(), reader.u53()]);
   return {
     creator: reader.text(),
     version: reader.u32(),

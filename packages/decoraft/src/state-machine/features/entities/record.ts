@@ -50,7 +50,7 @@ export interface EntityRecord {
   readonly state: Uint8Array;
 }
 
-const FORMAT = 5;
+const FORMAT = 6;
 
 export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   const { deletedFields, endedSessions, failedBehaviour, nextTimer, sessions, timers, version } = header;

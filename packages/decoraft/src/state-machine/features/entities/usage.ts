@@ -1,5 +1,6 @@
 /** Counts entities, their bytes and their timers for users, and refuses commands above a quota. */
 import type { CommandPosition } from '../../replica/calls/running-command.js';
+import type { OpenTables } from '../../replica/tables.js';
 import { getUser, type Holding, type Users, weighCall } from '../../replica/users.js';
 import type { Entity } from './entity.js';
 import {
@@ -44,6 +45,7 @@ interface MeteredOptions {
   readonly users: Users;
   /** Must be awake. */
   readonly entity: Entity;
+  readonly tables: OpenTables | undefined;
   readonly version: number;
   readonly position: CommandPosition;
   readonly argumentBytes: number;
@@ -68,17 +70,18 @@ export class MeteredCommand {
     if (!entity.exists) return;
     if (this.#isExact) entity.keepState();
     // The writer pays neither for earlier commands nor for a migration.
-    if (meter?.version !== version || (this.#isExact && meter.writes.length > 0)) this.#measure(NO_USER);
+    if (meter?.version !== version || (this.#isExact && meter.writes.length > 0))
+      this.#measure(NO_USER, options.tables?.bytes);
   }
 
   /** Updates {@link meter} after the command. @throws QuotaError The entity has its earlier fields then. */
-  verify(): void {
+  verify(tableBytes = 0): void {
     const { argumentBytes, entity, position, users } = this.#options;
     const { shares } = this.meter;
     this.meter = addWrite(this.meter, this.#user, argumentBytes);
-    const allowedBytes = sumBytes(shares) + sumBytes(this.meter.writes);
+    const allowedBytes = sumBytes(shares) + sumBytes(this.meter.writes) - tableBytes;
     if (this.#isExact || needsMeasurement(this.meter, position.time) || entity.isLargerThan(allowedBytes))
-      this.#measure(this.#user);
+      this.#measure(this.#user, tableBytes);
     if (!this.#isExact) return;
     try {
       users.assertRoom(position, 'entities', Number(!entity.exists));
@@ -89,10 +92,10 @@ export class MeteredCommand {
     }
   }
 
-  #measure(payer: string): void {
+  #measure(payer: string, tableBytes = 0): void {
     const { entity, position, version } = this.#options;
     // A user near its quota must gain the space that the next command frees, whatever its caller.
     const timeMs = this.#isExact ? 0 : position.time;
-    this.meter = addMeasurement(this.meter, { bytes: entity.measure(), payer, timeMs, version });
+    this.meter = addMeasurement(this.meter, { bytes: entity.measure() + tableBytes, payer, timeMs, version });
   }
 }

@@ -4,6 +4,7 @@ import type { BoundOperation } from '../../replica/calls/operation.js';
 import type { CommandPosition } from '../../replica/calls/running-command.js';
 import { combineObservers } from '../../replica/calls/transaction.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
+import type { OpenTables } from '../../replica/tables.js';
 import { encodeMachineState } from '../../state/machine-state.js';
 import { UndoLog } from '../../state/undo-log.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
@@ -72,13 +73,18 @@ function tryOut(
     const views = core.views.prepareChange(machine.id);
     const growth = new GrowthObserver(machine.instance);
     const trial = (log = new UndoLog(machine, views ? combineObservers(growth, views) : growth));
+    const tables = core.features.tables.open(machine);
     trial.run(() => {
       const { isDestroyed } = core.commands.attempt(bound, args, {
         machine,
         timers: machine.timers,
+        tables,
         position,
       });
-      addsData = !isDestroyed && (isNew || growth.countBytes(trial, machine.timers.requestedArguments));
+      addsData =
+        !isDestroyed &&
+        (isNew ||
+          Math.max(0, growth.countBytes(trial, machine.timers.requestedArguments) + countRowGrowth(tables)));
       throw TRIAL_ENDED;
     });
   } catch {
@@ -95,11 +101,15 @@ function tryOnCopy(...[core, bound, args, position]: Parameters<typeof tryOut>):
     const key = bound.read(args)[0] as string;
     const machine = keys.copy(key);
     const { timers } = machine;
+    const tables = core.features.tables.open(machine);
     const beforeBytes = keys.exists(key) ? encodeMachineState(machine).length : 0;
-    if (core.commands.attempt(bound, args, { machine, timers, position }).isDestroyed) return false;
+    if (core.commands.attempt(bound, args, { machine, timers, tables, position }).isDestroyed) return false;
     const kept = [encodeMachineState(machine), ...timers.requestedArguments];
-    return kept.reduce((sum, { length }) => sum + length, 0) > beforeBytes;
+    return kept.reduce((sum, { length }) => sum + length, countRowGrowth(tables)) > beforeBytes;
   } catch {
     return false;
   }
 }
+
+const countRowGrowth = (tables: OpenTables | undefined): number =>
+  tables ? tables.bytes - tables.reopen().bytes : 0;

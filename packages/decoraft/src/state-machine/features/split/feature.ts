@@ -1,3 +1,4 @@
+import type { RowKey } from '../../../base/index.js';
 import {
   hashBehaviour,
   type MachineId,
@@ -50,6 +51,10 @@ export class Split extends SplitGroup implements Feature, Ownership {
 
   runDue(_limit: number, isIdle: boolean): void {
     if (isIdle) this.#exchange.splitter.purgeSome(this.#replica.time, this.#replica.visibleIndex);
+  }
+
+  noteRowChange(machine: MachineId, row: RowKey): void {
+    this.#exchange.splitter.tables.noteChange(machine, row);
   }
 
   findRemote(machine: MachineId): ActivatedOperations | undefined {

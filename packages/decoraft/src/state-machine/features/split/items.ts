@@ -22,6 +22,12 @@ export type CopyItem =
       readonly key: string;
       readonly record: Uint8Array | null;
     }
+  /** Rows of the entities' tables, with `null` for deleted ones. */
+  | {
+      readonly kind: 'rows';
+      readonly machine: MachineId;
+      readonly rows: readonly (readonly [key: Uint8Array, value: Uint8Array | null])[];
+    }
   | { readonly kind: 'idempotency-key'; readonly kept: Kept }
   /** The parent has stopped serving the slots, at this log time. See `encodeSubscriptions`. */
   | { readonly kind: 'hand-over'; readonly timeMs: number; readonly subscriptions: Uint8Array };

@@ -18,11 +18,14 @@ import type { AgreedLimits } from '../../replica/sessions.js';
 import type { Item, RootItem } from './items.js';
 import { createSplitState, type Link, type SplitState } from './split-state.js';
 
-/** With more changed entities, the copy starts again: its child is down. Part of the log's semantics. */
+/** With more changed entities or rows, the copy starts again: its child is down. Part of the log's semantics. */
 const MAX_CHANGED = 100_000;
 
 /** Says which keys a group holds, and queues items for its neighbours. See `split.ts` for the overview. */
-export class SplitGroup implements Omit<Ownership, 'findRemote' | 'forward' | 'mayActivate'> {
+export class SplitGroup implements Omit<
+  Ownership,
+  'findRemote' | 'forward' | 'mayActivate' | 'noteRowChange'
+> {
   /** Only `apply` and a restore may change it. */
   state: SplitState = createSplitState();
   readonly #codec: ValueCodec;
@@ -116,8 +119,13 @@ export class SplitGroup implements Omit<Ownership, 'findRemote' | 'forward' | 'm
     if (!copy?.hasBegun || !hasSlot(copy.child, getSlot(key))) return;
     const { changed, cursor } = copy;
     if (cursor && (machine - cursor.machine || compareKeys(key, cursor.after)) > 0) return;
+    this.addChange(changed, machine, key);
+  }
+
+  /** @param changed One of the sets of the copy. */
+  addChange(changed: Set<string>, machine: MachineId, key: string): void {
     if (changed.add(`${machine}/${key}`).size <= MAX_CHANGED) return;
-    copy.hasBegun = false;
+    this.state.copy!.hasBegun = false;
     changed.clear();
   }
 

@@ -122,10 +122,14 @@ function readCursor(reader: ByteReader): Cursor | undefined {
   return reader.u8() === 1 ? { machine: reader.u32() as MachineId, after: reader.text() } : undefined;
 }
 
-function writeCopy(writer: ByteWriter, { changed, child, cursor, hasBegun, nextKept }: Copy): void {
+function writeCopy(writer: ByteWriter, copy: Copy): void {
+  const { changed, changedRows, child, cursor, hasBegun, nextKept, rowCursor } = copy;
   writeCursor(writeChild(writer, child).u8(Number(hasBegun)).u53(nextKept), cursor);
-  writer.u32(changed.size);
-  for (const entity of changed) writer.text(entity);
+  writeCursor(writer, rowCursor);
+  for (const changes of [changed, changedRows]) {
+    writer.u32(changes.size);
+    for (const change of changes) writer.text(change);
+  }
 }
 
 function readCopy(reader: ByteReader): Copy {
@@ -134,7 +138,9 @@ function readCopy(reader: ByteReader): Copy {
     hasBegun: reader.u8() === 1,
     nextKept: reader.u53(),
     cursor: readCursor(reader),
+    rowCursor: readCursor(reader),
     changed: new Set(readMany(reader, () => reader.text())),
+    changedRows: new Set(readMany(reader, () => reader.text())),
   };
 }
 

@@ -7,7 +7,7 @@ import {
   SLOT_COUNT,
 } from '../../../protocol/index.js';
 
-/** A position in the entities of all machines, which are sorted by machine ID, then by key. */
+/** A position in the entities or rows of all machines, which are sorted by machine ID, then by key. */
 export interface Cursor {
   machine: MachineId;
   /** The last visited key; empty before the first. */
@@ -23,8 +23,17 @@ export interface Copy {
   cursor: Cursor | undefined;
   /** The entities that have changed since they were sent, as `machine/key`, the oldest change first. */
   readonly changed: Set<string>;
+  /** The same two for the rows of their tables. */
+  rowCursor: Cursor | undefined;
+  readonly changedRows: Set<string>;
   /** The number of the first idempotency key that was not sent. */
   nextKept: number;
+}
+
+/** See {@link Copy.changed}. */
+export function parseChange(change: string): readonly [machine: MachineId, key: string] {
+  const end = change.indexOf('/');
+  return [Number(change.slice(0, end)) as MachineId, change.slice(end + 1)];
 }
 
 /** Both directions of one lane between this group and a neighbour. */

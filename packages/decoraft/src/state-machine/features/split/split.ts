@@ -5,7 +5,7 @@
  * a queue that is part of the parent's state. So a crash, a snapshot or a change of members needs no special case.
  *
  * 1. **Copy.** The parent serves on, and sends the entities of the upper slots in steps. An entity that changes
- *    afterwards is sent again.
+ *    afterwards is sent again. `table-mover.ts` does the same with each row of their tables.
  * 2. **Hand-over.** In one entry, the parent sends the last changes, the pending messages and the subscriptions
  *    with their unread events. From that entry on, it replies `Moved`. The child serves nothing until it has
  *    applied the last of these items, so no key ever has two owners.
@@ -34,8 +34,9 @@ import type { CopyItem } from './items.js';
 import type { MessageRouter } from './messages.js';
 import type { RootState } from './root.js';
 import type { SplitGroup } from './split-group.js';
-import type { Copy, Cursor } from './split-state.js';
+import { type Copy, type Cursor, parseChange } from './split-state.js';
 import type { SplittableReplica } from './splittable-replica.js';
+import { TableMover } from './table-mover.js';
 
 /** The keys that one step of a copy or purge visits. */
 const KEYS_PER_STEP = 500;
@@ -43,6 +44,7 @@ const KEYS_PER_STEP = 500;
 const CHANGES_PER_STEP = 4_096;
 /** A step stops adding changes at this size of the queue, and other entities at twice that. */
 const STEP_BYTES = MAX_PART_BYTES;
+const ROW_CHANGE_BYTES = 16 * STEP_BYTES;
 /** With more changes, the hand-over waits: every replica holds the queue in memory, and moved keys wait for it. */
 const HAND_OVER_BYTES = 64 * 2 ** 20;
 const PURGE_INTERVAL_MS = 20;
@@ -51,6 +53,7 @@ const createCursor = (): Cursor => ({ machine: 0 as MachineId, after: '' });
 
 /** Both sides of a split. */
 export class Splitter {
+  readonly tables: TableMover;
   readonly #replica: SplittableReplica;
   readonly #split: SplitGroup;
   readonly #messages: MessageRouter;
@@ -61,6 +64,7 @@ export class Splitter {
     this.#split = split;
     this.#messages = messages;
     this.#root = root;
+    this.tables = new TableMover(replica, split);
   }
 
   /** Has no effect if the group already has that child. @throws DecoraftError `InvalidArgument` */
@@ -72,7 +76,15 @@ export class Splitter {
       throw new DecoraftError('InvalidArgument', message);
     }
     const child = { group, from, to: state.to };
-    state.copy = { child, hasBegun: false, cursor: undefined, changed: new Set(), nextKept: 0 };
+    state.copy = {
+      child,
+      hasBegun: false,
+      cursor: undefined,
+      changed: new Set(),
+      rowCursor: undefined,
+      changedRows: new Set(),
+      nextKept: 0,
+    };
     this.#split.getLink(group);
   }
 
@@ -97,6 +109,11 @@ export class Splitter {
       if (!hasMore) copy.cursor = undefined;
       return;
     }
+    // Changes first, with more room: the copy starts again unless it keeps up with them.
+    this.tables.sendChanges(copy, () => link.outgoingBytes < ROW_CHANGE_BYTES);
+    const fullBytes = link.outgoingBytes + 2 * STEP_BYTES;
+    this.tables.sendNext(copy, () => link.outgoingBytes < fullBytes);
+    if (copy.rowCursor) return;
     const { isComplete, kept, next } = keys.state.list(copy.nextKept, KEYS_PER_STEP);
     for (const one of kept) this.#split.send(copy.child.group, { kind: 'idempotency-key', kept: one });
     copy.nextKept = next;
@@ -108,10 +125,12 @@ export class Splitter {
     const { effects } = this.#replica;
     const { state } = this.#split;
     if (!state.purge || state.purge.dueMs > timeMs) return;
-    const hasMore = this.#visit(state.purge.cursor, (store, key) => {
-      store.discardIfMoved(key);
-      return true;
-    });
+    const hasMore =
+      this.tables.removeSome(state.to) ||
+      this.#visit(state.purge.cursor, (store, key) => {
+        store.discardIfMoved(key);
+        return true;
+      });
     state.purge.dueMs = timeMs + PURGE_INTERVAL_MS;
     if (hasMore) return;
     state.purge = undefined;
@@ -124,7 +143,8 @@ export class Splitter {
     const { state } = this.#split;
     if (!state.isImporting) return 'a group that holds no entities, but this one has finished its split';
     if (item.kind === 'begin') {
-      if (this.#removeSome()) return 'the removal of the entities of an earlier attempt';
+      if (this.tables.removeSome(0) || this.#removeSome())
+        return 'the removal of the entities of an earlier attempt';
       Object.assign(state, { from: item.from, to: item.to, lastSession: 0 });
       sessions.restore([]);
       messages.reset();
@@ -133,6 +153,9 @@ export class Splitter {
       if (!store) return `a build with the entities of ID ${item.machine}`;
       if (item.record && store.isNewer(item.record)) return `a newer version of ${store.machine.name}`;
       store.replace(item.key, item.record ? new Uint8Array(item.record) : undefined);
+    } else if (item.kind === 'rows') {
+      if (!machines.activations.of(item.machine)) return `a build with the entities of ID ${item.machine}`;
+      this.tables.receive(item);
     } else if (item.kind === 'idempotency-key') {
       keys.change((own) => own.adopt(item.kept));
     } else {
@@ -143,6 +166,7 @@ export class Splitter {
       for (const { id, session } of [...subscriptions.all(), ...subscriptions.allEnded()])
         if (!sessions.get(session)) subscriptions.remove(id, session);
       for (const store of this.#replica.entities.stores.values()) store.beginMigration();
+      this.tables.finishImport();
     }
     return undefined;
   }
@@ -159,8 +183,9 @@ export class Splitter {
     const { from, group, to } = copy.child;
     this.#root.announceSettings();
     Object.assign(this.#split.getLink(group), { outgoing: [], outgoingBytes: 0 });
-    Object.assign(copy, { hasBegun: true, cursor: createCursor(), nextKept: 0 });
+    Object.assign(copy, { hasBegun: true, cursor: createCursor(), rowCursor: createCursor(), nextKept: 0 });
     copy.changed.clear();
+    copy.changedRows.clear();
     this.#split.send(group, { kind: 'begin', from, to });
     this.#root.update(group);
   }
@@ -171,7 +196,8 @@ export class Splitter {
     const link = this.#split.getLink(child.group);
     // The only part that may throw.
     this.#sendChanges(copy, Infinity, () => link.outgoingBytes < HAND_OVER_BYTES);
-    if (copy.changed.size > 0) return;
+    this.tables.sendChanges(copy, () => link.outgoingBytes < HAND_OVER_BYTES);
+    if (copy.changed.size + copy.changedRows.size > 0) return;
     this.#messages.sendPending(child);
     const { notices, ...moved } = subscriptions.extract((key) => {
       if (!this.#replica.entities.stores.has(parseEventPrefix(key).machine)) return false;
@@ -192,9 +218,8 @@ export class Splitter {
     let left = limit;
     for (const entity of changed) {
       if (left-- === 0 || !hasRoom()) return;
-      const end = entity.indexOf('/');
-      const store = this.#replica.entities.stores.get(Number(entity.slice(0, end)) as MachineId)!;
-      this.#sendEntity(child, store, entity.slice(end + 1));
+      const [machine, key] = parseChange(entity);
+      this.#sendEntity(child, this.#replica.entities.stores.get(machine)!, key);
       changed.delete(entity);
     }
   }

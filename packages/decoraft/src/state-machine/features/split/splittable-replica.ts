@@ -5,6 +5,7 @@ import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntityStores } from '../entities/feature.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
 import type { Messages } from '../messages/messages.js';
+import type { TableStores } from '../tables/feature.js';
 
 /** The subscriptions of the root that take the events of all its descendants. */
 export interface RootSubscriptions {
@@ -25,6 +26,7 @@ export interface RootSubscriptions {
 /** A replica with the features whose state a split moves or shares. */
 export interface SplittableReplica extends ReplicaCore {
   readonly entities: EntityStores;
+  readonly tables: TableStores;
   readonly keys: KeyedCommands;
   readonly messages: Messages;
   readonly named?: RootSubscriptions;

@@ -24,6 +24,7 @@ import { ABORTED } from '../../state/undo-log.js';
 import type { Instances } from '../machines/instances.js';
 import type { RunnableVersion } from '../machines/machine-versions.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
+import type { OpenTables } from '../tables.js';
 
 /** Arguments take space on the stack, whose free size differs between replicas. */
 const MAX_ARGUMENTS = 10_000;
@@ -49,7 +50,7 @@ export interface CommandMethod {
   /** Follows each {@link run} that keeps the instance: within the transaction, but without a context. May throw. */
   readonly inspect?: ((self: RegisteredMachine) => void) | undefined;
   /** Checks the fields that the method has left. To fail the command, it restores them and throws. */
-  readonly verify?: (() => void) | undefined;
+  readonly verify?: ((tables: OpenTables | undefined) => void) | undefined;
 }
 
 export interface BoundOperationOptions {

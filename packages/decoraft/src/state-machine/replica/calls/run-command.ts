@@ -315,6 +315,7 @@ export class CommandRunner {
       : this.#transact(method, args, position, { views });
     if (machine.key !== undefined) features.guard?.changed(machine);
     if (execution.isDestroyed) features.delivery.cancelTimers({ machine: machine.id, key: machine.key });
+    if (execution.isDestroyed) features.tables.destroy(machine);
     for (const event of execution.notifications) {
       const at = { index: position.index, ordinal: event.ordinal };
       effects.addNotices(subscriptions.publish(event.key, at, event.value));
@@ -324,7 +325,7 @@ export class CommandRunner {
     return execution;
   };
 
-  /** Keeps the timers and events of a command only if it succeeds. */
+  /** Keeps the timers, events and rows of a command only if it succeeds. */
   #transact(
     method: CommandMethod,
     args: Uint8Array,
@@ -335,7 +336,8 @@ export class CommandRunner {
     const { isTransactional, timers } = machine;
     const { commandVerifier } = this.#options.features;
     const firstOrdinal = position.ordinals.next;
-    const run = { machine, timers, position };
+    const tables = this.#options.features.tables.open(machine);
+    const run = { machine, timers, tables, position };
     machine.pending.reset(machine.instance);
     observer?.started();
     try {
@@ -344,7 +346,8 @@ export class CommandRunner {
         commandVerifier && !isSystemMachine(machine.id)
           ? commandVerifier.run(name, run, (each) => this.#protectFields(method, args, each, observers))
           : this.#protectFields(method, args, run, observers);
-      if (!execution.isDestroyed) method.verify?.();
+      if (!execution.isDestroyed) method.verify?.(tables);
+      tables?.commit();
       observer?.ended(false);
       return execution;
     } catch (thrown) {
@@ -352,7 +355,7 @@ export class CommandRunner {
       if (isTransactional) {
         timers.discard();
         position.ordinals.next = firstOrdinal;
-      }
+      } else tables?.commit();
       throw thrown;
     } finally {
       timers.commit(position.principal);
@@ -395,7 +398,13 @@ export class CommandRunner {
     const running = new RunningCommand(run);
     setRunning(run.machine.instance, (this.#running = running));
     try {
-      const result = method.run(run.machine, args);
+      const result = run.tables
+        ? run.tables.attempt(
+            run.machine.instance,
+            (check) => this.#demand(check),
+            () => method.run(run.machine, args),
+          )
+        : method.run(run.machine, args);
       const { isDestroyed, notifications } = running;
       // After the method, which could catch these errors.
       const { cause } = run.position;

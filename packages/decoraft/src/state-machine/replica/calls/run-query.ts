@@ -92,9 +92,10 @@ export class QueryRunner {
   }
 
   #verify(machine: RegisteredMachine, operation: Operation, query: () => Uint8Array): Uint8Array {
-    const { queryVerifier } = this.#options.features;
+    const { queryVerifier, tables } = this.#options.features;
     try {
-      return queryVerifier ? queryVerifier.run(machine, operation, query) : query();
+      const read = (): Uint8Array => tables.read(machine, query);
+      return queryVerifier ? queryVerifier.run(machine, operation, read) : read();
     } finally {
       // The query may have caught the error.
       this.#options.rows.assertReadable();

@@ -3,6 +3,7 @@ import type { SessionId } from '../../../protocol/index.js';
 import type { CommandContext, Running, TimerScheduler } from '../../api/machine.js';
 import type { CommandCause } from '../delivery.js';
 import type { RegisteredMachine } from '../machines/registration.js';
+import type { OpenTables } from '../tables.js';
 import { createRandom } from './random.js';
 
 /** The position and identity of a running command. */
@@ -21,10 +22,11 @@ export interface CommandPosition {
   readonly ordinals: { next: number };
 }
 
-/** The machine, timers and position that a command runs with. */
+/** The machine, timers, tables and position that a command runs with. */
 export interface CommandRun {
   readonly machine: RegisteredMachine;
   readonly timers: TimerScheduler;
+  readonly tables: OpenTables | undefined;
   readonly position: CommandPosition;
   /** Called for every notified event, with or without subscribers. */
   readonly onNotified?: (event: string, parameters: readonly unknown[], value: unknown) => void;

@@ -1,7 +1,10 @@
 import { isEvent } from '../../api/event.js';
 import { isState } from '../../state/machine-state.js';
+import type { OpenTables, Tables } from '../tables.js';
 import type { InstanceKeys, Instances } from './instances.js';
 import type { RunnableVersion } from './machine-versions.js';
+
+export type InspectedTable = ReturnType<OpenTables['get']>;
 
 /** Shows the state of a machine to an operator. Valid until the next entry is applied. */
 export interface StateInspector {
@@ -11,13 +14,23 @@ export interface StateInspector {
   readonly entities: InstanceKeys | undefined;
   /** Returns the fields themselves, which must not be changed; `undefined` for an unknown entity. */
   readonly readFields: (key: string | undefined) => Readonly<Record<string, unknown>> | undefined;
+  /** Returns the other fields, by name. */
+  readonly readTables: (key: string | undefined) => ReadonlyMap<string, InspectedTable>;
 }
 
-export function createInspector(machine: RunnableVersion, instances: Instances): StateInspector {
+export function createInspector(
+  machine: RunnableVersion,
+  instances: Instances,
+  tables: Tables,
+): StateInspector {
   return {
     name: machine.name,
     className: machine.table.machine,
     entities: instances.keys,
+    readTables(key) {
+      const open = tables.open(instances.read(key));
+      return new Map(machine.tables.map((name) => [name, open!.get(name)]));
+    },
     readFields(key) {
       if (instances.keys?.exists(key) === false) return undefined;
       const { instance } = instances.read(key);

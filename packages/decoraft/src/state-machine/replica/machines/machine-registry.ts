@@ -98,7 +98,7 @@ export class MachineRegistry {
   /** Returns `undefined` if the machine is built in or not registered. */
   inspect(id: MachineId): StateInspector | undefined {
     const machine = isReservedMachine(id) ? undefined : this.#machines.get(id);
-    return machine && createInspector(machine.active, this.getInstances(id));
+    return machine && createInspector(machine.active, this.getInstances(id), this.#options.features.tables);
   }
 
   /** All machines of the user, in their newest version. */

@@ -3,13 +3,7 @@
  * names, so it fails on all replicas or on none.
  */
 import { DecoraftError, forbidContext, getErrorMessageWithoutCode } from '../../../base/index.js';
-import {
-  carryFields,
-  checkFields,
-  findFieldChanges,
-  isPlainObject,
-  type Migration,
-} from '../../../protocol/index.js';
+import { carryFields, checkFields, findFieldChanges, isPlainObject } from '../../../protocol/index.js';
 import { setKey } from '../../api/machine.js';
 import { decodeState } from '../../state/decoder.js';
 import { copyState } from '../../state/intake.js';
@@ -18,18 +12,9 @@ import { assertNotPromise, encodeMachineState, getFields } from '../../state/mac
 import { constructAsRecorded, getArguments, type MachineClass } from './definition.js';
 import { listFields } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
+import { checkRows, convertRows, type MigrationStep, type NewRows, setInitialRows } from './row-migration.js';
 
 type Fields = Record<string, unknown>;
-
-/** A migration with its classes. */
-export interface MigrationStep extends Migration {
-  readonly before: RegisteredMachine;
-  readonly after: RegisteredMachine;
-  /** The class with `migrate()`, if any. */
-  readonly converter: RegisteredMachine | undefined;
-  /** The fields whose old values may not have their new types. */
-  readonly retyped: ReadonlySet<string>;
-}
 
 /** The encoded state of a machine or entity. */
 export interface StoredFields {
@@ -50,7 +35,8 @@ export function listDeletedFields({ instance, pending, table }: RegisteredMachin
 }
 
 /**
- * Decodes a state for `target`. Fields that it lacks get their initial values.
+ * Decodes a state for `target`. Fields that it lacks get their initial values. Sets the `initialRows` of its
+ * new tables.
  *
  * @param steps From the version of the state to that of `target`.
  * @throws DecoraftError `Internal` if `migrate()` throws; `InvalidArgument` if its result does not fit.
@@ -62,10 +48,14 @@ export function migrateState(
 ): DecodedState {
   const decoded = decodeWhole(stored.state, `machine ${target.name}`);
   let state = decoded.kind === 'stream' ? decoded.chunks : decoded.state;
+  let rows: NewRows = {};
   for (const step of steps) {
     addInitialFields(state, step.before, stored.deletedFields);
     state = runStep(state, step, target.key);
+    convertRows((rows = carryFields(rows, step)), step);
+    Object.assign(rows, takeRows(state as Fields, step));
   }
+  setInitialRows(target, rows);
   addInitialFields(state, target, stored.deletedFields);
   return { kind: 'state', state };
 }
@@ -96,10 +86,36 @@ function addInitialFields(
       (state as Fields)[field] = (values ??= decodeState(initial) as Fields)[field];
 }
 
+/** Removes the values of tables from the result of a step. */
+function takeRows(state: Fields, step: MigrationStep): NewRows {
+  const rows: NewRows = {};
+  const existing = carryFields(Object.fromEntries(step.before.tables.map((name) => [name, true])), step);
+  for (const name of step.after.tables.filter((each) => Object.hasOwn(state, each))) {
+    if (Object.hasOwn(existing, name))
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${describeStep(step)} returned the existing table ${name}; use migrateRows`,
+      );
+    checkRows(step.after, name, state[name], describeStep(step));
+    rows[name] = state[name] as NewRows[string];
+    delete state[name];
+  }
+  return rows;
+}
+
+const describeStep = ({ after, before }: MigrationStep): string =>
+  `${after.name}.migrate() from version ${before.version}`;
+
 function runStep(old: unknown, step: MigrationStep, key: string | undefined): unknown {
   const { after, before, converter } = step;
-  if (!converter) return before.table.fields ? carryFields(old as Fields, step) : old;
-  const where = `${after.name}.migrate() from version ${before.version}`;
+  if (!converter?.instance.migrate) return before.table.fields ? carryFields(old as Fields, step) : old;
+  const where = describeStep(step);
+  for (const name of before.tables)
+    Object.defineProperty(old, name, {
+      get() {
+        throw new DecoraftError('InvalidArgument', `old.${name} is a table; convert it with migrateRows`);
+      },
+    });
   const result = callMigrate(converter, old, key, where);
   const merged = after.table.fields
     ? mergeResult(before.table.fields ? (old as Fields) : {}, result, step, where)
@@ -135,7 +151,7 @@ function callMigrate(
 /** Returns the fields that are carried over, with those of the result in their place. */
 function mergeResult(old: Fields, result: unknown, step: MigrationStep, where: string): Fields {
   const refuse = (problem: string) => new DecoraftError('InvalidArgument', `${where} ${problem}`);
-  const { table } = step.after;
+  const { table, tables } = step.after;
   if (!isPlainObject(result)) throw refuse('must return a plain object with the fields that change');
   const [fields, names, changed] = [carryFields(old, step), listFields(table), new Set(step.retyped)];
   for (const [field, value] of Object.entries(result)) {
@@ -150,7 +166,7 @@ function mergeResult(old: Fields, result: unknown, step: MigrationStep, where: s
   if (table.state)
     checkFields(
       table.state,
-      Object.entries(fields).filter(([field]) => changed.has(field)),
+      Object.entries(fields).filter(([field]) => changed.has(field) && !tables.includes(field)),
       where,
     );
   return fields;

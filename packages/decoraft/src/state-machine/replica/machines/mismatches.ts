@@ -13,8 +13,8 @@ import {
   SEMANTICS_MACHINE,
 } from '../../../protocol/index.js';
 import { type ActivatedOperations, listFields } from './machine-versions.js';
-import type { MigrationStep } from './migration.js';
 import type { RegisteredMachine } from './registration.js';
+import type { MigrationStep } from './row-migration.js';
 
 /** Whether code gives the results that a group has recorded. Needs no instance, unlike {@link findMismatch}. */
 export function hasBehaviour(own: OperationTable, { activated, code }: ActivatedOperations): boolean {

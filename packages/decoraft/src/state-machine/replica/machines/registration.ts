@@ -29,6 +29,7 @@ import {
   type NamedMachine,
 } from '../../state/machine-state.js';
 import { getPrivateFields } from '../../state/private-fields.js';
+import { hideTables, listTables } from '../../state/table-fields.js';
 import { getArguments, getOperations } from './definition.js';
 
 export function indexOperations(table: OperationTable): ReadonlyMap<number, Operation> {
@@ -60,6 +61,8 @@ export interface RegisteredMachine extends Pick<NamedMachine, 'onGrowth'> {
   /** Fields that are computed from the state and not part of it. */
   readonly derived: DerivedFields;
   readonly pending: PendingFields;
+  /** The sorted names of the fields that `table()` declares. `table.fields` lacks them. */
+  readonly tables: readonly string[];
   /** The encoded initial state, used if a snapshot does not contain the machine. */
   readonly initial: Uint8Array;
   readonly hasPrivateFields: boolean;
@@ -94,6 +97,11 @@ export function validateMachine(
   checkHooks(className, tags, instance);
   checkState(className, tags, instance);
   const names = [...tags.values()].filter(({ kind }) => kind === 'derived').map(({ member }) => member);
+  const tables = listTables(instance);
+  const derivedTable = tables.find((field) => names.includes(field));
+  if (derivedTable)
+    throw mistake(className, derivedTable, 'is a table, which is always state; remove @derived');
+  hideTables(instance, tables);
   const derived = names.length === 0 ? NO_DERIVED_FIELDS : readDerived(instance, names);
   const named = { name, instance, derived, pending: new PendingFields() };
   const initial = encodeMachineState(named);
@@ -125,6 +133,7 @@ export function validateMachine(
     },
     operations,
     types: table.types,
+    tables,
     initial,
     isTransactional,
     hasPrivateFields,

@@ -107,6 +107,7 @@ export class Upgrades {
     }
     activations.activate(table);
     if (before && before.behaviour !== table.behaviour) instances.behaviourChanged?.(before.behaviour);
+    if (before) for (const feature of this.#options.features.all) feature.switched?.(before, table);
     return describeUpgrade(before, table, index);
   }
 }

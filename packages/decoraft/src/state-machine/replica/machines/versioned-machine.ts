@@ -6,11 +6,12 @@
  * releases may be skipped, repeated, or made on two branches. A class is loaded when it is first needed.
  */
 import { DecoraftError } from '../../../base/index.js';
-import type { MachineId, OperationTable } from '../../../protocol/index.js';
+import { hasTables, type MachineId, type OperationTable } from '../../../protocol/index.js';
 import { callRestoredHook, decodeMachineState, restoreMachineState } from '../../state/machine-state.js';
+import { initialRows } from '../../state/table-fields.js';
 import { type ClassDefinition, constructAsRecorded, getDefinition, type MachineClass } from './definition.js';
 import { type ActivatedOperations, getPendingFields, type RunnableVersion } from './machine-versions.js';
-import { createStep, type MigrationStep, takeState } from './migration.js';
+import { createStep, takeState } from './migration.js';
 import {
   createMismatch,
   createMissingCodeError,
@@ -20,6 +21,7 @@ import {
   hasBehaviour,
 } from './mismatches.js';
 import { type RegisteredMachine, validateMachine } from './registration.js';
+import type { MigrationStep } from './row-migration.js';
 
 /** The port to the project in which a node may run. */
 export interface Project {
@@ -64,6 +66,14 @@ export class VersionedMachine {
   /** The class that holds the group's state; the newest until the group has activated one. */
   get active(): RunnableVersion {
     return this.#active;
+  }
+
+  /** Whether the data of a release may have tables, although the newest class has none. */
+  get hasDroppedTables(): boolean {
+    return (this.newest.table.code?.migrations ?? []).some(({ dropped, from }) => {
+      const type = dropped && this.#findClass(from);
+      return type && hasTables(getDefinition(type).table.state);
+    });
   }
 
   /**
@@ -175,6 +185,8 @@ export class VersionedMachine {
 
 function updatePendingFields(runnable: RunnableVersion, table: ActivatedOperations | undefined): void {
   const { initial, instance, pending } = runnable;
+  // Left by a switch that has failed.
+  initialRows.delete(instance);
   // A command may have changed them.
   pending.reset(instance);
   pending.replace(getPendingFields(runnable, table), initial);

@@ -421,6 +421,8 @@ export function readSection<Result>(name: string, read: () => Result): Result {
   try {
     return read();
   } catch (cause) {
+    // The build is at fault, so the snapshot must not count as damaged.
+    if (cause instanceof DecoraftError && cause.code === 'SchemaMismatch') throw cause;
     const message = `cannot read the ${name} of the snapshot: ${getErrorMessageWithoutCode(cause)}`;
     throw new DecoraftError('Corrupted', message, { cause });
   }

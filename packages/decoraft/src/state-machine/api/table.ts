@@ -1,0 +1,162 @@
+import { DecoraftError, type KeyRange, type OrderedKey } from '../../base/index.js';
+
+/** A value of a table. It is a copy, so only `set` changes the table. */
+export type DeepReadonly<Value> = unknown extends Value
+  ? Value
+  : Value extends string | number | bigint | boolean | Date | ArrayBuffer | ArrayBufferView
+    ? Value
+    : Value extends ReadonlyMap<infer Key, infer Item>
+      ? ReadonlyMap<DeepReadonly<Key>, DeepReadonly<Item>>
+      : Value extends ReadonlySet<infer Item>
+        ? ReadonlySet<DeepReadonly<Item>>
+        : { readonly [Name in keyof Value]: DeepReadonly<Value[Name]> };
+
+export interface TableOptions<Key, Value> {
+  /**
+   * Further orders of the rows, by names of at most 100 characters. A function returns the key of a row in its
+   * index, or `undefined` to leave the row out. It may only use its arguments. Rows may share such a key.
+   */
+  readonly indexes?: Readonly<
+    Record<string, (value: DeepReadonly<Value>, key: Key) => OrderedKey | undefined>
+  >;
+}
+
+/** Selects rows by their keys in an index. For `after`, pass the last row of the previous page. */
+export interface TableIndexRange<Key> extends KeyRange<
+  OrderedKey,
+  { readonly indexKey: OrderedKey; readonly key: Key }
+> {
+  /** Only rows with exactly this key in the index. */
+  readonly equals?: OrderedKey | undefined;
+}
+
+export interface TableIndex<Key, Value> {
+  /**
+   * Like {@link Table.range}, sorted by `indexKey` and then by `key`.
+   *
+   * @throws DecoraftError Also `Unavailable` while the index is being built after a release. A timer or message
+   *   waits for it.
+   */
+  range(range: TableIndexRange<Key>): { indexKey: OrderedKey; key: Key; value: DeepReadonly<Value> }[];
+}
+
+/**
+ * Sorted rows on disk, see {@link table}. All members throw `InvalidArgument` for an invalid key, and outside of the
+ * commands, queries and access rule of their own machine. Only commands may write: 10,000 rows and 16 MiB each.
+ * Reading a row that `StateMachine.migrateRows` cannot convert throws `Internal`.
+ */
+export interface Table<Key extends OrderedKey, Value> {
+  /** The number of rows. Reads none of them. */
+  readonly size: number;
+  /** Returns a copy of the value, whose objects and arrays are frozen. */
+  get(key: Key): DeepReadonly<Value> | undefined;
+  has(key: Key): boolean;
+  /**
+   * Stores a copy of the value, which can be any data that a field can hold.
+   *
+   * @throws DecoraftError `InvalidArgument` for other values, and above 1 MiB. The table is unchanged then.
+   */
+  set(key: Key, value: DeepReadonly<Value>): void;
+  /** Returns whether the row existed. */
+  delete(key: Key): boolean;
+  /** Removes all rows at once, however many. Their space is freed in the background. */
+  clear(): void;
+  /**
+   * Returns rows in the order of their keys. Fewer than `limit` means that there are no more.
+   *
+   * @throws DecoraftError `InvalidArgument` for invalid options, and if the rows take more than 16 MiB.
+   */
+  range(range: KeyRange<Key>): { key: Key; value: DeepReadonly<Value> }[];
+  /** @param name One of {@link TableOptions.indexes}. */
+  index(name: string): TableIndex<Key, Value>;
+}
+
+/** The type of `StateMachine.migrateRows`, from the generated types of two versions. */
+export type RowMigrations<Old, New> = {
+  readonly [Name in keyof New]?: NonNullable<New[Name]> extends Map<infer Key, infer Value>
+    ? (old: OldRow<Old[Name & keyof Old]>, key: Key) => DeepReadonly<Value>
+    : never;
+};
+
+type OldRow<Rows> = Rows extends Map<infer _Key, infer Value> ? DeepReadonly<Value> : never;
+
+/**
+ * Declares a field whose rows stay on disk, for data that grows. A command only pays for the rows that it touches.
+ * It must be the initial value of a field, in a class without its own `snapshot()`.
+ *
+ * @example
+ * ```ts
+ * private messages = table<number, Message>({ indexes: { author: (message) => message.author } });
+ * ```
+ */
+export function table<Key extends OrderedKey, Value>(options?: TableOptions<Key, Value>): Table<Key, Value> {
+  return new TableField(options as TableOptions<OrderedKey, unknown>) as unknown as Table<Key, Value>;
+}
+
+export type AnyTable = Table<OrderedKey, unknown>;
+
+/** Returns the rows of a field, if that belongs to the running call. */
+type FindRows = (field: TableField) => AnyTable | undefined;
+
+let findRows: FindRows | undefined;
+
+/** Runs code of a machine with its tables, or without any. */
+export function withTables<Result>(find: FindRows | undefined, work: () => Result): Result {
+  const outer = findRows;
+  findRows = find;
+  try {
+    return work();
+  } finally {
+    findRows = outer;
+  }
+}
+
+/** The value of a field. It holds no rows: the running call has them. */
+export class TableField implements AnyTable {
+  readonly indexes: NonNullable<TableOptions<OrderedKey, unknown>['indexes']>;
+
+  constructor({ indexes = {} }: TableOptions<OrderedKey, unknown> = {}) {
+    this.indexes = indexes;
+  }
+
+  get size(): number {
+    return this.#rows.size;
+  }
+
+  get(key: OrderedKey): unknown {
+    return this.#rows.get(key);
+  }
+
+  has(key: OrderedKey): boolean {
+    return this.#rows.has(key);
+  }
+
+  set(key: OrderedKey, value: unknown): void {
+    this.#rows.set(key, value);
+  }
+
+  delete(key: OrderedKey): boolean {
+    return this.#rows.delete(key);
+  }
+
+  clear(): void {
+    this.#rows.clear();
+  }
+
+  range(range: KeyRange): ReturnType<AnyTable['range']> {
+    return this.#rows.range(range);
+  }
+
+  index(name: string): TableIndex<OrderedKey, unknown> {
+    return { range: (range) => this.#rows.index(name).range(range) };
+  }
+
+  get #rows(): AnyTable {
+    const rows = findRows?.(this);
+    if (rows) return rows;
+    throw new DecoraftError(
+      'InvalidArgument',
+      'a table only works as a field, in the commands, queries and access rule of its own machine; move this use into a @cmd or @qry',
+    );
+  }
+}

@@ -1,0 +1,99 @@
+import { bytesToKey, keyToBytes, type RowChange, type RowKey } from '../../../base/index.js';
+import { type MachineId, MAX_PART_BYTES, SLOT_COUNT } from '../../../protocol/index.js';
+import { toSlotRows } from '../tables/layout.js';
+import type { TableStore } from '../tables/table-store.js';
+import type { CopyItem } from './items.js';
+import type { SplitGroup } from './split-group.js';
+import { type Copy, parseChange } from './split-state.js';
+import type { SplittableReplica } from './splittable-replica.js';
+
+const ROWS_PER_ITEM = 1_000;
+
+/**
+ * Moves the rows of the entities' tables, apart from their records. A row that changes after it was sent is sent
+ * again, so the size of a table does not matter. The child reads none before it has all.
+ */
+export class TableMover {
+  readonly #replica: SplittableReplica;
+  readonly #split: SplitGroup;
+
+  constructor(replica: SplittableReplica, split: SplitGroup) {
+    this.#replica = replica;
+    this.#split = split;
+  }
+
+  /** Sends the rows that follow the cursor. */
+  sendNext(copy: Copy, hasRoom: () => boolean): void {
+    const { child, rowCursor: cursor } = copy;
+    if (!cursor) return;
+    const { from, to } = toSlotRows(child);
+    for (const { id, rows } of this.#listStores()) {
+      if (id > cursor.machine) Object.assign(cursor, { machine: id, after: '' });
+      while (id === cursor.machine) {
+        const next = rows.list(
+          { from: cursor.after ? `${cursor.after}\0` : from, to },
+          ROWS_PER_ITEM,
+          MAX_PART_BYTES,
+        );
+        if (next.length === 0) break;
+        this.#send(copy, id, next);
+        cursor.after = next.at(-1)![0];
+        if (!hasRoom()) return;
+      }
+    }
+    copy.rowCursor = undefined;
+  }
+
+  noteChange(machine: MachineId, row: RowKey): void {
+    const { copy } = this.#split.state;
+    if (!copy?.hasBegun || !this.#replica.entities.stores.has(machine)) return;
+    const [{ from, to }, cursor] = [toSlotRows(copy.child), copy.rowCursor];
+    const isSent = !cursor || (machine === cursor.machine ? row <= cursor.after : machine < cursor.machine);
+    if (isSent && row >= from && row < to) this.#split.addChange(copy.changedRows, machine, row);
+  }
+
+  sendChanges(copy: Copy, hasRoom: () => boolean): void {
+    while (copy.changedRows.size > 0 && hasRoom()) {
+      const byMachine = new Map<MachineId, RowChange[]>();
+      let bytes = 0;
+      for (const change of copy.changedRows) {
+        const [machine, key] = parseChange(change);
+        const value = this.#replica.tables.getStore(machine).rows.get(key);
+        if (!byMachine.has(machine)) byMachine.set(machine, []);
+        byMachine.get(machine)!.push([key, value]);
+        copy.changedRows.delete(change);
+        if ((bytes += key.length + (value?.length ?? 0)) >= MAX_PART_BYTES) break;
+      }
+      for (const [machine, rows] of byMachine) this.#send(copy, machine, rows);
+    }
+  }
+
+  receive({ machine, rows }: CopyItem & { readonly kind: 'rows' }): void {
+    const store = this.#replica.tables.getStore(machine);
+    for (const [key, value] of rows) store.write(bytesToKey(key), value ? new Uint8Array(value) : undefined);
+  }
+
+  /** Continues the migrations and indexes that the parent has not finished. */
+  finishImport(): void {
+    for (const store of this.#listStores()) store.beginSweep();
+  }
+
+  /** Deletes some rows of the slots from `slot` on. Returns whether rows may be left. */
+  removeSome(slot: number): boolean {
+    const { from, to } = toSlotRows({ from: slot, to: SLOT_COUNT });
+    return this.#listStores().some((store) => store.deleteSome(from, to, ROWS_PER_ITEM) > 0);
+  }
+
+  #send({ child }: Copy, machine: MachineId, changes: readonly RowChange[]): void {
+    const rows = changes.map(([key, value]) => [keyToBytes(key), value ?? null] as const);
+    this.#split.send(child.group, { kind: 'rows', machine, rows });
+  }
+
+  /** Only some replicas may have a machine that is not activated. */
+  #listStores(): readonly TableStore[] {
+    const { entities, machines, tables } = this.#replica;
+    return [...entities.stores.keys()]
+      .filter((id) => machines.activations.of(id))
+      .map((id) => tables.getStore(id));
+  }
+}

@@ -1,0 +1,29 @@
+/** The seam through which calls reach the fields that `table()` declares. */
+import type { AnyTable } from '../api/table.js';
+import type { RegisteredMachine } from './machines/registration.js';
+
+/** Runs a check that may pass later. Its error makes a message or timer wait. */
+export type Demand = (check: () => void) => void;
+
+export interface Tables {
+  /** Returns `undefined` if the class has no table. Valid until anything else changes the state. */
+  open(machine: RegisteredMachine): OpenTables | undefined;
+  /** Runs a query or an access rule, which may read the tables of its instance. */
+  read<Result>(machine: RegisteredMachine, work: () => Result): Result;
+  /** Empties the tables of an instance that a command has destroyed. */
+  destroy(machine: RegisteredMachine): void;
+}
+
+/** The tables of one instance. Nothing else sees their changes before {@link commit}, so they need no rollback. */
+export interface OpenTables {
+  /** The size of all rows, as quotas count it. */
+  readonly bytes: number;
+  /** Changes with the writes of the command, for comparisons. */
+  readonly writes: unknown;
+  get(name: string): AnyTable & { readonly bytes: number };
+  /** Discards all changes, and runs a command on the instance or on a copy of it. */
+  attempt<Result>(instance: object, demand: Demand, command: () => Result): Result;
+  /** Returns the same tables without the changes. */
+  reopen(): OpenTables;
+  commit(): void;
+}

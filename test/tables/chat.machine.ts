@@ -1,0 +1,98 @@
+import {
+  type AccessRule,
+  cmd,
+  type KeyRange,
+  qry,
+  StateMachine,
+  table,
+  type TableIndexRange,
+} from 'decoraft';
+
+export interface Message {
+  author: string;
+  text: string;
+}
+
+export class Chat extends StateMachine {
+  private next = 0;
+  private messages = table<number, Message>({ indexes: { author: (m) => m.author } });
+
+  @cmd post(message: Message): void {
+    this.messages.set(this.next++, message);
+  }
+
+  @qry page(after: number) {
+    return this.messages.range({ after, limit: 50 });
+  }
+
+  @qry by(author: string) {
+    return this.messages.index('author').range({ equals: author, limit: 50 });
+  }
+}
+
+export class Club extends StateMachine {
+  static override readonly access: AccessRule<Club> = (caller, _key, { members }) =>
+    members.size === 0 || members.has(caller.id);
+
+  private members = table<string, string>();
+
+  @cmd admit(user: string, note: string): void {
+    this.members.set(user, note);
+  }
+
+  @cmd expel(user: string): void {
+    this.members.delete(user);
+  }
+
+  @qry count(): number {
+    return this.members.size;
+  }
+}
+
+export type ItemKey = [shelf: string, place: number];
+
+export interface Item {
+  colour: string;
+  price: number | null;
+}
+
+export type Read =
+  | { kind: 'get'; key: ItemKey }
+  | { kind: 'size' }
+  | { kind: 'range'; range: KeyRange<ItemKey> }
+  | { kind: 'colour' | 'price'; range: TableIndexRange<ItemKey> };
+
+export type Step =
+  | Read
+  | { kind: 'set'; key: ItemKey; item: Item }
+  | { kind: 'delete'; key: ItemKey }
+  | { kind: 'clear' };
+
+/** Runs the steps that its caller chooses. */
+export class Depot extends StateMachine {
+  private items = table<ItemKey, Item>({
+    indexes: {
+      colour: ({ colour }) => colour,
+      price: ({ price }, [shelf]) => (price === null ? undefined : [shelf, price]),
+    },
+  });
+
+  @cmd run(steps: Step[], end: 'commit' | 'throw' | 'destroy'): unknown[] {
+    const results = steps.map((step) => {
+      if (step.kind === 'set') return this.items.set(step.key, step.item);
+      if (step.kind === 'delete') return this.items.delete(step.key);
+      return step.kind === 'clear' ? this.items.clear() : this.read(step);
+    });
+    if (end === 'throw') throw new Error('rolled back');
+    if (end === 'destroy') this.destroy();
+    return results;
+  }
+
+  @qry read(step: Read): unknown {
+    if (step.kind === 'get') return [this.items.has(step.key), this.items.get(step.key)];
+    if (step.kind === 'size') return this.items.size;
+    return step.kind === 'range'
+      ? this.items.range(step.range)
+      : this.items.index(step.kind).range(step.range);
+  }
+}

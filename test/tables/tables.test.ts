@@ -1,0 +1,253 @@
+import { table } from 'decoraft';
+import type { SessionId } from 'decoraft/internal/protocol';
+import { entities } from 'decoraft/server';
+import { testMachine } from 'decoraft/testing';
+import { describe, expect, it } from 'vitest';
+import { Chat, Club } from './generated/operations.js';
+import { define, Scripted, TableLog, Words } from './table-log.js';
+
+const KINDS = {
+  'a single machine': () => new Words(),
+  'an entity': () => entities(Words, { cacheBytes: 0 }),
+};
+const MEGABYTE = 'x'.repeat(1_000_000);
+
+const list = ({ count, words }: Words) => [
+  count,
+  words.size,
+  words.range({ limit: 9 }),
+  words.index('word').range({ limit: 9 }),
+];
+
+function fail(): never {
+  throw new Error('failed');
+}
+
+it('testMachine runs tables, and each entity has its own', () => {
+  const [single, chats] = [testMachine(new Chat()), testMachine(entities(Chat))];
+  for (const chat of [single, chats.get('a'), chats.get('ab')]) {
+    for (const author of ['ann', 'anna', 'ann']) chat.post({ author, text: 'hi' });
+    expect(chat.page(1)).toEqual([{ key: 2, value: { author: 'ann', text: 'hi' } }]);
+    expect(chat.by('ann').map(({ key }) => key)).toEqual([0, 2]);
+  }
+});
+
+describe.each(Object.entries(KINDS))('in %s', (_kind, create) => {
+  it('a command that throws changes no row', () => {
+    const log = new TableLog(create);
+    log.run((self) => self.add(3));
+    const before = log.read(list);
+    expect(() => log.run((self) => [self.words.delete(0), self.words.clear(), self.add(1), fail()])).toThrow(
+      'failed',
+    );
+    expect(() => log.run((self) => void [self.add(1), (self.kept = fail)])).toThrow('cannot store');
+    expect(log.read(list)).toEqual(before);
+  });
+
+  it('a command that runs again, with a checkpoint or as a check, writes once', () => {
+    const paths: string[] = [];
+    const log = new TableLog(create, {
+      onNondeterminism: ({ path }) => paths.push(path),
+      verifyQueries: true,
+    });
+    let runs = 0;
+    log.run(({ kept, words }) => void [runs++, words.set(words.size, 'once'), Object.freeze(kept)]);
+    expect([runs, log.read(({ words }) => words.size), paths]).toEqual([3, 1, []]);
+    log.run(({ values }) => values.set('run', runs++));
+    expect([log.read(({ values }) => values.get('run')), paths]).toEqual([3, ['.values[0].value']]);
+  });
+
+  it('values are frozen copies of all that a field can hold', () => {
+    const log = new TableLog(create);
+    const value = {
+      list: [{ at: new Date(5) }],
+      map: new Map([[1n, new Set([-0])]]),
+      bytes: Float64Array.of(1),
+    };
+    log.run((self) => void (self.kept = value));
+    log.run(({ kept, values }) => [values.set('a', kept), (kept as typeof value).list.pop()]);
+    log.restart();
+    log.read(({ values }) => void expect(values.get('a')).toEqual(value));
+    expect(() => log.run(({ values }) => (values.get('a') as typeof value).list.pop())).toThrow(
+      'Cannot delete',
+    );
+    expect(() => log.run(({ values }) => values.set('a', { fail }))).toThrow(
+      'things.values cannot store a function',
+    );
+  });
+
+  it('refuses a table that leaves its field or its call', () => {
+    const [log, other] = [new TableLog(create), new TableLog(create)];
+    let leaked!: Words['words'];
+    log.run(({ words }) => void (leaked = words));
+    expect(() => leaked.size).toThrow('only works as a field');
+    expect(() => other.run(() => leaked.clear())).toThrow('only works as a field');
+    expect(() => log.run(() => table().size)).toThrow('only works as a field');
+    expect(() => log.run((self) => void (self.words = table()))).toThrow('cannot be replaced');
+    expect(() => log.run((self) => void (self.kept = [self.words]))).toThrow('cannot store');
+    expect(() => log.read(({ words }) => words)).toThrow('TableField');
+    expect(() => log.read(({ words }) => words.clear())).toThrow(
+      'only a command may change the table things.words',
+    );
+    expect(() => log.read(({ words }) => words.index('toString').range({ limit: 1 }))).toThrow(
+      'does not exist',
+    );
+  });
+
+  it('the trial run of a full node finds growth, allows deletions, and writes nothing', () => {
+    const log = new TableLog(create);
+    log.run((self) => self.add(3));
+    const hash = log.replica.stateHash();
+    expect(log.addsData((self) => self.add(1))).toBe(true);
+    expect(log.addsData(({ words }) => words.set(0, 'longer'))).toBe(true);
+    expect(log.addsData(({ kept, words }) => [Object.freeze(kept), words.set(0, 'longer')])).toBe(true);
+    expect(log.addsData(({ words }) => words.set(0, 'same'))).toBe(false);
+    expect(log.addsData(({ words }) => words.delete(0))).toBe(false);
+    expect(log.addsData(({ words }) => words.clear())).toBe(false);
+    expect(log.replica.stateHash()).toBe(hash);
+  });
+});
+
+it('a machine that is not transactional keeps the rows from before an error, like its fields', () => {
+  class Unprotected extends Words {
+    static override readonly transactional = false;
+  }
+  const log = new TableLog(() => new (define(Unprotected))());
+  expect(() => log.run((self) => [self.add(2), fail()])).toThrow('failed');
+  expect(log.read(({ count, words }) => [count, words.size])).toEqual([2, 2]);
+});
+
+it('an entity whose hook refuses the fields after a command keeps its rows', () => {
+  class Checked extends Words {
+    override restored(): void {
+      if (this.count === 2) this.words.clear();
+    }
+  }
+  const log = new TableLog(() => entities(define(Checked)));
+  log.run((self) => self.add(1));
+  expect(() => log.run((self) => self.add(1))).toThrow('restored() threw: a table only works');
+  expect(log.read(({ words }) => words.size)).toBe(1);
+});
+
+it('refuses classes whose tables cannot work', () => {
+  const start = (type: new () => Scripted) => () => testMachine(new (define(type))());
+  expect(
+    start(
+      class extends Words {
+        early = this.add(1);
+      },
+    ),
+  ).toThrow('only works as a field');
+  expect(
+    start(
+      class extends Words {
+        same = this.words;
+      },
+    ),
+  ).toThrow('the table of another field');
+  expect(
+    start(
+      class extends Words {
+        nested = [table()];
+      },
+    ),
+  ).toThrow('nested[0] holds an instance of TableField');
+  expect(
+    start(
+      class extends Words {
+        override snapshot(): void {}
+        override restore(): void {}
+      },
+    ),
+  ).toThrow('snapshot() cannot contain');
+});
+
+it('an access rule reads tables, and cannot write them', () => {
+  const clubs = testMachine(entities(Club), { principal: { id: 'ann', roles: [] } });
+  clubs.get('a').admit('ann', '');
+  clubs.get('a').admit('bob', '');
+  expect(clubs.get('a').count()).toBe(2);
+  clubs.get('a').expel('ann');
+  expect(() => clubs.get('a').count()).toThrow('has refused it');
+
+  class Writing extends Words {
+    static override readonly access = (_caller: unknown, _key: string, { words }: Words) => !words.delete(0);
+  }
+  const things = testMachine(entities(define(Writing)), { principal: { id: 'ann', roles: [] } });
+  expect(() => things.get('a').run(0)).toThrow('has thrown');
+});
+
+it('limits a row, a range, and the writes of a command', () => {
+  const log = new TableLog(() => new Words());
+  expect(() => log.run((self) => self.add(1, MEGABYTE + MEGABYTE))).toThrow('a row holds 1048576');
+  expect(() => log.run((self) => self.add(17, MEGABYTE))).toThrow('a command may write');
+  expect(() => log.run(({ words }) => Array.from({ length: 10_001 }, () => words.delete(0)))).toThrow(
+    '10000 rows',
+  );
+  for (const count of [16, 1]) log.run((self) => self.add(count, MEGABYTE));
+  expect(log.read(({ words }) => words.range({ limit: 16 }).length)).toBe(16);
+  expect(() => log.read(({ words }) => words.range({ limit: 17 }))).toThrow('lower its limit');
+});
+
+it('a live query runs again only after a write to the rows that it has read', () => {
+  const log = new TableLog(() => new Words());
+  const queries: Record<string, (self: Words) => unknown> = {
+    get: ({ words }) => words.get(5),
+    index: ({ words }) => words.index('word').range({ equals: 'new', limit: 2 }),
+    page: ({ words }) => words.range({ limit: 2 }),
+    size: ({ words }) => words.size,
+  };
+  function listChanged(command: (self: Words) => unknown): string {
+    const changed: string[] = [];
+    for (const [name, query] of Object.entries(queries)) log.watch(query, () => changed.push(name));
+    log.run(command);
+    return changed.toSorted().join();
+  }
+  expect(listChanged((self) => self.add(4))).toBe('get,index,page,size');
+  expect(listChanged((self) => self.add(1))).toBe('size');
+  expect(listChanged((self) => self.add(1, 'new'))).toBe('get,index,size');
+  expect(listChanged(({ words }) => words.set(1, 'same'))).toBe('page');
+  expect(listChanged(({ words }) => words.clear())).toBe('get,index,page,size');
+});
+
+it.each<[string, (self: Words) => void]>([
+  ['clear()', ({ words }) => words.clear()],
+  ['destroy()', (self) => self.remove()],
+])('%s takes effect at once, and frees the rows in steps', (_name, empty) => {
+  const log = new TableLog(() => entities(Words));
+  log.run((self) => self.add(1_200));
+  log.run(empty);
+  log.run(({ words }) => words.set(7, 'new'));
+  const expected = [1, [{ key: 7, value: 'new' }], [{ key: 7, value: 'new', indexKey: 'new' }]];
+  expect(log.read((self) => list(self).slice(1))).toEqual(expected);
+  log.settle(1);
+  log.restart();
+  expect(log.settle()).toHaveLength(2);
+  expect(log.read((self) => list(self).slice(1))).toEqual(expected);
+  log.run((self) => self.remove());
+  log.settle();
+  expect(log.replica.rows.bytes).toBe(0);
+});
+
+it('rows count as the stored bytes of their writer', () => {
+  const log = new TableLog(() => entities(Words));
+  log.principal = {
+    id: 'ann',
+    roles: [],
+    quotas: { entities: 9, messages: 9, timers: 9, storedBytes: 100_000 },
+  };
+  log.session = log.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
+  const add = () => log.run((self) => self.add(1, 'x'.repeat(10_000)));
+  for (let count = 0; count < 9; count++) add();
+  expect(add).toThrow('storedBytes');
+  expect(log.read(({ count, words }) => [count, words.size])).toEqual([9, 9]);
+  log.run(({ words }) => words.delete(0));
+  add();
+  log.run(({ words }) => words.clear());
+  expect(log.replica.quotas.getUsed('ann', 'storedBytes')).toBeLessThan(1_000);
+});
+
+it('only a machine with a table needs the engine', () => {
+  expect(new TableLog(() => new (define(Scripted))()).replica.rows.isUsed).toBe(false);
+  expect(new TableLog(() => new Words()).replica.rows.isUsed).toBe(true);
+});
