@@ -228,6 +228,6 @@ function describeConclusion({ damages, isVerified, log }: Directory): string {
   const found = `Damaged in ${formatCount(damages.length, 'place')}. Nothing was changed.`;
   const consequence = log
     ? 'A node can still start from the intact data.'
-    : 'A node refuses to start from it. Keep the directory for examination, and start the node with an empty one.';
+    : 'A node refuses to start from it, unless another member can replace its snapshot. Keep the directory for examination, and start the node with an empty one.';
   return `${found} ${consequence}`;
 }

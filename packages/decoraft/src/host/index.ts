@@ -9,7 +9,8 @@
  *   `group-state.ts`, `members.ts`), time (`ticker.ts`, `log-clock.ts`) and the rules of `access.ts`.
  * - `peers/` reaches other nodes: `peers.ts` sends messages, and `call-peer.ts` other requests.
  *   `quiescence.ts` silences idle groups, and `election-pacer.ts` those without a leader.
- * - `snapshots/` saves, sends and compares the state: `snapshots.ts`, `snapshot-transfer.ts`, `divergence.ts`.
+ * - `snapshots/` saves, sends, repairs and compares the state: `snapshots.ts`, `snapshot-transfer.ts`,
+ *   `snapshot-repair.ts`, `divergence.ts`.
  * - `members/` founds and changes a group: `bootstrap.ts`, `membership-changer.ts`, `member-locator.ts`.
  *   `disaster-recovery.ts` restores backups and survives the loss of a majority.
  * - `node/` is one Raft server of one group. `raft-node.ts` connects its parts. Ticks and messages enter
@@ -88,6 +89,8 @@ export {
 } from './peers/raft-messages.js';
 export { RaftNode } from './node/raft-node.js';
 export { DEFAULT_SETTINGS, type HostSettings, resolveSettings } from './common/settings.js';
+export { createRemovedError } from './duties/removal.js';
+export { REPAIR_MESSAGES, SnapshotRepair } from './snapshots/snapshot-repair.js';
 export { SharedTicker } from './common/ticker.js';
 export type { SpaceUsage } from './duties/space-quota.js';
 export { assertCanReplay } from './members/replay-check.js';

@@ -147,6 +147,8 @@ export const GROUP_METHOD = {
   noSpace: 'no-space',
   /** Unary, from the leader: offers a snapshot. Returns when the follower has downloaded it. */
   installSnapshot: 'install-snapshot',
+  /** Unary, between servers: returns the offer of a snapshot, to a member whose own is damaged. */
+  offerSnapshot: 'offer-snapshot',
   /** Stream, between servers: the bytes of an offered snapshot, from an offset on. */
   readSnapshot: 'read-snapshot',
 } as const;

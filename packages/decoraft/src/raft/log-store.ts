@@ -148,6 +148,15 @@ export interface LogStore extends LogReader {
    */
   readSnapshot(): Promise<StoredSnapshot | undefined>;
   /**
+   * After `readSnapshot` has rejected with `Corrupted`: lets `append` install any snapshot from which the log
+   * can continue, which then deletes all others. Changes no file. Absent for a log without files.
+   *
+   * @param salvage Reads the newest snapshot whose data is intact, if there is one.
+   */
+  abandonSnapshots?<Result>(
+    salvage: (chunks: AsyncIterable<Uint8Array>) => Promise<Result>,
+  ): Promise<Result | undefined>;
+  /**
    * Starts receiving a snapshot from a leader, or resumes where the transfer stopped, even across a restart.
    * A new snapshot replaces the one being received.
    */

@@ -144,7 +144,8 @@ async function openDirectory(
     const recovered = await recoverLog({ disk, directory, salt });
     const { content, index } = recovered;
     const view = new LogView(content, createEntryReader({ disk, directory, salt, index }));
-    const { known: places, newest } = await recoverSnapshots(location, view);
+    const found = await recoverSnapshots(location, view);
+    if (found.damage && !options.canRepair) throw found.damage;
     // Record a new cluster id only after recovery, which changes nothing if it fails.
     if (known && owner.clusterId !== known.owner.clusterId)
       await writeMetadata(disk, directory, { owner, salt });
@@ -152,10 +153,10 @@ async function openDirectory(
     let fullCount = 0;
     const onDiskFull = (isFull: boolean): void => options.onDiskFull?.((fullCount += isFull ? 1 : -1) > 0);
     const rows = new RowDirectory({ ...location, ...options, onDiskFull });
-    const snapshots = new SnapshotFiles(places, { ...location, rows });
+    const snapshots = new SnapshotFiles(found, { ...location, rows });
     await snapshots.recoverRows();
     const state = await repairLog(recovered, { ...location, salt });
-    view.recoverSnapshot(newest);
+    view.recoverSnapshot(found.newest);
     const segments = new SegmentWriter(state, { ...location, salt, onDiskFull });
     const writeOwner = (next: LogOwner) => writeMetadata(disk, directory, { owner: next, salt });
     return new DurableLog({

@@ -12,7 +12,7 @@
  *   working. Free disk space and retry.
  * - `Corrupted`: durable data is damaged. Nothing was changed; an operator must decide.
  */
-import { DecoraftError, type ErrorCode, getErrorMessage, hasCode } from '../base/index.js';
+import { DecoraftError, type ErrorCode, getDetail, getErrorMessage, hasCode } from '../base/index.js';
 
 /**
  * Converts an error of the file system, with `context` before its message. Returns a DecoraftError unchanged.
@@ -23,19 +23,31 @@ export function toStorageError(thrown: unknown, context: string): DecoraftError 
   return new DecoraftError(toErrorCode(systemCode(thrown)), message, { cause: thrown });
 }
 
+/** A snapshot, or rows. Unlike the log, they hold nothing that only this node has promised. */
+const STATE_FILE = /(\.snapshot|[\\/]rows[\\/](live|snapshot)-\d+([\\/][^\\/]*)?)$/;
+
 /** Creates a `Corrupted` error for damage at a byte of a file. Its `data` holds file, offset and problem. */
 export function corrupted(file: string, offset: number, problem: string, cause?: unknown): DecoraftError {
-  const message =
-    `${file}, byte ${offset}: ${problem}; nothing was changed. ` +
-    `Keep the directory for examination, and start this node with an empty one`;
-  return new DecoraftError('Corrupted', message, {
-    data: { file, offset, problem },
-    ...(cause ? { cause } : {}),
-  });
+  const advice = STATE_FILE.test(file)
+    ? 'At its next start, the node copies the state from another member; without one, restore a backup'
+    : 'Keep the directory for examination, and start this node with an empty one';
+  return new DecoraftError(
+    'Corrupted',
+    `${file}, byte ${offset}: ${problem}; nothing was changed. ${advice}`,
+    {
+      data: { file, offset, problem },
+      ...(cause ? { cause } : {}),
+    },
+  );
 }
 
 export function isCorrupted(error: unknown): error is DecoraftError {
   return hasCode(error, 'Corrupted');
+}
+
+/** Whether the error names a damaged file that the snapshot of another member can replace. */
+export function isRepairable(error: unknown): error is DecoraftError {
+  return isCorrupted(error) && STATE_FILE.test(String(getDetail(error, 'file')));
 }
 
 /** The `code` of a Node.js system error, such as `ENOSPC`. */

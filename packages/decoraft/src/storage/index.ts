@@ -60,3 +60,4 @@ export {
   type Storage,
 } from './storage.js';
 export { beginWithSnapshot } from './snapshots/first-snapshot.js';
+export { isRepairable } from './errors.js';

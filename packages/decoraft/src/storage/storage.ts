@@ -13,6 +13,8 @@ export interface OpenOptions {
   readonly onDiskFull?: (isFull: boolean) => void;
   /** Called when rows cannot be read or written, also during a command. A running node must stop. */
   readonly onDamage?: (error: DecoraftError) => void;
+  /** Opens the log also if a snapshot that it needs is damaged or missing. `readSnapshot` then rejects. */
+  readonly canRepair?: boolean;
 }
 
 /** Persistent storage of a node: a directory on disk, or memory for tests. */

@@ -34,6 +34,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   stepInParts: 'node',
   forward: 'node',
   installSnapshot: 'node',
+  offerSnapshot: 'node',
   readSnapshot: 'node',
   stateHashes: 'node',
   machines: 'node',

@@ -130,7 +130,7 @@ function checkCluster(own: number, other: number): void {
   if (own !== other) throw new DecoraftError('ClusterMismatch', 'the request comes from another cluster');
 }
 
-function createRemovedError(id: string, status: 'removed' | 'other-disk'): DecoraftError {
+export function createRemovedError(id: string, status: 'removed' | 'other-disk'): DecoraftError {
   const reason =
     status === 'removed'
       ? `node ${getNodeName(id)} was removed from the cluster`

@@ -1,4 +1,5 @@
 import { DecoraftError, hasCode } from '../../base/index.js';
+import type { LogReader } from '../../raft/index.js';
 import { createClosedError } from '../common/errors.js';
 import type { GroupState } from '../common/group-state.js';
 import type { SpaceGauge } from '../common/ports.js';
@@ -8,6 +9,7 @@ import type { SnapshotScheduler } from '../snapshots/snapshots.js';
 import type { ApplyLoop } from './apply-loop.js';
 
 interface NodeSnapshotsOptions {
+  readonly log: LogReader;
   readonly group: GroupState;
   readonly scheduler: SnapshotScheduler;
   readonly transfers: SnapshotSender;
@@ -72,6 +74,15 @@ export class NodeSnapshots {
    */
   whenRestored(): Promise<void> | undefined {
     return this.#options.applyLoop.whenRestored();
+  }
+
+  /** Offers a member a snapshot at or after `index`, or of all that this node has applied. */
+  async offer(to: string, index: number): Promise<Uint8Array> {
+    const { group, isStopped, log, transfers } = this.#options;
+    const minIndex = Math.min(index, group.appliedIndex);
+    if ((log.snapshot()?.index ?? 0) < minIndex) await this.take();
+    if (isStopped()) throw createClosedError();
+    return transfers.offer(to, minIndex);
   }
 
   /** See `OfferedSnapshots.read`. */

@@ -144,7 +144,7 @@ export class RaftNode implements NodeView {
         fail,
       },
     });
-    this.snapshots = new NodeSnapshots({ group, scheduler, transfers, receiver, applyLoop, isStopped, fail });
+    this.snapshots = new NodeSnapshots({ ...common, scheduler, transfers, receiver, applyLoop });
 
     // The loop that drives all of them.
     const quiescence = coordinator && new Quiescence({ ...common, coordinator });

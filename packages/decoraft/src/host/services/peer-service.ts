@@ -50,6 +50,11 @@ export class PeerService {
         handle: (payload, call) => this.#install(payload, call),
       },
       {
+        kind: 'unary',
+        name: GROUP_METHOD.offerSnapshot,
+        handle: (payload, call) => this.#offer(payload, call),
+      },
+      {
         kind: 'stream',
         name: GROUP_METHOD.readSnapshot,
         handle: (payload, call) => this.#read(payload, call),
@@ -123,6 +128,13 @@ export class PeerService {
     node.members.recordAddress(message.from, senderAddress);
     await node.snapshots.receive(offer, call.signal);
     return NO_BYTES;
+  }
+
+  #offer(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
+    const node = getStartedNode(this.#host);
+    const { index, member } = decodeSnapshotRequest(payload);
+    checkSender(node, member, call);
+    return node.snapshots.offer(member.id, index);
   }
 
   #read(payload: Uint8Array, call: CallContext): AsyncIterable<Uint8Array> {

@@ -35,7 +35,7 @@ const INSTALL = methodId(GROUP_METHOD.installSnapshot);
 interface TransferOptions {
   readonly node: MemberIdentity & {
     readonly members: Pick<MemberDirectory, 'findAddress'>;
-    status(): Pick<RaftStatus, 'progress' | 'term'>;
+    status(): Pick<RaftStatus, 'id' | 'progress' | 'term'>;
   };
   readonly service: number;
   readonly log: LogStore;
@@ -86,6 +86,14 @@ export class SnapshotSender {
     const transfer = { sinceMs: this.#options.ports.clock.monotonicMs(), ...earlier, isActive: true };
     this.#transfers.set(message.to, transfer);
     void this.#sendAndReport(message, transfer, this.#cancelling.signal);
+  }
+
+  /** Returns an offer that a member has requested. This node need not lead. */
+  offer(to: string, minIndex: number): Promise<Uint8Array> {
+    const { id: from, term } = this.#options.node.status();
+    return this.#offered.offer(to, { minIndex, signal: this.#cancelling.signal }, (snapshot) =>
+      this.#encodeOffer({ kind: 'install-snapshot-request', from, to: to as NodeId, term }, snapshot),
+    );
   }
 
   /** See `OfferedSnapshots.read`. */

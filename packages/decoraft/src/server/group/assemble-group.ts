@@ -107,6 +107,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
       links.open((payload, call) => rpc.messages.step(payload, call));
       return storage.open({
         nodeId: nodeId(id),
+        canRepair: true,
         onDiskFull: (isFull) => rpc.disk.setFull(isFull),
         onDamage(error) {
           // During a start, the restore reports the damage.

@@ -6,11 +6,13 @@ import {
   getDetail,
   getErrorMessage,
   getErrorMessageWithoutCode,
+  hasCode,
   isOutOfService,
   type Timer,
 } from '../../base/index.js';
 import {
   BOOTSTRAP_TERM,
+  createRemovedError,
   Discovery,
   type Duties,
   type GroupHost,
@@ -19,9 +21,10 @@ import {
   type NodeIdentity,
   type RaftNode,
   type RaftNodeOptions,
+  SnapshotRepair,
 } from '../../host/index.js';
 import { groupServiceName } from '../../protocol/index.js';
-import type { NodeLog } from '../../storage/index.js';
+import { isRepairable, type NodeLog } from '../../storage/index.js';
 import { ClusterBootstrap } from './cluster-bootstrap.js';
 import { prepareStop } from './hand-over.js';
 import type { StartupContext } from './join-cluster.js';
@@ -60,7 +63,7 @@ export const isClosed = (phase: GroupPhase): boolean => phase === 'closing' || p
 /** The advertised address of a node, and the nodes that its options name. */
 type NodeLocation = Pick<RaftNodeOptions, 'address' | 'peers'>;
 
-/** Each step runs at most once, in this order. An error or a close skips to the last one. */
+/** The steps run in this order; only a repair repeats one. An error or a close skips to the last one. */
 export interface LifecycleSteps {
   openLog(): Promise<NodeLog>;
   openState(log: NodeLog): Promise<void>;
@@ -92,6 +95,7 @@ export class GroupLifecycle implements GroupHost {
   readonly discovery: Discovery;
   readonly findHosts: GroupHost['findHosts'];
   readonly #options: GroupLifecycleOptions;
+  readonly #stopping = new AbortController();
   #state: LifecycleState = { phase: 'new' };
   #location: NodeLocation = { address: '', peers: undefined };
   #opening: Promise<NodeLog> | undefined;
@@ -136,8 +140,8 @@ export class GroupLifecycle implements GroupHost {
   }
 
   /**
-   * Opens the log, finds the cluster and starts the node. A node that must first wait for others to bootstrap
-   * continues in the background.
+   * Opens the log, finds the cluster and starts the node. A node that must first wait for others to bootstrap,
+   * or for their snapshot, continues in the background.
    *
    * @param prepare Finds the cluster for the opened log.
    * @throws DecoraftError From `prepare`, the storage or its state; `Cancelled` if the node was closed in the
@@ -167,7 +171,7 @@ export class GroupLifecycle implements GroupHost {
       const prepared = await prepare(log);
       this.#assertOpen();
       if (prepared instanceof ClusterBootstrap) await this.#startBootstrap(log, prepared);
-      else await this.#run(log, prepared);
+      else await this.#runOrRepair(log, prepared);
       this.#assertOpen();
     } catch (thrown) {
       await this.close();
@@ -219,6 +223,29 @@ export class GroupLifecycle implements GroupHost {
       if (context) await this.#run(log, context);
     } catch (thrown) {
       if (this.#state.phase === 'starting') this.#failed(DecoraftError.from(thrown));
+    }
+  }
+
+  async #runOrRepair(log: NodeLog, context: StartupContext): Promise<void> {
+    try {
+      await this.#run(log, context);
+    } catch (damage) {
+      if (!isRepairable(damage)) throw damage;
+      const { discovery, ports, service } = this;
+      const [{ peers }, { signal }] = [this.#location, this.#stopping];
+      const repair = await SnapshotRepair.prepare({ damage, discovery, log, peers, ports, service, signal });
+      void this.#runAfterRepair(log, context, repair);
+    }
+  }
+
+  async #runAfterRepair(log: NodeLog, context: StartupContext, repair: SnapshotRepair): Promise<void> {
+    try {
+      await repair.run();
+      await this.#run(log, context);
+    } catch (thrown) {
+      if (hasCode(thrown, 'ClusterMismatch'))
+        this.handleRemoval(createRemovedError(this.#options.id, 'removed'));
+      else if (this.#state.phase === 'starting') this.#failed(DecoraftError.from(thrown));
     }
   }
 
@@ -298,6 +325,7 @@ export class GroupLifecycle implements GroupHost {
   #becomeStopped(cause: StopCause): void {
     this.#state = { ...this.#state, ...cause, phase: isClosed(this.#state.phase) ? 'closed' : 'stopped' };
     this.#maintenance?.cancel();
+    this.#stopping.abort();
   }
 
   #stop(cause: StopCause = {}): void {

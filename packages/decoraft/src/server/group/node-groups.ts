@@ -28,7 +28,8 @@ export interface GroupDescription {
   readonly onReplica?: (raft: RaftService) => unknown;
   /**
    * Called when the group has stopped on this node because its disk failed or its state differs from the
-   * other nodes'. By default, the error is only logged; all other groups continue.
+   * other nodes'. By default, the error is only logged; all other groups continue. After damage to its rows,
+   * the replica starts again by itself.
    */
   readonly onFatal?: (error: unknown) => void;
 }

@@ -13,7 +13,7 @@ import { createHeartbeatRelay, Heartbeats, heartbeatServiceName } from '../../me
 import { groupServiceName } from '../../protocol/index.js';
 import { serviceId } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
-import type { NodeLog, ReplicaStore } from '../../storage/index.js';
+import { isRepairable, type NodeLog, type ReplicaStore } from '../../storage/index.js';
 import { BACKUP_ENTRIES_METHOD, BACKUP_METHOD } from '../backup/backup.js';
 import type { GroupStatus } from '../group/group-status.js';
 import { ClusterJoiner, createStartupContext, type StartupContext } from '../group/join-cluster.js';
@@ -30,6 +30,9 @@ const [QUIET_FAILURES, WARN_EVERY] = [3, 60];
 const JOIN_TIMEOUT_MS = 3_000;
 /** The number of replicas that enter their groups at the same time. */
 const MAX_ENTERING = 32;
+
+/** How a replica has ended. The log of an `unused` one may be deleted; a `damaged` one needs a new start. */
+type Outcome = 'unused' | 'damaged' | 'stopped';
 
 export interface ReplicasOptions {
   readonly view: ClusterView;
@@ -142,7 +145,12 @@ export class Replicas {
       let group: GroupDescription | undefined;
       try {
         group = declarations.describe(name);
-        if ((await this.#run(name, group, onResumed)) === 'stopped') return;
+        const outcome = await this.#run(name, group, onResumed);
+        if (outcome === 'stopped') return;
+        if (outcome === 'damaged') {
+          await sleep(clock, RETRY_MS, view.closed);
+          continue;
+        }
         await store.remove(name);
         // The table may list this node again.
         this.#seen = undefined;
@@ -163,12 +171,12 @@ export class Replicas {
     }
   }
 
-  /** Runs a replica to its end. @returns `unused` if its log is closed and may be deleted. */
-  async #run(name: string, group: GroupDescription, onResumed: () => void): Promise<'unused' | 'stopped'> {
+  /** Runs a replica to its end. Its log is then closed, unless it has `stopped`. */
+  async #run(name: string, group: GroupDescription, onResumed: () => void): Promise<Outcome> {
     const { groups, view } = this.#options;
     const raft = this.#create(name, group);
-    const ended = createDeferred<'unused' | 'stopped'>();
-    const end = (outcome: 'unused' | 'stopped'): void => {
+    const ended = createDeferred<Outcome>();
+    const end = (outcome: Outcome): void => {
       // In the same turn, so that clients continue through the relay.
       groups.closeMembership(name).catch(() => undefined);
       raft.close({ handOver: false }).catch(() => undefined);
@@ -177,7 +185,7 @@ export class Replicas {
       ended.resolve(outcome);
     };
     raft.once('removed', (reason) => end(getDetail(reason, 'isRetired') === true ? 'unused' : 'stopped'));
-    raft.once('failed', () => end('stopped'));
+    raft.once('failed', (error) => end(isRepairable(error) ? 'damaged' : 'stopped'));
     raft.once('leaderChanged', () => this.#founding.delete(name));
     try {
       await this.#start(raft, onResumed);
@@ -190,7 +198,7 @@ export class Replicas {
     onResumed();
     const removeListener = onAbort(view.closed, () => ended.resolve('stopped'));
     const outcome = await ended.promise.finally(removeListener);
-    if (outcome === 'unused') await groups.remove(name, raft);
+    if (outcome !== 'stopped') await groups.remove(name, raft);
     return outcome;
   }
 

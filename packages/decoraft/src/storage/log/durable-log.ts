@@ -230,6 +230,13 @@ export class DurableLog implements LogStoreWithStatistics {
     }
   }
 
+  abandonSnapshots<Result>(
+    salvage: (chunks: AsyncIterable<Uint8Array>) => Promise<Result>,
+  ): Promise<Result | undefined> {
+    this.#parts.view.showSnapshot(undefined);
+    return this.#parts.snapshots.abandon(salvage);
+  }
+
   compact(through: Index): Promise<void> {
     const { view } = this.#parts;
     const rejection = this.#getRejection(view.getCompactionProblem(through));

@@ -44,8 +44,8 @@ export class RowDirectory {
   }
 
   /** See `RowFolders.removeUnused`. */
-  async recover(): Promise<void> {
-    await this.folders.removeUnused();
+  async recover(keepsAll: boolean): Promise<void> {
+    await this.folders.removeUnused(keepsAll);
     const note = await readSmallFile(this.disk, this.folders.getPath(DAMAGE_NOTE));
     this.#damageNote = note && new TextDecoder().decode(note);
   }

@@ -55,12 +55,18 @@ export class RowFolders {
     this.hold(holder, undefined);
   }
 
-  /** Deletes what an earlier process has left. Its snapshots must hold their folders by now. */
-  async removeUnused(): Promise<void> {
+  /**
+   * Deletes what an earlier process has left. Its snapshots must hold their folders by now.
+   *
+   * @param keepsAll Only reserves the names.
+   */
+  async removeUnused(keepsAll = false): Promise<void> {
     // A simulated disk lists the paths of files.
     const names = (await ifExists(this.#options.disk.list(this.getPath('')))) ?? [];
-    for (const folder of new Set(names.flatMap((name) => FOLDER.exec(name)?.[0] ?? [])))
-      this.#removeIfUnused(this.#count(folder));
+    for (const folder of new Set(names.flatMap((name) => FOLDER.exec(name)?.[0] ?? []))) {
+      this.#count(folder);
+      if (!keepsAll) this.#removeIfUnused(folder);
+    }
   }
 
   /** Deletes nothing afterwards, because another process may have the directory then. */

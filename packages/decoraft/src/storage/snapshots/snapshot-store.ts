@@ -59,6 +59,10 @@ export class SnapshotFiles {
    * checksum again before the state machines use the data.
    */
   #justChecked: SnapshotPosition | undefined;
+  /** See {@link RecoveredSnapshots.damage}. */
+  #damage: DecoraftError | undefined;
+  /** The paths of damaged snapshots. They stay until another one is in effect. */
+  readonly #abandoned = new Set<string>();
   #last: Promise<unknown> = Promise.resolve();
   #lastIncoming: Promise<unknown> = Promise.resolve();
   readonly #commits = new Semaphore(1);
@@ -69,8 +73,8 @@ export class SnapshotFiles {
   /** The size of the files of the snapshot that was last saved or opened. */
   rowBytes = 0;
 
-  /** @param known The snapshots found by recovery. The first one is verified. */
-  constructor(known: readonly SnapshotPosition[], options: SnapshotFilesOptions) {
+  constructor({ damage, known }: RecoveredSnapshots, options: SnapshotFilesOptions) {
+    this.#damage = damage;
     this.#known = known;
     this.#justChecked = known[0];
     this.#options = options;
@@ -84,7 +88,8 @@ export class SnapshotFiles {
       if (name === INCOMING_FILE || parseSnapshotName(name))
         rows.folders.hold(path, (await findHeader(disk, path))?.folder);
     }
-    await rows.recover();
+    // The damaged file may list any folder.
+    await rows.recover(this.#damage !== undefined);
   }
 
   /** Saves a snapshot durably, unless there is a newer one. */
@@ -150,6 +155,7 @@ export class SnapshotFiles {
    */
   read(beginning: Index): Promise<StoredSnapshot | undefined> {
     return this.#inTurn(async () => {
+      if (this.#damage) throw this.#damage;
       for (const position of this.#known) {
         try {
           return await this.#openFile(position);
@@ -158,6 +164,27 @@ export class SnapshotFiles {
           if (!isCorrupted(error) || (rest.length === 0 && beginning > 0)) throw error;
           reportDamaged(this.#options.logger, error);
           this.#known = rest;
+        }
+      }
+      return undefined;
+    });
+  }
+
+  /** See `NodeLog.abandonSnapshots`. */
+  abandon<Result>(
+    salvage: (chunks: AsyncIterable<Uint8Array>) => Promise<Result>,
+  ): Promise<Result | undefined> {
+    const { directory, disk } = this.#options;
+    return this.#inTurn(async () => {
+      const positions = await listSnapshots(disk, directory);
+      this.#known = [];
+      for (const position of positions) this.#abandoned.add(snapshotPath(directory, position));
+      for (const position of positions) {
+        try {
+          const file = await openSnapshotFile(disk, directory, position);
+          return await salvage(file.chunks()).finally(() => file.close());
+        } catch (error) {
+          if (!isCorrupted(error)) throw error;
         }
       }
       return undefined;
@@ -215,6 +242,7 @@ export class SnapshotFiles {
     return this.#commits.run(async () => {
       await disk.rename(temporary, path);
       await disk.fsyncDirectory(directory);
+      this.#abandoned.delete(path);
       rows.folders.hold(path, snapshot.folder);
       rows.folders.release(temporary);
     });
@@ -273,13 +301,25 @@ export class SnapshotFiles {
     const older = this.#known.filter((other) => other.index < index);
     this.#known = [{ index, term }, ...older].slice(0, keptSnapshots);
     for (const [key, position] of this.#received) if (position.index <= index) this.#received.delete(key);
+    this.#damage = undefined;
     try {
+      await this.#removeAbandoned();
       await this.#options.rows.forgetDamage();
       await this.#removeOlder();
       await this.#inIncomingTurn(() => this.#removeIncoming(index, before));
     } catch (error) {
       logger.log('warn', `could not remove an old snapshot: ${getErrorMessage(error)}`, { directory });
     }
+  }
+
+  async #removeAbandoned(): Promise<void> {
+    const { rows } = this.#options;
+    if (this.#abandoned.size === 0) return;
+    for (const path of this.#abandoned) {
+      this.#abandoned.delete(path);
+      await removeSnapshotFile(rows, path);
+    }
+    await rows.folders.removeUnused();
   }
 
   /** Removes all snapshots that are older than the ones to keep. */
@@ -315,7 +355,7 @@ const sumBytes = (files: readonly RowFile[]): number => files.reduce((sum, { byt
 const toKey = ({ index, term }: SnapshotPosition): string => `${index}/${term}`;
 
 function reportDamaged(logger: Logger, damage: DecoraftError): void {
-  // Log only the damage: its message tells the operator to replace the node, which is not necessary here.
+  // Log only the damage: the advice in its message does not apply here.
   logger.log('error', 'skipped a damaged snapshot that the log does not need; check the disk', {
     damage: damage.data,
   });
@@ -325,6 +365,14 @@ export interface RecoveredSnapshots {
   readonly newest: SnapshotMetadata | undefined;
   /** Snapshots from which the log can continue, newest first. */
   readonly known: readonly SnapshotPosition[];
+  /** Set if there is none, although the log needs one. */
+  readonly damage?: DecoraftError;
+}
+
+/** Newest first. */
+async function listSnapshots(disk: Disk, directory: string): Promise<readonly SnapshotPosition[]> {
+  const positions = (await disk.list(directory)).flatMap((name) => parseSnapshotName(name) ?? []);
+  return positions.toSorted((left, right) => right.index - left.index);
 }
 
 /**
@@ -332,20 +380,14 @@ export interface RecoveredSnapshots {
  * whose installation did not reach the log, and snapshots from before the beginning of the log. Changes
  * nothing.
  *
- * Skips a damaged snapshot if the log can continue from an older one or has all entries; otherwise rejects
- * with `Corrupted`.
+ * Skips a damaged snapshot if the log can continue from an older one or has all entries.
  */
 export async function recoverSnapshots(
   options: Omit<SnapshotFilesOptions, 'keptSnapshots' | 'rows'>,
   log: LogView,
 ): Promise<RecoveredSnapshots> {
   const { directory, disk, logger } = options;
-  const positions = (await disk.list(directory))
-    .map(parseSnapshotName)
-    .filter((position) => position !== undefined);
-  const usable = positions
-    .filter(({ index, term }) => log.term(index) === term)
-    .toSorted((left, right) => right.index - left.index);
+  const usable = (await listSnapshots(disk, directory)).filter(({ index, term }) => log.term(index) === term);
   const damages: DecoraftError[] = [];
   for (const [at, position] of usable.entries()) {
     try {
@@ -360,7 +402,8 @@ export async function recoverSnapshots(
   const beginning = log.beginning();
   if (beginning.index > 0) {
     const problem = `the snapshot is missing, but the log was compacted up to index ${beginning.index}`;
-    throw damages[0] ?? corrupted(snapshotPath(directory, beginning), 0, problem);
+    const damage = damages[0] ?? corrupted(snapshotPath(directory, beginning), 0, problem);
+    return { newest: undefined, known: [], damage };
   }
   for (const damage of damages) reportDamaged(logger, damage);
   return { newest: undefined, known: [] };
