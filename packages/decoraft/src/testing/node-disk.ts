@@ -17,23 +17,27 @@ const COST_MS: Partial<Record<DiskOperation, readonly [number, number]>> = {
 /** Log files. Incomplete records at their end are cut off at startup. */
 const LOG_FILE = /\.segment$/;
 
-/** A flipped bit, which can be flipped back. */
-export interface Damage {
-  readonly path: string;
-  readonly byte: number;
-  readonly bit: number;
-  /** The byte after the flip. */
-  readonly value: number;
+const ROW_FILE = /\.rows$/;
+
+/** A flipped bit or a deleted file. */
+interface Damage {
+  /** The place of a single bit. */
+  readonly path?: string;
+  readonly byte?: number;
+  /** Undoes it, like an operator with a backup. Data that was overwritten is no longer damaged. */
+  mend(): void;
 }
 
 /** The disk of one simulated machine. It survives process restarts, and can be slow, full or broken. */
 export class NodeDisk {
   /** Factor by which operations take longer. */
   slowness = 1;
+  /** Whether a fault has ever changed stored data. */
+  wasDamaged = false;
   readonly #disk: SimulatedDisk;
   readonly #random: Random;
   #failsNextFlush = false;
-  /** Flipped bits that no process has read yet. */
+  /** Damage that no process has read yet. */
   readonly #unnoticed: Damage[] = [];
 
   constructor(random: Random) {
@@ -99,31 +103,44 @@ export class NodeDisk {
       .filter(({ length }) => length > 1);
     if (written.length === 0) return undefined;
     const file = written[integerBetween(random, 0, written.length)];
-    if (!file) return undefined;
-    const { path } = file;
-    const byte = integerBetween(random, 0, file.length);
-    const bit = integerBetween(random, 0, 8);
+    return file && this.#flipBit(file.path, file.length, random);
+  }
+
+  /** Every second time, damages or deletes the rows of all snapshots, which share their files on a real disk. */
+  damageRows(random: Random): Damage | undefined {
+    const paths = this.#disk.paths.filter((path) => ROW_FILE.test(path));
+    if (paths.length === 0 || random() < 0.5) return undefined;
+    const damages = paths.map((path): Damage => {
+      const content = this.#disk.content(path);
+      if (content.length > 0 && random() < 0.5) return this.#flipBit(path, content.length, random);
+      this.#disk.delete(path);
+      return { mend: () => void (this.#disk.paths.includes(path) || this.#disk.put(path, content)) };
+    });
+    return { mend: () => damages.forEach((damage) => damage.mend()) };
+  }
+
+  #flipBit(path: string, length: number, random: Random): Damage {
+    const [byte, bit] = [integerBetween(random, 0, length), integerBetween(random, 0, 8)];
     this.#disk.flipBit(path, byte, bit);
-    return { path, byte, bit, value: this.#disk.content(path)[byte]! };
+    const value = this.#disk.content(path)[byte];
+    return {
+      path,
+      byte,
+      mend: () => {
+        const isDamaged = this.#disk.paths.includes(path) && this.#disk.content(path)[byte] === value;
+        if (isDamaged) this.#disk.flipBit(path, byte, bit);
+      },
+    };
   }
 
-  /**
-   * Restores the bit, like an operator with a backup. Data that was overwritten or deleted is no longer
-   * damaged.
-   */
-  mend({ bit, byte, path, value }: Damage): void {
-    const isDamaged = this.#disk.paths.includes(path) && this.#disk.content(path)[byte] === value;
-    if (isDamaged) this.#disk.flipBit(path, byte, bit);
-  }
-
-  /** Restores the bit once a node has read it. Nodes read most of the log only on demand. */
+  /** Mends the damage once a node has read it. Nodes read most of the log only on demand. */
   mendWhenNoticed(damage: Damage): void {
     this.#unnoticed.push(damage);
   }
 
   /** The node stopped because it read damaged data. */
   noticed(): void {
-    for (const damage of this.#unnoticed.splice(0)) this.mend(damage);
+    for (const damage of this.#unnoticed.splice(0).toReversed()) damage.mend();
   }
 
   #lengthAtRest(path: string): number {

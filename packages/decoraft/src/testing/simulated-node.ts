@@ -1,5 +1,14 @@
-import { afterEventLoopTurn, hasCode, type Principal, type Random, stableHash } from '../base/index.js';
-import type { HostSettings } from '../host/index.js';
+import {
+  afterEventLoopTurn,
+  DecoraftError,
+  hasCode,
+  type Logger,
+  type Principal,
+  type Random,
+  stableHash,
+  type Timer,
+} from '../base/index.js';
+import { type HostSettings, REPAIR_MESSAGES } from '../host/index.js';
 import type { HttpApi } from '../http/index.js';
 import { DEFAULT_GROUP } from '../protocol/index.js';
 import { defaultLimits, type RpcLimits } from '../rpc/index.js';
@@ -31,6 +40,8 @@ const PLACED_DIRECTORY = '/placed';
 export const PLACED_GROUP = 'placed';
 /** Shorter than many faults, so that nodes return after they were replaced. */
 const REPLACE_AFTER_MS = 2_000;
+/** After this time, an operator fixes the disk of a node that has found no snapshot to copy. */
+const REPAIR_MS = 3_000;
 /** Term in which a cluster is created. No node votes or acknowledges anything in it. */
 const FIRST_TERM = 1;
 
@@ -277,6 +288,25 @@ export class SimulatedNode {
     else raft.once('membersChanged', fail);
   }
 
+  /** Returns the node's logger. A repair without a fault ends the node, because it would hide a lost write. */
+  #watchRepairs({ clock }: SimulatedProcess, end: (error: unknown) => void): Logger {
+    const logger = this.#options.world.logger(this.id);
+    const timers = new Map<string, Timer>();
+    return {
+      log: (level, message, fields) => {
+        logger.log(level, message, fields);
+        const file = String(fields?.['file']);
+        if (message === REPAIR_MESSAGES.ended) timers.get(file)?.cancel();
+        if (message !== REPAIR_MESSAGES.begun) return;
+        const error = new DecoraftError('Corrupted', `${file} is damaged`);
+        timers.set(
+          file,
+          clock.after(this.disk.wasDamaged ? REPAIR_MS : 0, () => end(error)),
+        );
+      },
+    };
+  }
+
   async #run(life: Life): Promise<void> {
     const { access, address, id, join, membership, peers, placement, settings, world } = this.#options;
     const { machines, process } = life;
@@ -329,7 +359,7 @@ export class SimulatedNode {
         {
           clock: process.clock,
           random: this.#random,
-          logger: world.logger(id),
+          logger: this.#watchRepairs(process, ended),
           storage: () => storage,
           ...(placement && { replicas: { ...replicas, remove } }),
           soon: afterEventLoopTurn,

@@ -26,7 +26,7 @@ describe('a flipped bit', () => {
     runScript(1, async ({ node }) => {
       const damage = node.disk.damage(() => 0)!;
       node.wipe();
-      expect(() => node.disk.mend(damage)).not.toThrow();
+      expect(() => damage.mend()).not.toThrow();
     }));
 
   it('is restored when a node reads it after the end of the fault', () =>

@@ -35,20 +35,21 @@ export const flushError: Fault = (context) => {
 };
 
 /**
- * Flips a bit of older data, and restarts the node so that it reads its disk. The node must refuse to start,
- * unless it does not need that bit. Then an operator repairs the disk.
+ * Flips a bit of older data or damages the rows, and restarts the node so that it reads its disk. The node must
+ * repair itself or refuse to start, unless it does not need that data. Then an operator repairs the disk.
  */
 export const bitFlip: Fault = (context) => {
   const node = pickNode(context);
   if (!node) return undefined;
   context.cluster.excuse(node);
   context.cluster.hold(node, 'killed');
-  const damage = node.disk.damage(context.random);
+  const damage = node.disk.damageRows(context.random) ?? node.disk.damage(context.random);
   context.cluster.release(node);
   if (!damage) return undefined;
+  node.disk.wasDamaged = true;
   return () => {
     const wasRefused = node.raft === undefined;
-    if (wasRefused) node.disk.mend(damage);
+    if (wasRefused) damage.mend();
     else node.disk.mendWhenNoticed(damage);
   };
 };
