@@ -47,15 +47,10 @@ async function verify(): Promise<void> {
   const { commitIndex } = await cluster.info();
   const read = async (): Promise<unknown> => {
     if (!victim.isRunning) victim.start();
-    if ((await readAppliedIndex()) < commitIndex) return undefined;
+    if ((await victim.readAppliedIndex()) < commitIndex) return undefined;
     return cluster.node(victim.address).service('drill').call('list', [KEYS]);
   };
   deepStrictEqual(await until('the victim has caught up', () => read().catch(() => undefined)), expected);
-}
-
-async function readAppliedIndex(): Promise<number> {
-  const metrics = await (await fetch(`http://${victim.address}/metrics`)).text();
-  return Number(/^decoraft_\w*applied_index\S* (\d+)/m.exec(metrics)?.[1] ?? 0);
 }
 
 /** Returns false if the work has fewer steps. */
@@ -89,12 +84,12 @@ async function transfer(step: number): Promise<boolean> {
   const { commitIndex } = await cluster.info();
   for (const node of others) node.signal('SIGSTOP');
   victim.start();
-  await until('the victim runs', async () => (await readAppliedIndex().catch(() => 0)) > 0);
+  await until('the victim runs', async () => (await victim.readAppliedIndex()) > 0);
   return killAt(step, () => {
     for (const node of others) node.signal('SIGCONT');
     return until(
       'a transfer',
-      async () => !victim.isRunning || (await readAppliedIndex().catch(() => 0)) >= commitIndex,
+      async () => !victim.isRunning || (await victim.readAppliedIndex()) >= commitIndex,
     );
   });
 }

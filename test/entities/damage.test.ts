@@ -103,7 +103,7 @@ it.for(seeds)('a damaged or missing file is named, and never served (%i)', { tag
   await (damaged ? writeFile(join(newest, name), damaged) : rm(join(newest, name)));
 
   expect(await inspectDirectory(join(root, folder), { verify: true })).toMatchObject({
-    damages: [{ file: join(newest, name) }],
+    damages: [{ file: join(newest, name) }, { file: join(root, folder) }],
   });
   // No query reads some parts of a file, such as its padding.
   await verify(folder).catch(async (thrown: unknown) => {

@@ -78,6 +78,14 @@ export class NodeProcess {
     });
   }
 
+  /** Returns 0 while the node does not respond. */
+  async readAppliedIndex(): Promise<number> {
+    const metrics = await fetch(`http://${this.address}/metrics`)
+      .then((response) => response.text())
+      .catch(() => '');
+    return Number(/^decoraft_\w*applied_index\S* (\d+)/m.exec(metrics)?.[1] ?? 0);
+  }
+
   /**
    * Sends a signal, SIGKILL by default, and waits until the process has exited and its output is complete.
    */

@@ -11,6 +11,8 @@ const WRITE_BUFFER_BYTES = 64 * 2 ** 20;
 const OPTIONS = {
   // The log of Raft takes its place.
   disableWAL: true,
+  // It would nearly double the cost of waking an entity.
+  compression: 'none',
   encoding: 'binary',
   keyEncoder: {
     writeKey: (key: string, target: Buffer, start: number) => start + target.write(key, start, 'latin1'),

@@ -6,13 +6,20 @@ import { type Disk, type DiskFile, readAll } from '../disk.js';
 import { corrupted, ifExists } from '../errors.js';
 
 const PIECE_BYTES = 2 ** 20;
+/** On a busy node, each read of a snapshot waits for a whole turn of the event loop. */
+const MEASURED_BYTES = 8 * 2 ** 20;
 
 /** Whether RocksDB never changes this file, and verifies each block that it reads. */
 export const isTableFile = (name: string): boolean => /\.(sst|blob)$/.test(name);
 
 /** Yields the bytes from `from` up to `to` or the end. Each piece is only valid until the next is requested. */
-async function* readPieces(file: DiskFile, from: number, to: number): AsyncGenerator<Uint8Array> {
-  const buffer = Buffer.allocUnsafeSlow(Math.min(PIECE_BYTES, to - from));
+async function* readPieces(
+  file: DiskFile,
+  from: number,
+  to: number,
+  pieceBytes = PIECE_BYTES,
+): AsyncGenerator<Uint8Array> {
+  const buffer = Buffer.allocUnsafeSlow(Math.min(pieceBytes, to - from));
   for (let at = from, count = 1; at < to && count > 0; at += count) {
     count = await file.read(buffer.subarray(0, to - at), at);
     yield buffer.subarray(0, count);
@@ -25,7 +32,7 @@ export async function measureRowFile(disk: Disk, folder: string, name: string): 
   try {
     const bytes = await file.size();
     let checksum = 0;
-    for await (const piece of readPieces(file, 0, bytes)) checksum = crc32(piece, checksum);
+    for await (const piece of readPieces(file, 0, bytes, MEASURED_BYTES)) checksum = crc32(piece, checksum);
     return { name, bytes, checksum };
   } finally {
     await file.close();
