@@ -6,7 +6,7 @@ import { crc32 } from 'node:zlib';
 import { createConfiguration, nodeId, toIndex, toTerm } from 'decoraft/internal/raft';
 import { describe, expect, it } from 'vitest';
 import { Workspace } from '../../packages/cli/test/command.js';
-import { openArchive, writeNewArchive } from '../../packages/decoraft/dist/archive/index.js';
+import { openArchive, readCheckedData, writeNewArchive } from '../../packages/decoraft/dist/archive/index.js';
 import { Bucket } from './bucket.js';
 
 const PIECES = [Buffer.alloc(300_000, 1), Buffer.alloc(1, 2), Buffer.alloc(5_000, 3)] as const;
@@ -17,7 +17,6 @@ const SNAPSHOT = {
   configuration: createConfiguration({ voters: [nodeId('a')] }),
   timeMs: Date.UTC(2026, 0, 2),
   dataBytes: DATA.length,
-  checksum: crc32(DATA),
   nodeId: 'a',
 };
 const HEADER = { ...SNAPSHOT, group: 'main', clusterId: 'örders' };
@@ -67,7 +66,8 @@ describe.each(['directory', 'bucket'])('a backup in a %s', (kind) => {
   it('is not created if the data is too short, too long or different', async () => {
     const { list, to } = createTarget();
     for (const pieces of [[PIECES[0]], [DATA, Buffer.of(0)], [DATA.with(17, 0)]]) {
-      await expect(write(to, Readable.from(pieces))).rejects.toMatchObject({ code: 'Corrupted' });
+      const items = Readable.from([...pieces, Buffer.from(String(crc32(DATA)))]).iterator();
+      await expect(write(to, readCheckedData(items, HEADER))).rejects.toMatchObject({ code: 'Corrupted' });
       expect(list()).toEqual([]);
     }
   });

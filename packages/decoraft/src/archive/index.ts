@@ -19,6 +19,12 @@ export { type Archive, type ArchiveOptions, assertLocation, isUrl, openArchive }
 export { type Catalog, readCatalog } from './catalog.js';
 export { advanceLogTime, isUnreadable, type ArchivedSnapshot, type History } from './history.js';
 export type { RestorableRange, SegmentObject, SnapshotObject } from './layout.js';
-export { type AddEntries, type AddSnapshot, type SnapshotHeader, writeNewArchive } from './new-archive.js';
+export {
+  type AddEntries,
+  type AddSnapshot,
+  readCheckedData,
+  type SnapshotHeader,
+  writeNewArchive,
+} from './new-archive.js';
 export type { BackupSource } from './resume.js';
 export { Uploader, UploadLimits } from './uploader.js';

@@ -2,7 +2,13 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { DecoraftError, systemRandom } from '../base/index.js';
 import { DEFAULT_GROUP } from '../protocol/index.js';
 import type { Entry } from '../raft/index.js';
-import { type ExportedSnapshot, getPathKind, makeDirectory, type ObjectStore } from '../storage/index.js';
+import {
+  crc32,
+  type ExportedSnapshot,
+  getPathKind,
+  makeDirectory,
+  type ObjectStore,
+} from '../storage/index.js';
 import { type Archive, type ArchiveOptions, isUrl, openArchive } from './archive.js';
 
 /** A snapshot that a node sends. */
@@ -92,4 +98,29 @@ async function fillArchive(
     await Promise.allSettled(removals.map((remove) => remove()));
     throw thrown;
   }
+}
+
+/**
+ * Yields the data of a snapshot, whose CRC-32 is the next item, in decimal digits. Leaves the stream open.
+ *
+ * @throws DecoraftError `Corrupted` at the end if the data differs, so that no object appears.
+ */
+export async function* readCheckedData(
+  items: AsyncIterator<Uint8Array>,
+  { dataBytes, group, nodeId }: SnapshotHeader,
+): AsyncGenerator<Uint8Array> {
+  let [bytes, checksum] = [0, 0];
+  let next = await items.next();
+  for (; next.done !== true && bytes < dataBytes; next = await items.next()) {
+    bytes += next.value.length;
+    checksum = crc32(next.value, checksum);
+    yield next.value;
+  }
+  if (bytes === dataBytes && next.done !== true && new TextDecoder().decode(next.value) === String(checksum))
+    return;
+  const problem = bytes === dataBytes ? 'does not match its checksum' : `has ${bytes} of ${dataBytes} bytes`;
+  throw new DecoraftError(
+    'Corrupted',
+    `the snapshot of group ${group} from node ${nodeId} ${problem}; retry`,
+  );
 }

@@ -36,8 +36,8 @@ export interface StoredSnapshot extends SnapshotDescription {
    */
   contents(from: number): AsyncIterable<Uint8Array>;
   /**
-   * Opens the files; `undefined` if there are none. Rejects with `Corrupted`, `DiskFull`, or `Unimplemented`
-   * without their engine.
+   * Opens the files; `undefined` if there are none. Waits while the disk is full. Rejects with `Corrupted`,
+   * or with `Unimplemented` without their engine.
    *
    * @param mode A `copy` may be changed, and outlives the snapshot.
    */

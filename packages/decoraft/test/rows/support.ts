@@ -5,7 +5,7 @@ import { onTestFinished } from 'vitest';
 import { NO_BYTES, type Row } from '../../src/base/index.js';
 import { nodeId, type StoredSnapshot, toIndex, toTerm } from '../../src/raft/index.js';
 import { GroupRows, RowTotals, type RowView } from '../../src/rows/index.js';
-import { type Disk, durableStorage, nodeDisk } from '../../src/storage/index.js';
+import { type Disk, durableStorage, nodeDisk, type OpenOptions } from '../../src/storage/index.js';
 import { metadata, read, toChunks } from '../storage/support/snapshots.js';
 
 export const EVERYTHING = { from: '', to: '\xff' };
@@ -21,8 +21,11 @@ export async function createDirectory(): Promise<string> {
 }
 
 /** Opens a log with the rows of its newest snapshot, whose data is their totals. */
-export async function openRows(directory: string, disk: Disk = nodeDisk) {
-  const log = await durableStorage(directory, { disk, segmentBytes: 4_096 }).open({ nodeId: nodeId('a') });
+export async function openRows(directory: string, disk: Disk = nodeDisk, options: Partial<OpenOptions> = {}) {
+  const log = await durableStorage(directory, { disk, segmentBytes: 4_096 }).open({
+    ...options,
+    nodeId: nodeId('a'),
+  });
   const group = new GroupRows();
   group.useEngine(await log.loadRowEngine!());
   const stored = await log.readSnapshot();

@@ -147,7 +147,7 @@ export class BackupService implements Service {
           yield chunk.subarray(at, at + MAX_ITEM_BYTES);
       }
       this.#group.meters.lastBackupMs = ports.clock.now();
-      yield encodeValue(checksum);
+      yield new TextEncoder().encode(String(checksum));
       if (needsEntries && !signal.aborted)
         await new Promise<void>((resolve) => onAbort(signal, () => resolve()));
     } finally {

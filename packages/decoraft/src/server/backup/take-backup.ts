@@ -2,7 +2,7 @@ import {
   type AddEntries,
   type AddSnapshot,
   assertLocation,
-  type SnapshotHeader,
+  readCheckedData,
   writeNewArchive,
 } from '../../archive/index.js';
 import {
@@ -26,7 +26,7 @@ import {
   methodId,
   serviceId,
 } from '../../rpc/index.js';
-import { crc32, type ObjectStore } from '../../storage/index.js';
+import type { ObjectStore } from '../../storage/index.js';
 import { BACKUP_ENTRIES_METHOD, BACKUP_METHOD, type BackupHeader, PLACED_GROUPS_METHOD } from './backup.js';
 
 /** A cluster with authentication requires credentials with the role `admin`. */
@@ -249,31 +249,11 @@ async function download(attempt: Attempt, tails: Map<string, Tail>): Promise<Bac
   const header = { ...(decodeValue(first.value) as BackupHeader), group };
   const { configuration: _, needsEntries, ...description } = header;
   const onRead = (doneBytes: number): void => onProgress?.({ address, description, doneBytes });
-  const chunks = readData(iterator, header);
+  const chunks = readCheckedData(iterator, header);
   const addEntries = await add(header, countBytes(chunks, onRead, signal));
   if (needsEntries) tails.set(group, { address, addEntries, index: header.index });
   else await iterator.next();
   return description;
-}
-
-/** Throws at the end if the data is incomplete or damaged, so that no object appears. Leaves the stream open. */
-async function* readData(
-  items: AsyncIterator<Uint8Array>,
-  { dataBytes, group, nodeId }: SnapshotHeader,
-): AsyncGenerator<Uint8Array> {
-  let [bytes, checksum] = [0, 0];
-  let next = await items.next();
-  for (; next.done !== true && bytes < dataBytes; next = await items.next()) {
-    bytes += next.value.length;
-    checksum = crc32(next.value, checksum);
-    yield next.value;
-  }
-  if (bytes === dataBytes && next.done !== true && decodeValue(next.value) === checksum) return;
-  const problem = bytes === dataBytes ? 'does not match its checksum' : `has ${bytes} of ${dataBytes} bytes`;
-  throw new DecoraftError(
-    'Corrupted',
-    `the snapshot of group ${group} from node ${nodeId} ${problem}; retry`,
-  );
 }
 
 async function downloadEntries(

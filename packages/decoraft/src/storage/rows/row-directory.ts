@@ -1,15 +1,17 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import type {
-  CreateRowDatabase,
-  DecoraftError,
-  Logger,
-  RowCheckpoint,
-  RowDatabase,
-  RowFile,
+import {
+  type CreateRowDatabase,
+  type DecoraftError,
+  type Logger,
+  noopLogger,
+  type RowCheckpoint,
+  type RowDatabase,
+  type RowFile,
+  systemClock,
 } from '../../base/index.js';
 import { crc32 } from '../checksum.js';
-import type { Disk } from '../disk.js';
+import { type Disk, DiskSpaceMonitor } from '../disk.js';
 import { corrupted, ifExists, toStorageError } from '../errors.js';
 import { nodeDisk } from '../node-disk.js';
 import type { OpenOptions } from '../storage.js';
@@ -33,6 +35,7 @@ export class RowDirectory {
   readonly logger: Logger;
   readonly folders: RowFolders;
   readonly #options: RowDirectoryOptions;
+  readonly #space: DiskSpaceMonitor;
   #closing: Promise<unknown> = Promise.resolve();
   #damageNote: string | undefined;
 
@@ -41,6 +44,11 @@ export class RowDirectory {
     this.disk = options.disk;
     this.logger = options.logger;
     this.folders = new RowFolders(options);
+    this.#space = new DiskSpaceMonitor({
+      clock: systemClock,
+      logger: noopLogger,
+      onDiskFull: (isFull) => this.reportSpace(isFull),
+    });
   }
 
   /** See `RowFolders.removeUnused`. */
@@ -62,7 +70,8 @@ export class RowDirectory {
     const [path, first] = [this.folders.getPath(folder), files[0]];
     if (!first) return undefined;
     if (first.name === SINGLE_FILE) return new SingleFileDatabase(this).load(path, first);
-    return new RocksRows(this, await loadEngine()).load(path, files, mode === 'read');
+    const open = await loadEngine();
+    return this.#space.waitFor(() => new RocksRows(this, open).load(path, files, mode === 'read'));
   }
 
   /** Reads the table files only after damage, so that a start is fast. @throws DecoraftError `Corrupted` */
@@ -91,9 +100,7 @@ export class RowDirectory {
   reportSpace(isFull: boolean): void {
     this.logger.log(
       'warn',
-      isFull
-        ? 'the disk is full; rows wait in memory until it has space'
-        : 'the disk has space for rows again',
+      isFull ? 'the disk is full; rows wait until it has space' : 'the disk has space for rows again',
     );
     this.#options.onDiskFull?.(isFull);
   }
@@ -125,6 +132,7 @@ export class RowDirectory {
   }
 
   async close(): Promise<void> {
+    this.#space.stop();
     await this.#closing;
     await this.folders.close();
   }
