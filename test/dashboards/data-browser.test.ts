@@ -5,6 +5,8 @@ import { Room } from '../entities/generated/operations.js';
 import { RoomClient } from '../entities/generated/room.client.js';
 import { Shelf } from '../space/generated/operations.js';
 import { ShelfClient } from '../space/generated/shelf.client.js';
+import { ChatClient } from '../tables/generated/chat.client.js';
+import { Chat } from '../tables/generated/operations.js';
 import { startDashboards } from './support.js';
 
 const DATA = DATA_BROWSER.machine;
@@ -42,4 +44,20 @@ it('lists machines and entities, and shows their fields in pages', async () => {
     ['shelf', 'constructor'],
   ])
     await expect(page(DATA, path)).rejects.toMatchObject({ code: 'NotFound' });
+});
+
+it('shows the rows of a table in pages', async () => {
+  const { allRows, cluster, page, world } = await startDashboards(() => ({ chats: entities(Chat) }));
+  const chat = ChatClient.entities(cluster, 'chats').get('a');
+  const texts = Array.from({ length: 120 }, (_, at) => `${at}`);
+  await world.during(Promise.all(texts.map((text) => chat.post({ author: 'ann', text }))));
+
+  const path = ['chats', 'a', 'messages'];
+  const [, field] = await allRows(DATA, ['chats', 'a']);
+  expect(field).toMatchObject({ name: 'messages', type: 'Table of 120' });
+  expect(await allRows(DATA, ['chats'])).toMatchObject([{ size: expect.stringMatching(/^2\d kB/) }]);
+  expect((await allRows(DATA, path)).map(({ name }) => name)).toEqual(texts);
+  const [row] = (await page(DATA, path, { search: '77' })).table!.rows;
+  expect((await page(DATA, [...row!.path!, 'text'])).facts.at(-1)?.value).toBe('"77"');
+  await expect(page(DATA, [...path, '120'])).rejects.toMatchObject({ code: 'NotFound' });
 });

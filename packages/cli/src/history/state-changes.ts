@@ -1,6 +1,7 @@
-import { escapeControls } from 'decoraft/internal/base';
+import { escapeControls, getErrorMessage, type OrderedKey } from 'decoraft/internal/base';
 import type { MachineId } from 'decoraft/internal/protocol';
 import type { Replay } from 'decoraft/internal/replay';
+import type { InspectedTable } from 'decoraft/internal/state-machine';
 import { inspect, isDeepStrictEqual } from 'node:util';
 
 const MAX_VALUE_LENGTH = 200;
@@ -18,18 +19,23 @@ export function shorten(text: string): string {
 }
 
 /**
- * Copies each machine and entity before a command first runs on it.
+ * Copies each machine and entity before a command first runs on it, and each row before its first change.
  *
  * @returns A function that lists the changes since then, as lines of `-` and `+`.
  */
 export function recordChanges(replay: Replay): () => Iterable<string> {
   const touched = new Map<string, { readonly before: unknown; readonly read: () => unknown }>();
-  replay.beforeChange = (machine, key) => {
+  const touch = (machine: MachineId, key: string | undefined, suffix: string, read: () => unknown): void => {
     const name = replay.replica.machines.findName(machine) ?? '';
-    const path = key === undefined ? name : `${name}[${formatInline(key)}]`;
-    const read = (): unknown => copyFields(replay, machine, key);
+    const path = (key === undefined ? name : `${name}[${formatInline(key)}]`) + suffix;
     if (!touched.has(path)) touched.set(path, { before: read(), read });
   };
+  replay.beforeChange = (machine, key) => touch(machine, key, '', () => copyFields(replay, machine, key));
+  const { tables } = replay.replica;
+  tables.beforeRowChange = (machine, name, row) =>
+    touch(machine.id, machine.key, `${toSuffix(name)}[${formatInline(row)}]`, () =>
+      readRow(tables.open(machine)!.get(name), row),
+    );
   return function* () {
     for (const [path, { before, read }] of touched) yield* compare(path, before, read(), new Set());
   };
@@ -37,13 +43,25 @@ export function recordChanges(replay: Replay): () => Iterable<string> {
 
 function copyFields({ replica }: Replay, machine: MachineId, key: string | undefined): unknown {
   try {
-    const fields = replica.machines.inspect(machine)?.readFields(key);
-    return fields
-      ? Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, copy(value)]))
-      : ABSENT;
+    const inspector = replica.machines.inspect(machine);
+    const fields = inspector?.readFields(key);
+    if (!fields) return ABSENT;
+    return Object.fromEntries([
+      ...Object.entries(fields).map(([name, value]) => [name, copy(value)]),
+      ...Array.from(inspector!.readTables(key), ([name, { size }]) => [name, { size }]),
+    ]);
   } catch {
     // The key is invalid, and the command fails for the same reason.
     return ABSENT;
+  }
+}
+
+function readRow(table: InspectedTable, key: OrderedKey): unknown {
+  try {
+    return table.has(key) ? table.get(key) : ABSENT;
+  } catch (thrown) {
+    // The row cannot migrate.
+    return getErrorMessage(thrown);
   }
 }
 

@@ -1,6 +1,7 @@
 /** The dashboard of a whole group: its machines, the keys of its entities, and their fields as a tree. */
+import type { OrderedKey } from '../base/index.js';
 import { machineId } from '../protocol/index.js';
-import type { Replica, StateInspector } from '../state-machine/index.js';
+import type { InspectedTable, Replica, StateInspector } from '../state-machine/index.js';
 import type { SplitState } from '../state-machine/features/split/index.js';
 import type { AnyMachine, Dashboard, DashboardPage, DashboardRequest, DashboardRow } from './dashboard.js';
 import { DATA_BROWSER } from './records.js';
@@ -14,8 +15,19 @@ const SAMPLE_SIZE = 32;
 const MAX_SAMPLED = 1_000;
 /** A longer key is addressed by its position. */
 const MAX_SEGMENT_LENGTH = 256;
+/** So many of the largest rows fit into one range. */
+const ROWS_PER_RANGE = 16;
+const VALUE_COLUMNS = {
+  name: { title: 'Name' },
+  type: { title: 'Type' },
+  size: { title: 'Size' },
+  value: { title: 'Value', type: 'data' },
+} as const;
 
-/** Returns the data browser. A path is a machine, then the key of an entity if it has them, then fields. */
+/**
+ * Returns the data browser. A path is a machine, then the key of an entity if it has them, then fields. A row of a
+ * table is addressed by the JSON of its key.
+ */
 export function createDataBrowser({ machines, split }: Replica): Dashboard<AnyMachine> {
   const readPage = (request: DashboardRequest): Page | undefined => {
     const reader = new ValueReader();
@@ -31,9 +43,10 @@ export function createDataBrowser({ machines, split }: Replica): Dashboard<AnyMa
       return listEntities(inspector.entities, split.state, request);
     const other = key && (split.isImporting ? split.state.parent : split.findRoute(key));
     if (other) return { facts: [{ title: 'Not in this group', value: `Continue in the group ${other}` }] };
-    let found: Entry | undefined = [name, inspector.readFields(key)];
+    let found: Entry | undefined = [name, reader.readState(inspector, key)];
     if (found[1] === undefined) return undefined;
     for (const segment of path) found &&= reader.findEntry(found[1], segment);
+    if (reader.isTable(found?.[1])) return showTable(reader, found[1], request);
     return found && showValue(reader, found[1], request);
   };
   return { title: DATA_BROWSER.title, page: async (_queries, request) => readPage(request) };
@@ -46,11 +59,12 @@ function listMachines(
 ): Page {
   const rows = inspectors
     .filter(({ name }) => name > after && name.includes(search))
-    .map(({ className, entities, name, readFields }) => {
+    .map((inspector) => {
+      const { className, entities, name } = inspector;
       const sizes = entities?.listKeys('', '').slice(0, SAMPLE_SIZE).map(entities.getBytes) ?? [];
       const size = entities
         ? extrapolate(sizes, entities.count)
-        : reader.estimateBytes(readFields(undefined));
+        : reader.estimateBytes(reader.readState(inspector, undefined));
       return {
         key: name,
         path: [name],
@@ -103,24 +117,56 @@ function showValue(
     if (++position < first) continue;
     const name = typeof key === 'object' ? `#${position}` : `${key as string | number}`;
     if (!name.includes(search)) continue;
-    const values = {
-      name,
-      type: reader.describe(part),
-      size: formatBytes(reader.estimateBytes(part)),
-      value: part,
-    };
+    const values = reader.summarize(name, part);
     if (rows.push({ key: `${position}`, path: [...path, toSegment(key, position)], values }) > limit) break;
   }
-  const columns = {
-    name: { title: 'Name' },
-    type: { title: 'Type' },
-    size: { title: 'Size' },
-    value: { title: 'Value', type: 'data' },
-  } as const;
   return {
     facts: [{ title: 'Type', value: reader.describe(value) }, size],
-    table: { columns, rows, isSearchable: true, empty: 'Empty.' },
+    table: { columns: VALUE_COLUMNS, rows, isSearchable: true, empty: 'Empty.' },
   };
+}
+
+/** A search selects keys by their first parts in JSON, or by the start of their text. */
+function showTable(
+  reader: ValueReader,
+  table: InspectedTable,
+  { after, limit, path, search }: DashboardRequest,
+): Page {
+  const prefix = parseKey(search);
+  const selection = prefix === undefined && search !== '' ? { startsWith: search } : { prefix };
+  const rows: DashboardRow<AnyMachine>[] = [];
+  for (let hasMore = true; hasMore && rows.length <= limit;) {
+    const next = table.range({
+      ...selection,
+      after: parseKey(rows.at(-1)?.key ?? after),
+      limit: ROWS_PER_RANGE,
+    });
+    for (const { key, value } of next) {
+      const name = formatKey(key);
+      rows.push({ key: name, path: [...path, name], values: reader.summarize(name, value) });
+    }
+    hasMore = next.length === ROWS_PER_RANGE;
+  }
+  return {
+    facts: [
+      { title: 'Type', value: reader.describe(table) },
+      { title: 'Size', value: formatBytes(table.bytes) },
+    ],
+    table: { columns: VALUE_COLUMNS, rows, isSearchable: true, empty: 'Empty.' },
+  };
+}
+
+function formatKey(key: OrderedKey): string {
+  if (typeof key === 'object') return `[${key.map(formatKey).join()}]`;
+  return typeof key === 'string' ? JSON.stringify(key) : `${key}`.replace('Infinity', '1e999');
+}
+
+function parseKey(text = ''): OrderedKey | undefined {
+  try {
+    return (JSON.parse(text) as OrderedKey | null) ?? undefined;
+  } catch {
+    return undefined;
+  }
 }
 
 function toSegment(key: unknown, position: number): string {
@@ -136,6 +182,26 @@ function isContainer(value: unknown): value is object {
 /** Reads values for one page. Lists the properties of each object only once, because that takes longest. */
 class ValueReader {
   readonly #keys = new Map<object, readonly string[]>();
+  readonly #tables = new Set<unknown>();
+
+  /** Returns the fields, including tables; `undefined` for an unknown entity. */
+  readState({ readFields, readTables }: StateInspector, key: string | undefined): object | undefined {
+    const fields = readFields(key);
+    if (!fields) return undefined;
+    const tables = readTables(key);
+    for (const table of tables.values()) this.#tables.add(table);
+    return { ...fields, ...Object.fromEntries(tables) };
+  }
+
+  isTable(value: unknown): value is InspectedTable {
+    return this.#tables.has(value);
+  }
+
+  /** Returns the {@link VALUE_COLUMNS}. */
+  summarize(name: string, value: unknown) {
+    const size = formatBytes(this.estimateBytes(value));
+    return { name, type: this.describe(value), size, value: this.isTable(value) ? undefined : value };
+  }
 
   *listEntries(container: object): Iterable<Entry> {
     if (isCollection(container)) yield* container.entries();
@@ -143,6 +209,10 @@ class ValueReader {
   }
 
   findEntry(container: unknown, segment: string): Entry | undefined {
+    if (this.isTable(container)) {
+      const key = parseKey(segment);
+      return key !== undefined && container.has(key) ? [key, container.get(key)] : undefined;
+    }
     if (container instanceof Map && container.has(segment)) return [segment, container.get(segment)];
     if (!isContainer(container)) return undefined;
     let position = 0;
@@ -154,6 +224,7 @@ class ValueReader {
   /** `string`, `Date`, `Map of 1,200` */
   describe(value: unknown): string {
     if (typeof value !== 'object') return typeof value;
+    if (this.isTable(value)) return `Table of ${value.size.toLocaleString('en')}`;
     const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
     return isContainer(value) ? `${type} of ${this.#count(value).toLocaleString('en')}` : type;
   }
@@ -161,6 +232,7 @@ class ValueReader {
   /** Reads a sample of each container, so that the work does not depend on the size. */
   estimateBytes(value: unknown, sample = { left: MAX_SAMPLED, seen: new Set<object>() }): number {
     sample.left -= 1;
+    if (this.isTable(value)) return value.bytes;
     if (typeof value === 'string') return 5 + value.length;
     if (!isContainer(value)) return 9 + ((value as Partial<ArrayBuffer> | null | undefined)?.byteLength ?? 0);
     if (sample.seen.has(value) || sample.left < 0) return 5;

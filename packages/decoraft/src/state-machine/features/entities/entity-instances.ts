@@ -22,7 +22,7 @@ export function createEntityInstances(
       exists: (key) => store.load(key).exists,
       copy: (key) => store.copy(key),
       listKeys: (prefix, after) => store.listKeys(prefix, after),
-      getBytes: (key) => store.getBytes(key),
+      getBytes: (key) => store.getBytes(key) + (tables.open({ ...store.machine, key })?.bytes ?? 0),
     },
     read: (key) => store.read(key),
     run(bound, args, position, execute) {
