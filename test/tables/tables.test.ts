@@ -234,7 +234,7 @@ it('rows count as the stored bytes of their writer', () => {
   log.principal = {
     id: 'ann',
     roles: [],
-    quotas: { entities: 9, messages: 9, timers: 9, storedBytes: 100_000 },
+    quotas: { entities: 9, messages: 9, resultBytes: 9, timers: 9, storedBytes: 100_000 },
   };
   log.session = log.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
   const add = () => log.run((self) => self.add(1, 'x'.repeat(10_000)));
@@ -250,4 +250,14 @@ it('rows count as the stored bytes of their writer', () => {
 it('only a machine with a table needs the engine', () => {
   expect(new TableLog(() => new (define(Scripted))()).replica.rows.isUsed).toBe(false);
   expect(new TableLog(() => new Words()).replica.rows.isUsed).toBe(true);
+});
+
+it('reports a machine with a large state in the heap, once', { tags: 'slow' }, () => {
+  const names: string[] = [];
+  const log = new TableLog(() => new Words(), { onLargeMachine: (name) => names.push(name) });
+  log.replica.view().hashesNow();
+  expect(names).toEqual([]);
+  log.run((self) => void (self.kept = new Uint8Array(32_000_000)));
+  for (const _ of [1, 2]) log.replica.view().hashesNow();
+  expect(names).toEqual(['things']);
 });

@@ -53,7 +53,9 @@ import { GroupPeerLinks } from './server-links.js';
 import { stderrLogger } from './stderr-logger.js';
 
 const LARGE_ENTITY =
-  'an entity is larger than 1 MB, so waking it delays other commands; divide its data among several keys';
+  'an entity is larger than 1 MB, so waking it delays other commands; keep data that grows in a table()';
+const LARGE_MACHINE =
+  'a machine has more than 32 MB in the heap, which every snapshot and restart must process; keep data that grows in a table()';
 
 /** A quarter of the default quota, because sizes are estimates. */
 const ENTITY_HEAP_FRACTION = 1 / 8;
@@ -204,6 +206,7 @@ function createState(
       getExternalHashes: () => state.group.getExternalHashes(),
       entityMemory,
       project: localProject,
+      onLargeMachine: (machine, bytes) => logger.log('warn', LARGE_MACHINE, { machine, bytes }),
       onLargeEntity: (entity) => logger.log('warn', LARGE_ENTITY, { ...entity }),
       onCommand: (call, position, outcome) =>
         history.add(replica.machines.activations.of(call.machine), call, position, outcome),

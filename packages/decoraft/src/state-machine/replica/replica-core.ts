@@ -81,6 +81,8 @@ export interface CoreOptions extends CommandListeners {
    */
   readonly getExternalHashes?: () => readonly MachineHash[];
   readonly project?: Project;
+  /** Receives single machines of more than 32 MB when they are encoded, and again at twice the size. Must not throw. */
+  readonly onLargeMachine?: (name: string, bytes: number) => void;
 }
 
 interface RestoreOptions {
@@ -127,7 +129,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly upgrades: Upgrades;
 
   // Observers of its changes on this node.
-  readonly views = new MachineViews();
+  readonly views = new MachineViews((name, bytes) => this.options.onLargeMachine?.(name, bytes));
   readonly live = new LiveResults();
 
   // The entry being applied.

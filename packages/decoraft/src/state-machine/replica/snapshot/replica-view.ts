@@ -18,10 +18,14 @@ import {
   SnapshotReader,
 } from './snapshot-stream.js';
 
+/** Encoding a larger machine takes seconds. */
+const LARGE_BYTES = 32_000_000;
+
 /** The state of one machine in a view. */
 export interface MachineView {
   readonly machine: MachineId;
   readonly source: MachineStateSource;
+  readonly onEncoded?: (bytes: number) => void;
   readonly close: () => void;
 }
 
@@ -179,13 +183,15 @@ export class ReplicaView {
       }
     }
     let unpausedBytes = 0;
-    for (const { close, machine, source } of this.#states) {
+    for (const { close, machine, onEncoded, source } of this.#states) {
       const [blocks, hasher] = [new BlockWriter(), new Hasher128()];
+      let stateBytes = 0;
       chunks.add(machineHead(machine));
       for (let bytes = source.next(); bytes; bytes = source.next()) {
         hasher.update(bytes);
         for (const block of blocks.add(bytes)) chunks.add(block);
         yield* takeFull(chunks);
+        stateBytes += bytes.length;
         unpausedBytes += bytes.length;
         if (unpausedBytes < PIECE_BYTES) continue;
         unpausedBytes = 0;
@@ -193,6 +199,7 @@ export class ReplicaView {
       }
       for (const block of blocks.end()) chunks.add(block);
       this.#hashes.push({ machine, hash: hasher.update(totals.encodeMachine(machine)).digest() });
+      onEncoded?.(stateBytes);
       close();
     }
     // Hashed last: with many sessions, encoding the head has filled the first turn.
@@ -251,6 +258,13 @@ interface OpenView extends MachineView {
 export class MachineViews {
   /** Almost always empty. A view is removed when it is settled. */
   readonly #views = new Set<OpenView>();
+  /** The size at which each large machine is reported again. */
+  readonly #largeBytes = new Map<MachineId, number>();
+  readonly #onLarge: (name: string, bytes: number) => void;
+
+  constructor(onLarge: (name: string, bytes: number) => void) {
+    this.#onLarge = onLarge;
+  }
 
   /** @throws DecoraftError See {@link openMachineState}. */
   open(machine: RegisteredMachine): MachineView {
@@ -264,6 +278,11 @@ export class MachineViews {
       machine: machine.id,
       source,
       isObserved,
+      onEncoded: (bytes) => {
+        if (bytes <= (this.#largeBytes.get(machine.id) ?? LARGE_BYTES)) return;
+        this.#largeBytes.set(machine.id, 2 * bytes);
+        this.#onLarge(machine.name, bytes);
+      },
       close: () => {
         source.close();
         this.#views.delete(view);
