@@ -34,8 +34,8 @@ export interface TableIndex<Key, Value> {
   /**
    * Like {@link Table.range}, sorted by `indexKey` and then by `key`.
    *
-   * @throws DecoraftError Also `Unavailable` while the index is being built after a release. A timer or message
-   *   waits for it.
+   * @throws DecoraftError Also `Unavailable` while the index is being built after a release. Timers, messages
+   *   and `sessionEnded()` wait for it. `Internal` if a stored row cannot be migrated or indexed.
    */
   range(range: TableIndexRange<Key>): { indexKey: OrderedKey; key: Key; value: DeepReadonly<Value> }[];
 }

@@ -71,6 +71,11 @@ export class TableStores implements Feature, Tables {
     return store;
   }
 
+  /** Returns the stores with rows or work, which are the same on every replica. */
+  listUsed(): readonly TableStore[] {
+    return this.#stores.filter(({ hasWork, summary }) => hasWork || summary.versions.size > 0);
+  }
+
   open(machine: RegisteredMachine): CallTables | undefined {
     if (machine.tables.length === 0) return undefined;
     return new CallTables(this.getStore(machine.id), machine, this.beforeRowChange);
@@ -153,7 +158,7 @@ export class TableStores implements Feature, Tables {
   }
 
   #save(): SectionData | undefined {
-    const stores = this.#stores.filter(({ hasWork, summary }) => hasWork || summary.versions.size > 0);
+    const stores = this.listUsed();
     if (stores.length === 0 && this.#dueMs === 0) return undefined;
     const writer = new ByteWriter().f64(this.#dueMs).u32(stores.length);
     for (const { id, summary } of stores) writeSummary(writer.u32(id), summary);

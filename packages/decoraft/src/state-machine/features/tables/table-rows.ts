@@ -240,11 +240,10 @@ export class TableRows implements AnyTable {
     if (!head || head.built.includes(index)) return;
     if (this.size < REWRITTEN_PER_STEP) this.rewriteSome(REWRITTEN_PER_STEP);
     if (head.built.includes(index)) return;
-    const reason =
-      head.failedBehaviour === 0
-        ? 'is being built; retry later'
-        : 'cannot be built, because a row has failed; see the log of the leader, and deploy a release that accepts the row';
-    throw new DecoraftError('Unavailable', `${place} ${reason}`);
+    if (head.failedBehaviour === 0)
+      throw new DecoraftError('Unavailable', `${place} is being built; retry later`);
+    const remedy = 'find its error in the log of the leader, and deploy a release that accepts it';
+    throw new DecoraftError('Internal', `${place} cannot be built, because a row has failed; ${remedy}`);
   }
 
   /** Makes a live query run again when this key is written. */

@@ -278,6 +278,8 @@ export class CommandRunner {
       );
       return codec.decode(result) === 'more';
     } catch (thrown) {
+      // An index is being built. Without another try, the session would hold its items forever.
+      if (this.#obstacle?.code === 'Unavailable') return true;
       const { code, message } = toErrorOutcome(codec, thrown);
       const { index } = position;
       effects.addEffects([
