@@ -97,6 +97,9 @@ it('the code generator runs from its package and writes the files that the examp
     'cart.client.ts',
     'cart.operations.ts',
     'cart.table.ts',
+    'chat.client.ts',
+    'chat.operations.ts',
+    'chat.table.ts',
     'counter.client.ts',
     'counter.operations.ts',
     'counter.table.ts',
@@ -206,6 +209,7 @@ it.each([
   'cache.ts',
   'http.ts',
   'export.ts',
+  'chat.ts',
   'carts.ts',
 ])('%s prints what its comments say', async (file) => {
   const comments = [...(documentedFiles().get(file) ?? '').matchAll(/\/\/ prints: (.*)/g)];
