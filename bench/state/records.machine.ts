@@ -1,4 +1,4 @@
-import { cmd, index, qry, StateMachine } from 'decoraft';
+import { cmd, index, qry, StateMachine, table } from 'decoraft';
 
 export interface Customer {
   id: string;
@@ -74,5 +74,25 @@ export class LinedNote extends StateMachine {
 
   @qry getLength(): number {
     return this.lines.join('\n').length;
+  }
+}
+
+/** A list that only grows, with an index whose entries are spread over the whole table. */
+export class Journal extends StateMachine {
+  private lines = table<number, { author: string; text: string }>({
+    indexes: { author: ({ author }) => author },
+  });
+
+  @cmd append(text: string, count: number): void {
+    for (let left = count; left > 0; left--)
+      this.lines.set(this.lines.size, { author: `author-${(7_919 * this.lines.size) % 10_000}`, text });
+  }
+
+  @cmd clear(): void {
+    this.lines.clear();
+  }
+
+  @qry count(): number {
+    return this.lines.size;
   }
 }

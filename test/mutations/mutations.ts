@@ -11,6 +11,7 @@ import { SIMULATOR } from './list/simulator.js';
 import { SNAPSHOTS } from './list/snapshots.js';
 import { SPLITS } from './list/splits.js';
 import { STORAGE } from './list/storage.js';
+import { TABLES } from './list/tables.js';
 import { USERS } from './list/users.js';
 import type { Mutation } from './mutation.js';
 
@@ -21,6 +22,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...MEMBERSHIP,
   ...PLACEMENT,
   ...SPLITS,
+  ...TABLES,
   ...ACCEPTED_WORK,
   ...USERS,
   ...SNAPSHOTS,

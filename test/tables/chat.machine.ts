@@ -1,6 +1,7 @@
 import {
   type AccessRule,
   cmd,
+  index,
   type KeyRange,
   qry,
   StateMachine,
@@ -77,12 +78,19 @@ export class Depot extends StateMachine {
     },
   });
 
+  private count = 0;
+
+  @index byCount() {
+    return this.count > 0 ? { key: this.count } : undefined;
+  }
+
   @cmd run(steps: Step[], end: 'commit' | 'throw' | 'destroy'): unknown[] {
     const results = steps.map((step) => {
       if (step.kind === 'set') return this.items.set(step.key, step.item);
       if (step.kind === 'delete') return this.items.delete(step.key);
       return step.kind === 'clear' ? this.items.clear() : this.read(step);
     });
+    this.count = this.items.size;
     if (end === 'throw') throw new Error('rolled back');
     if (end === 'destroy') this.destroy();
     return results;

@@ -18,6 +18,7 @@ import {
   Replica,
   type ReplicaOptions,
 } from 'decoraft/internal/state-machine';
+import { createChildSnapshot } from 'decoraft/internal/state-machine/features/split';
 import { expect } from 'vitest';
 import { createCall } from '../split/group-log.js';
 
@@ -36,15 +37,21 @@ export class Scripted extends StateMachine {
     return scripts[script]!(this as never);
   }
 
+  runLater(script: number): void {
+    this.schedule(0, 'run', script);
+  }
+
   remove(): void {
     this.destroy();
   }
 }
 
-export function define<Class extends new () => Scripted>(type: Class): Class {
+/** @param tables Migrations need to know these fields. */
+export function define<Class extends new () => Scripted>(type: Class, ...tables: string[]): Class {
   return defineOperations(
     type,
     '\nmachine Scripted\ncmd run(script: number): unknown\nqry read(script: number): unknown\n',
+    { state: { fields: Object.fromEntries(tables.map((name) => [name, 'unknown'])) } },
   );
 }
 
@@ -106,6 +113,10 @@ export class TableLog<Machine = Words> {
     return this.query('read', scripts.push(script) - 1);
   }
 
+  schedule(script: (self: Machine) => unknown): void {
+    this.run((self) => (self as Scripted).runLater(scripts.push(script) - 1));
+  }
+
   command(method: string, ...args: unknown[]): unknown {
     const acknowledged = this.replica.sessions.get(this.session)!.lastApplied;
     const origin = { session: this.session, acknowledged, sequence: acknowledged + 1 };
@@ -131,8 +142,20 @@ export class TableLog<Machine = Words> {
   settle(limit = 10_000): readonly Applied[] {
     const steps = [];
     while (steps.length < limit && this.replica.nextDueMs < Infinity)
-      steps.push(this.append({ kind: 'advance-time' }, Math.max(1_000, this.replica.nextDueMs)));
+      steps.push(
+        this.append({ kind: 'advance-time' }, Math.max(this.replica.time + 1, this.replica.nextDueMs)),
+      );
     return steps;
+  }
+
+  /** Begins to copy the slots from `from` on, and returns the child. */
+  startSplit(from: number): TableLog<Machine> {
+    const child = new TableLog<Machine>(this.#create);
+    child.replica.restore(createChildSnapshot('parent', 2 ** 40));
+    child.activate();
+    child.key = this.key;
+    this.append({ kind: 'split', group: 'child', from });
+    return child;
   }
 
   /** Does the work of the `Courier` once, and returns the bytes that it has carried. */

@@ -25,7 +25,7 @@ export const Customers: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../records.machine.ts': '36aedb1d',
+    '../records.machine.ts': 'b96ded9a',
   },
 });
 export type Customers = Source;

@@ -23,7 +23,7 @@ export const Purchase: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../records.machine.ts': '36aedb1d',
+    '../records.machine.ts': 'b96ded9a',
   },
 });
 export type Purchase = Source;

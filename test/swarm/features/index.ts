@@ -18,6 +18,7 @@ import { drains, splits } from './placement.js';
 import { quotas } from './quotas.js';
 import { sessions } from './sessions.js';
 import { singleMachine } from './single-machine.js';
+import { tables } from './tables.js';
 import { timers } from './timers.js';
 import { upgrades } from './upgrades.js';
 
@@ -26,6 +27,7 @@ export const FEATURES: readonly Feature[] = [
   collections,
   wallets,
   lifecycles,
+  tables,
   messages,
   timers,
   deadLetters,

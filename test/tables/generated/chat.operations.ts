@@ -26,7 +26,7 @@ export const Chat: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../chat.machine.ts': 'd3589ea0',
+    '../chat.machine.ts': '70d0841d',
   },
 });
 export type Chat = Source;

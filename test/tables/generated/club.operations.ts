@@ -22,7 +22,7 @@ export const Club: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../chat.machine.ts': 'd3589ea0',
+    '../chat.machine.ts': '70d0841d',
   },
 });
 export type Club = Source;

@@ -8,6 +8,7 @@ export const Depot: typeof Source = defineOperations(Source, TABLE, {
   state: {
     fields: {
       items: '{ $table: Map<ItemKey, Item> }',
+      count: 'number',
     },
     types: {
       Item: '{ colour: string; price: number | null }',
@@ -15,18 +16,20 @@ export const Depot: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'b9f08847414b',
+    id: 'ec8b4435b64a',
     release: 1,
     fingerprint: {
-      'command run': '23ab1d747efe',
+      'command run': '613bd1df2b2e',
+      'field count': '731e8a229f21',
       'field items': '80e7205db0fd',
       hooks: 'd08928d98354',
+      'index byCount': 'c539a588bcbc',
       'table items.colour': 'a9692eb333a0',
       'table items.price': 'cb9ecabbf0a5',
     },
   },
   sources: {
-    '../chat.machine.ts': 'd3589ea0',
+    '../chat.machine.ts': '70d0841d',
   },
 });
 export type Depot = Source;
