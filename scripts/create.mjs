@@ -36,7 +36,7 @@ function create(directory, isReact) {
   const nextSteps = existsSync(join(directory, 'package.json')) ? '' : init(directory, isReact);
   addPackages(directory, isReact);
   console.log('Installing…');
-  run(['npm', 'install', '--include=dev', '--no-audit', '--no-fund', '--loglevel=error'], { cwd: directory });
+  install(directory);
   console.log(
     `\nDecoraft is installed from ${relative(cwd, join(directory, 'vendor'))}. Commit that folder.`,
   );
@@ -45,6 +45,13 @@ function create(directory, isReact) {
       'Most examples need "type": "module" in your package.json, but not those for Next.js and NestJS.',
     );
   if (nextSteps) console.log(`\nNext:${nextSteps.replace(/\n {2}npm run create .*/, '')}`);
+}
+
+function install(directory) {
+  const command = ['npm', 'install', '--include=dev', '--no-audit', '--no-fund', '--loglevel=error'];
+  run([...command, '--package-lock-only'], { cwd: directory });
+  run([process.execPath, 'scripts/unlock-engine.mjs', directory]);
+  run(command, { cwd: directory });
 }
 
 function checkDirectory(directory) {

@@ -325,6 +325,11 @@ describe('a new project', () => {
     expect(requests.filter((request) => request.includes('decoraft'))).toEqual([]);
   });
 
+  it('has RocksDB, also on Node.js 20', async () => {
+    const program = "require('@harperfast/rocksdb-js').RocksDatabase.name";
+    expect(await runIn(project, process.execPath, '--print', program)).toBe('RocksDatabase\n');
+  });
+
   it('npm run check finds no problems', async () => {
     expect(await runIn(project, 'npm', 'run', 'check')).toContain('5 files up to date.');
   });

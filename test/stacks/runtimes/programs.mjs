@@ -86,7 +86,7 @@ check('simulate', () =>
 
 check('startNode and connect', async () => {
   const machines = { single: new A(), many: entities(A) };
-  const node = await startNode({ id: 'a', dataDir: ':memory:', machines });
+  const node = await startNode({ id: 'a', dataDir: 'data', machines });
   try {
     strictEqual(await use([node.address]), 'counts 1 1, event 10');
   } finally {

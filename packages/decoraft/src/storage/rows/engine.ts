@@ -37,12 +37,23 @@ export function loadEngine(): Promise<OpenEngine> {
 
 async function load(): Promise<OpenEngine> {
   try {
-    const { RocksDatabase: engine } = (await import(PACKAGE)) as { RocksDatabase: typeof RocksDatabase };
+    const { RocksDatabase: engine } = (await import(
+      /* webpackIgnore: true */ /* @vite-ignore */ PACKAGE
+    )) as { RocksDatabase: typeof RocksDatabase };
     // Parallel validation would allocate 2.5 MiB of locks for each group.
     engine.config({ occValidation: 'serial', writeBufferManagerSize: WRITE_BUFFER_BYTES });
     return (path, options) => engine.open(path, { ...OPTIONS, ...options });
   } catch (cause) {
-    const message = `entities and tables need RocksDB, which did not load: ${getErrorMessage(cause)}; run \`npm install ${PACKAGE}@${VERSION}\`, and keep it out of bundles`;
+    // npm skips both on Node.js 20 unless they are named. Saved, the binary would break other platforms.
+    const command = `npm install --no-save ${PACKAGE}@${VERSION} ${PACKAGE}-${getPlatform()}@${VERSION}`;
+    const message = `entities and tables need RocksDB, which did not load: ${getErrorMessage(cause)}; run \`${command}\``;
     throw new DecoraftError('Unimplemented', message, { cause });
   }
+}
+
+function getPlatform(): string {
+  const { arch, platform, report } = process;
+  if (platform !== 'linux') return `${platform}-${arch}`;
+  const { header } = report.getReport() as { readonly header: { readonly glibcVersionRuntime?: string } };
+  return `linux-${arch}-${header.glibcVersionRuntime ? 'glibc' : 'musl'}`;
 }
