@@ -1,4 +1,4 @@
-import { type Dialer, splitFrames } from 'decoraft/internal/rpc';
+import type { Dialer } from 'decoraft/internal/rpc';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
@@ -40,7 +40,7 @@ class Link {
           connection.close(1_006, 'the link is lost');
         };
         const message = (bytes: Uint8Array): void => {
-          const isLarge = splitFrames(bytes)[0]?.kind === 'part';
+          const isLarge = bytes.length > 16_384;
           last = after(last, isLarge && this.isSlow ? SLOW_MS : 0, () =>
             deliver(bytes, isLarge ? bytes.length : 0),
           );

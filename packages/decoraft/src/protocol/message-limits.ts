@@ -20,7 +20,7 @@ import { DecoraftError } from '../base/index.js';
  * | result, whole reply                     | M of the client             | `ResultTooLarge`; a command stays applied    |
  * | event                                   | `pendingEventBytes`, 64 MiB | `SubscriptionOverflow` on all replicas       |
  * | part of a log entry or of an event      | 256 KiB                     | entries and events travel in parts           |
- * | chunk of a snapshot or of a backup      | 256 KiB or 128 KiB          | snapshots travel in chunks                   |
+ * | chunk of a snapshot or of a backup      | 32 KiB or 128 KiB           | snapshots travel in chunks                   |
  * | page of a collection                    | 512 KiB, or one element     | the rest comes with the next page            |
  * | message                                 | M of its receiver           | closes the connection; the rows above fit    |
  *

@@ -1,9 +1,12 @@
-import type { ByteWriter } from '../base/index.js';
+import { ByteWriter } from '../base/index.js';
+import { PART_BYTES, WHOLE_PAYLOAD_BYTES } from './frames.js';
 
 /** Smaller messages share slabs, and larger ones are rare. */
 const MIN_BYTES = 8_192;
 const MAX_BYTES = 262_144;
 const MAX_WRITERS = 8;
+/** Bulk data travels in bursts of messages with the size of a part. */
+const MAX_PART_WRITERS = 64;
 
 /**
  * Keeps the buffers of large messages that a socket has written. A new buffer for each batch of commands
@@ -11,10 +14,16 @@ const MAX_WRITERS = 8;
  */
 export class BufferPool {
   readonly #writers: ByteWriter[] = [];
+  readonly #partWriters: ByteWriter[] = [];
 
-  /** Returns an empty writer, if messages of this size are pooled and one is free. It may be much larger. */
-  take(bytes: number): ByteWriter | undefined {
-    return isPooled(bytes) ? this.#writers.pop()?.reset() : undefined;
+  /**
+   * Returns an empty writer, if messages of this size are pooled.
+   *
+   * @param mayWait Whether the message may stay unsent for long. Otherwise the writer may be much larger.
+   */
+  take(bytes: number, mayWait = false): ByteWriter | undefined {
+    if (fillsPart(bytes)) return this.#partWriters.pop()?.reset() ?? new ByteWriter(PART_BYTES);
+    return isPooled(bytes) && !mayWait ? this.#writers.pop()?.reset() : undefined;
   }
 
   /**
@@ -24,9 +33,16 @@ export class BufferPool {
   prepareReturn(writer: ByteWriter): (() => void) | undefined {
     if (!isPooled(writer.length)) return undefined;
     return () => {
-      if (this.#writers.length < MAX_WRITERS) this.#writers.push(writer);
+      const [free, limit] = fillsPart(writer.length)
+        ? [this.#partWriters, MAX_PART_WRITERS]
+        : [this.#writers, MAX_WRITERS];
+      if (free.length < limit) free.push(writer);
     };
   }
+}
+
+function fillsPart(bytes: number): boolean {
+  return bytes >= WHOLE_PAYLOAD_BYTES && bytes <= PART_BYTES;
 }
 
 function isPooled(bytes: number): boolean {

@@ -99,6 +99,12 @@ export interface DialOptions {
   /** If set, the transport must encrypt the connection and verify the server. The channel sends the token. */
   readonly credentials?: DialCredentials | undefined;
   readonly limits: RpcLimits;
+  /**
+   * Lets the transport overwrite a received message once this many further bytes have arrived.
+   *
+   * @internal
+   */
+  readonly ringBytes?: number | undefined;
   /** Cancels the attempt. Ignored once `dial` has resolved. */
   readonly signal: AbortSignal;
 }
@@ -237,9 +243,8 @@ export class FrameBatcher implements FrameSink {
     return (this.#batch ??= this.#takePooled(expected) ?? new ByteWriter(expected));
   }
 
-  /** A pooled buffer may be much larger than its message, so a connection with unsent bytes gets none. */
   #takePooled(bytes: number): ByteWriter | undefined {
-    return this.#connection.bufferedBytes === 0 ? this.#connection.buffers?.take(bytes) : undefined;
+    return this.#connection.buffers?.take(bytes, this.#connection.bufferedBytes > 0);
   }
 
   /** Sends the current batch without waiting for the end of the turn. */

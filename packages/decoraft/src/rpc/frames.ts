@@ -125,6 +125,10 @@ const MAX_U32 = 0xffff_ffff;
 
 /** Upper bound of the bytes that a frame adds to its payload and metadata. */
 export const FRAME_OVERHEAD_BYTES = 32;
+/** The size of a part with its header. A link must carry one within the 3 s of an attempt: 11 kB/s. */
+export const PART_BYTES = 32_768;
+/** The largest payload that needs no parts, and therefore no copy to join them. */
+export const WHOLE_PAYLOAD_BYTES = PART_BYTES - FRAME_OVERHEAD_BYTES;
 
 /** Counts the numbered frames in one direction of a connection. */
 export interface FrameCounter {

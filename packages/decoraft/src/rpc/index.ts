@@ -8,7 +8,7 @@
  * 1. `channel.ts`, `service.ts`, `limits.ts`: the API of clients and services.
  * 2. `frames.ts`, `values.ts`, `msgpack*.ts`: the wire format, and plain data as MessagePack.
  * 3. `connection.ts`: the transport port, implemented by `websocket-dialer.ts` and `memory-transport.ts`.
- *    `buffer-pool.ts` recycles the buffers of its large messages, and `parts.ts` splits them for slow links.
+ *    `buffer-pool.ts` and `read-ring.ts` recycle buffers, and `parts.ts` splits messages for slow links.
  * 4. `open-channel.ts`, `credentials.ts`, `client-channel.ts`, `client-requests.ts`, `streams.ts`,
  *    `channel-pool.ts`: the client.
  * 5. `server/index.ts`: the server and `security/`, for Node only. Everything else also runs in browsers.
@@ -28,7 +28,7 @@ export {
   parseAddress,
 } from './connection.js';
 export type { ClientCredentials, Secret, TlsFiles } from './credentials.js';
-export { type Frame, type RawFrame, readFrames, splitFrames } from './frames.js';
+export { type Frame, type RawFrame, readFrames, splitFrames, WHOLE_PAYLOAD_BYTES } from './frames.js';
 export { defaultLimits, resolveLimits, type RpcLimits } from './limits.js';
 export { memoryNetwork, type MemoryNetwork } from './memory-transport.js';
 export { openChannel } from './open-channel.js';

@@ -5,10 +5,8 @@
  */
 import { ByteReader, ByteWriter, concatBytes, MalformedBytes, WaitQueue } from '../base/index.js';
 import type { Connection } from './connection.js';
-import { HAS_NUMBER, LENGTH_BYTES, PART_KIND } from './frames.js';
+import { HAS_NUMBER, LENGTH_BYTES, PART_BYTES, PART_KIND } from './frames.js';
 
-/** The size of a part with its header. A link must carry one within the 3 s of an attempt: 11 kB/s. */
-const PART_BYTES = 32_768;
 const HEADER_BYTES = 13;
 const CONTENT_BYTES = PART_BYTES - HEADER_BYTES;
 const PONG_INTERVAL_MS = 250;

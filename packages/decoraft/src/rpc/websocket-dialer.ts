@@ -1,4 +1,4 @@
-import { buffers, PlatformWebSocket, prepareTls } from '#websocket';
+import { buffers, PlatformWebSocket, prepareSocket } from '#websocket';
 import { DecoraftError, getErrorMessage } from '../base/index.js';
 import {
   type Connection,
@@ -47,11 +47,11 @@ export interface WebSocketOptions {
   readonly closeTimeout: number;
 }
 
-/** Opens a verified TLS connection, and returns the options that make a WebSocket use it. */
-export type PrepareTls = (
+/** Returns the options that make a WebSocket use a special socket: with credentials, one with verified TLS. */
+export type PrepareSocket = (
   url: URL,
-  credentials: DialCredentials,
-  options: { readonly isUrl: boolean; readonly signal: AbortSignal },
+  credentials: DialCredentials | undefined,
+  options: { readonly isUrl: boolean } & Pick<DialOptions, 'ringBytes' | 'signal'>,
 ) => Promise<object>;
 
 export type WebSocketConstructor = new (
@@ -103,7 +103,7 @@ export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
   const { shortcut = options.WebSocket === undefined, WebSocket: Constructor = PlatformWebSocket } = options;
   return {
     async dial(address, events, dialOptions) {
-      const { credentials, limits, signal } = dialOptions;
+      const { credentials, limits, ringBytes, signal } = dialOptions;
       const needsTls = (credentials?.secret ?? credentials?.tls ?? credentials?.pin) !== undefined;
       if (shortcut && !needsTls && findLocalServer(address)) {
         // Asynchronous, like a real network. The server may close meanwhile.
@@ -124,12 +124,16 @@ export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
       if (isPlain && needsTls)
         throw new DecoraftError('InvalidArgument', `${address} is not encrypted; remove ws://`);
       try {
-        const tls =
-          credentials && !isPlain
-            ? await prepareTls(new URL(url), credentials, { isUrl: url === address, signal })
-            : {};
+        const needsSocket = isPlain ? ringBytes : credentials;
+        const socket = needsSocket
+          ? await prepareSocket(new URL(url), isPlain ? undefined : credentials, {
+              isUrl: url === address,
+              ringBytes,
+              signal,
+            })
+          : {};
         return await open(
-          new Constructor(url, [], { ...webSocketOptions(limits), ...tls }),
+          new Constructor(url, [], { ...webSocketOptions(limits), ...socket }),
           url,
           events,
           dialOptions,

@@ -1,7 +1,9 @@
+import { connect } from 'node:net';
 import { WebSocket } from 'ws';
 import { BufferPool } from './buffer-pool.js';
+import { connectWithRing } from './read-ring.js';
 import type * as ClientTls from './security/client-tls.js';
-import type { PrepareTls, WebSocketConstructor, WebSocketOptions } from './websocket-dialer.js';
+import type { PrepareSocket, WebSocketConstructor, WebSocketOptions } from './websocket-dialer.js';
 
 /**
  * The WebSocket of `ws`: Node 20 has none, and Node 22's supports no limits.
@@ -23,9 +25,15 @@ export const buffers: BufferPool | undefined = new BufferPool();
 
 let clientTls: Promise<typeof ClientTls> | undefined;
 
-export const prepareTls: PrepareTls = async ({ hostname, port }, credentials, { isUrl, signal }) => {
+export const prepareSocket: PrepareSocket = async (
+  { hostname, port },
+  credentials,
+  { isUrl, ringBytes, signal },
+) => {
+  const address = { host: hostname.replaceAll(/[[\]]/g, ''), port: Number(port || (credentials ? 443 : 80)) };
+  if (!credentials)
+    return { createConnection: () => connectWithRing(ringBytes, (ring) => connect({ ...address, ...ring })) };
   const { connectTls } = await (clientTls ??= import('./security/client-tls.js'));
-  const target = { host: hostname.replaceAll(/[[\]]/g, ''), port: Number(port || 443), signal };
-  const socket = await connectTls(target, credentials, isUrl);
+  const socket = await connectTls({ ...address, ringBytes, signal }, credentials, isUrl);
   return { createConnection: () => socket };
 };

@@ -1,6 +1,6 @@
 import { DecoraftError } from '../base/index.js';
 import type { BufferPool } from './buffer-pool.js';
-import type { PrepareTls, WebSocketConstructor } from './websocket-dialer.js';
+import type { PrepareSocket, WebSocketConstructor } from './websocket-dialer.js';
 
 /** The platform's WebSocket; `undefined` if there is none and the dialer needs one as an option. */
 export const PlatformWebSocket: WebSocketConstructor | undefined = (
@@ -8,7 +8,7 @@ export const PlatformWebSocket: WebSocketConstructor | undefined = (
 ).WebSocket;
 
 /** Browsers open and verify TLS connections themselves. */
-export const prepareTls: PrepareTls = async (_url, { pin, secret, tls }) => {
+export const prepareSocket: PrepareSocket = async (_url, { pin, secret, tls } = {}) => {
   if ((secret ?? tls ?? pin) === undefined) return {};
   throw new DecoraftError('InvalidArgument', 'secret, tls and pins need Node.js; give a browser a token');
 };

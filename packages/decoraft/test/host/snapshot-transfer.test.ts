@@ -116,7 +116,7 @@ function channelTo(address: string): Channel {
 
 async function send(to = 'c', inTerm = 3): Promise<void> {
   sender.send(requestTo(to, inTerm));
-  for (let turn = 0; turn < 10; turn++) await setImmediate();
+  for (let turn = 0; turn < 50; turn++) await setImmediate();
 }
 
 async function sendHalf(): Promise<void> {

@@ -5,7 +5,8 @@ import type { Channel, ChannelPool } from '../../rpc/index.js';
 export interface Channels extends Pick<ChannelPool, 'channel' | 'lastError' | 'peek'> {
   /**
    * Runs `download` with a new connection, on which it delays no other message. Waits while several others
-   * run for this address. Also rejects like `openChannel`.
+   * run for this address. Also rejects like `openChannel`. The channel is for one stream, each item of which is
+   * only valid until the next is requested.
    */
   withOwnChannel(
     address: string,

@@ -1,6 +1,6 @@
 import { DecoraftError, getErrorMessage, type Timer } from '../../base/index.js';
-import { MAX_PART_BYTES } from '../../protocol/index.js';
 import { getContentBytes, type LogStore, type StoredSnapshot } from '../../raft/index.js';
+import { WHOLE_PAYLOAD_BYTES } from '../../rpc/index.js';
 import type { HostPorts } from '../common/ports.js';
 import type { SnapshotRequest } from './snapshot-messages.js';
 
@@ -69,8 +69,8 @@ export class OfferedSnapshots {
     try {
       offered.sentBytes = offset;
       for await (const piece of offered.snapshot.contents(offset)) {
-        for (let at = 0; at < piece.length; at += MAX_PART_BYTES)
-          yield piece.subarray(at, at + MAX_PART_BYTES);
+        for (let at = 0; at < piece.length; at += WHOLE_PAYLOAD_BYTES)
+          yield piece.subarray(at, at + WHOLE_PAYLOAD_BYTES);
         offered.sentBytes += piece.length;
       }
     } catch (thrown) {

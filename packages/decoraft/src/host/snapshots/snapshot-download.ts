@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessage } from '../../base/index.js';
+import { ByteWriter, DecoraftError, getErrorMessage } from '../../base/index.js';
 import { GROUP_METHOD } from '../../protocol/index.js';
 import { getContentBytes, type LogStore } from '../../raft/index.js';
 import { methodId } from '../../rpc/index.js';
@@ -6,6 +6,8 @@ import type { Channels } from '../common/ports.js';
 import { encodeSnapshotRequest, type MemberIdentity, type SnapshotOffer } from './snapshot-messages.js';
 
 const READ = methodId(GROUP_METHOD.readSnapshot);
+/** Each write wakes a thread. */
+const WRITE_BYTES = 2 ** 19;
 
 interface DownloadOptions {
   readonly log: LogStore;
@@ -36,7 +38,7 @@ export function downloadSnapshot(
     const incoming = await log.receiveSnapshot(description);
     let offset = incoming.receivedBytes;
     const request = encodeSnapshotRequest({ member, index: description.index, offset });
-    for await (const chunk of withRemoteErrors(channel.stream(service, READ, request, { signal }))) {
+    for await (const chunk of gather(channel.stream(service, READ, request, { signal }))) {
       signal.throwIfAborted();
       await incoming.write(chunk);
       offset += chunk.length;
@@ -49,11 +51,19 @@ export function downloadSnapshot(
   });
 }
 
-/** The sender's `DiskFailed` must not stop this node. */
-async function* withRemoteErrors(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+/** Joins items for the disk, also those before an error. A chunk is only valid until the next is requested. */
+async function* gather(items: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  const chunk = new ByteWriter();
   try {
-    yield* chunks;
+    for await (const item of items) {
+      if (chunk.raw(item).length < WRITE_BYTES) continue;
+      yield chunk.finish();
+      chunk.reset();
+    }
+    yield chunk.finish();
   } catch (cause) {
+    yield chunk.finish();
+    // The sender's `DiskFailed` must not stop this node.
     throw new DecoraftError('Unavailable', `the download ended: ${getErrorMessage(cause)}`, { cause });
   }
 }

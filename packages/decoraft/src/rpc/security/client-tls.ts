@@ -10,6 +10,7 @@ import {
 import { DecoraftError, onAbort } from '../../base/index.js';
 import { formatAddress, type HostAndPort } from '../connection.js';
 import type { DialCredentials, TlsFiles } from '../credentials.js';
+import { connectWithRing } from '../read-ring.js';
 import { ClientHandshakeQueue } from './handshake-queues.js';
 import {
   deriveKeys,
@@ -38,6 +39,7 @@ const profiles = new Map<string, Promise<TlsProfile>>();
 const handshakes = new ClientHandshakeQueue();
 
 interface Target extends HostAndPort {
+  readonly ringBytes?: number | undefined;
   readonly signal: AbortSignal;
 }
 
@@ -177,12 +179,15 @@ async function handshake(
   options: ConnectionOptions,
   onSession?: (session: Buffer) => void,
 ): Promise<TLSSocket> {
-  const { host, port, signal } = target;
+  const { host, port, ringBytes, signal } = target;
   signal.throwIfAborted();
   // TCP first: clients retry a node that is down, and preparing TLS would triple the cost of each attempt.
-  const tcp = connectTcp({ host, port, noDelay: true });
-  await waitFor(tcp, 'connect', target);
-  const socket = connect({ ...options, host, socket: tcp });
+  // But Node ignores a ring for a connection that is already open.
+  const tcp = ringBytes ? undefined : connectTcp({ host, port, noDelay: true });
+  if (tcp) await waitFor(tcp, 'connect', target);
+  const socket = connectWithRing(ringBytes, (ring) =>
+    connect({ ...options, ...ring, host, port, socket: tcp }),
+  );
   if (onSession) socket.on('session', onSession);
   await waitFor(socket, 'secureConnect', target);
   return socket;

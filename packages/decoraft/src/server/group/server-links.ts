@@ -58,6 +58,8 @@ export type ReceiveRaftMessage = (payload: Uint8Array, call: CallContext) => voi
 /** Concurrent downloads from one server, and the bytes that each may have in flight. */
 const MAX_DOWNLOADS = 4;
 const DOWNLOAD_LIMITS = { streamWindowBytes: 4 * 2 ** 20 };
+/** The window keeps the sender from overwriting unread items. The margin is for headers and pings. */
+const RING_BYTES = 1.25 * DOWNLOAD_LIMITS.streamWindowBytes;
 
 const LINKS = new WeakMap<RpcServer, SharedPeerLinks>();
 
@@ -70,7 +72,7 @@ export class SharedPeerLinks {
   readonly connections: PeerConnections;
   readonly pacer: ElectionPacer;
   readonly #options: PeerLinksOptions;
-  readonly #transport: Dialer | undefined;
+  readonly #transport: Dialer;
   /** By address. */
   readonly #downloads = new Map<string, Semaphore>();
   readonly #tickers = new Map<string, SharedTicker>();
@@ -138,7 +140,10 @@ export class SharedPeerLinks {
         clock,
         limits: DOWNLOAD_LIMITS,
         signal,
-        transport: this.#transport,
+        transport: {
+          dial: (to, events, options) =>
+            this.#transport.dial(to, events, { ...options, ringBytes: RING_BYTES }),
+        },
       });
       await download(channel).finally(() => channel.close());
     });
