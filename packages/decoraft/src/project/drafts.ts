@@ -23,12 +23,14 @@ import {
   derived,
   event,
   field,
+  index,
   invalidateKey,
   type MachineClass,
   qry,
   type Release,
   StateMachine,
   sub,
+  table,
 } from '../state-machine/index.js';
 import { findNearest, toPath } from './paths.js';
 
@@ -48,6 +50,7 @@ export const DECORAFT = {
   derived,
   event,
   field,
+  index,
   invalidateKey,
   IS_LEADER,
   NEXT_STEP,
@@ -56,6 +59,7 @@ export const DECORAFT = {
   RpcService,
   StateMachine,
   sub,
+  table,
   vectorClock,
 };
 
