@@ -4,6 +4,7 @@ import {
   checkArguments,
   describeSchema,
   getUnionOptions,
+  isIndex,
   type NamedTypes,
   type Operation,
   type ParameterSchema,
@@ -162,7 +163,7 @@ function CallForm({
     if (rest) args.push(...[args.pop() ?? []].flat());
     while (args.at(-1) === undefined && parameters[args.length - 1]?.optional) args.pop();
     checkArguments(operation, types, args, `${machine.name}.${name}`);
-    const call = { machine: machine.name, operation: id, name, args };
+    const call = { machine: machine.name, operation: id, name, args, isIndex: isIndex(operation) };
     return kind === 'cmd' ? cluster.command(call) : cluster.live(call);
   };
   return (
