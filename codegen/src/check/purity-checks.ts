@@ -32,7 +32,7 @@ export function checkEffects({ effects, name = '' }: MachineModel): readonly Fin
       message: `is not a command, so it fails when it ${detail}`,
       remedy:
         entry.role === 'query'
-          ? 'A query has only `this.context.principal`. Store other values in a field when a command runs, or make this a @cmd.'
+          ? 'A query has only `this.context.principal`, and an index no context. Store other values in a field when a command runs, or make this a @cmd.'
           : 'Move this to a command.',
     };
   });
