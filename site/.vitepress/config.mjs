@@ -24,6 +24,7 @@ const FIRST_PAGES = [
   'nightly-job',
   'three-nodes',
   'model-your-data',
+  'indexes',
   'collections',
   'clients',
 ];

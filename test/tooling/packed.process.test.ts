@@ -110,6 +110,9 @@ it('the code generator runs from its package and writes the files that the examp
     'leases.operations.ts',
     'leases.table.ts',
     'operations.ts',
+    'order.client.ts',
+    'order.operations.ts',
+    'order.table.ts',
     'orders.client.ts',
     'orders.operations.ts',
     'orders.table.ts',
@@ -211,6 +214,7 @@ it.each([
   'export.ts',
   'chat.ts',
   'carts.ts',
+  'list-orders.ts',
 ])('%s prints what its comments say', async (file) => {
   const comments = [...(documentedFiles().get(file) ?? '').matchAll(/\/\/ prints: (.*)/g)];
   expect((await runExample(file)).trim().split('\n')).toEqual(comments.map(([, line]) => line));
