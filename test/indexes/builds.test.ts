@@ -1,4 +1,4 @@
-import { defineOperations, derived } from 'decoraft';
+import { defineOperations, derived, table } from 'decoraft';
 import { mergePages, type PartPage } from 'decoraft/internal/protocol';
 import { decodeValue } from 'decoraft/internal/rpc';
 import { describe, expect, it } from 'vitest';
@@ -112,6 +112,31 @@ describe('an index', () => {
     expect(log.call('add', 's1', 2)).toContain('it changes the state');
     expect(log.call('add', 's1', 3)).toContain('while a command runs');
     expect([log.list(), log.query('total', 's1')]).toEqual([[1], 1]);
+  });
+
+  it('follows messages, and reads all fields except tables', () => {
+    class Mixed extends Ranked {
+      private seen = new Set([{ at: new Date(7) }]);
+      private history = table<number, number>();
+
+      override add(points: number): void {
+        super.add(points);
+        this.history.set(points, points);
+        if (this.key === 's1') this.send(Score, 'things', 'other').add(points);
+      }
+
+      override ranking() {
+        return { key: this.total() > 1 ? this.history.get(1)! : this.#rank(), value: this.seen };
+      }
+
+      #rank(): number {
+        return this.key.length + [...this.seen][0]!.at.getTime();
+      }
+    }
+    defineRelease(Mixed);
+    const log = new ScoreLog(Mixed, Mixed, 1);
+    expect(log.call('add', 's1', 2)).toMatch(/ranking has failed: .*table/);
+    expect(log.list()).toEqual([9, 12]);
   });
 
   it('sees derived fields as they are after waking', () => {

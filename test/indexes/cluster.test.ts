@@ -1,9 +1,12 @@
+import { defineOperations } from 'decoraft';
 import { getLiveQuery } from 'decoraft/client';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { count, SplitCluster } from '../split/support.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
 import { Order } from './generated/operations.js';
 import { OrderClient } from './generated/order.client.js';
+import { RANKED, Ranked, Score, ScoreClient } from './scores.js';
 import { listEntities, readAll } from './support.js';
 
 describe('pages', () => {
@@ -40,4 +43,30 @@ describe('pages', () => {
     );
     expect(live.current!.next).toBeUndefined();
   });
+});
+
+it('a new index is built without a call, and its live page waits for that', async () => {
+  // An addition: the class can also run the entries of the earlier code.
+  class Added extends Ranked {}
+  const code = { id: 'Added', release: 1, fingerprint: { hooks: 'Score', 'index ranking': '' } };
+  defineOperations(Added, RANKED, { code });
+  let type = Score;
+  const cluster = await VirtualCluster.start({}, { machines: () => ({ scores: entities(type) }) });
+  onTestFinished(() => cluster.close());
+  const scores = ScoreClient.entities(await cluster.connect(), 'scores');
+  await cluster.during(Promise.all(count(250).map((key) => scores.get(key).add(1))));
+  await cluster.closeNode('a', 'b', 'c');
+  type = Added;
+  for (const id of 'ab') await cluster.startNode(id);
+  const shown: unknown[] = [];
+  scores.live
+    .ranking({ limit: 500 })
+    .subscribe(({ error, value }) => shown.push(error ?? value?.items.length));
+  await expect(cluster.during(scores.ranking({ limit: 1 }))).rejects.toMatchObject({
+    code: 'Unavailable',
+    data: { isBuilding: true },
+  });
+  await cluster.startNode('c');
+  await cluster.until('the page arrives', () => shown.length > 0);
+  expect(shown).toEqual([250]);
 });

@@ -2,10 +2,9 @@
 import { cmd, defineOperations, index, qry, StateMachine } from 'decoraft';
 import { type IndexQuery, MachineClient } from 'decoraft/client';
 import { defineRelease } from '../support/releases.js';
-import { declareIndex } from './support.js';
 
 export const PLAIN = 'machine Score\ncmd add(points: number): void\ncmd clear(): void\nqry total(): number\n';
-export const RANKED = PLAIN + declareIndex('ranking');
+export const RANKED = `${PLAIN}qry ranking($range: { after?: string; reverse?: boolean; limit: number }): unknown\n`;
 
 export class Score extends StateMachine {
   protected points: number[] = [];

@@ -1,11 +1,7 @@
 import type { IndexPage } from 'decoraft/client';
 
-export const listEntities = (page: IndexPage<{ key: unknown }> | undefined) =>
+export const listEntities = (page: IndexPage<{ key: unknown } | undefined> | undefined) =>
   page?.items.map(({ entity }) => entity);
-
-/** Returns the line of an index in a hand-written table. */
-export const declareIndex = (name: string): string =>
-  `qry ${name}($range: { after?: string; reverse?: boolean; limit: number }): unknown\n`;
 
 /** Returns the items of all pages. */
 export async function readAll<Entry extends { key: unknown }>(

@@ -3,6 +3,7 @@ import { CLIENTS } from './list/clients.js';
 import { CONNECTIONS } from './list/connections.js';
 import { DETERMINISM } from './list/determinism.js';
 import { ELECTIONS } from './list/elections.js';
+import { INDEXES } from './list/indexes.js';
 import { LOG } from './list/log.js';
 import { MEMBERSHIP } from './list/membership.js';
 import { PLACEMENT } from './list/placement.js';
@@ -25,6 +26,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...TABLES,
   ...ACCEPTED_WORK,
   ...USERS,
+  ...INDEXES,
   ...SNAPSHOTS,
   ...READS,
   ...CLIENTS,

@@ -8,6 +8,7 @@ import { wallets } from './entities.js';
 import { events } from './events.js';
 import { fullNodes } from './full-nodes.js';
 import { idempotencyKeys } from './idempotency-keys.js';
+import { indexes } from './indexes.js';
 import { lifecycles } from './lifecycles.js';
 import { limits } from './limits.js';
 import { liveQueries } from './live-queries.js';
@@ -34,6 +35,7 @@ export const FEATURES: readonly Feature[] = [
   events,
   namedSubscriptions,
   liveQueries,
+  indexes,
   sessions,
   idempotencyKeys,
   oddValues,

@@ -1,6 +1,7 @@
 import { machineId } from 'decoraft/internal/protocol';
 import { choose, type SimulatedNode, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
+import { Inverted } from '../../indexes/scores.js';
 import { call, check, type Feature, listReplicas, sum } from '../feature.js';
 import { type Behaviour, createReleases, Totals } from '../wallets/releases.js';
 import { BANK, KEYS, Wallet } from '../wallets/wallet.js';
@@ -18,7 +19,7 @@ const HISTORIES: readonly (readonly Behaviour[])[] = [
 export const upgrades: Feature = {
   name: 'upgrades',
   needs: ['entities'],
-  create({ draws, note, random }) {
+  create({ draws, has, note, random }) {
     const startMs = draws.number('upgradeAtMs', [1_500, 3_000]);
     const restartShare = draws.number('restartShare', [0.1, 0.4, 1]);
     // A deployment that overtakes the previous one makes nodes or groups skip a release.
@@ -28,7 +29,11 @@ export const upgrades: Feature = {
     const publish = ({ cluster }: Stage): void => {
       const type = (latest = pending.shift()!);
       const changes = { wallets: () => entities(type), [BANK]: () => new type(), totals: () => new Totals() };
-      cluster.build = { ...cluster.build, ...changes };
+      cluster.build = {
+        ...cluster.build,
+        ...changes,
+        ...(has('indexes') && { scores: () => entities(Inverted) }),
+      };
     };
     return {
       operate(stage) {

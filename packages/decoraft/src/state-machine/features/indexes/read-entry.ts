@@ -21,7 +21,7 @@ export function readEntry(entity: RegisteredMachine, name: string, codec: ValueC
   const log: UndoLog = new UndoLog(entity, { read() {}, expose() {}, write: () => log.abort() });
   try {
     // An entity with hooks is a copy, and may fill its derived fields.
-    const isCopy = entity.instance.restored ?? entity.instance.snapshot;
+    const isCopy = entity.instance.restored !== undefined || entity.instance.snapshot !== undefined;
     return forbidContext(where, isCopy ? read : () => log.inspect(read));
   } catch (cause) {
     const problem = log.isAborted

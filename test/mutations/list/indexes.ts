@@ -1,0 +1,54 @@
+import type { Mutation } from '../mutation.js';
+
+/** A list differs from its entities, or shows too much. */
+export const INDEXES: readonly Mutation[] = [
+  {
+    name: 'indexes: an index responds before it is built',
+    test: 'test/indexes/builds.test.ts',
+    file: 'packages/decoraft/src/state-machine/features/indexes/machine-indexes.ts',
+    find: 'if (pending === 0) return',
+    replace: 'if (pending >= 0) return',
+  },
+  {
+    name: 'indexes: a page includes entities that have moved',
+    test: 'test/indexes/parts.test.ts',
+    file: 'packages/decoraft/src/state-machine/features/indexes/index-rows.ts',
+    find: 'if (this.#ownership.holds(entity))',
+    replace: 'if (entity)',
+  },
+  {
+    name: 'indexes: a page continues beyond the end that a part has read',
+    test: 'test/indexes/parts.test.ts',
+    file: 'packages/decoraft/src/protocol/indexes.ts',
+    find: 'compare(position, end) <= 0',
+    replace: "position !== ''",
+  },
+  {
+    name: 'indexes: a bound widens the prefix of a range',
+    test: 'test/indexes/lists.test.ts',
+    file: 'packages/decoraft/src/rows/ordered-keys.ts',
+    find: 'row > from ? row : from',
+    replace: 'row',
+  },
+  {
+    name: 'indexes: a live page skips the access rule of its index',
+    test: 'test/indexes/parts.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/calls/run-query.ts',
+    find: 'bound.read(args), principal)',
+    replace: 'bound.read(args), undefined)',
+  },
+  {
+    name: 'indexes: a refused command keeps its index entries',
+    test: 'test/indexes/parts.test.ts',
+    file: 'packages/decoraft/src/state-machine/features/entities/entity-instances.ts',
+    find: 'header.entries = before;',
+    replace: 'void before;',
+  },
+  {
+    name: 'indexes: a live page fails while its index is built',
+    test: 'test/indexes/cluster.test.ts',
+    file: 'packages/decoraft/src/client/reads/live-pages.ts',
+    find: 'if (isBuilding(thrown))',
+    replace: 'if (isBuilding(undefined))',
+  },
+];
