@@ -201,3 +201,23 @@ it('the child of a split finishes the migration of its rows', () => {
   log.settle();
   expect(log.replica.rows.bytes).toBe(0);
 });
+
+it('rows migrate from a class whose constructor had other arguments', () => {
+  class Named extends Scripted {
+    prices = table<number, number>();
+
+    constructor(...names: string[]) {
+      super();
+      if (names.length === 0) throw new Error('no name');
+    }
+  }
+  class Nameless extends InCents {}
+  const First = defineOperations(Named, getDefinition(define(Named)).table, { takesArguments: true });
+  defineMigration(define(Nameless), First, { renamed: { prices: 'cents' } });
+  const log = new TableLog<Any>(() => new First('shop'));
+  log.run(({ prices }) => prices.set(1, 1));
+  log.restart(() => new Nameless());
+  log.activate();
+  log.restart();
+  expect(log.read(listCents)).toEqual([[100, 100]]);
+});

@@ -12,6 +12,7 @@ import {
   toTablePrefix,
 } from './layout.js';
 import { Overlay } from './overlay.js';
+import { getStart } from './summary.js';
 import type { TableStore } from './table-store.js';
 
 /** The directory and the rows of one instance, adapted to its code, with changes that are not stored yet. */
@@ -71,8 +72,8 @@ export class Draft {
   }
 
   getSteps(version: number): readonly MigrationStep[] {
-    const { machine } = this.store;
-    return machine.getSteps({ version }, machine.active);
+    const { machine, summary } = this.store;
+    return machine.getSteps(getStart(summary, version), machine.active);
   }
 
   save(): void {

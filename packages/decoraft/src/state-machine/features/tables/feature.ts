@@ -4,6 +4,7 @@
  * Fields whose contents are rows of the group. A call works on a draft, which only a successful command saves.
  *
  * - `layout.ts`: the rows. `table-store.ts` writes them, and deletes those of cleared tables in steps.
+ * - `summary.ts`: the counts that a snapshot has in addition to the rows.
  * - `overlay.ts`, `draft.ts`: the unsaved changes of one instance.
  * - `table-rows.ts`: the methods of a table. `call-tables.ts` connects them with a call.
  *
@@ -33,8 +34,9 @@ import type { Tables } from '../../replica/tables.js';
 import { CallTables, type RowListener } from './call-tables.js';
 import { Draft } from './draft.js';
 import { GARBAGE, readEntityKey, readOwner } from './layout.js';
+import { createSummary, getStart, readSummary, writeSummary } from './summary.js';
 import { REWRITTEN_PER_STEP, TableRows } from './table-rows.js';
-import { createSummary, DIRECTORY_ROWS, type Summary, TableStore } from './table-store.js';
+import { DIRECTORY_ROWS, TableStore } from './table-store.js';
 
 const DELETED_PER_STEP = 1_000;
 const STEP_INTERVAL_MS = 20;
@@ -97,6 +99,9 @@ export class TableStores implements Feature, Tables {
   switched(before: ActivatedOperations, after: ActivatedOperations): void {
     const store = this.#stores.find(({ id }) => id === after.activated.machine);
     if (!store) return;
+    const { version } = before.activated;
+    if (before.arguments && version < after.activated.version)
+      store.summary.starts.push({ version, arguments: before.arguments });
     if (describeLayout(before) !== describeLayout(after) || store.summary.failedTables > 0)
       store.beginSweep();
     // Stores the rows that a single machine has received from `migrate()`.
@@ -174,11 +179,12 @@ export class TableStores implements Feature, Tables {
       reader && readMany(reader, () => [reader.u32() as MachineId, readSummary(reader)] as const),
     );
     for (const definition of activated) {
-      const version = Math.min(...(summaries.get(definition.machine)?.versions.keys() ?? []));
+      const summary = summaries.get(definition.machine) ?? createSummary();
+      const version = Math.min(...summary.versions.keys());
       if (version < definition.version)
         machines
           .find(definition.machine)
-          ?.getSteps({ version }, machines.select(toActivatedOperations(definition)));
+          ?.getSteps(getStart(summary, version), machines.select(toActivatedOperations(definition)));
     }
     return () => {
       this.#dueMs = dueMs;
@@ -192,22 +198,4 @@ export class TableStores implements Feature, Tables {
 function describeLayout({ activated, code }: ActivatedOperations): string {
   const indexes = Object.entries(code?.fingerprint ?? {}).filter(([part]) => isTableIndexPart(part));
   return JSON.stringify([activated.version, indexes]);
-}
-
-function writeSummary(
-  writer: ByteWriter,
-  { failedTables, ownersWithGarbage, unswept, versions }: Summary,
-): void {
-  writer.u53(failedTables).u53(ownersWithGarbage).text(unswept).u32(versions.size);
-  for (const [version, count] of [...versions].toSorted(([one], [other]) => one - other))
-    writer.u32(version).u53(count);
-}
-
-function readSummary(reader: ByteReader): Summary {
-  return {
-    failedTables: reader.u53(),
-    ownersWithGarbage: reader.u53(),
-    unswept: reader.text(),
-    versions: new Map(readMany(reader, () => [reader.u32(), reader.u53()] as const)),
-  };
 }

@@ -5,28 +5,12 @@ import type { WatchedRows } from '../../replica/calls/live-queries.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { decodeDirectory, encodeDirectory, GARBAGE, OWNERS, readOwner, toTablePrefix } from './layout.js';
+import { createSummary } from './summary.js';
 
 /** A step of background work ends at this size of its rows. */
 export const STEP_BYTES = 2 ** 20;
 /** Visiting a directory costs as much as this many rows. */
 export const DIRECTORY_ROWS = 4;
-
-/** The state of a store in addition to its rows. */
-export interface Summary {
-  /** The number of tables by `Head.version`. */
-  readonly versions: Map<number, number>;
-  failedTables: number;
-  ownersWithGarbage: number;
-  /** The owners from here on may not fit the active code. Empty if all do. */
-  unswept: RowKey;
-}
-
-export const createSummary = (): Summary => ({
-  versions: new Map(),
-  failedTables: 0,
-  ownersWithGarbage: 0,
-  unswept: '',
-});
 
 /** The rows of all tables of one machine. Runs no code of the user. */
 export class TableStore {
