@@ -39,6 +39,7 @@ const node = await startNode({
   },
   services: {
     bench: createFunctionService({
+      split: (): Promise<unknown> => node.splitGroup('main'),
       takeSnapshot: (): Promise<number> => node.raft.takeSnapshot(),
       status: (): NodeStatus => ({
         term: node.raft.status?.term ?? 0,

@@ -25,10 +25,10 @@ export class Rig implements AsyncDisposable {
   }
 
   /** @param flags The flags of each Node.js process. */
-  static async start(flags: readonly string[] = [], ids?: readonly string[]): Promise<Rig> {
+  static async start(flags: readonly string[] = [], ids?: readonly string[], more = {}): Promise<Rig> {
     const rig = new Rig(await mkdtemp(join(tmpdir(), 'decoraft-state-')), flags);
     const peers = await freePeers(ids);
-    await Promise.all(Object.keys(peers).map((id) => rig.add(id, peers).whenReady()));
+    await Promise.all(Object.keys(peers).map((id) => rig.add(id, peers, more).whenReady()));
     rig.cluster = await rig.connect();
     return rig;
   }
