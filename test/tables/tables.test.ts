@@ -67,7 +67,9 @@ describe.each(Object.entries(KINDS))('in %s', (_kind, create) => {
     log.run((self) => void (self.kept = value));
     log.run(({ kept, values }) => [values.set('a', kept), (kept as typeof value).list.pop()]);
     log.restart();
-    log.read(({ values }) => void expect(values.get('a')).toEqual(value));
+    log.read(({ values }) => {
+      expect(values.get('a')).toEqual(value);
+    });
     expect(() => log.run(({ values }) => (values.get('a') as typeof value).list.pop())).toThrow(
       'Cannot delete',
     );

@@ -15,7 +15,7 @@ const SAMPLE_SIZE = 32;
 const MAX_SAMPLED = 1_000;
 /** A longer key is addressed by its position. */
 const MAX_SEGMENT_LENGTH = 256;
-/** So many of the largest rows fit into one range. */
+/** One range holds this number of the largest rows. */
 const ROWS_PER_RANGE = 16;
 const VALUE_COLUMNS = {
   name: { title: 'Name' },

@@ -137,7 +137,10 @@ export class TableStores implements Feature, Tables {
     for (let left = REWRITTEN_PER_STEP; left > 0 && summary.unswept !== ''; left -= DIRECTORY_ROWS) {
       yield;
       const [next] = store.rows.list({ from: summary.unswept, to: GARBAGE }, 1);
-      if (!next) return void (summary.unswept = '');
+      if (!next) {
+        summary.unswept = '';
+        return;
+      }
       const machine = { ...store.machine.active, key: readEntityKey(readOwner(next[0])) };
       const draft = new Draft(store, machine);
       for (const name of machine.tables)

@@ -78,9 +78,10 @@ export const readEntityKey = (owner: RowKey): string | undefined =>
 export const toTablePrefix = (owner: RowKey, { generation }: Head): RowKey =>
   owner + toWord(generation / 2 ** 32) + toWord(generation);
 
+const toBound = (slot: number): RowKey => (slot < SLOT_COUNT ? OWNERS + toWord(slot) : GARBAGE);
+
 /** Returns the rows of the entities in some slots. */
 export function toSlotRows({ from, to }: SlotRange): RowRange {
-  const toBound = (slot: number): RowKey => (slot < SLOT_COUNT ? OWNERS + toWord(slot) : GARBAGE);
   return { from: toBound(from), to: toBound(to) };
 }
 
