@@ -7,7 +7,6 @@ import { VirtualCluster } from '../support/virtual-cluster.js';
 const BALLAST_BYTES = 3_000_000;
 const PIECE_BYTES = 128 * 1024;
 const LINK_BYTES = 500_000;
-const SLOW_MS = 60;
 
 let cluster: VirtualCluster;
 
@@ -25,6 +24,8 @@ class Link {
   breaksAfter = Infinity;
   breaks = 0;
   isSlow = false;
+  /** The time for a large message while the link is slow. */
+  slowMs = 60;
 
   over(network: Dialer): Dialer {
     return {
@@ -41,7 +42,7 @@ class Link {
         };
         const message = (bytes: Uint8Array): void => {
           const isLarge = bytes.length > 16_384;
-          last = after(last, isLarge && this.isSlow ? SLOW_MS : 0, () =>
+          last = after(last, isLarge && this.isSlow ? this.slowMs : 0, () =>
             deliver(bytes, isLarge ? bytes.length : 0),
           );
         };
@@ -96,6 +97,15 @@ describe('a follower that needs a snapshot', () => {
     expect(link.breaks).toBeGreaterThan(BALLAST_BYTES / LINK_BYTES - 1);
     // Only chunks in flight are sent again, a few for each break.
     expect(link.bytes).toBeLessThan(1.1 * BALLAST_BYTES + link.breaks * 4 * PIECE_BYTES);
+  });
+
+  it('keeps its connection on a link of 64 kB/s', async () => {
+    const link = Object.assign(new Link(), { isSlow: true, slowMs: 500 });
+    await withoutC(link);
+    await cluster.startNode('c');
+    await cluster.until('most of it is there', () => link.bytes > 0.8 * BALLAST_BYTES);
+    const { waiting } = cluster.node(await cluster.leader());
+    expect(waiting.find(({ what }) => what === 'c to receive a snapshot')?.details).toMatch(/bytes sent$/);
   });
 
   it('resumes the transfer after a restart', async () => {

@@ -1,5 +1,5 @@
 import { ByteWriter } from '../base/index.js';
-import { PART_BYTES, WHOLE_PAYLOAD_BYTES } from './frames.js';
+import { fillsPart, PART_BYTES } from './frames.js';
 
 /** Smaller messages share slabs, and larger ones are rare. */
 const MIN_BYTES = 8_192;
@@ -39,10 +39,6 @@ export class BufferPool {
       if (free.length < limit) free.push(writer);
     };
   }
-}
-
-function fillsPart(bytes: number): boolean {
-  return bytes >= WHOLE_PAYLOAD_BYTES && bytes <= PART_BYTES;
 }
 
 function isPooled(bytes: number): boolean {

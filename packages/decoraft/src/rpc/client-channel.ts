@@ -28,6 +28,7 @@ import {
   CloseCode,
   decodeError,
   decodeHello,
+  fillsPart,
   type Frame,
   FRAME_OVERHEAD_BYTES,
   type FrameCounter,
@@ -244,7 +245,8 @@ export class ClientChannel implements Channel, ChannelLoad {
         ? this.#parts.add(message, this.#options.limits.maxMessageBytes)
         : message;
       if (whole) readFrames(whole, handle, this.#received);
-      else if (this.#parts.isPongDue(this.#receivedMs)) writeBare(this.#batcher, 'pong');
+      if (fillsPart(message.length) && this.#parts.isPongDue(this.#receivedMs))
+        writeBare(this.#batcher, 'pong');
     } catch (thrown) {
       this.#fail(
         CloseCode.protocolError,

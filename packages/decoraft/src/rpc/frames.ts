@@ -130,6 +130,11 @@ export const PART_BYTES = 32_768;
 /** The largest payload that needs no parts, and therefore no copy to join them. */
 export const WHOLE_PAYLOAD_BYTES = PART_BYTES - FRAME_OVERHEAD_BYTES;
 
+/** Whether a message has the size in which bulk data travels: that of a part, or of the largest whole payload. */
+export function fillsPart(bytes: number): boolean {
+  return bytes >= WHOLE_PAYLOAD_BYTES && bytes <= PART_BYTES;
+}
+
 /** Counts the numbered frames in one direction of a connection. */
 export interface FrameCounter {
   count: number;

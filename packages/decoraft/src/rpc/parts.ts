@@ -5,7 +5,7 @@
  */
 import { ByteReader, ByteWriter, concatBytes, MalformedBytes, WaitQueue } from '../base/index.js';
 import type { Connection } from './connection.js';
-import { HAS_NUMBER, LENGTH_BYTES, PART_BYTES, PART_KIND } from './frames.js';
+import { fillsPart, HAS_NUMBER, LENGTH_BYTES, PART_BYTES, PART_KIND } from './frames.js';
 
 const HEADER_BYTES = 13;
 const CONTENT_BYTES = PART_BYTES - HEADER_BYTES;
@@ -53,7 +53,8 @@ export class PartSender {
 
   /** See {@link Connection.send}. */
   send(message: Uint8Array, onWritten?: () => void): void {
-    if (this.#queuedBytes === 0 && !needsParts(message)) return this.#connection.send(message, onWritten);
+    const isBulk = needsParts(message) || fillsPart(message.length);
+    if (this.#queuedBytes === 0 && !isBulk) return this.#connection.send(message, onWritten);
     this.#queue.add({ message, onWritten, offset: 0 });
     this.#queuedBytes += message.length;
     this.sendQueued();
