@@ -52,8 +52,9 @@ export function isRepairable(error: unknown): error is DecoraftError {
 
 /** The `code` of a Node.js system error, such as `ENOSPC`. */
 export function systemCode(thrown: unknown): string | undefined {
-  if (!(thrown instanceof Error) || !('code' in thrown)) return undefined;
-  return typeof thrown.code === 'string' ? thrown.code : undefined;
+  // In Jest's sandbox, the errors of Node.js are not instances of `Error`.
+  const { code } = Object(thrown) as { readonly code?: unknown };
+  return typeof code === 'string' ? code : undefined;
 }
 
 /** Resolves with `undefined` if a file or directory is missing. Other errors stay unchanged. */
