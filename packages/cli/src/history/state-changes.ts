@@ -1,7 +1,6 @@
 import { escapeControls, getErrorMessage, type OrderedKey } from 'decoraft/internal/base';
 import type { MachineId } from 'decoraft/internal/protocol';
 import type { Replay } from 'decoraft/internal/replay';
-import type { InspectedTable } from 'decoraft/internal/state-machine';
 import { inspect, isDeepStrictEqual } from 'node:util';
 
 const MAX_VALUE_LENGTH = 200;
@@ -56,7 +55,7 @@ function copyFields({ replica }: Replay, machine: MachineId, key: string | undef
   }
 }
 
-function readRow(table: InspectedTable, key: OrderedKey): unknown {
+function readRow(table: Pick<ReadonlyMap<OrderedKey, unknown>, 'get' | 'has'>, key: OrderedKey): unknown {
   try {
     return table.has(key) ? table.get(key) : ABSENT;
   } catch (thrown) {
