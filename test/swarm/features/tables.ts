@@ -5,8 +5,8 @@ import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { call, check, type Feature } from '../feature.js';
 
-/** Without a key, the single machine. */
-const KEYS = [undefined, 'a', 'a/b', 'c', 'd', '😀'];
+/** The empty key is the single machine. */
+const KEYS = ['', 'a', 'a/b', 'c', 'd', '😀'];
 const WAYS = ['add', 'add', 'add', 'add', 'add', 'take', 'take', 'later', 'throw', 'clear', 'destroy'];
 const FULL = 30;
 
@@ -44,8 +44,8 @@ class Diary extends StateMachine {
 
 defineOperations(Diary, '\nmachine Diary\ncmd change(way: string): string\nqry compare(): string\n');
 
-const open = (client: Parameters<typeof call>[0], key: string | undefined) =>
-  call(client, key ? 'diaries' : 'diary', key);
+const open = (client: Parameters<typeof call>[0], key: string) =>
+  call(client, key ? 'diaries' : 'diary', key || undefined);
 const assertEqual = (difference: string): void => check(difference === '', 'rows-follow-fields', difference);
 
 /** The rows of a table change, move and are restored together with the other fields. */
