@@ -182,7 +182,11 @@ export class SnapshotFiles {
       for (const position of positions) {
         try {
           const file = await openSnapshotFile(disk, directory, position);
-          return await salvage(file.chunks()).finally(() => file.close());
+          try {
+            return await salvage(file.chunks());
+          } finally {
+            await file.close();
+          }
         } catch (error) {
           if (!isCorrupted(error)) throw error;
         }
