@@ -46,13 +46,17 @@ async function withNode<Result>(
   });
   await using cluster = await connect(Object.values(peers));
   const rooms = RoomClient.entities(cluster, 'rooms', { consistency: 'linearizable' });
-  return await Promise.race([
-    failure,
-    work(
-      (key) => rooms.get(key),
-      () => node.raft.takeSnapshot(),
-    ),
-  ]).finally(() => node.close());
+  try {
+    return await Promise.race([
+      failure,
+      work(
+        (key) => rooms.get(key),
+        () => node.raft.takeSnapshot(),
+      ),
+    ]);
+  } finally {
+    await node.close();
+  }
 }
 
 const verify = (folder: string) =>

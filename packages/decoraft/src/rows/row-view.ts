@@ -72,8 +72,8 @@ export class RowView {
     const [store, layer, { totals }] = [this.#store, this.#layer, this];
     for (const _ of this.saveDeferred()) await pause();
     this.#assertHeld();
-    if (totals.bytes === 0) return void this.release();
-    if (!store.isOnDisk) return undefined;
+    if (totals.bytes === 0) this.release();
+    if (totals.bytes === 0 || !store.isOnDisk) return undefined;
     layer.set(TOTALS_KEY, totals.encode());
     while (store.getLayers(layer).some(({ bytes }) => bytes > 0)) {
       await store.drainSome();
