@@ -13,7 +13,7 @@ async function write(node: Node, text: string): Promise<void> {
   await node.save();
 }
 
-const readText = (node: Node): string => show(node.rows.list(EVERYTHING, 1))[0].slice(-3);
+const readText = (node: Node): string => show(node.rows.list(EVERYTHING, 1))[0]!.slice(-3);
 
 it.each(['snapshot', 'transfer'])(
   'a power cut at any step of a %s leaves the old or the new rows, and no others',

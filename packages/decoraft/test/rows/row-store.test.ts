@@ -20,7 +20,7 @@ function viewModel(model: Model) {
 function createWorkload(rows: MachineRows, model: Model, seed: number): (count: number) => void {
   const random = seededRandom(seed);
   const pick = (count: number): number => Math.floor(random() * count);
-  const pickKey = (): string => String.fromCharCode(pick(255)) + ['', '\0', '\xff'][pick(3)];
+  const pickKey = (): string => String.fromCharCode(pick(255)) + ['', '\0', '\xff'][pick(3)]!;
   const deferred = new Map<string, DeferredRow>();
   const operations: readonly ((key: string, value: string) => unknown)[] = [
     (key, value) => [rows.set(key, toBytes(value)), model.set(key, value), deferred.delete(key)],
@@ -45,7 +45,7 @@ function createWorkload(rows: MachineRows, model: Model, seed: number): (count: 
   ];
   return (count) => {
     for (let left = count; left > 0; left--)
-      operations[pick(operations.length)](pickKey(), String(pick(1_000)).repeat(pick(4) * 300));
+      operations[pick(operations.length)]!(pickKey(), String(pick(1_000)).repeat(pick(4) * 300));
   };
 }
 
@@ -65,13 +65,13 @@ describe.each(['RocksDB', 'a simulated disk'])('rows on %s', (engine) => {
         () => (run(500), { view: node.group.openView(), model: new Map(model) }),
       );
       run(500);
-      abandoned.view.close();
-      compared.view.release();
-      await node.save(taken.view, async () => run(100));
-      saved = taken.model;
-      for (const each of [compared, taken])
+      abandoned!.view.close();
+      compared!.view.release();
+      await node.save(taken!.view, async () => run(100));
+      saved = taken!.model;
+      for (const each of [compared!, taken!])
         expect(each.view.totals.encode()).toEqual(viewModel(each.model).totals.encode());
-      compared.view.close();
+      compared!.view.close();
       run(500);
     }
   });
@@ -83,7 +83,7 @@ describe('the totals', () => {
     ['a byte that moves from the value to the key', { a: 'bb' }, { ba: 'b' }],
   ])('notice %s', (_, ...states) => {
     const [one, other] = states.map((state) => viewModel(new Map(Object.entries(state))).totals);
-    expect(one.encode()).not.toEqual(other.encode());
+    expect(one!.encode()).not.toEqual(other!.encode());
   });
 
   it('refuse frames that were cut off or changed anywhere', () => {
