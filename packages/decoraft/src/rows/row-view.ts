@@ -7,6 +7,7 @@ import type { RowTotals } from './totals.js';
 
 /**
  * The rows of one moment. Later changes stay in memory until it has a checkpoint, is released or is closed.
+ * A restore discards the rows, so close the view first.
  */
 export class RowView {
   readonly #store: RowStore;
@@ -35,6 +36,7 @@ export class RowView {
 
   /** Yields the rows, unless the view is released. Must follow {@link saveDeferred}. */
   *frames(): Iterable<Uint8Array> {
+    if (this.totals.bytes === 0) return;
     for (let { from } = ALL_ROWS; this.#layer.hold;) {
       const rows = this.#store.list({ ...ALL_ROWS, from }, Infinity, BATCH_BYTES, this.#layer);
       if (rows.length === 0) return;

@@ -284,8 +284,8 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
     },
   );
 
-  it.each([1, 2, 3, 4, 5, 6, 8])('format %i', (format) => {
-    expect(() => held.restore(image.with(0, format))).toThrow(`format ${format} is not supported, only 7`);
+  it.each([1, 2, 3, 4, 5, 6, 7, 9])('format %i', (format) => {
+    expect(() => held.restore(image.with(0, format))).toThrow(`format ${format} is not supported, only 8`);
     expect(held.snapshot()).toEqual(before);
   });
 
@@ -296,7 +296,7 @@ describe('an invalid snapshot is rejected and changes nothing', () => {
     const empty = { index: 5, time: 1, sessions: [], subscriptions: noSubscriptions };
     expect(restoreError(encodeImage({ ...empty, states }))?.message).toContain('machine 7 is out of order');
     const endless = encodeImage({ ...empty, states: [] });
-    expect(restoreError(endless.with(endless.length - 1, 9))?.message).toContain('unexpected byte 9');
+    expect(restoreError(endless.with(endless.length - 5, 9))?.message).toContain('unexpected byte 9');
   });
 
   it('a snapshot older than the applied state', () => {

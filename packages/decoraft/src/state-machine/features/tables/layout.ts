@@ -145,8 +145,7 @@ export function encodeStoredRow({ entries, value, version, weight }: StoredRow):
 }
 
 export function decodeStoredRow(bytes: Uint8Array): StoredRow {
-  // The engine may return a `Buffer`, whose `slice` would not copy the binary data of a value.
-  const reader = new ByteReader(new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length));
+  const reader = new ByteReader(bytes);
   return {
     version: reader.u32(),
     weight: reader.u32(),
