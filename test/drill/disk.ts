@@ -78,6 +78,8 @@ async function killAt(step: number, work: () => Promise<unknown>): Promise<boole
 }
 
 async function transfer(step: number): Promise<boolean> {
+  // The leader keeps its log until a snapshot finds that the last receiver has caught up.
+  for (const node of others) await takeSnapshot(node);
   await victim.kill();
   await write();
   for (const node of others) await takeSnapshot(node);

@@ -1,7 +1,7 @@
 import { noopLogger } from 'decoraft/internal/base';
 import { connect } from 'decoraft/client';
 import { createSecret, createToken, entities, startNode, takeBackup } from 'decoraft/server';
-import { readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Workspace } from '../../packages/cli/test/command.js';
 import { snapshotDirectory } from '../../packages/cli/test/node-directory.js';
@@ -180,7 +180,6 @@ describe('decoraft replay', () => {
 
     await cluster.close();
     await node.close();
-    rmSync(workspace.path('a/scratch'), { recursive: true });
     const before = snapshotDirectory(dataDir);
     workspace.write('tmp/other', '');
     vi.stubEnv('TMPDIR', workspace.path('tmp'));

@@ -80,7 +80,8 @@ export async function createStoppedNode(directory: string): Promise<void> {
 /** Contents and metadata of every file, to check that a command changed nothing. */
 export function snapshotDirectory(directory: string): ReadonlyMap<string, string> {
   return new Map(
-    readdirSync(directory)
+    readdirSync(directory, { recursive: true, encoding: 'utf8' })
+      .filter((name) => statSync(join(directory, name)).isFile())
       .toSorted()
       .map((name) => {
         const path = join(directory, name);

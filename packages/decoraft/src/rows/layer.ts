@@ -20,7 +20,7 @@ export const weigh = (key: RowKey, value: Uint8Array | null | undefined): number
 
 /** The changes between two views that the database does not have yet. */
 export class Layer {
-  /** Of all rows after these changes, without the deferred rows of this layer and earlier ones. */
+  /** Covers all rows after these changes, without the deferred rows of this layer and earlier ones. */
   readonly totals: RowTotals;
   readonly deferred = new Map<RowKey, DeferredRow>();
   /** Set while a view needs the database without the changes of later layers. */

@@ -24,7 +24,7 @@ export class RowImport {
     for (const [key, value] of this.#reader.push(bytes)) this.#store.insert(key, value);
   }
 
-  /** Waits while the database is far behind. */
+  /** Waits while the write buffer is full. */
   async drain(): Promise<void> {
     while (this.#store.isFull) await this.#store.drainSome();
   }

@@ -239,7 +239,7 @@ export class SnapshotFiles {
     return stored;
   }
 
-  /** Gives a flushed file its name. One at a time: an own and a received snapshot may have the same name. */
+  /** Renames a flushed file. One at a time: an own and a received snapshot may have the same name. */
   #commit(temporary: string, snapshot: SnapshotPosition & { readonly folder: string }): Promise<void> {
     const { directory, disk, rows } = this.#options;
     const path = snapshotPath(directory, snapshot);

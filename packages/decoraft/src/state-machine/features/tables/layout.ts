@@ -1,5 +1,5 @@
 /**
- * The rows of tables. Those of one instance share a prefix, the owner. It starts with the slot of the instance's
+ * The rows of tables. The rows of one instance share a prefix, the owner. It starts with the slot of the instance's
  * key, so a split moves one range.
  *
  * | key                                               | value                  |
