@@ -51,14 +51,14 @@ it('a split compacts the rows of the parent without further commands', { tags: '
   );
   await node.groups.get('chat')!.takeSnapshot();
   const live = join(dataDir, 'placed', 'chat', 'rows', 'live-1');
-  const measure = async (): Promise<number> => {
-    const sizes = await Promise.all((await listTables(live)).map((path) => stat(path)));
-    return sizes.reduce((sum, { size }) => sum + size, 0);
-  };
-  const before = await measure();
+  const measure = async (): Promise<number[]> =>
+    Promise.all((await listTables(live)).map(async (path) => (await stat(path)).size));
+  const before = (await measure()).reduce((sum, bytes) => sum + bytes);
+  const hasRemainingRows = (bytes: number): boolean => bytes > 0.25 * before && bytes < 0.7 * before;
 
   await node.splitGroup('chat');
-  await vi.waitFor(async () => expect(await measure()).toBeLessThan(0.7 * before), 20_000);
+  // The engine may keep the old file for a while, as the snapshots do.
+  await vi.waitFor(async () => expect((await measure()).some(hasRemainingRows)).toBe(true), 20_000);
   await cluster.close();
   await using other = await connect(Object.values(peers), { group: 'chat' });
   const listAll = () => Promise.all(keys.map((key) => RoomClient.entities(other, 'rooms').get(key).list()));
