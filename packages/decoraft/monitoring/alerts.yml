@@ -89,7 +89,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Member {{ $labels.peer }} lacks {{ $value }} entries of group {{ $labels.group }}.'
-          description: 'Restart no other node: commands could wait until this one has caught up. Check its disk and network. `decoraft status` shows a snapshot that is too large to send.'
+          description: 'Restart no other node: commands could wait until this one has caught up. Check its disk and network. `decoraft status` shows why a snapshot cannot be sent.'
 
       - alert: DecoraftReplicasDiverged
         expr: decoraft_diverged > 0

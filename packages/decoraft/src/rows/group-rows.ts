@@ -1,5 +1,5 @@
 import type { CreateRowDatabase, Row, RowDatabase, RowKey, RowRange } from '../base/index.js';
-import { MACHINE_PREFIX_BYTES, toMachinePrefix } from './keys.js';
+import { MACHINE_PREFIX_BYTES, encodeUint32 } from './keys.js';
 import type { DeferredRow } from './layer.js';
 import { MemoryDatabase } from './memory-database.js';
 import { RowImport } from './row-import.js';
@@ -54,7 +54,7 @@ export class GroupRows {
 
   /** Call it when the machine is registered. The result stays valid. */
   forMachine(machine: number): MachineRows {
-    const prefix = toMachinePrefix(machine);
+    const prefix = encodeUint32(machine);
     this.isUsed = true;
     return {
       get: (key) => this.#store.get(prefix + key),

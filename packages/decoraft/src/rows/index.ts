@@ -18,7 +18,7 @@
 export { FrameReader, readTotals, readVerified, writeFrames } from './frames.js';
 export { GroupRows, type MachineRows } from './group-rows.js';
 export { Intervals } from './intervals.js';
-export { ALL_ROWS, decodeText, encodeText, toPrefixRange } from './keys.js';
+export { ALL_ROWS, decodeText, encodeText, encodeUint32, toPrefixRange } from './keys.js';
 export type { DeferredRow } from './layer.js';
 export { createSortedMap, MemoryDatabase, scanMap } from './memory-database.js';
 export { decodeKey, encodeKey, toRowRange } from './ordered-keys.js';

@@ -12,8 +12,9 @@ const NOT_ASCII = /[\x80-\uffff]/;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-export function toMachinePrefix(machine: number): RowKey {
-  return String.fromCharCode(machine >>> 24, (machine >>> 16) & 255, (machine >>> 8) & 255, machine & 255);
+/** Returns the lowest 32 bits of a number, big-endian. */
+export function encodeUint32(number: number): RowKey {
+  return String.fromCharCode(number >>> 24, (number >>> 16) & 255, (number >>> 8) & 255, number & 255);
 }
 
 /** Returns the UTF-8 of a well-formed text, which sorts by code points. */

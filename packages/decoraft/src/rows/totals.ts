@@ -8,7 +8,7 @@ import {
   NO_BYTES,
   type RowKey,
 } from '../base/index.js';
-import { MACHINE_PREFIX_BYTES, toMachinePrefix } from './keys.js';
+import { MACHINE_PREFIX_BYTES, encodeUint32 } from './keys.js';
 
 /** The lengths of key and value, in a frame. */
 export const ROW_HEAD_BYTES = 6;
@@ -80,7 +80,7 @@ export class RowTotals {
 
   /** Returns the bytes that stand for its rows in the hash of a machine. */
   encodeMachine(machine: number): Uint8Array {
-    return this.#encodeSum(toMachinePrefix(machine));
+    return this.#encodeSum(encodeUint32(machine));
   }
 
   copy(): RowTotals {

@@ -21,7 +21,7 @@ import {
   type RowRange,
 } from '../../../base/index.js';
 import { getSlot, readMany, SLOT_COUNT, type SlotRange } from '../../../protocol/index.js';
-import { decodeText, encodeText } from '../../../rows/index.js';
+import { decodeText, encodeText, encodeUint32 } from '../../../rows/index.js';
 import type { EncodedRow } from '../../state/table-fields.js';
 
 const FORMAT = 1;
@@ -64,11 +64,8 @@ export interface StoredRow extends Omit<EncodedRow, 'key'> {
   readonly weight: number;
 }
 
-const toWord = (number: number): RowKey =>
-  String.fromCharCode(number >>> 24, (number >>> 16) & 255, (number >>> 8) & 255, number & 255);
-
 /** The key of an entity is not empty, and has no control characters. */
-export const toOwner = (key = ''): RowKey => `${OWNERS}${toWord(getSlot(key))}${encodeText(key)}\0`;
+export const toOwner = (key = ''): RowKey => `${OWNERS}${encodeUint32(getSlot(key))}${encodeText(key)}\0`;
 
 export const readOwner = (row: RowKey): RowKey => row.slice(0, row.indexOf('\0', KEY_START) + 1);
 
@@ -76,9 +73,9 @@ export const readEntityKey = (owner: RowKey): string | undefined =>
   decodeText(owner.slice(KEY_START, -1)) || undefined;
 
 export const toTablePrefix = (owner: RowKey, { generation }: Head): RowKey =>
-  owner + toWord(generation / 2 ** 32) + toWord(generation);
+  owner + encodeUint32(generation / 2 ** 32) + encodeUint32(generation);
 
-const toBound = (slot: number): RowKey => (slot < SLOT_COUNT ? OWNERS + toWord(slot) : GARBAGE);
+const toBound = (slot: number): RowKey => (slot < SLOT_COUNT ? OWNERS + encodeUint32(slot) : GARBAGE);
 
 /** Returns the rows of the entities in some slots. */
 export function toSlotRows({ from, to }: SlotRange): RowRange {
