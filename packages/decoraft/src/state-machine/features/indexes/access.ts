@@ -22,13 +22,15 @@ export function assertMayList(
 }
 
 function findRefusal(
-  { access }: IndexOptions,
+  { access, roles }: IndexOptions,
   prefix: readonly KeyPart[],
   caller: Principal,
 ): string | undefined {
   if (access === 'everybody') return undefined;
   if (access === 'owner')
     return prefix[0] === caller.id ? undefined : 'the prefix must begin with the ID of the user';
+  if (!access && roles)
+    return "roles alone admit no users; to admit all with such a role, add access: 'everybody' to @index";
   if (!access) return "the index admits no users; write @index({ access: 'owner' }), a rule, or 'everybody'";
   try {
     const verdict: unknown = access(copyPrincipal(caller), prefix);
