@@ -147,3 +147,19 @@ it('a placed replica that finds damage repairs itself while its node runs', asyn
   await cluster.until('it has ended', () => cluster.assembled('c').groups.get('chat') !== damaged);
   await expectRepaired('c', '12345', 'chat');
 });
+
+it.each(Object.entries(DAMAGES))(
+  'an idle leader with %s takes a new one for a follower',
+  async (_, damage) => {
+    await start();
+    await cluster.stopNode('c');
+    await post('6789');
+    const leader = await cluster.leader();
+    await cluster.during(cluster.node(leader).takeSnapshot());
+    damage(leader);
+    const index = cluster.node(leader).log!.lastIndex();
+    await cluster.startNode('c');
+    await cluster.until('it has caught up', () => cluster.node('c').log!.lastIndex() >= index);
+    await expectRepaired('c', '123456789');
+  },
+);

@@ -58,6 +58,7 @@ beforeEach(async () => {
     ...getOptions('a', log),
     addSender: (message) => ({ cluster: 1, disk: 2, senderAddress: 'a', message }),
     reportSnapshot: (to, outcome) => reports.push(`${to} ${outcome}`),
+    replaceIfDamaged: async () => {},
   });
   receiver = new SnapshotReceiver({
     ...getOptions('c', followerLog),

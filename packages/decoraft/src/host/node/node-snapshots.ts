@@ -1,5 +1,6 @@
 import { DecoraftError, hasCode } from '../../base/index.js';
-import type { LogReader } from '../../raft/index.js';
+import type { Proposal } from '../../protocol/index.js';
+import type { LogStore } from '../../raft/index.js';
 import { createClosedError } from '../common/errors.js';
 import type { GroupState } from '../common/group-state.js';
 import type { SpaceGauge } from '../common/ports.js';
@@ -9,12 +10,13 @@ import type { SnapshotScheduler } from '../snapshots/snapshots.js';
 import type { ApplyLoop } from './apply-loop.js';
 
 interface NodeSnapshotsOptions {
-  readonly log: LogReader;
+  readonly log: LogStore;
   readonly group: GroupState;
   readonly scheduler: SnapshotScheduler;
   readonly transfers: SnapshotSender;
   readonly receiver: SnapshotReceiver;
   readonly applyLoop: ApplyLoop;
+  readonly proposeOwn: (proposal: Proposal) => Promise<unknown>;
   readonly isStopped: () => boolean;
   /** Stops the node after a fatal error. */
   readonly fail: (error: unknown) => void;
@@ -69,6 +71,20 @@ export class NodeSnapshots {
   }
 
   /**
+   * Makes a leader replace a snapshot that it cannot open: it may have the only copy of the state. Stops the node
+   * if the new one shares the damaged file.
+   */
+  async replaceIfDamaged(): Promise<void> {
+    const { fail, log, proposeOwn } = this.#options;
+    if (!(await findDamage(log))) return;
+    // A new snapshot needs a new index.
+    await proposeOwn({ kind: 'advance-time' });
+    await this.take();
+    const damage = await findDamage(log);
+    if (damage) fail(damage);
+  }
+
+  /**
    * Resolves when the restore of a snapshot has finished; `undefined` if none is in progress. The state must
    * not be read until then.
    */
@@ -99,5 +115,13 @@ export class NodeSnapshots {
       if (hasCode(thrown, 'DiskFailed')) this.#options.fail(thrown);
       throw DecoraftError.from(thrown);
     }
+  }
+}
+
+async function findDamage(log: LogStore): Promise<unknown> {
+  try {
+    return await (await log.readSnapshot())?.close();
+  } catch (thrown) {
+    return hasCode(thrown, 'Corrupted') ? thrown : undefined;
   }
 }

@@ -114,6 +114,7 @@ export class RaftNode implements NodeView {
     const transfers = new SnapshotSender({
       ...common,
       reportSnapshot: (to, outcome): void => loop.input(() => raft.reportSnapshot(to, outcome)),
+      replaceIfDamaged: () => this.snapshots.replaceIfDamaged(),
     });
     const scheduler: SnapshotScheduler = new SnapshotScheduler({
       ...options,

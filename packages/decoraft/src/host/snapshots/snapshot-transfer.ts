@@ -7,7 +7,14 @@
  *
  * No step has a deadline, because a link may be slow. The keep-alive of the connections detects a dead peer.
  */
-import { assertInvariant, DecoraftError, getErrorMessage, onAbort, type Wait } from '../../base/index.js';
+import {
+  assertInvariant,
+  DecoraftError,
+  getErrorMessage,
+  hasCode,
+  onAbort,
+  type Wait,
+} from '../../base/index.js';
 import { GROUP_METHOD } from '../../protocol/index.js';
 import type {
   InstallSnapshotRequest,
@@ -46,6 +53,8 @@ interface SnapshotSenderOptions extends TransferOptions {
   readonly addSender: AddSender;
   /** Reports the result of a transfer to the Raft core, which continues or retries. */
   readonly reportSnapshot: (to: NodeId, outcome: 'finished' | 'failed') => void;
+  /** See `NodeSnapshots.replaceIfDamaged`. */
+  readonly replaceIfDamaged: () => Promise<void>;
 }
 
 /** All attempts to send a snapshot to one follower, until one succeeds. */
@@ -115,7 +124,7 @@ export class SnapshotSender {
     transfer: Transfer,
     signal: AbortSignal,
   ): Promise<void> {
-    const { ports, reportSnapshot } = this.#options;
+    const { ports, replaceIfDamaged, reportSnapshot } = this.#options;
     const { clock, logger } = ports;
     const { to } = message;
     try {
@@ -126,6 +135,8 @@ export class SnapshotSender {
       this.#catchingUp.set(to, { index, atMs: clock.monotonicMs() });
       reportSnapshot(to, 'finished');
     } catch (thrown) {
+      // If this fails too, the next attempt repeats it.
+      if (hasCode(thrown, 'Corrupted')) await replaceIfDamaged().catch(() => undefined);
       if (signal.aborted) return;
       const reason = getErrorMessage(thrown);
       // Retries may fail for the same reason for hours. Log it once; the pending wait reports it afterwards.
