@@ -1,7 +1,8 @@
 import { randomBytes } from 'node:crypto';
-import { readdir } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
+import { readLog } from '../../src/storage/index.js';
 import { SimulatedDisk } from '../../src/storage/simulated.js';
 import { createDescription, snapshot } from '../storage/support/snapshots.js';
 import { createDirectory, EVERYTHING, openRows, show, toBytes } from './support.js';
@@ -63,6 +64,18 @@ it('a snapshot adds only the changed rows, and keeps its files while it is sent'
   expect(readText(restarted)).toBe('one');
   await sent.close();
   await expect.poll(() => readdir(join(from, 'rows'))).toEqual(['live-1', 'snapshot-3', 'snapshot-4']);
+});
+
+it('an offline reader skips a snapshot that lacks a file, unless the log needs it', async () => {
+  const directory = await createDirectory();
+  await using node = await openRows(directory);
+  await write(node, 'one');
+  vi.spyOn(node.log, 'compact').mockResolvedValue();
+  await write(node, 'two');
+  await rm(join(directory, 'rows/snapshot-2/CURRENT'));
+  expect((await readLog(directory)).snapshots).toMatchObject([{ index: 2 }]);
+  await rm(join(directory, 'rows/snapshot-3/CURRENT'));
+  await expect(readLog(directory)).rejects.toThrow(/snapshot-3.CURRENT.*the file is missing/);
 });
 
 it('a file that was damaged on its way starts again', async () => {

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { DecoraftError, noopLogger } from '../../base/index.js';
 import type { LogReader } from '../../raft/index.js';
-import { systemCode, toStorageError } from '../errors.js';
+import { isCorrupted, systemCode, toStorageError } from '../errors.js';
 import { LogView } from '../log/log-view.js';
 import { createEntryReader } from '../log/read-entries.js';
 import { recoverLog } from '../log/recovery.js';
@@ -15,7 +15,7 @@ import { openSnapshotFile, parseSnapshotName, type SnapshotPosition } from '../s
 /** A log as it was when it was read. If its node runs, files may vanish, and reads throw `Corrupted`. */
 export interface ReadOnlyLog {
   readonly log: LogReader;
-  /** The snapshots from which the log continues, oldest first. */
+  /** The snapshots from which the log continues, oldest first. Omits those that fail to open, as a node does. */
   readonly snapshots: readonly ExportedSnapshot[];
 }
 
@@ -36,20 +36,34 @@ export async function readLog(directory: string): Promise<ReadOnlyLog> {
       .filter((position) => log.term(position.index) === position.term)
       .toSorted((left, right) => left.index - right.index);
     const rows = new RowDirectory({ disk, directory, logger: noopLogger });
-    const snapshots = positions.map(async (position) => {
-      const file = await openSnapshotFile(disk, directory, position, true);
-      await file.close();
-      await rows.verify(file.header);
-      return exportSnapshot({
-        ...file.header,
-        chunks: () => readSnapshot(directory, position),
-        openRows: () => rows.open(file.header, 'read'),
-      });
-    });
-    return { log, snapshots: await Promise.all(snapshots) };
+    const snapshots: ExportedSnapshot[] = [];
+    for (const position of positions) {
+      try {
+        snapshots.push(await openSnapshot(rows, directory, position));
+      } catch (thrown) {
+        const isNeeded = position === positions.at(-1) && snapshots.length === 0 && log.firstIndex() > 1;
+        if (isNeeded || !isCorrupted(thrown)) throw thrown;
+      }
+    }
+    return { log, snapshots };
   } catch (thrown) {
     throw toStorageError(thrown, `could not read ${directory}`);
   }
+}
+
+async function openSnapshot(
+  rows: RowDirectory,
+  directory: string,
+  position: SnapshotPosition,
+): Promise<ExportedSnapshot> {
+  const file = await openSnapshotFile(disk, directory, position, true);
+  await file.close();
+  await rows.verify(file.header);
+  return exportSnapshot({
+    ...file.header,
+    chunks: () => readSnapshot(directory, position),
+    openRows: () => rows.open(file.header, 'read'),
+  });
 }
 
 async function* readSnapshot(directory: string, position: SnapshotPosition): AsyncGenerator<Uint8Array> {
