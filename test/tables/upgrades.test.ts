@@ -2,7 +2,7 @@ import { table } from 'decoraft';
 import { defineOperations, getDefinition } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it } from 'vitest';
-import { defineMigration } from '../support/releases.js';
+import { defineMigration, defineRelease } from '../support/releases.js';
 import { define, Scripted, TableLog } from './table-log.js';
 
 class InHeap extends Scripted {
@@ -186,6 +186,32 @@ it.each<[string, (old: OnDisk, self: OnDisk) => object]>([
   const log = new TableLog(() => new OnDisk());
   log.restart(() => new Mistaken());
   expect(JSON.stringify(log.activate().effects)).toContain(message);
+});
+
+it('a session that ends while its entity cannot wake also waits for an index', () => {
+  class Holding extends OnDisk {
+    override sessionEnded(): void {}
+  }
+  class Broken extends Holding {
+    override restored(): void {
+      if (this.key) throw new Error('cannot wake');
+    }
+  }
+  class Mended extends Indexed {}
+  defineRelease(Holding, OnDisk);
+  defineRelease(Broken, Holding);
+  defineMigration(Mended, Broken);
+  const log = new TableLog<Any>(() => entities(Holding));
+  log.run(({ prices }) => toCents(500).forEach((_, price) => prices.set(price, price)));
+  log.restart(() => entities(Broken));
+  log.activate();
+  log.append({ kind: 'close-session', session: log.session });
+  log.restart(() => entities(Mended));
+  log.activate();
+  log.settle(1);
+  log.restart();
+  log.settle();
+  expect(log.read(findHighest)).toBe(498);
 });
 
 it('the child of a split finishes the migration of its rows', () => {

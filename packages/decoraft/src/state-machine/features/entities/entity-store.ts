@@ -65,8 +65,8 @@ export interface EntityStoreOptions {
   readonly tables: Tables;
   /** Called once per release for an entity that cannot wake. */
   readonly onFailed: (key: string, error: DecoraftError) => void;
-  /** Calls `sessionEnded()` of an entity, which is to release everything at once. */
-  readonly release: (key: string, session: EndedSession) => void;
+  /** Calls `sessionEnded()` of an entity, which is to release everything at once. Returns whether it must run again. */
+  readonly release: (key: string, session: EndedSession) => boolean;
   /** Returns the version that the group has activated. */
   readonly getVersion: () => number;
   /** Returns `hashBehaviour` of the code that the group has activated. */
@@ -387,14 +387,14 @@ export class EntityStore {
     const { after, isRetry } = this.#migration;
     const { intervalMs, keysPerStep } = isRetry || this.indexer.isBuilding ? FAST_SWEEP : SLOW_SWEEP;
     const keys = this.#rows.listKeys(after, keysPerStep);
+    let last = after;
     for (const key of keys) {
-      if (!this.discardIfMoved(key)) this.#migrate(this.load(key));
+      if (!this.discardIfMoved(key) && !this.#migrate(this.load(key))) break;
+      last = key;
       yield;
     }
-    const hasMore = keys.length === keysPerStep;
-    this.#migration = hasMore
-      ? { ...this.#migration, after: keys.at(-1)!, dueMs: timeMs + intervalMs }
-      : undefined;
+    const hasMore = keys.length === keysPerStep || last !== (keys.at(-1) ?? after);
+    this.#migration = hasMore ? { ...this.#migration, after: last, dueMs: timeMs + intervalMs } : undefined;
   }
 
   /** Returns the state in addition to the rows, for a snapshot. */
@@ -440,10 +440,11 @@ export class EntityStore {
     this.#cache.recount(entity);
   }
 
-  #migrate(entity: Entity): void {
+  /** Returns false if the entity needs another visit. */
+  #migrate(entity: Entity): boolean {
     const { endedSessions, entries, failedBehaviour, version } = entity.header;
     const isCurrent = version === this.version && this.indexer.isCurrent(entries);
-    if (isCurrent && failedBehaviour === 0 && endedSessions.length === 0) return;
+    if (isCurrent && failedBehaviour === 0 && endedSessions.length === 0) return true;
     try {
       const tables = this.#options.tables.open(this.wake(entity));
       this.prepareChange(entity);
@@ -457,12 +458,23 @@ export class EntityStore {
       // `wake` has reported it.
       this.prepareChange(entity);
       this.#reindex(entity, undefined);
-      return this.#markChanged(entity);
+      this.#markChanged(entity);
+      return true;
     }
     entity.header.endedSessions = [];
     this.commit(entity, { session: undefined, argumentBytes: 0, isDestroyed: false });
-    for (const session of this.machine.instance.sessionEnded ? endedSessions : [])
-      if (this.load(entity.key).exists) this.#options.release(entity.key, session);
+    return !this.machine.instance.sessionEnded || this.#releaseAll(entity.key, endedSessions);
+  }
+
+  /** Returns false if the entity keeps a session, which waits for the index of a table. */
+  #releaseAll(key: string, sessions: readonly EndedSession[]): boolean {
+    const left = sessions.filter((session) => this.load(key).exists && this.#options.release(key, session));
+    const entity = this.load(key);
+    if (left.length === 0 || !entity.exists) return true;
+    this.prepareChange(entity);
+    entity.header.endedSessions = left;
+    this.#markChanged(entity);
+    return false;
   }
 
   #reindex({ header }: Entity, awake: RunnableVersion | undefined): void {
