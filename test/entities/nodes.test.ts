@@ -6,6 +6,7 @@ import { mkdtemp, readdir, rm, stat, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { findKeys } from '../split/support.js';
 import { freePeers } from '../support/node-process.js';
 import { RoomClient } from './generated/room.client.js';
 import { Room } from './generated/operations.js';
@@ -50,15 +51,24 @@ it('a split compacts the rows of the parent without further commands', { tags: '
     keys.flatMap((key) => [rooms.get(key).post(randomBytes(750).toString('base64')), rooms.get(key).enter()]),
   );
   await node.groups.get('chat')!.takeSnapshot();
-  const live = join(dataDir, 'placed', 'chat', 'rows', 'live-1');
-  const measure = async (): Promise<number[]> =>
-    Promise.all((await listTables(live)).map(async (path) => (await stat(path)).size));
-  const before = (await measure()).reduce((sum, bytes) => sum + bytes);
+  // Counts the links to a file once.
+  const measure = async (): Promise<number[]> => {
+    const paths = await listTables(join(dataDir, 'placed', 'chat'));
+    const files = await Promise.all(paths.map((path) => stat(path, { bigint: true })));
+    return [...new Map(files.map(({ ino, size }) => [ino, Number(size)])).values()];
+  };
+  const measureAll = async (): Promise<number> => (await measure()).reduce((sum, bytes) => sum + bytes);
+  const before = await measureAll();
   const hasRemainingRows = (bytes: number): boolean => bytes > 0.25 * before && bytes < 0.7 * before;
 
   await node.splitGroup('chat');
-  // The engine may keep the old file for a while, as the snapshots do.
   await vi.waitFor(async () => expect((await measure()).some(hasRemainingRows)).toBe(true), 20_000);
+  // Two snapshots link the old file. After a read during the compaction, the engine keeps it until the next one.
+  await vi.waitFor(async () => {
+    await rooms.get(findKeys(1, 0)[0]!).close();
+    await node.groups.get('chat')!.takeSnapshot();
+    expect(await measureAll()).toBeLessThan(0.7 * before);
+  }, 20_000);
   await cluster.close();
   await using other = await connect(Object.values(peers), { group: 'chat' });
   const listAll = () => Promise.all(keys.map((key) => RoomClient.entities(other, 'rooms').get(key).list()));
