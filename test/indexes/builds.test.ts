@@ -29,10 +29,10 @@ class ScoreLog extends EntityLog {
   }
 
   /** Returns the keys of the index, or the message of the error. */
-  list(): unknown {
+  list(allowIncomplete?: true): unknown {
     const part = this.query('ranking', ALL) as PartPage | string;
     if (typeof part === 'string') return part;
-    const { isIncomplete, items } = mergePages([part], ALL, decodeValue);
+    const { isIncomplete, items } = mergePages([part], { ...ALL, allowIncomplete }, decodeValue);
     return [...items.map(({ key }) => key), ...(isIncomplete ? ['incomplete'] : [])];
   }
 }
@@ -88,7 +88,8 @@ describe('an index', () => {
     const log = new ScoreLog(Repaired, Score, 3);
     log.deploy(Picky);
     log.sweep();
-    expect(log.list()).toEqual([3, 'incomplete']);
+    expect(() => log.list()).toThrow('lacks entities');
+    expect(log.list(true)).toEqual([3, 'incomplete']);
     expect(log.replica.indexes.describeProblems()).toEqual([expect.stringContaining('lacks "s1", "s2";')]);
     expect(log.call('add', 's3', -1)).toContain('no rank');
     log.call('add', 's2', 2);

@@ -7,7 +7,7 @@ machine Purchase
 qry byStatus($range: { prefix?: string | number | boolean | (string | number | boolean)[];
   startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
   number | boolean | (string | number | boolean)[]; after?: string; reverse?: boolean;
-  limit: number }): { items: { entity: string; key: (number | string)[]; value: { title: string } }[];
-  next?: string; isIncomplete?: true }
+  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: (number | string)[];
+  value: { title: string } }[]; next?: string; isIncomplete?: true }
 cmd set(status: string, number: number): void
 `;

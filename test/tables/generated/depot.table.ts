@@ -6,8 +6,8 @@ export const TABLE = `
 machine Depot
 qry byCount($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
   min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; reverse?: boolean; limit: number }): { items: { entity: string;
-  key: number }[]; next?: string; isIncomplete?: true }
+  number | boolean)[]; after?: string; reverse?: boolean; allowIncomplete?: boolean;
+  limit: number }): { items: { entity: string; key: number }[]; next?: string; isIncomplete?: true }
 cmd run(steps: Step[], end: "commit" | "throw" | "destroy"): unknown[]
 qry read(step: Read): unknown
 type Item = { colour: string; price: number | null }

@@ -20,7 +20,10 @@ type AnyEntry = { readonly key: unknown } | undefined;
 export type IndexRange<Entry extends AnyEntry = { key: OrderedKey }> = KeyRange<
   NonNullable<Entry>['key'],
   string
->;
+> & {
+  /** Accepts a page with {@link IndexPage.isIncomplete}. By default, the call fails instead. */
+  readonly allowIncomplete?: boolean | undefined;
+};
 
 /** Entries in the order of their keys, then of their entities. */
 export interface IndexPage<Entry extends AnyEntry = IndexEntry<OrderedKey, unknown>> {
@@ -36,7 +39,8 @@ export interface IndexPage<Entry extends AnyEntry = IndexEntry<OrderedKey, unkno
  * Returns a page of an index.
  *
  * @throws DecoraftError `Unavailable` while the index is being built; `PermissionDenied`; `InvalidArgument` for
- *   an invalid range, or an `after` from before a release has changed the index.
+ *   an invalid range, or an `after` from before a release has changed the index; `Internal` if it lacks an entity,
+ *   unless the range has `allowIncomplete`.
  */
 export type IndexQuery<Entry extends AnyEntry> = (range: IndexRange<Entry>) => Promise<IndexPage<Entry>>;
 
@@ -65,14 +69,20 @@ export function createBuildingError(problem: string): DecoraftError {
 
 export const isBuilding = (thrown: unknown): boolean => getDetail(thrown, 'isBuilding') === true;
 
-/** @throws DecoraftError `Unavailable` while the parts have different code for the index. */
+/** @throws DecoraftError `Unavailable` while the parts have different code; `Internal` if one lacks an entity. */
 export function mergePages(
   parts: readonly PartPage[],
-  { limit, reverse }: IndexRange,
+  { allowIncomplete, limit, reverse }: IndexRange,
   decode: (value: Uint8Array) => unknown,
 ): IndexPage {
   if (parts.some(({ id }) => id !== parts[0]!.id))
     throw createBuildingError('a change of the index has not reached all parts of the split group');
+  const isIncomplete = parts.some((part) => part.isIncomplete);
+  if (isIncomplete && !allowIncomplete) {
+    const problem = 'the index lacks entities whose code threw when it was built';
+    const remedy = 'repair those that the console lists, or pass allowIncomplete: true';
+    throw new DecoraftError('Internal', `${problem}; ${remedy}`, { data: { isIncomplete } });
+  }
   const compare = (one: string, other: string): number => (reverse ? -1 : 1) * compareText(one, other);
   const [end] = parts.flatMap((part) => part.end ?? []).toSorted(compare);
   const items = parts
@@ -83,7 +93,7 @@ export function mergePages(
   return {
     items: items.slice(0, limit).map(([, entity, key, value]) => ({ entity, key, value: decode(value) })),
     ...(last !== undefined && { next: btoa(parts[0]!.id + last) }),
-    ...(parts.some((part) => part.isIncomplete) && { isIncomplete: true }),
+    ...(isIncomplete && { isIncomplete }),
   };
 }
 

@@ -54,7 +54,7 @@ export class IndexRows {
   }
 
   /** @throws DecoraftError `InvalidArgument` for an invalid range. */
-  readPage(id: string, range: IndexRange, place: string): PartPage {
+  readPage(id: string, { allowIncomplete: _allowed, ...range }: IndexRange, place: string): PartPage {
     const { children } = this.#ownership;
     return {
       id,
