@@ -97,7 +97,7 @@ export interface NamedMachine {
   readonly derived: DerivedFields;
   readonly pending: PendingFields;
   /** Receives the most that a command may have added to the memory of the fields; Infinity if unknown. */
-  readonly onGrowth?: (bytes: number) => void;
+  readonly onGrowth?: ((bytes: number) => void) | undefined;
 }
 
 /**

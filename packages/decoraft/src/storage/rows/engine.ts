@@ -5,7 +5,7 @@ import { DecoraftError, getErrorMessage } from '../../base/index.js';
 const PACKAGE = '@harperfast/rocksdb-js';
 const VERSION = '2.15.0';
 
-/** For all groups of the process together, like the engine's block cache of 32 MiB. */
+/** For all groups of the process together. */
 const WRITE_BUFFER_BYTES = 64 * 2 ** 20;
 
 const OPTIONS = {
@@ -13,6 +13,8 @@ const OPTIONS = {
   disableWAL: true,
   // It would nearly double the cost of waking an entity.
   compression: 'none',
+  // The operating system caches the files. A second cache makes each miss allocate, insert and evict a block.
+  noBlockCache: true,
   encoding: 'binary',
   keyEncoder: {
     writeKey: (key: string, target: Buffer, start: number) => start + target.write(key, start, 'latin1'),

@@ -3,6 +3,7 @@ import { copyFile, link, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RocksDatabase } from '@harperfast/rocksdb-js';
 import {
+  ByteWriter,
   DecoraftError,
   getErrorMessage,
   NO_BYTES,
@@ -39,6 +40,9 @@ const SCAN_OPTIONS = { exclusiveStart: false, inclusiveEnd: false, fillCache: tr
 
 /** Each blocks one of the four threads that the logs of all groups need for their writes. */
 const [checkpoints, compactions] = [new Semaphore(2), new Semaphore(1)];
+
+/** The engine overwrites it at its next read. `end` is absent if the value fills it. */
+type SharedBuffer = Buffer & { readonly end?: number };
 
 interface EngineRow {
   readonly key: RowKey;
@@ -83,8 +87,9 @@ export class RocksRows implements RowDatabase {
 
   get(key: RowKey): Uint8Array | undefined {
     try {
-      const value = this.#database?.getBinarySync(key) as Buffer | undefined;
-      return value && toBytes(value);
+      const value = this.#database?.getBinaryFastSync(key) as SharedBuffer | undefined;
+      const bytes = value?.subarray(0, value.end);
+      return bytes && new ByteWriter(bytes.length).raw(bytes).finish();
     } catch (thrown) {
       throw this.#explain(thrown);
     }

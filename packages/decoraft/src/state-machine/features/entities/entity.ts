@@ -5,7 +5,7 @@ import { setKey, type StateMachine } from '../../api/machine.js';
 import { type CommandCause, getAllowance } from '../../replica/delivery.js';
 import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
 import { listDeletedFields, migrateState, type StoredFields } from '../../replica/machines/migration.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import { copyMachine, type RegisteredMachine } from '../../replica/machines/registration.js';
 import type { MigrationStep } from '../../replica/machines/row-migration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { Timer, TimerStore } from '../../replica/timers.js';
@@ -125,7 +125,11 @@ export class Entity implements TimerStore {
     const { header, state } = this;
     const { active } = machine;
     if (!state) return this.#create(active);
-    return this.#create(active, { ...header, state }, machine.getSteps(header, active));
+    return this.#create(
+      active,
+      { deletedFields: header.deletedFields, state },
+      machine.getSteps(header, active),
+    );
   }
 
   /**
@@ -163,7 +167,7 @@ export class Entity implements TimerStore {
     const instance = new (active.instance.constructor as new () => StateMachine)();
     // A record must not depend on whether it is encoded before or after a switch.
     const pending = active.pending.copy();
-    const machine = { ...active, instance, key, pending, onGrowth: this.#grow };
+    const machine = copyMachine(active, { instance, key, pending, onGrowth: this.#grow });
     this.#maxBytes = Infinity;
     setKey(instance, key);
     hideTables(instance, active.tables);

@@ -21,7 +21,7 @@ import type { Subscriptions } from '../events/subscriptions.js';
 import type { Execute } from '../machines/instances.js';
 import type { MachineRegistry } from '../machines/machine-registry.js';
 import type { RunnableVersion } from '../machines/machine-versions.js';
-import type { RegisteredMachine } from '../machines/registration.js';
+import { copyMachine, type RegisteredMachine } from '../machines/registration.js';
 import type { Steps } from '../pausable.js';
 import type { Features } from '../seams.js';
 import type { Session } from '../sessions.js';
@@ -117,7 +117,7 @@ export class CommandRunner {
    */
   connect(version: RegisteredMachine, timers?: TimerStore): RunnableVersion {
     this.bindEvents(version);
-    return { ...version, timers: new MachineTimerScheduler(version, this.#scheduling, timers) };
+    return copyMachine(version, { timers: new MachineTimerScheduler(version, this.#scheduling, timers) });
   }
 
   /** Connects the events of a machine to this runner. */

@@ -77,6 +77,38 @@ export interface RegisteredMachine extends Pick<NamedMachine, 'onGrowth'> {
 }
 
 /**
+ * Equals `{ ...machine, ...changes }`, but with one hidden class. On Node.js 20, the spread of so many properties
+ * costs a tenth of waking an entity, and makes the code that reads the result miss its inline caches.
+ */
+export function copyMachine<Changes extends object>(
+  machine: RegisteredMachine,
+  changes: Changes,
+): RegisteredMachine & Changes {
+  const copy: RegisteredMachine = {
+    id: machine.id,
+    name: machine.name,
+    instance: machine.instance,
+    entityOptions: machine.entityOptions,
+    key: machine.key,
+    version: machine.version,
+    table: machine.table,
+    operations: machine.operations,
+    types: machine.types,
+    derived: machine.derived,
+    pending: machine.pending,
+    tables: machine.tables,
+    initial: machine.initial,
+    hasPrivateFields: machine.hasPrivateFields,
+    addsData: machine.addsData,
+    isTransactional: machine.isTransactional,
+    roles: machine.roles,
+    inputs: machine.inputs,
+    onGrowth: machine.onGrowth,
+  };
+  return Object.assign(copy, changes);
+}
+
+/**
  * Validates a machine at startup. Finds the mistakes that types and generator can miss, and names class and
  * member.
  *
