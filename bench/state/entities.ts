@@ -1,11 +1,11 @@
 /**
- * Fills three nodes with entities of 1 kB under a heap of 256 MB, and measures commands, a snapshot, a
- * restart, a new node and a new version: `npx tsx bench/state/entities.ts [ENTITIES]`. A million need 20 GB
+ * Fills three nodes with entities of 1 kB under a heap of 256 MB, and measures commands and a new
+ * version: `npx tsx bench/state/entities.ts [ENTITIES]`. A million need 20 GB
  * of disk.
  */
 import { writeFile } from 'node:fs/promises';
 import { setTimeout as pause } from 'node:timers/promises';
-import { freePeers, type NodeProcess } from '../../test/support/node-process.js';
+import type { NodeProcess } from '../../test/support/node-process.js';
 import { rounded } from '../support/rounded.js';
 import { CustomersClient } from './generated/customers.client.js';
 import { NoteClient } from './generated/note.client.js';
@@ -83,12 +83,6 @@ for (
 }
 
 const follower = rig.nodes[(await rig.getStatuses()).findIndex(({ isLeader }) => !isLeader)]!;
-await measureStep('snapshot', () => viewAny().then(() => rig.call(follower, 'takeSnapshot')));
-
-await follower.kill();
-follower.start();
-await measureStep('restart', () => catchUp(follower));
-
 await measureStep('new version', async () => {
   for (const node of rig.nodes) {
     await writeFile(`${node.dataDir}.upgraded`, '');
@@ -100,8 +94,3 @@ await measureStep('new version', async () => {
 });
 // Nothing waits for the end of the sweep.
 await measureStep('sweep', () => pause(SWEEP_MS));
-
-await writeFile(`${follower.dataDir.slice(0, -1)}d.upgraded`, '');
-const joined = rig.add('d', await freePeers(['d']), { join: [follower.address] });
-await measureStep('empty node', () => catchUp(joined));
-show('heaps', Object.fromEntries((await rig.getStatuses()).map(({ heapMB }, at) => [`heapMB${at}`, heapMB])));
