@@ -62,20 +62,23 @@ export class ByteWriter {
   }
 
   u8(value: number): this {
-    const at = this.#reserve(1);
-    this.#slab.view.setUint8(at, value);
+    if (this.#end + 1 > this.#capacityEnd) this.#grow(1);
+    this.#slab.view.setUint8(this.#end, value);
+    this.#end += 1;
     return this;
   }
 
   u16(value: number): this {
-    const at = this.#reserve(2);
-    this.#slab.view.setUint16(at, value, true);
+    if (this.#end + 2 > this.#capacityEnd) this.#grow(2);
+    this.#slab.view.setUint16(this.#end, value, true);
+    this.#end += 2;
     return this;
   }
 
   u32(value: number): this {
-    const at = this.#reserve(4);
-    this.#slab.view.setUint32(at, value, true);
+    if (this.#end + 4 > this.#capacityEnd) this.#grow(4);
+    this.#slab.view.setUint32(this.#end, value, true);
+    this.#end += 4;
     return this;
   }
 
@@ -83,22 +86,25 @@ export class ByteWriter {
   u53(value: number): this {
     if (!(value >= 0 && value <= Number.MAX_SAFE_INTEGER))
       throw new MalformedBytes(`cannot write ${value}: integers must be from 0 to 2^53 - 1`);
-    const at = this.#reserve(8);
-    this.#slab.view.setUint32(at, value >>> 0, true);
-    this.#slab.view.setUint32(at + 4, Math.floor(value / TWO_TO_32), true);
+    if (this.#end + 8 > this.#capacityEnd) this.#grow(8);
+    this.#slab.view.setUint32(this.#end, value >>> 0, true);
+    this.#slab.view.setUint32(this.#end + 4, Math.floor(value / TWO_TO_32), true);
+    this.#end += 8;
     return this;
   }
 
   f64(value: number): this {
-    const at = this.#reserve(8);
-    this.#slab.view.setFloat64(at, value, true);
+    if (this.#end + 8 > this.#capacityEnd) this.#grow(8);
+    this.#slab.view.setFloat64(this.#end, value, true);
+    this.#end += 8;
     return this;
   }
 
   /** Writes bytes without their length; the reader must know it. */
   raw(value: Uint8Array): this {
-    const at = this.#reserve(value.length);
-    this.#slab.bytes.set(value, at);
+    if (this.#end + value.length > this.#capacityEnd) this.#grow(value.length);
+    this.#slab.bytes.set(value, this.#end);
+    this.#end += value.length;
     return this;
   }
 
@@ -201,38 +207,47 @@ export class ByteReader {
   }
 
   u8(): number {
-    return this.#bytes[this.#take(1)]!;
+    return this.#bytes[this.#at++] ?? this.#throwTooShort(this.#at - 1);
   }
 
   u16(): number {
-    const at = this.#take(2);
+    const at = this.#at;
+    if ((this.#at += 2) > this.#bytes.length) this.#throwTooShort(at);
     return this.#bytes[at]! | (this.#bytes[at + 1]! << 8);
   }
 
+  /** Decoded by hand: most readers read a few fields, and creating a `DataView` would cost more. */
   u32(): number {
-    return this.#u32At(this.#take(4));
+    const bytes = this.#bytes;
+    const at = this.#at;
+    if ((this.#at += 4) > bytes.length) this.#throwTooShort(at);
+    return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
   }
 
   u53(): number {
-    const at = this.#take(8);
-    const high = this.#u32At(at + 4);
+    const bytes = this.#bytes;
+    const at = this.#at;
+    if ((this.#at += 8) > bytes.length) this.#throwTooShort(at);
+    const low = (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
+    const high =
+      (bytes[at + 4]! | (bytes[at + 5]! << 8) | (bytes[at + 6]! << 16) | (bytes[at + 7]! << 24)) >>> 0;
     // Arithmetic with 2^32 would box small integers, and make every field that receives one a floating-point
     // field.
-    if (high === 0) return this.#u32At(at);
+    if (high === 0) return low;
     if (high > 0x1f_ffff) throw new MalformedBytes(`integer at byte ${at} is beyond 2^53`);
-    return high * TWO_TO_32 + this.#u32At(at);
+    return high * TWO_TO_32 + low;
   }
 
   f64(): number {
-    const at = this.#take(8);
-    float64.setUint32(0, this.#u32At(at), true);
-    float64.setUint32(4, this.#u32At(at + 4), true);
+    float64.setUint32(0, this.u32(), true);
+    float64.setUint32(4, this.u32(), true);
     return float64.getFloat64(0, true);
   }
 
   /** Returns the next `count` bytes as a view of the input. */
   raw(count: number): Uint8Array {
-    const at = this.#take(count);
+    const at = this.#at;
+    if ((this.#at += count) > this.#bytes.length) this.#throwTooShort(at);
     return this.#bytes.subarray(at, at + count);
   }
 
@@ -244,7 +259,8 @@ export class ByteReader {
   text(): string {
     const at = this.#at;
     const length = this.u32();
-    const start = this.#take(length);
+    const start = this.#at;
+    if ((this.#at += length) > this.#bytes.length) this.#throwTooShort(start);
     const ascii = length <= MAX_LOOP_READ_LENGTH ? this.#tryAscii(start, this.#at) : undefined;
     try {
       return ascii ?? decoder.decode(this.#bytes.subarray(start, this.#at));
@@ -260,7 +276,7 @@ export class ByteReader {
 
   /** Throws {@link MalformedBytes} if bytes remain. */
   end(): void {
-    if (this.remaining > 0) throw new MalformedBytes(`${this.remaining} bytes too many`);
+    if (this.#at < this.#bytes.length) throw new MalformedBytes(`${this.remaining} bytes too many`);
   }
 
   #tryAscii(start: number, end: number): string | undefined {
@@ -273,19 +289,11 @@ export class ByteReader {
     return text;
   }
 
-  /** Decoded by hand: most readers read a few fields, and creating a `DataView` would cost more. */
-  #u32At(at: number): number {
-    const bytes = this.#bytes;
-    return (bytes[at]! | (bytes[at + 1]! << 8) | (bytes[at + 2]! << 16) | (bytes[at + 3]! << 24)) >>> 0;
-  }
-
-  #take(count: number): number {
-    const at = this.#at;
-    if (count > this.#bytes.length - at) {
-      throw new MalformedBytes(`${count} bytes declared at byte ${at}, ${this.remaining} left`);
-    }
-    this.#at = at + count;
-    return at;
+  /** Returns to the start of the field that ends beyond the input. */
+  #throwTooShort(at: number): never {
+    const count = this.#at - at;
+    this.#at = at;
+    throw new MalformedBytes(`${count} bytes declared at byte ${at}, ${this.remaining} left`);
   }
 }
 
