@@ -1,5 +1,5 @@
-import { assertInvariant, DecoraftError } from '../base/index.js';
-import { type Entry, type Index, toIndex, type Term, toTerm } from './entry.js';
+import { assertInvariant, DecoraftError, InvariantViolation } from '../base/index.js';
+import { type Entry, type Index, type Term, toIndex, toTerm } from './entry.js';
 import { Inflights } from './inflights.js';
 import type { LogReader, SnapshotMetadata } from './log-store.js';
 
@@ -104,7 +104,7 @@ export class RaftLog {
   }
 
   get lastIndex(): Index {
-    return toIndex(this.#tailFrom + this.#tail.length - 1);
+    return (this.#tailFrom + this.#tail.length - 1) as Index;
   }
 
   /** The position of the last entry; (0, 0) for an empty log. */
@@ -114,7 +114,7 @@ export class RaftLog {
 
   /** The last durable index; 0 while a snapshot from a leader is not durable. */
   get durableIndex(): Index {
-    return toIndex(this.#snapshot ? 0 : this.#tailFrom - 1);
+    return (this.#snapshot ? 0 : this.#tailFrom - 1) as Index;
   }
 
   /** The newest durable snapshot. */
@@ -212,10 +212,8 @@ export class RaftLog {
 
   commitTo(at: Index): void {
     if (at <= this.#committed) return;
-    assertInvariant(
-      at <= this.lastIndex,
-      `commit index ${at} is beyond the end of the log, ${this.lastIndex}`,
-    );
+    if (at > this.lastIndex)
+      throw new InvariantViolation(`commit index ${at} is beyond the end of the log, ${this.lastIndex}`);
     this.#committed = at;
   }
 
@@ -240,7 +238,7 @@ export class RaftLog {
   }
 
   get hasUnwritten(): boolean {
-    return this.#snapshotIsUnwritten || this.#unwrittenFrom <= this.lastIndex;
+    return this.#snapshotIsUnwritten || this.#unwrittenFrom < this.#tailFrom + this.#tail.length;
   }
 
   /** Starts a write and returns everything that is not part of an earlier one. */
@@ -267,6 +265,7 @@ export class RaftLog {
   }
 
   get hasCommitted(): boolean {
+    if (this.#applyingIndex >= this.#committed) return false;
     return !this.isRestoring && this.#applyingIndex < this.#applicableIndex && !this.#applying.isFull;
   }
 
@@ -298,11 +297,12 @@ export class RaftLog {
   }
 
   appliedTo(at: Index): void {
-    assertInvariant(
-      at <= this.#applyingIndex,
-      `applied(${at}) was called, but entries were handed out only up to ${this.#applyingIndex}`,
-    );
-    assertInvariant(at >= this.#applied, `applied(${at}) was called after applied(${this.#applied})`);
+    if (at > this.#applyingIndex)
+      throw new InvariantViolation(
+        `applied(${at}) was called, but entries were handed out only up to ${this.#applyingIndex}`,
+      );
+    if (at < this.#applied)
+      throw new InvariantViolation(`applied(${at}) was called after applied(${this.#applied})`);
     this.#applied = at;
     this.#applying.freeUpTo(at);
   }

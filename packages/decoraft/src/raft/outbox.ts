@@ -19,8 +19,7 @@ export function hasReady(state: RaftState): boolean {
     state.log.hasCommitted ||
     softStateChanged(state) ||
     termOrVoteChanged(state) ||
-    canServeReads(state) ||
-    hasAppends(state)
+    (state.role === 'leader' && (canServeReads(state) || hasAppends(state)))
   );
 }
 
@@ -29,8 +28,10 @@ export function hasReady(state: RaftState): boolean {
  * shares them.
  */
 export function takeReady(state: RaftState): Ready {
-  sendAppends(state);
-  serveReads(state);
+  if (state.role === 'leader') {
+    sendAppends(state);
+    serveReads(state);
+  }
   sendHeartbeats(state);
   const { messages, readStates, responses } = state;
   const softState = softStateChanged(state) ? { role: state.role, leader: state.leader } : undefined;

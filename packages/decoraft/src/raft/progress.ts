@@ -45,8 +45,10 @@ export class Progress {
 
   /** Whether to send a request, given the leader's last and committed index. */
   needsAppend(lastIndex: Index, committed: Index): boolean {
-    if (this.isPaused) return false;
-    return this.probeIsDue || (this.next <= lastIndex && this.canSendEntries) || this.#lacksCommit(committed);
+    // The peer's commit index cannot exceed the entries already sent.
+    const lacksCommit = committed > this.#sentCommit && this.#sentCommit < this.next - 1;
+    const hasNews = this.probeIsDue || lacksCommit || (this.next <= lastIndex && this.canSendEntries);
+    return hasNews && !this.isPaused;
   }
 
   /** Whether the follower currently receives only heartbeats. */
@@ -165,10 +167,5 @@ export class Progress {
   #retreatTo(next: number): void {
     this.next = toIndex(next);
     this.#sentCommit = Math.min(this.#sentCommit, next - 1);
-  }
-
-  /** Whether a request would raise the peer's commit index, which cannot exceed the entries already sent. */
-  #lacksCommit(committed: Index): boolean {
-    return committed > this.#sentCommit && this.#sentCommit < this.next - 1;
   }
 }

@@ -8,9 +8,11 @@ import { sendSnapshot } from './snapshots.js';
 import type { RaftState } from './state.js';
 
 /** Whether an AppendRequest can be sent to any peer now. */
-export function hasAppends(state: RaftState): boolean {
-  for (const [peer, progress] of state.tracker.progress) {
-    if (peer !== state.id && needsAppend(state, progress)) return true;
+export function hasAppends({ id, log, tracker }: RaftState): boolean {
+  const { committed, lastIndex } = log;
+  const own = tracker.progress.get(id);
+  for (const progress of tracker.progress.values()) {
+    if (progress !== own && progress.needsAppend(lastIndex, committed)) return true;
   }
   return false;
 }
@@ -22,9 +24,10 @@ export function hasAppends(state: RaftState): boolean {
 export function sendAppends(state: RaftState): void {
   // Peers at the same index, the usual case, share one batch: sliced and measured once.
   const batches = new Map<Index, Batch>();
+  const { committed, lastIndex } = state.log;
   for (const [peer, progress] of state.tracker.progress) {
     if (peer === state.id) continue;
-    while (needsAppend(state, progress)) sendAppend(state, peer, progress, batches);
+    while (progress.needsAppend(lastIndex, committed)) sendAppend(state, peer, progress, batches);
   }
 }
 
@@ -34,10 +37,6 @@ interface Batch {
 }
 
 const NO_BATCH: Batch = { entries: [], bytes: 0 };
-
-function needsAppend({ log }: RaftState, progress: Progress): boolean {
-  return progress.needsAppend(log.lastIndex, log.committed);
-}
 
 function sendAppend(state: RaftState, to: NodeId, progress: Progress, batches: Map<Index, Batch>): void {
   const { id: from, log, term } = state;
@@ -85,7 +84,7 @@ export function handleAppendResponse(state: RaftState, response: AppendResponse)
   }
   assertNotBeyondLog(state, response);
   if (!progress.acknowledge(response.matchIndex, log.firstIndex)) return;
-  maybeCommit(state);
+  if (response.matchIndex > log.committed) maybeCommit(state);
   maybeFinishTransfer(state, response.from, progress);
 }
 
