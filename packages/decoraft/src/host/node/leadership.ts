@@ -48,6 +48,7 @@ export class Leadership {
   }
 
   update({ hardState, softState }: Ready): void {
+    if (!softState && (!hardState || hardState.term === this.#state.term)) return;
     this.#enter({
       role: softState?.role ?? this.#state.role,
       leader: softState?.leader ?? this.#state.leader,
