@@ -34,6 +34,8 @@ export class RaftNode implements NodeView {
   readonly id: NodeId;
   readonly disk: number;
   readonly address: string;
+  readonly replica: Replica;
+  readonly members: MemberDirectory;
   readonly driver: Pick<NodeDriver, 'fail' | 'start' | 'step' | 'stop'>;
   readonly leadership: Omit<Leadership, 'stop' | 'update'>;
   readonly proposer: Pick<Proposer, 'proposeOwn' | 'proposeStamped'>;
@@ -46,6 +48,7 @@ export class RaftNode implements NodeView {
   readonly #options: RaftNodeOptions;
   readonly #group: GroupState;
   readonly #raft: Raft;
+  #cluster: { readonly id: string; readonly fingerprint: number } | undefined;
 
   constructor(options: RaftNodeOptions) {
     const { group, log, meters, ports, service, settings, shared } = options;
@@ -55,6 +58,8 @@ export class RaftNode implements NodeView {
     this.disk = options.disk;
     this.address = options.address;
     this.#group = group;
+    this.replica = group.replica;
+    this.members = group.members;
 
     // The options of each part declare which of these it uses.
     const electionTimeoutMs = getElectionTimeoutMs(settings);
@@ -182,20 +187,12 @@ export class RaftNode implements NodeView {
     return this.leadership.state;
   }
 
-  get replica(): Replica {
-    return this.#group.replica;
-  }
-
-  get members(): MemberDirectory {
-    return this.#group.members;
-  }
-
   get voters(): readonly NodeId[] {
     return this.#group.configuration.voters;
   }
 
   get isLeader(): boolean {
-    return this.state.role === 'leader';
+    return this.leadership.state.role === 'leader';
   }
 
   /** Whether the group is quiescent on this node: idle, and without messages of its own. */
@@ -205,7 +202,9 @@ export class RaftNode implements NodeView {
 
   get cluster(): number {
     const { clusterId, joinedClusterId } = this.#options;
-    return getClusterFingerprint(joinedClusterId ?? (this.members.clusterId || clusterId));
+    const id = joinedClusterId ?? (this.members.clusterId || clusterId);
+    if (this.#cluster?.id !== id) this.#cluster = { id, fingerprint: getClusterFingerprint(id) };
+    return this.#cluster.fingerprint;
   }
 
   get leaderAddress(): string | undefined {
@@ -218,6 +217,8 @@ export class RaftNode implements NodeView {
 
   #addSender<Sent extends Message>(message: Sent): AddressedMessage & { readonly message: Sent } {
     const { address: senderAddress, cluster, disk } = this;
+    // The leader has reached this node, and receives the rest with each response to a heartbeat.
+    if (message.kind === 'append-response') return { cluster, disk, senderAddress: '', message };
     return { cluster, disk, senderAddress, clocks: this.logClock.read(), message };
   }
 }

@@ -34,11 +34,11 @@ interface Transfer {
  */
 export class LargeAppends {
   readonly #options: LargeAppendsOptions;
-  readonly #sendWhole: (message: AppendRequest) => void;
+  readonly #sendWhole: (message: AppendRequest, address: string) => void;
   readonly #transfers = new Map<NodeId, Transfer>();
 
   /** @param sendWhole Sends a request that fits one RPC message. */
-  constructor(options: LargeAppendsOptions, sendWhole: (message: AppendRequest) => void) {
+  constructor(options: LargeAppendsOptions, sendWhole: (message: AppendRequest, address: string) => void) {
     this.#options = options;
     this.#sendWhole = sendWhole;
   }
@@ -74,7 +74,7 @@ export class LargeAppends {
     try {
       for (let next = queue.shift(); next && !cancelling.signal.aborted; next = queue.shift()) {
         if (isLarge(next)) await this.#sendInParts(next, address, cancelling.signal);
-        else this.#sendWhole(next);
+        else this.#sendWhole(next, address);
       }
     } catch (thrown) {
       if (cancelling.signal.aborted) return;

@@ -1,6 +1,6 @@
 import { type Clock, getDetail, getErrorMessage, type Logger } from '../../base/index.js';
 import { GROUP_METHOD } from '../../protocol/index.js';
-import { type ChannelPool, methodId, serviceId } from '../../rpc/index.js';
+import { type Channel, type ChannelPool, methodId, serviceId } from '../../rpc/index.js';
 import {
   encodeGroupMessages,
   type GroupMessage,
@@ -83,14 +83,14 @@ export class PeerConnections {
     for (const address of previous) this.#releaseUnused(address);
   }
 
-  /** Starts to open a connection unless there is one. @returns Whether it is open now. */
-  connect(address: string): boolean {
+  /** Starts to open a connection unless there is one. Returns it if it is open now. */
+  connect(address: string): Channel | undefined {
     if (!this.#maintained.has(address)) void this.#keepConnected(address);
-    return this.#options.channels.peek(address) !== undefined;
+    return this.#options.channels.peek(address);
   }
 
   send(address: string, service: number, method: number, payload: Uint8Array): void {
-    if (this.connect(address)) this.#options.channels.peek(address)?.send(service, method, payload);
+    this.connect(address)?.send(service, method, payload);
   }
 
   /**

@@ -44,9 +44,19 @@ const COMMIT_DELAY_MS = 4;
 const BUSY_MS = 20;
 /** How long a peer counts as serving reads after it has requested a read index. */
 const READING_MS = 1_000;
+/** The core also responds to senders that are not members. */
+const MAX_PEERS = 1_024;
+
+/** The recent messages to one peer. Times are monotonic. */
+interface Traffic {
+  acknowledged: { readonly term: number; readonly matchIndex: number } | undefined;
+  entriesMs: number;
+  readMs: number;
+  mayDelay: boolean;
+}
 
 /**
- * Leaves out messages to one peer that would wake both sides for nothing. Safe, because Raft tolerates lost
+ * Leaves out messages to peers that would wake both sides for nothing. Safe, because Raft tolerates lost
  * and late messages. With one command in flight, this halves the messages between the nodes.
  *
  * - A request that carries only a commit index waits briefly for the next entries, which replace it. It
@@ -57,12 +67,10 @@ const READING_MS = 1_000;
 export class PeerOutbox {
   readonly #clock: Clock;
   readonly #send: (message: Message) => void;
-  #lastAcknowledged: { readonly term: number; readonly matchIndex: number } | undefined;
-  #delayed: Message | undefined;
+  readonly #traffic = new Map<NodeId, Traffic>();
+  readonly #delayed = new Map<NodeId, Message>();
+  /** Set while there are delayed messages. */
   #timer: Timer | undefined;
-  #lastEntriesMs = -Infinity;
-  #lastReadMs = -Infinity;
-  #mayDelay = false;
 
   constructor(clock: Clock, send: (message: Message) => void) {
     this.#clock = clock;
@@ -70,37 +78,47 @@ export class PeerOutbox {
   }
 
   add(message: Message): void {
-    if (this.#isRepeated(message)) return;
-    if (message.kind === 'read-index-response') {
-      this.#lastReadMs = this.#clock.monotonicMs();
-      this.#mayDelay = false;
-    } else if (message.kind === 'append-request' && message.entries.length > 0) {
+    const { kind, to } = message;
+    const traffic = this.#traffic.get(to) ?? this.#addPeer(to);
+    const previous = traffic.acknowledged;
+    const current = (traffic.acknowledged =
+      kind === 'append-response' && !message.rejected ? message : undefined);
+    if (current && current.term === previous?.term && current.matchIndex === previous.matchIndex) return;
+    if (kind === 'read-index-response') {
+      traffic.readMs = this.#clock.monotonicMs();
+      traffic.mayDelay = false;
+    } else if (kind === 'append-request' && message.entries.length > 0) {
       const nowMs = this.#clock.monotonicMs();
-      this.#mayDelay = nowMs - this.#lastEntriesMs < BUSY_MS && nowMs - this.#lastReadMs > READING_MS;
-      this.#lastEntriesMs = nowMs;
-      this.#delayed = undefined;
-    } else if (message.kind === 'append-request' && this.#mayDelay) {
-      this.#delayed = message;
-      this.#timer ??= this.#clock.after(COMMIT_DELAY_MS, () => this.flush());
+      traffic.mayDelay = nowMs - traffic.entriesMs < BUSY_MS && nowMs - traffic.readMs > READING_MS;
+      traffic.entriesMs = nowMs;
+      this.#delayed.delete(to);
+    } else if (kind === 'append-request' && traffic.mayDelay) {
+      this.#delayed.set(to, message);
+      this.#timer ??= this.#clock.after(COMMIT_DELAY_MS, () => this.#flush());
       return;
     }
-    this.flush();
+    if (this.#timer && (this.#delayed.size === 0 || this.#delayed.has(to))) this.#flush();
     this.#send(message);
   }
 
-  /** Sends the delayed message, if there is one. */
-  flush(): void {
-    const delayed = this.#delayed;
-    this.#timer?.cancel();
-    this.#delayed = this.#timer = undefined;
-    if (delayed) this.#send(delayed);
+  /** Sends the delayed messages, and forgets all peers. */
+  reset(): void {
+    this.#flush();
+    this.#traffic.clear();
   }
 
-  #isRepeated(message: Message): boolean {
-    const previous = this.#lastAcknowledged;
-    const current = message.kind === 'append-response' && !message.rejected ? message : undefined;
-    this.#lastAcknowledged = current;
-    return !!current && current.term === previous?.term && current.matchIndex === previous.matchIndex;
+  #flush(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+    for (const message of this.#delayed.values()) this.#send(message);
+    this.#delayed.clear();
+  }
+
+  #addPeer(id: NodeId): Traffic {
+    const traffic = { acknowledged: undefined, entriesMs: -Infinity, readMs: -Infinity, mayDelay: false };
+    if (this.#traffic.size >= MAX_PEERS) this.#traffic.clear();
+    this.#traffic.set(id, traffic);
+    return traffic;
   }
 }
 
@@ -108,16 +126,17 @@ export class PeerOutbox {
 export class PeerMessenger {
   readonly #options: PeerMessengerOptions;
   readonly #largeAppends: LargeAppends;
-  readonly #outboxes = new Map<NodeId, PeerOutbox>();
+  readonly #outbox: PeerOutbox;
   #isClosed = false;
 
   constructor(options: PeerMessengerOptions) {
     this.#options = options;
-    this.#largeAppends = new LargeAppends(options, (message) => this.#sendWhole(message));
+    this.#largeAppends = new LargeAppends(options, (message, to) => this.#sendWhole(message, to));
+    this.#outbox = new PeerOutbox(options.clock, (message) => this.#sendNow(message));
   }
 
   close(): void {
-    this.#flushAll();
+    this.#outbox.reset();
     this.#isClosed = true;
     this.#largeAppends.cancelAll();
     this.#options.connections.removeGroup(this.#options.service);
@@ -129,7 +148,8 @@ export class PeerMessenger {
    */
   setMembers(ids: readonly string[]): void {
     if (this.#isClosed) return;
-    this.#flushAll();
+    // A member that leaves must still receive the commit index of its removal.
+    this.#outbox.reset();
     const { connections, node, service } = this.#options;
     const others = ids.filter((id) => id !== node.id);
     const addresses = others
@@ -139,33 +159,20 @@ export class PeerMessenger {
   }
 
   send(message: Message): void {
-    const { clock, node } = this.#options;
-    if (this.#isClosed || node.members.findAddress(message.to) === undefined) return;
-    let outbox = this.#outboxes.get(message.to);
-    if (!outbox)
-      this.#outboxes.set(message.to, (outbox = new PeerOutbox(clock, (due) => this.#sendNow(due))));
-    outbox.add(message);
-  }
-
-  /** A member that leaves must still receive the commit index of its removal. */
-  #flushAll(): void {
-    for (const outbox of this.#outboxes.values()) outbox.flush();
-    this.#outboxes.clear();
+    if (!this.#isClosed) this.#outbox.add(message);
   }
 
   #sendNow(message: Message): void {
     const { connections, node } = this.#options;
-    const to = this.#isClosed ? undefined : node.members.findAddress(message.to);
+    const to = node.members.findAddress(message.to);
     if (to === undefined) return;
     if (!connections.connect(to) && !SENT_RELIABLY.has(message.kind)) return;
     if (message.kind === 'append-request' && this.#largeAppends.take(message, to)) return;
-    this.#sendWhole(message);
+    this.#sendWhole(message, to);
   }
 
-  #sendWhole(message: Message): void {
-    const { addSender, connections, electionTimeoutMs, node, service } = this.#options;
-    const to = this.#isClosed ? undefined : node.members.findAddress(message.to);
-    if (to === undefined) return;
+  #sendWhole(message: Message, to: string): void {
+    const { addSender, connections, electionTimeoutMs, service } = this.#options;
     const { kind } = message;
     const isAppend = kind === 'append-request';
     const payload = encodeMessage(addSender(message), isAppend ? appendWriter.reset() : undefined);

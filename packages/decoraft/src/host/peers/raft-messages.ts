@@ -205,7 +205,7 @@ export interface AddressedMessage {
   readonly disk: number;
   /**
    * The sender's address, so that the recipient can respond before it has applied the entry that names the
-   * sender.
+   * sender. Empty in an `append-response`.
    */
   readonly senderAddress: string;
   readonly clocks?: ClockReading;
@@ -232,7 +232,7 @@ export function encodeMessage(
 
 /** @throws DecoraftError `InvalidArgument` if the bytes are damaged or not a message of this version. */
 export function decodeMessage(bytes: Uint8Array): AddressedMessage {
-  const version = new ByteReader(bytes).u8();
+  const version = bytes[0];
   if (version !== RAFT_MESSAGE_VERSION)
     throw createMalformedError(
       `unsupported peer protocol version ${version}, expected ${RAFT_MESSAGE_VERSION}`,
@@ -254,7 +254,8 @@ export function decodeMessage(bytes: Uint8Array): AddressedMessage {
 }
 
 function readClocks(reader: ByteReader): ClockReading {
-  const [wallMs, logMs] = [reader.f64(), reader.f64()];
+  const wallMs = reader.f64();
+  const logMs = reader.f64();
   if (!Number.isFinite(wallMs + logMs)) throw createMalformedError(`invalid times ${wallMs} and ${logMs}`);
   return { wallMs, logMs, term: reader.u53() };
 }
@@ -429,6 +430,8 @@ function createMalformedError(message: string): DecoraftError {
 }
 
 const CHECKSUM_BYTES = 4;
+/** The CRC-32 of any bytes that are followed by their own. */
+const CHECKSUM_RESIDUE = 0x2144_df1c;
 
 /** Appends a CRC-32 of the whole message. TCP's own checksum misses some damage. */
 export function finishWithChecksum(writer: ByteWriter): Uint8Array {
@@ -439,8 +442,6 @@ export function finishWithChecksum(writer: ByteWriter): Uint8Array {
  * Returns a view of the message without its checksum. @throws MalformedBytes if the checksum does not match.
  */
 export function verifyChecksum(bytes: Uint8Array): Uint8Array {
-  const reader = new ByteReader(bytes);
-  const checked = reader.raw(Math.max(bytes.length - CHECKSUM_BYTES, 0));
-  if (reader.remaining === CHECKSUM_BYTES && reader.u32() === crc32(checked)) return checked;
+  if (crc32(bytes) === CHECKSUM_RESIDUE) return bytes.subarray(0, -CHECKSUM_BYTES);
   throw new MalformedBytes(`the checksum of a message of ${bytes.length} bytes does not match`);
 }
