@@ -65,7 +65,7 @@ export class GroupMeters {
   /** By machine and method. */
   readonly commands = new Map<string, Map<string, CommandMeter>>();
   readonly queries = new Map<string, Map<string, CommandMeter>>();
-  /** From proposing a batch on the leader to applying its first entry. */
+  /** From proposing an entry on the leader to applying it. */
   readonly commitDuration = new DurationHistogram();
   /** Lateness of the maintenance timer. */
   readonly eventLoopDelay = new DurationHistogram();
@@ -77,7 +77,6 @@ export class GroupMeters {
   lastBackupMs: number | undefined;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  #batch = { size: 0 };
   #leaderTerm: number | undefined;
 
   constructor(clock: Clock, logger: Logger) {
@@ -116,29 +115,9 @@ export class GroupMeters {
     return meter;
   }
 
-  /** Counts a proposal. Only the first of a batch is awaited and timed: the others share its outcome. */
-  proposed(applied: Promise<unknown>, startsBatch: boolean): void {
-    if (startsBatch) void this.#measureBatch(applied);
-    this.#batch.size++;
-    this.pendingProposals++;
-  }
-
   /** Counts each term with a leader after the first. Contact with the same leader again does not count. */
   leaderFound(term: number): void {
     if (term !== (this.#leaderTerm ?? term)) this.leaderChanges++;
     this.#leaderTerm = term;
-  }
-
-  async #measureBatch(applied: Promise<unknown>): Promise<void> {
-    const batch = { size: 0 };
-    this.#batch = batch;
-    const startedMs = this.#clock.monotonicMs();
-    try {
-      await applied;
-      this.commitDuration.record(this.#clock.monotonicMs() - startedMs, batch.size);
-    } catch {
-      this.failedProposals += batch.size;
-    }
-    this.pendingProposals -= batch.size;
   }
 }

@@ -1,14 +1,28 @@
-import { createDeferred, createRefusal, type Deferred, SequenceMap } from '../../base/index.js';
+import {
+  type Clock,
+  createDeferred,
+  createRefusal,
+  type DecoraftError,
+  type Deferred,
+  SequenceMap,
+} from '../../base/index.js';
 import type { Raft } from '../../raft/index.js';
 import type { Applied } from '../../state-machine/index.js';
 import { createUnknownOutcomeError, toProposalError } from '../common/errors.js';
+import type { GroupMeters } from '../common/group-meters.js';
 import type { HostSettings } from '../common/settings.js';
 
-type ProposalLimits = Pick<HostSettings, 'maxPendingProposals' | 'maxPendingProposalBytes'>;
+interface PendingProposalsOptions {
+  readonly settings: Pick<HostSettings, 'maxPendingProposals' | 'maxPendingProposalBytes'>;
+  readonly meters: GroupMeters;
+  readonly clock: Clock;
+}
 
 interface PendingProposal {
-  readonly term: number;
+  /** 0 while it is queued. */
+  term: number;
   readonly bytes: number;
+  readonly sinceMs: number;
   readonly deferred: Deferred<Applied>;
 }
 
@@ -19,26 +33,27 @@ interface PendingProposal {
 const MAX_OWN_COUNT = 1_024;
 const MAX_OWN_BYTES = 8 * 1024 * 1024;
 
-interface QueuedProposal {
-  readonly data: Uint8Array;
-  readonly deferred: Deferred<Applied>;
-}
-
 /**
  * Proposals of this node until they are applied: first queued for the next batch, then pending at their log
  * index. Only the apply loop resolves them.
  */
 export class PendingProposals {
+  readonly #meters: GroupMeters;
+  readonly #clock: Clock;
   readonly #maxCount: number;
   readonly #maxBytes: number;
   #pending = new SequenceMap<PendingProposal>();
-  #queue: QueuedProposal[] = [];
+  readonly #queue: PendingProposal[] = [];
+  /** The entries of `#queue`. */
+  readonly #queuedData: Uint8Array[] = [];
   /** Total bytes of queued and pending proposals. */
   #bytes = 0;
 
-  constructor({ maxPendingProposalBytes, maxPendingProposals }: ProposalLimits) {
-    this.#maxCount = maxPendingProposals + MAX_OWN_COUNT;
-    this.#maxBytes = maxPendingProposalBytes + MAX_OWN_BYTES;
+  constructor({ clock, meters, settings }: PendingProposalsOptions) {
+    this.#meters = meters;
+    this.#clock = clock;
+    this.#maxCount = settings.maxPendingProposals + MAX_OWN_COUNT;
+    this.#maxBytes = settings.maxPendingProposalBytes + MAX_OWN_BYTES;
   }
 
   get hasQueued(): boolean {
@@ -53,69 +68,53 @@ export class PendingProposals {
     const count = this.#queue.length + this.#pending.size;
     if (count > 0 && (count >= this.#maxCount || this.#bytes + data.length > this.#maxBytes)) {
       const message = `${count} proposals of ${this.#bytes} bytes are pending on this node; retry later`;
+      this.#meters.failedProposals++;
       return Promise.reject(createRefusal('Overloaded', message));
     }
-    this.#bytes += data.length;
-    const deferred = createDeferred<Applied>();
-    this.#queue.push({ data, deferred });
-    return deferred.promise;
+    const proposal = this.#create(0, data.length);
+    this.#queue.push(proposal);
+    this.#queuedData.push(data);
+    return proposal.deferred.promise;
   }
 
   /** Proposes all queued proposals to the core in one batch. */
   flush(raft: Raft): void {
-    const queue = this.#queue;
-    this.#queue = [];
-    const result = raft.propose(queue.map(({ data }) => data));
-    if (!result.ok) {
-      const error = toProposalError(result.reason);
-      for (const { data, deferred } of queue) {
-        this.#bytes -= data.length;
-        deferred.reject(error);
-      }
-      return;
-    }
-    for (const [offset, { data, deferred }] of queue.entries()) {
-      this.#pending.set(result.firstIndex + offset, {
-        term: result.term,
-        bytes: data.length,
-        deferred,
-      });
+    const result = raft.propose(this.#queuedData.splice(0));
+    if (!result.ok) return this.#reject(this.#queue.splice(0), toProposalError(result.reason));
+    let index: number = result.firstIndex;
+    for (const proposal of this.#queue.splice(0)) {
+      proposal.term = result.term;
+      this.#pending.set(index++, proposal);
     }
   }
 
   /** Resolves when an entry that the core has already appended is applied. */
   wait(index: number, term: number): Promise<Applied> {
-    const deferred = createDeferred<Applied>();
-    this.#pending.set(index, { term, bytes: 0, deferred });
-    return deferred.promise;
+    const proposal = this.#create(term, 0);
+    this.#pending.set(index, proposal);
+    return proposal.deferred.promise;
   }
 
   /**
    * Rejects proposals up to `index` after a snapshot has replaced their entries: their outcome is unknown.
    */
   coveredBySnapshot(index: number): void {
-    for (const [at, { bytes, deferred }] of this.#pending) {
-      if (at > index) continue;
-      this.#pending.take(at);
-      this.#bytes -= bytes;
-      deferred.reject(
-        createUnknownOutcomeError(
-          'a snapshot from another leader replaced the entry, so its outcome is unknown',
-        ),
-      );
-    }
+    const message = 'a snapshot from another leader replaced the entry, so its outcome is unknown';
+    while (this.#pending.firstKey <= index)
+      this.#reject([this.#pending.take(this.#pending.firstKey)!], createUnknownOutcomeError(message));
   }
 
   /** Resolves the proposal pending at `index`, or rejects it if another leader's entry took its place. */
   settle(index: number, term: number, applied: Applied | undefined): void {
     const pending = this.#pending.take(index);
     if (!pending) return;
-    this.#bytes -= pending.bytes;
-    if (applied && pending.term === term) pending.deferred.resolve(applied);
-    else
-      pending.deferred.reject(
-        createRefusal('NotLeader', `another leader's entry replaced this one at index ${index}; retry`),
-      );
+    if (applied && pending.term === term) {
+      this.#meters.commitDuration.record(this.#clock.monotonicMs() - pending.sinceMs);
+      this.#release(pending).resolve(applied);
+    } else {
+      const message = `another leader's entry replaced this one at index ${index}; retry`;
+      this.#reject([pending], createRefusal('NotLeader', message));
+    }
   }
 
   /**
@@ -126,11 +125,26 @@ export class PendingProposals {
       'this node lost leadership before the entry was committed, so its outcome is unknown',
     ),
   ): void {
-    for (const { deferred } of this.#queue)
-      deferred.reject(createRefusal('NotLeader', 'this node lost leadership'));
-    for (const { deferred } of this.#pending.values()) deferred.reject(error);
-    this.#queue = [];
+    this.#reject(this.#queue.splice(0), createRefusal('NotLeader', 'this node lost leadership'));
+    this.#reject(this.#pending.values(), error);
+    this.#queuedData.length = 0;
     this.#pending = new SequenceMap();
-    this.#bytes = 0;
+  }
+
+  #create(term: number, bytes: number): PendingProposal {
+    this.#bytes += bytes;
+    this.#meters.pendingProposals++;
+    return { term, bytes, sinceMs: this.#clock.monotonicMs(), deferred: createDeferred() };
+  }
+
+  #release({ bytes, deferred }: PendingProposal): Deferred<Applied> {
+    this.#bytes -= bytes;
+    this.#meters.pendingProposals--;
+    return deferred;
+  }
+
+  #reject(proposals: readonly PendingProposal[], error: DecoraftError): void {
+    this.#meters.failedProposals += proposals.length;
+    for (const proposal of proposals) this.#release(proposal).reject(error);
   }
 }

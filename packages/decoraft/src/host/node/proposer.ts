@@ -10,7 +10,6 @@ import type { Raft, SingleChange } from '../../raft/index.js';
 import type { Caller } from '../../rpc/index.js';
 import type { Applied } from '../../state-machine/index.js';
 import { createClosedError, createNotLeaderError, toProposalError } from '../common/errors.js';
-import type { GroupMeters } from '../common/group-meters.js';
 import type { LogClock } from '../common/log-clock.js';
 import type { NodeView } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
@@ -24,7 +23,6 @@ interface ProposerOptions {
   readonly proposals: PendingProposals;
   readonly leadership: Pick<Leadership, 'transfer'>;
   readonly logClock: LogClock;
-  readonly meters: GroupMeters;
   readonly logger: Logger;
   readonly turnSoon: () => void;
   readonly isStopped: () => boolean;
@@ -49,7 +47,7 @@ export class Proposer {
    */
   proposeStamped(proposal: Uint8Array, caller?: Pick<Caller, 'account' | 'principal'>): Promise<Applied> {
     const principal = caller?.account
-      ? { ...caller.principal, quotas: caller.account.quotas }
+      ? { id: caller.principal.id, roles: caller.principal.roles, quotas: caller.account.quotas }
       : caller?.principal;
     const { logClock, ports } = this.#options;
     return this.proposeData(encodeTimestampedProposal(logClock.now(), proposal, principal, ports.random));
@@ -62,11 +60,9 @@ export class Proposer {
 
   /** Appends an entry as it is. */
   proposeData(data: Uint8Array): Promise<Applied> {
-    const { isStopped, meters, proposals, turnSoon } = this.#options;
+    const { isStopped, proposals, turnSoon } = this.#options;
     if (isStopped()) return Promise.reject(createClosedError());
-    const startsBatch = !proposals.hasQueued;
     const applied = proposals.add(data);
-    meters.proposed(applied, startsBatch);
     turnSoon();
     return applied;
   }

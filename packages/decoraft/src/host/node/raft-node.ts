@@ -103,7 +103,7 @@ export class RaftNode implements NodeView {
       },
     }));
     const logClock = (this.logClock = new LogClock(this, clock, logger));
-    const proposals = new PendingProposals(settings);
+    const proposals = new PendingProposals(common);
     const reads = (this.reads = new LinearizableReads({ ...common, ...getReadsOptions(options) }));
     const nextApplied = (): Promise<void> => reads.waitApplied(group.replica.appliedIndex + 1);
     const proposer = new Proposer({ ...common, proposals, leadership, logClock, nextApplied });
