@@ -60,6 +60,13 @@ export interface DurableLogParts {
  * buffers caused a major garbage collection every 20,000 commands.
  */
 const RELEASED_CACHE_BYTES = 256 << 10;
+/** The part of a batch that the next record holds, after the opening of a new segment, and the rest. */
+interface Placement {
+  readonly front: CommitBatch;
+  readonly opening?: LogChange | undefined;
+  readonly rest?: CommitBatch | undefined;
+}
+
 const MAX_BATCH_BYTES = 1 << 30;
 const TOO_LARGE = `the batch exceeds the limit of ${MAX_BATCH_BYTES} bytes; split it`;
 
@@ -330,14 +337,10 @@ export class DurableLog implements LogStoreWithStatistics {
   async #writeBatch(batch: CommitBatch): Promise<void> {
     if (batch.bytes === 0) return;
     const { segments } = this.#parts;
-    const opening = this.#opening();
-    const openingBytes = encodedChangeBytes(opening);
-    const minBytes = batch.firstBytes + openingBytes;
-    const mustStartSegment = segments.remainingBytes() < minBytes;
-    if (mustStartSegment) await segments.rollOver(minBytes, this.#writtenIndex + 1);
-    const [front, rest] = batch.split(segments.remainingBytes() - (mustStartSegment ? openingBytes : 0));
+    const fits = batch.bytes <= segments.remainingBytes();
+    const { front, opening, rest }: Placement = fits ? { front: batch } : await this.#makeRoom(batch);
     this.#flushStartedMs = this.#parts.clock.monotonicMs();
-    const written = segments.write(front, mustStartSegment ? opening : undefined);
+    const written = segments.write(front, opening);
     // While the disk is busy, this adds no latency.
     this.#queue.prepareNext();
     this.#evict();
@@ -346,6 +349,16 @@ export class DurableLog implements LogStoreWithStatistics {
     this.#flushStartedMs = undefined;
     this.#trackWritten(front);
     if (rest) await this.#writeBatch(rest);
+  }
+
+  /** Starts a new segment if not even the first change of the batch fits. */
+  async #makeRoom(batch: CommitBatch): Promise<Placement> {
+    const { segments } = this.#parts;
+    const opening = batch.firstBytes > segments.remainingBytes() ? this.#opening() : undefined;
+    const openingBytes = opening ? encodedChangeBytes(opening) : 0;
+    if (opening) await segments.rollOver(batch.firstBytes + openingBytes, this.#writtenIndex + 1);
+    const [front, rest] = batch.split(segments.remainingBytes() - openingBytes);
+    return { front, opening, rest };
   }
 
   /**

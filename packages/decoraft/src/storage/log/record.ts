@@ -303,7 +303,10 @@ export class RecordBuffer {
 
   /** Writes a 4-byte length and the text as UTF-8. */
   text(value: string): this {
-    return this.bytes(encoder.encode(value));
+    const { written } = encoder.encodeInto(value, this.#bytes.subarray(this.#end + 4));
+    this.u32(written);
+    this.#end += written;
+    return this;
   }
 
   /** Inserts bytes before all others. */

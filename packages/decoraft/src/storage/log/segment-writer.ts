@@ -72,8 +72,7 @@ export class SegmentWriter {
   /** The header of the active segment, until it is written with the first record. */
   #header: Uint8Array | undefined;
   #next: Promise<Segment>;
-  /** Holds the bytes before a batch in its record. */
-  readonly #front = new RecordBuffer();
+  readonly #opening = new RecordBuffer();
 
   constructor(state: SegmentState, options: SegmentWriterOptions) {
     this.#options = options;
@@ -135,10 +134,12 @@ export class SegmentWriter {
     const changes = opening ? [opening, ...batch.effect] : batch.effect;
     const header = this.#header ?? NO_BYTES;
     const oldest = this.#getOldestNeeded(changes);
-    const front = this.#front.begin().reserve(header.length + RECORD_HEADER_BYTES + openingBytes);
-    front.raw(header).raw(EMPTY_RECORD_HEADER);
-    if (opening) encodeChange(front, opening);
-    const record = batch.encoded().prepend(front.finish());
+    const record = batch.encoded();
+    if (opening) {
+      encodeChange(this.#opening.begin().reserve(openingBytes), opening);
+      record.prepend(this.#opening.finish());
+    }
+    record.prepend(EMPTY_RECORD_HEADER).prepend(header);
     if (oldest > this.#oldestSequence) encodeOldest(record.reserve(OLDEST_BYTES), oldest);
     const bytes = record.finish();
     const position = active.end + header.length;
