@@ -62,8 +62,9 @@ export function getDataKind(value: object): DataKind | undefined {
 
 /** Returns the class that binary data has when it is decoded: `Uint8Array` for a `Buffer`. */
 export function getMemoryClass(value: object): MemoryClass | undefined {
-  if (ArrayBuffer.isView(value)) return MEMORY_CLASSES.find((memory) => value instanceof memory);
-  return Object.getPrototypeOf(value) === ArrayBuffer.prototype ? ArrayBuffer : undefined;
+  if (!ArrayBuffer.isView(value))
+    return Object.getPrototypeOf(value) === ArrayBuffer.prototype ? ArrayBuffer : undefined;
+  return value instanceof Uint8Array ? Uint8Array : MEMORY_CLASSES.find((memory) => value instanceof memory);
 }
 
 /** Returns binary data with a copy of `bytes`. @throws RangeError Unless they are whole elements. */

@@ -522,7 +522,8 @@ export function decodeTimestampedProposal(data: Uint8Array): TimestampedProposal
   if (format !== ENTRY_FORMAT) {
     throw new DecoraftError('Corrupted', `unknown log entry format ${format}`);
   }
-  const [time, seed] = [reader.f64(), reader.raw(SEED_BYTES)];
+  const time = reader.f64();
+  const seed = reader.raw(SEED_BYTES);
   if (reader.u8() === 0) return { time, seed, proposal: decodeProposal(reader.rest()) };
   return { time, seed, principal: readPrincipal(reader), proposal: decodeProposal(reader.rest()) };
 }

@@ -1,5 +1,5 @@
 import { type Clock, DecoraftError, getErrorMessage, type Logger } from '../../base/index.js';
-import type { Index, LogStore } from '../../raft/index.js';
+import type { Index, LogStore, SnapshotMetadata } from '../../raft/index.js';
 import type { GroupState, GroupStateView, YieldToEventLoop } from '../common/group-state.js';
 import { getMemberIds } from '../common/members.js';
 import type { NodeView } from '../common/node-view.js';
@@ -64,6 +64,8 @@ export class SnapshotScheduler {
   /** Number of cancellations. A change aborts the snapshot in progress. */
   #cancelled = 0;
   #members: readonly string[] = [];
+  /** The last snapshot that was found to include them. */
+  #withAllMembers: SnapshotMetadata | undefined;
   /** The newest snapshot, and the progress since, when the last attempt failed. */
   #failure: { readonly index: number; readonly progress: number } | undefined;
   #ticksSinceFailure = 0;
@@ -91,6 +93,7 @@ export class SnapshotScheduler {
    */
   setMembers(members: readonly string[]): void {
     this.#members = members;
+    this.#withAllMembers = undefined;
   }
 
   /** Requires a snapshot at or after this entry, so that no restart replays the entries before it. */
@@ -256,8 +259,10 @@ export class SnapshotScheduler {
 
   get #lacksMember(): boolean {
     const newest = this.#options.log.snapshot();
-    const known = newest && getMemberIds(newest.configuration);
-    return known !== undefined && this.#members.some((id) => !known.includes(id));
+    if (!newest || newest === this.#withAllMembers) return false;
+    const known = getMemberIds(newest.configuration);
+    if (this.#members.every((id) => known.includes(id))) this.#withAllMembers = newest;
+    return newest !== this.#withAllMembers;
   }
 
   /**

@@ -1,9 +1,9 @@
 import {
-  assertInvariant,
   type CheckAccess,
   concatBytes,
   DecoraftError,
   hash128,
+  InvariantViolation,
   type LoggedPrincipal,
   NO_BYTES,
   type RowDatabase,
@@ -476,10 +476,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   }
 
   #assertNext(index: number): void {
-    assertInvariant(
-      index === this.#applied + 1,
-      `entry ${index} cannot be applied after entry ${this.#applied}`,
-    );
+    if (index !== this.#applied + 1)
+      throw new InvariantViolation(`entry ${index} cannot be applied after entry ${this.#applied}`);
   }
 
   *#run(entry: LogEntry, proposal: Proposal): Steps<Applied> {
@@ -491,7 +489,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
         : WORK_PER_COMMAND;
     // The entry that ends an import moves the log time, which its commands would not see.
     const { isImporting } = this.features.ownership;
-    yield* this.#runDue(limit, kind === 'advance-time');
+    if (this.nextDueMs <= this.#time) yield* this.#runDue(limit, kind === 'advance-time');
     this.features.users.bill((this.#payer = this.#principal));
     const applied = yield* proposal.kind === 'command'
       ? this.#runBatch(proposal, entry)

@@ -198,7 +198,8 @@ export class UndoLog implements Owner {
     const names = Object.keys(fields);
     for (let at = 0; at < names.length; at++) {
       const name = names[at]!;
-      const [value, before] = [fields[name], this.#values[at]];
+      const value = fields[name];
+      const before = this.#values[at];
       const isKnown = name === this.#names[at];
       if (isKnown && value === before) continue;
       if (!isKnown && isInherited(this.#machine.instance, name))
