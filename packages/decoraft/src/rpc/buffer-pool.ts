@@ -22,8 +22,9 @@ export class BufferPool {
    * @param mayWait Whether the message may stay unsent for long. Otherwise the writer may be much larger.
    */
   take(bytes: number, mayWait = false): ByteWriter | undefined {
+    if (!isPooled(bytes)) return undefined;
     if (fillsPart(bytes)) return this.#partWriters.pop()?.reset() ?? new ByteWriter(PART_BYTES);
-    return isPooled(bytes) && !mayWait ? this.#writers.pop()?.reset() : undefined;
+    return mayWait ? undefined : this.#writers.pop()?.reset();
   }
 
   /**

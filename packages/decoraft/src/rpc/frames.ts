@@ -214,9 +214,9 @@ export function readFrames(
 
 /** One step of {@link readFrames}. A message that waits takes far less memory than its decoded frames. */
 export function readNextFrame(reader: ByteReader, received?: FrameCounter): Frame {
-  const bytes = reader.offset + reader.remaining;
-  if (reader.offset > 0 && bytes > MAX_BATCH_BYTES)
-    throw new MalformedBytes(`${bytes} bytes hold more than one frame`);
+  const { offset } = reader;
+  if (offset > 0 && offset + reader.remaining > MAX_BATCH_BYTES)
+    throw new MalformedBytes(`${offset + reader.remaining} bytes hold more than one frame`);
   return readFrame(reader, received);
 }
 

@@ -53,7 +53,7 @@ export class PartSender {
 
   /** See {@link Connection.send}. */
   send(message: Uint8Array, onWritten?: () => void): void {
-    const isBulk = needsParts(message) || fillsPart(message.length);
+    const isBulk = message.length > PART_BYTES ? needsParts(message) : fillsPart(message.length);
     if (this.#queuedBytes === 0 && !isBulk) return this.#connection.send(message, onWritten);
     this.#queue.add({ message, onWritten, offset: 0 });
     this.#queuedBytes += message.length;
