@@ -40,6 +40,16 @@ it('a busy group sends it with the next entries, or a moment later', () => {
   expect(sent).toEqual([ENTRIES, ENTRIES, ENTRIES, COMMIT]);
 });
 
+it('entries for one peer do not replace the commit index for another', () => {
+  const [entries, commit] = [
+    { ...ENTRIES, to: nodeId('c') },
+    { ...COMMIT, to: nodeId('c') },
+  ];
+  const sent = send(ENTRIES, entries, ENTRIES, entries, COMMIT, commit, ENTRIES);
+  clock.advance(5);
+  expect(sent.slice(4)).toEqual([ENTRIES, commit]);
+});
+
 it('a peer that serves reads never waits for it', () => {
   const messages = [ENTRIES, ENTRIES, COMMIT, READ, ENTRIES, COMMIT];
   expect(send(...messages)).toEqual(messages);
