@@ -1,12 +1,12 @@
 /**
- * `npm run bench:rivals [-- SECONDS]`: each ready-made machine and the library that it replaces, as a
- * Markdown table. Needs `redis-server`. The rivals have their own package.json, so that `npm install` does
- * not fetch them.
+ * `npm run bench:rivals [-- --only 'queue|lock' --seconds 2]`: each ready-made machine and the library that it
+ * replaces, as a Markdown table. Each figure is the median of five rounds. Needs `redis-server`. The rivals
+ * have their own package.json, so that `npm install` does not fetch them.
  */
 import { spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { availableParallelism } from 'node:os';
-import { setTimeout as sleep } from 'node:timers/promises';
+import { parseArgs } from 'node:util';
 import { Cache, Cron, IdempotencyKeys, Lock, Queue, RateLimiter } from '@decoraft/collections/client';
 import { createKeyv } from '@keyv/redis';
 import { Idempotency } from '@node-idempotency/core';
@@ -21,44 +21,54 @@ import Redlock from 'redlock';
 import { freePeers } from '../../test/support/node-process.js';
 import { findLeader, withNodes } from '../support/processes.js';
 
-const DURATION_MS = 1_000 * Number(process.argv[2] ?? 2);
+const { only = '', seconds = 0.7 } = parseArgs({
+  options: { only: { type: 'string' }, seconds: { type: 'string' } },
+}).values;
+const ROUND_MS = 1_000 * Number(seconds);
+const WARM_UP_ROUNDS = 3;
+const ROUNDS = 5;
 const CALLERS = 100;
 const VALUE = { text: 'x'.repeat(100) };
 let lastId = 0;
 
-/** Returns calls per second, after a warm-up of half the duration. */
+/** Returns the calls per second in one round. */
 async function measure(call, callers = CALLERS) {
-  const run = async (durationMs) => {
-    const [startMs, firstId] = [performance.now(), lastId];
-    const loop = async () => {
-      while (performance.now() - startMs < durationMs) await call(++lastId);
-    };
-    await Promise.all(Array.from({ length: callers }, loop));
-    return ((lastId - firstId) * 1_000) / (performance.now() - startMs);
+  const [startMs, firstId] = [performance.now(), lastId];
+  const loop = async () => {
+    while (performance.now() - startMs < ROUND_MS) await call(++lastId);
   };
-  await run(DURATION_MS / 2);
-  return run(DURATION_MS);
+  await Promise.all(Array.from({ length: callers }, loop));
+  return ((lastId - firstId) * 1_000) / (performance.now() - startMs);
 }
 
 /** Each caller enqueues an item, and waits until a handler has received it. */
 async function measureQueue({ consume, enqueue }) {
   const pending = new Map();
   const stop = consume(({ id }) => pending.get(id)?.());
-  const rate = await measure(async (id) => {
+  const pass = async (id) => {
     await Promise.all([new Promise((resolve) => pending.set(id, resolve)), enqueue({ ...VALUE, id })]);
     pending.delete(id);
-  });
+  };
+  // The start of the worker does not count.
+  await pass(++lastId);
+  const rate = await measure(pass);
   await stop();
   return rate;
 }
 
-/** Returns the median delay of five runs, in milliseconds. */
+async function measureHits({ cache }) {
+  await Promise.all(Array.from({ length: 100 }, (_, key) => cache.set(`${key}`, VALUE)));
+  return measure(async (id) => (await cache.get(`${id % 100}`)).text);
+}
+
+/** Returns the delay of one run, in milliseconds. */
 async function measureCron({ schedule }) {
-  const delaysMs = [];
-  const task = schedule('* * * * * *', (dueMs) => delaysMs.push(Date.now() - dueMs));
-  while (delaysMs.length < 5) await sleep(100);
+  let task;
+  const delayMs = await new Promise((resolve) => {
+    task = schedule('* * * * * *', (dueMs) => resolve(Date.now() - dueMs));
+  });
   await task.stop();
-  return delaysMs.toSorted((left, right) => left - right)[2];
+  return delayMs;
 }
 
 const ROWS = [
@@ -83,11 +93,7 @@ const ROWS = [
     'cache-manager',
     ({ cache }) => measure((id) => cache.set(`${id % 100}`, VALUE)),
   ],
-  [
-    'Cache: hits per second',
-    'cache-manager',
-    ({ cache }) => measure(async (id) => (await cache.get(`${id % 100}`)).text),
-  ],
+  ['Cache: hits per second', 'cache-manager', measureHits],
   ['Lock: acquired and released per second', 'redlock', ({ lock }) => measure(lock)],
   ['Lock: the same with one caller', 'redlock', ({ lock }) => measure(lock, 1)],
   ['Cron: delay of a start, ms', 'node-cron, without Redis', measureCron],
@@ -117,7 +123,7 @@ function openDecoraft(cluster) {
     cache: new Cache(cluster, 'cache', { consistency: 'linearizable' }),
     lock: (id) => new Lock(cluster, 'locks', `${id}`).using(() => undefined),
     schedule: (pattern, job) =>
-      new Cron(cluster, 'cron').schedule('bench', pattern, ({ dueMs }) => job(dueMs)),
+      new Cron(cluster, 'cron').schedule(`${++lastId}`, pattern, ({ dueMs }) => job(dueMs)),
     close: () => cluster.close(),
   };
 }
@@ -178,14 +184,22 @@ async function startRedis(address, ...flags) {
   });
 }
 
+/** The sides take turns, so that a slow moment of the computer affects all of them. */
+async function measureMedians(run, sides) {
+  const figures = sides.map(() => []);
+  for (let round = 0; round < WARM_UP_ROUNDS + ROUNDS; round++)
+    for (const [at, side] of sides.entries()) figures[at].push(await run(side));
+  return figures.map((all) => all.slice(WARM_UP_ROUNDS).toSorted((left, right) => left - right)[ROUNDS >> 1]);
+}
+
 const printRow = (cells) => console.log(`| ${cells.join(' | ')} |`);
 
 async function printTable(sides) {
   printRow(['Measure', 'Rival', ...Object.keys(sides)]);
   printRow(['---', '---', ...Object.keys(sides).map(() => '--:')]);
   for (const [title, rival, run] of ROWS) {
-    const figures = [];
-    for (const side of Object.values(sides)) figures.push(await run(side));
+    if (!new RegExp(only, 'i').test(title)) continue;
+    const figures = await measureMedians(run, Object.values(sides));
     printRow([
       title,
       rival,
