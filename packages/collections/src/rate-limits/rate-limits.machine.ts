@@ -30,7 +30,7 @@ export interface RateGrant {
 
 interface Usage {
   /** Sliding window: permits in use, by the log time at which they become free. */
-  readonly slots: { readonly freeAtMs: number; count: number }[];
+  readonly slots: { readonly freeAtMs: number; readonly count: number }[];
   /**
    * Token bucket: missing tokens at `updatedAtMs`, multiplied by the window so that they are integers. A
    * bigint if that product can exceed 2^53.
@@ -154,8 +154,11 @@ export class RateLimits extends StateMachine {
   /** Returns a copy to change, so that a snapshot can still read the original. */
   private replace(key: string): Usage | undefined {
     const usage = this.usages.get(key);
-    const copy = usage && { ...usage, slots: usage.slots.map((slot) => ({ ...slot })) };
-    if (copy) this.usages.set(key, copy);
+    if (!usage) return undefined;
+    // A spread is slow for fields that hold large numbers.
+    const { blockedUntilMs, debt, expiresAtMs, slots, updatedAtMs } = usage;
+    const copy = { slots: slots.slice(), debt, updatedAtMs, blockedUntilMs, expiresAtMs };
+    this.usages.set(key, copy);
     return copy;
   }
 
@@ -270,7 +273,8 @@ function takeFromWindow(
   const slotMs = Math.ceil(policy.windowMs / SLOTS);
   const freeAtMs = Math.ceil((nowMs + policy.windowMs) / slotMs) * slotMs;
   const last = slots.at(-1);
-  if (last && last.freeAtMs >= freeAtMs) last.count += result.granted;
+  if (last && last.freeAtMs >= freeAtMs)
+    slots[slots.length - 1] = { freeAtMs: last.freeAtMs, count: last.count + result.granted };
   else slots.push({ freeAtMs, count: result.granted });
   return result;
 }

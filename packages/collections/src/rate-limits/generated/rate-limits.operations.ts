@@ -14,13 +14,13 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'f1762c9192e1',
+    id: '71e5da2ca031',
     release: 1,
     fingerprint: {
-      'command block': '09e6b2d1c6a5',
+      'command block': 'bdebfc6eb38c',
       'command countFree': 'f95805c16932',
       'command reset': '33134fd1cf2d',
-      'command take': '2636c8752d92',
+      'command take': 'fae3716495d4',
       'field usages': '8dd1c3c9f35b',
       hooks: '59a7cae3ec8b',
     },
@@ -30,7 +30,7 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
     '../../support/entry-ends.ts': 'ac4b205b',
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': '2290adbc',
-    '../rate-limits.machine.ts': '7a3e3022',
+    '../rate-limits.machine.ts': 'd3629b81',
   },
 });
 export type RateLimits = Source;
