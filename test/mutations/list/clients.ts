@@ -35,9 +35,18 @@ export const CLIENTS: readonly Mutation[] = [
     point: 'C39',
     focus: 'common',
     file: 'packages/decoraft/src/client/commands/command-pipeline.ts',
-    find: '      sequence: first.origin!.sequence,\n      acknowledged: session.acknowledged,\n',
+    find: '      sequence: first.sequence,\n      acknowledged: this.#acknowledged,\n',
     replace:
-      '      sequence: 1_000 * (session.tries = (session.tries ?? 0) + 1),\n      acknowledged: 1_000 * session.tries - 1,\n',
+      '      sequence: 1_000 * (this.tries = (this.tries ?? 0) + 1),\n      acknowledged: 1_000 * this.tries - 1,\n',
+  },
+  {
+    name: 'a client acknowledges a command without a reply',
+    test: 'packages/decoraft/test/client/command-pipeline.test.ts',
+    point: 'C39',
+    focus: 'common',
+    file: 'packages/decoraft/src/client/commands/command-pipeline.ts',
+    find: 'acknowledged: this.#acknowledged,',
+    replace: 'acknowledged: first.sequence - 1,',
   },
   {
     name: 'a command with a lost reply is reported as not executed',

@@ -145,6 +145,15 @@ describe('a session with a low limit of unacknowledged replies', () => {
   });
 });
 
+it('a command acknowledges the replies up to the first missing one', async () => {
+  await collectAll(names(3).map((name) => issue(name)));
+  group.requestsToLose = 1;
+  const lost = issue('3');
+  await pass(10);
+  await collectAll([lost, issue('4')]);
+  expect([...group.sessions.values()]).toMatchObject([{ last: 5, acknowledged: 3 }]);
+});
+
 it('commands after a cancelled one are not resent in vain while an earlier one is unanswered', async () => {
   await collectAll([issue('0')]);
   const controller = new AbortController();

@@ -34,7 +34,7 @@ function createDispatcher(getRoute: () => object): EventDispatcher {
   const events: EventDispatcher = new EventDispatcher({
     nodes: { toLeader: async () => getRoute(), noteLeader: () => undefined },
     commands: {
-      session: { id: 1 },
+      session: 1,
       onExpired: () => undefined,
       async submit(_call: unknown, _options: unknown, createProposal: (origin: object) => unknown) {
         createProposal({ session: 1 });

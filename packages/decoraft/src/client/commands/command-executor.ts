@@ -32,7 +32,7 @@ import { isAboveQuota, type RetryAttempt, retryCall } from '../connection/retry.
 import { CommandPipeline } from './command-pipeline.js';
 import { type InFlightLimits, InFlightWindow } from './in-flight-window.js';
 import { createCommandError, PendingCommand, type PendingCommandOptions } from './pending-command.js';
-import { type OnSessionExpired, type Session, type SessionExpired, SessionManager } from './session.js';
+import { type OnSessionExpired, type SessionExpired, SessionManager } from './session.js';
 
 const TEMPORARY: ReadonlySet<ErrorCode> = new Set(['Unavailable', 'Indeterminate', 'Overloaded']);
 const PROPOSE = methodId(GROUP_METHOD.propose);
@@ -82,7 +82,7 @@ export class CommandExecutor {
   }
 
   /** The open session, if any. */
-  get session(): Session | undefined {
+  get session(): SessionId | undefined {
     return this.#sessions.session;
   }
 
@@ -108,7 +108,7 @@ export class CommandExecutor {
   }
 
   /** Returns the open session, or opens one. Throws like {@link renewSession}, and `SessionExpired`. */
-  openSession(): Promise<Session> {
+  openSession(): Promise<SessionId> {
     return this.#sessions.open();
   }
 
@@ -157,6 +157,7 @@ export class CommandExecutor {
 
   /** `Moved` is the cached reply to this sequence number, so the command can only run in the other group. */
   #handleReply(command: PendingCommand, reply: Reply): void {
+    this.#settle(command);
     const { router } = this.#options;
     const moved = reply.outcome.kind === 'error' && router.follow(getReplyError(reply), command.call);
     if (moved) router.find(moved).#add(command.moveTo(moved));
@@ -183,8 +184,8 @@ export class CommandExecutor {
   async closeSession(timeoutMs: number): Promise<void> {
     const session = this.#sessions.release();
     this.#pipeline = undefined;
-    if (!session || !this.#options.nodes.isConnected) return;
-    const payload = encodeClientProposal({ kind: 'close-session', session: session.id });
+    if (session === undefined || !this.#options.nodes.isConnected) return;
+    const payload = encodeClientProposal({ kind: 'close-session', session });
     await this.#proposeOnce(payload, { timeoutMs, signal: undefined, number: 0 });
   }
 
@@ -237,15 +238,15 @@ export class CommandExecutor {
     }
   }
 
-  #createPipeline(session: Session): CommandPipeline {
+  #createPipeline(session: SessionId): CommandPipeline {
     return new CommandPipeline({
       ...this.#options,
       session,
       window: this.#window,
       queue: this.#queue,
-      onSettled: (command) => this.#settle(command),
+      onRejected: (command) => this.#settle(command),
       onReply: (command, reply) => this.#handleReply(command, reply),
-      onExpired: ({ id }, error) => this.#sessions.expire(id, error),
+      onExpired: (error) => this.#sessions.expire(session, error),
     });
   }
 
@@ -279,7 +280,7 @@ export class CommandExecutor {
     let nextMs = Infinity;
     for (const command of this.#pending.toArray()) {
       if (command.deadlineMs <= nowMs) {
-        if (!command.origin) command.lastError = this.#pipeline?.overload ?? command.lastError;
+        if (command.sequence === 0) command.lastError = this.#pipeline?.overload ?? command.lastError;
         this.#cancel(command, command.createTimeoutError());
       } else nextMs = Math.min(nextMs, command.deadlineMs);
     }

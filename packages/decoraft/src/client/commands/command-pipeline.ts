@@ -13,7 +13,7 @@ import {
   GROUP_METHOD,
   NOT_LOGGED,
   type Reply,
-  type RequestId,
+  type SessionId,
 } from '../../protocol/index.js';
 import { decodeValue, methodId } from '../../rpc/index.js';
 import {
@@ -34,21 +34,20 @@ import {
 } from '../connection/retry.js';
 import type { InFlightWindow } from './in-flight-window.js';
 import type { PendingCommand } from './pending-command.js';
-import type { Session } from './session.js';
 
 const PROPOSE = methodId(GROUP_METHOD.propose);
 
 export interface CommandPipelineOptions extends GroupCallContext {
-  readonly session: Session;
+  readonly session: SessionId;
   readonly window: InFlightWindow;
   /** Commands without a sequence number, in call order; shared with the next session. */
   readonly queue: WaitQueue<PendingCommand>;
-  /** Called when a command settles. */
-  readonly onSettled: (command: PendingCommand) => void;
-  /** Receives the reply to a command that has settled. */
+  /** Settles a command that the pipeline rejects. */
+  readonly onRejected: (command: PendingCommand) => void;
+  /** Settles a command with its reply. */
   readonly onReply: (command: PendingCommand, reply: Reply) => void;
   /** Called when the group reports that the session does not exist. */
-  readonly onExpired: (session: Session, error: DecoraftError) => void;
+  readonly onExpired: (error: DecoraftError) => void;
 }
 
 /**
@@ -66,6 +65,7 @@ export class CommandPipeline {
   readonly #pending = new SequenceMap<PendingCommand>();
   /** Sequence numbers above `acknowledged` whose commands were cancelled. */
   readonly #cancelled = new Set<number>();
+  #lastSequence = 0;
   /** Commands up to this number are in flight; later ones must be sent, possibly again. */
   #sentUpTo = 0;
   /** Number of unanswered commands up to `#sentUpTo`. */
@@ -89,10 +89,6 @@ export class CommandPipeline {
 
   constructor(options: CommandPipelineOptions) {
     this.#options = options;
-  }
-
-  get session(): Session {
-    return this.#options.session;
   }
 
   /** Why queued commands are not sent, if capacity is the reason: either the group's or this client's. */
@@ -124,10 +120,9 @@ export class CommandPipeline {
 
   /** Cancels a command: it is never sent again, and later ones do not wait for it. */
   cancel(command: PendingCommand): void {
-    const { origin } = command;
     // It may belong to the previous session.
-    if (!origin || this.#pending.get(origin.sequence) !== command) return;
-    this.#cancelled.add(origin.sequence);
+    if (this.#pending.get(command.sequence) !== command) return;
+    this.#cancelled.add(command.sequence);
     this.#settle(command);
     this.advance();
   }
@@ -151,8 +146,13 @@ export class CommandPipeline {
       this.#rejectUnlessInFlight(command, command.createTimeoutError());
   }
 
+  /** All commands up to this number are settled, so replicas can drop their replies (thesis §6.3). */
+  get #acknowledged(): number {
+    return Math.min(this.#pending.firstKey - 1, this.#lastSequence);
+  }
+
   get #hasUnsent(): boolean {
-    return this.#sentUpTo < this.session.lastSequence || this.#options.queue.size > 0;
+    return this.#sentUpTo < this.#lastSequence || this.#options.queue.size > 0;
   }
 
   #sendQueued(route: Route): void {
@@ -170,7 +170,7 @@ export class CommandPipeline {
       }
       batch.push(command);
       bytes += command.bytes;
-      this.#sentUpTo = command.origin!.sequence;
+      this.#sentUpTo = command.sequence;
       this.#inFlight++;
       this.#inFlightBytes += command.bytes;
     }
@@ -178,8 +178,8 @@ export class CommandPipeline {
   }
 
   #nextUnsent(): PendingCommand | undefined {
-    const { session, queue } = this.#options;
-    while (this.#sentUpTo < session.lastSequence) {
+    const { queue } = this.#options;
+    while (this.#sentUpTo < this.#lastSequence) {
       const command = this.#pending.get(this.#sentUpTo + 1);
       if (!command) this.#sentUpTo++;
       else return this.#wouldBeOutOfOrder(this.#sentUpTo + 1) ? undefined : command;
@@ -187,9 +187,8 @@ export class CommandPipeline {
     const next = queue.first;
     if (!next) return undefined;
     queue.remove(next.queueEntry!);
-    const origin = session.next();
-    next.origin = origin;
-    this.#pending.set(origin.sequence, next);
+    next.sequence = ++this.#lastSequence;
+    this.#pending.set(next.sequence, next);
     return next;
   }
 
@@ -243,9 +242,9 @@ export class CommandPipeline {
     // Encoded for every attempt, because `acknowledged` has advanced since and lets replicas drop more
     // replies.
     const origin = {
-      session: session.id,
-      sequence: first.origin!.sequence,
-      acknowledged: session.acknowledged,
+      session,
+      sequence: first.sequence,
+      acknowledged: this.#acknowledged,
     };
     try {
       return encodeClientProposal(
@@ -288,18 +287,19 @@ export class CommandPipeline {
    */
   #fetchAgain(command: PendingCommand, number: number): void {
     command.mayHaveHappened = true;
-    if (this.#mayRetry(command, number)) this.#recover(command.origin!.sequence);
+    if (this.#mayRetry(command, number)) this.#recover(command.sequence);
   }
 
   #handleReply(command: PendingCommand, number: number, reply: Reply, cluster: number): void {
-    const { onExpired, seen, session, window } = this.#options;
+    const { onExpired, seen, window } = this.#options;
     const position = { cluster, index: reply.index };
-    const rejection = getRejection(reply) ?? seen.checkCluster(position);
+    const mismatch = seen.checkCluster(position);
+    const rejection = getRejection(reply) ?? mismatch;
     if (rejection?.code === 'SessionExpired') seen.switchCluster(cluster);
-    else if (!seen.checkCluster(position)) seen.note(position);
+    else if (!mismatch) seen.note(position);
     if (command.isSettled) return;
     if (rejection?.code === 'SessionExpired') {
-      onExpired(session, rejection);
+      onExpired(rejection);
       return this.#handleFailure(command, number, rejection);
     }
     if (rejection) return this.#handleFailure(command, number, rejection);
@@ -308,7 +308,6 @@ export class CommandPipeline {
     this.#overload = undefined;
     window.grow();
     this.#settle(command);
-    this.#options.onSettled(command);
     this.#options.onReply(command, reply);
   }
 
@@ -322,13 +321,13 @@ export class CommandPipeline {
     if (!this.#mayRetry(command, number)) return;
     command.lastError = error;
     if (!this.#hasTime(command, error)) return this.#reject(command, command.createTimeoutError());
-    if (command.origin && command.args?.adapt(error)) return this.#recover(command.origin.sequence);
+    if (command.args?.adapt(error)) return this.#recover(command.sequence);
     if (!isTransient(error)) return this.#refuse(command, error);
     if (error.code === 'Overloaded') this.#overload = error;
     // Timeouts are also a sign of overload, and commands resent after one are logged twice.
     const isCongestion = error.code === 'Overloaded' || error.code === 'DeadlineExceeded';
     if (isCongestion && !this.#isRecovering) window.shrink(this.#inFlight);
-    if (command.origin) this.#recover(this.#getFirstToResend(command.origin, error), error);
+    this.#recover(this.#getFirstToResend(command, error), error);
   }
 
   /**
@@ -346,7 +345,7 @@ export class CommandPipeline {
    * Returns the first sequence number to resend. A leader that misses the previous command did not receive
    * what was sent over an older connection, which may be dead: then everything unanswered is resent.
    */
-  #getFirstToResend({ sequence }: RequestId, error: DecoraftError): number {
+  #getFirstToResend({ sequence }: PendingCommand, error: DecoraftError): number {
     return isOutOfOrder(error) ? Math.min(this.#pending.firstKey, sequence) : sequence;
   }
 
@@ -417,23 +416,21 @@ export class CommandPipeline {
 
   #reject(command: PendingCommand, error: DecoraftError): void {
     if (command.isSettled) return;
-    this.#options.onSettled(command);
+    this.#options.onRejected(command);
     command.reject(error);
     this.cancel(command);
   }
 
   /** Removes a command that was answered or cancelled. */
-  #settle({ bytes, origin }: PendingCommand): void {
-    if (!origin || !this.#pending.take(origin.sequence)) return;
-    if (origin.sequence <= this.#sentUpTo) {
+  #settle(command: PendingCommand): void {
+    if (!this.#pending.take(command.sequence)) return;
+    if (command.sequence <= this.#sentUpTo) {
       this.#inFlight--;
-      this.#inFlightBytes -= bytes;
+      this.#inFlightBytes -= command.bytes;
     }
-    const { session } = this.#options;
-    session.settle(origin);
     if (this.#cancelled.size === 0) return;
     for (const sequence of this.#cancelled) {
-      if (sequence <= session.acknowledged) this.#cancelled.delete(sequence);
+      if (sequence <= this.#acknowledged) this.#cancelled.delete(sequence);
     }
   }
 }
@@ -441,7 +438,7 @@ export class CommandPipeline {
 /** Whether `next` may follow `previous` in one batch. */
 function canFollow(previous: PendingCommand, next: PendingCommand): boolean {
   if (previous.createProposal || next.createProposal) return false;
-  const isConsecutive = next.origin!.sequence === previous.origin!.sequence + 1;
+  const isConsecutive = next.sequence === previous.sequence + 1;
   return isConsecutive && isSameMetadata(previous.options.metadata, next.options.metadata);
 }
 

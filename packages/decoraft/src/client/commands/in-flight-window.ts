@@ -53,7 +53,7 @@ export class InFlightWindow {
 
   /** Whether another command, of any size, may be sent now. */
   hasRoom(inFlight: number, bytes: number): boolean {
-    return inFlight < this.width && bytes < this.#limits.maxInFlightBytes;
+    return inFlight + 1 <= this.#width && bytes < this.#limits.maxInFlightBytes;
   }
 
   /**

@@ -49,8 +49,8 @@ export class PendingCommand {
   /** Its entries in the lists of pending and of queued commands. */
   pendingEntry: WaitQueueEntry<PendingCommand> | undefined;
   queueEntry: WaitQueueEntry<PendingCommand> | undefined;
-  /** Its session and sequence number, the same for all attempts. Undefined until the first attempt. */
-  origin: RequestId | undefined;
+  /** Its number in the session, the same for all attempts; 0 until the first. */
+  sequence = 0;
   /** Number of the request with its latest attempt. Failures of earlier ones are ignored. */
   lastRequest = 0;
   /** Attempts in flight. */
@@ -121,7 +121,7 @@ export class PendingCommand {
   /** Creates the error for a command that timed out or can no longer receive a reply. */
   createTimeoutError(): DecoraftError {
     const { lastError, mayBeApplied, options, what } = this;
-    if (!this.origin && lastError?.code !== 'Overloaded') {
+    if (this.sequence === 0 && lastError?.code !== 'Overloaded') {
       const message = `${what}: no leader found ${describeTimeLimit(options)}${describeCause(lastError)}; not applied, safe to retry`;
       return new DecoraftError('Unavailable', message, { cause: lastError });
     }

@@ -1,44 +1,7 @@
 import { DecoraftError, EventEmitter, getErrorMessageWithoutCode } from '../../base/index.js';
-import { encodeClientProposal, type Reply, type RequestId, type SessionId } from '../../protocol/index.js';
+import { encodeClientProposal, type Reply, type SessionId } from '../../protocol/index.js';
 import { getReplyValue } from '../connection/group-call.js';
 import { isTransient } from '../connection/retry.js';
-
-/**
- * The client's side of a session: numbers requests and tracks which replies have arrived, so that replicas
- * can drop them (thesis §6.3).
- */
-export class Session {
-  readonly id: SessionId;
-  #lastSequence = 0;
-  #acknowledged = 0;
-  readonly #settledAhead = new Set<number>();
-
-  constructor(id: SessionId) {
-    this.id = id;
-  }
-
-  /** All requests up to this sequence number are settled. */
-  get acknowledged(): number {
-    return this.#acknowledged;
-  }
-
-  /** The sequence number of the last request; 0 before the first. */
-  get lastSequence(): number {
-    return this.#lastSequence;
-  }
-
-  /** Numbers a new request. All its retries use the same number. */
-  next(): RequestId {
-    return { session: this.id, sequence: ++this.#lastSequence, acknowledged: this.#acknowledged };
-  }
-
-  /** Marks a request as settled: it was answered, or cancelled and is never sent again. */
-  settle({ sequence }: RequestId): void {
-    if (sequence === this.#acknowledged + 1) this.#acknowledged++;
-    else this.#settledAhead.add(sequence);
-    while (this.#settledAhead.delete(this.#acknowledged + 1)) this.#acknowledged++;
-  }
-}
 
 /**
  * Behaviour after the cluster has expired this client's session. `fail`: calls that need a session reject
@@ -69,8 +32,8 @@ export interface SessionManagerOptions {
 
 type State =
   | { readonly kind: 'none' }
-  | { readonly kind: 'opening'; readonly session: Promise<Session> }
-  | { readonly kind: 'open'; readonly session: Session }
+  | { readonly kind: 'opening'; readonly session: Promise<SessionId> }
+  | { readonly kind: 'open'; readonly session: SessionId }
   | { readonly kind: 'expired'; readonly error: DecoraftError };
 
 const NONE: State = { kind: 'none' };
@@ -90,7 +53,7 @@ export class SessionManager {
   }
 
   /** The open session, if any. */
-  get session(): Session | undefined {
+  get session(): SessionId | undefined {
     return this.#state.kind === 'open' ? this.#state.session : undefined;
   }
 
@@ -109,7 +72,7 @@ export class SessionManager {
    *
    * @throws DecoraftError `SessionExpired`, `Unavailable` or `Overloaded`
    */
-  open(): Promise<Session> {
+  open(): Promise<SessionId> {
     switch (this.#state.kind) {
       case 'open':
       case 'opening':
@@ -133,20 +96,20 @@ export class SessionManager {
   }
 
   #end(session: SessionId, error: DecoraftError): void {
-    if (this.session?.id !== session) return;
+    if (this.session !== session) return;
     const { onExpired, root } = this.#options;
     this.#state = onExpired === 'fail' && !root ? { kind: 'expired', error } : NONE;
     this.#events.emit('expired', { session, error });
   }
 
   /** Forgets the session without notifying listeners, and returns it. */
-  release(): Session | undefined {
+  release(): SessionId | undefined {
     const { session } = this;
     this.#state = NONE;
     return session;
   }
 
-  #open(): Promise<Session> {
+  #open(): Promise<SessionId> {
     const opening = this.#requestSession();
     const state: State = { kind: 'opening', session: opening };
     this.#state = state;
@@ -160,9 +123,9 @@ export class SessionManager {
     return opening;
   }
 
-  async #requestSession(): Promise<Session> {
+  async #requestSession(): Promise<SessionId> {
     const { isReserved, propose, root, timeoutMs } = this.#options;
-    if (root) return new Session((await root.open()).id);
+    if (root) return root.open();
     const proposal = encodeClientProposal({ kind: 'open-session', timeoutMs, isReserved });
     const reply = await propose(proposal).catch((cause: unknown) => {
       const { code, data: details } = DecoraftError.from(cause);
@@ -180,6 +143,6 @@ export class SessionManager {
       });
     });
     getReplyValue(reply);
-    return new Session(reply.index as SessionId);
+    return reply.index as SessionId;
   }
 }

@@ -242,7 +242,7 @@ export class EventDispatcher implements SubscriptionFeed {
     });
     this.#heartbeats = new SessionKeepAlive({
       ...options,
-      session: () => (options.isRoot || this.#subscriptions.size > 0 ? commands.session?.id : undefined),
+      session: () => (options.isRoot || this.#subscriptions.size > 0 ? commands.session : undefined),
       positions: (which) => this.#getConsumedPositions(which),
       onLeader: (address) => this.#reader.follow(address),
       onRelayed: (address) => {
@@ -380,7 +380,7 @@ export class EventDispatcher implements SubscriptionFeed {
 
   /** @throws DecoraftError `SessionExpired` unless `session` is still open. */
   #add(subscription: ClientSubscription, id: SubscriptionId, session: SessionId | undefined): void {
-    if (session === undefined || this.#options.commands.session?.id !== session) throw createExpiredError(id);
+    if (session === undefined || this.#options.commands.session !== session) throw createExpiredError(id);
     this.#subscriptions.set(id, subscription);
     subscription.markRegistered(id, this);
     if (this.#reader.isLive) subscription.setLive(true);
@@ -409,7 +409,7 @@ export class EventDispatcher implements SubscriptionFeed {
     await Promise.resolve();
     while (this.#missing.size > 0) {
       const missing = [...this.#missing];
-      const session = commands.session?.id;
+      const session = commands.session;
       const failure = await findChildren({ timeoutMs: MAX_INT32 }).then(
         () => undefined,
         (thrown: unknown) => DecoraftError.from(thrown),
