@@ -508,7 +508,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
     // Service methods may run for any length of time: not listed in `waiting`.
     const what = kind === 'service' || kind === 'stream' ? '' : `${target}.${method}`;
     if (this.#interceptors.length === 0)
-      return this.#track(options, (resolvers) => start(request, resolvers), what);
+      return this.#calls.run(options, (resolvers) => start(request, resolvers), what);
     const handle: ClientHandler = (changed) => {
       if (changed.options !== options) checkCallOptions(changed.options);
       return new Promise((resolve, reject) => start(changed, { resolve, reject }));
@@ -517,16 +517,7 @@ export class Cluster extends EventEmitter<ClusterEvents> implements ServiceTarge
   }
 
   #guarded<Result>(options: CallOptions, work: () => Promise<Result>, what?: string): Promise<Result> {
-    return this.#track(options, (resolvers) => settleWith(resolvers, work()), what) as Promise<Result>;
-  }
-
-  #track(options: CallOptions, start: (resolvers: Resolvers) => void, what?: string): Promise<unknown> {
-    try {
-      checkCallOptions(options);
-    } catch (error) {
-      return Promise.reject(DecoraftError.from(error));
-    }
-    return this.#calls.run(start, options.signal, what);
+    return this.#calls.run(options, (resolvers) => settleWith(resolvers, work()), what) as Promise<Result>;
   }
 }
 

@@ -7,6 +7,7 @@ import {
   WaitQueue,
   type WaitQueueEntry,
 } from '../../base/index.js';
+import { type CallOptions, checkCallOptions } from './options.js';
 
 /**
  * Tracks the pending calls of a connection. Aborting a call's signal or closing the connection rejects the
@@ -51,28 +52,42 @@ export class CallTracker {
    *
    * @param what See {@link PendingCall.what}.
    * @throws The signal's reason when it aborts; DecoraftError `Cancelled` when the connection drains or
-   *   closes.
+   *   closes, `InvalidArgument` for invalid options.
    */
-  run(start: (resolvers: Resolvers) => void, signal?: AbortSignal, what = ''): Promise<unknown> {
-    if (this.#phase !== 'open') return Promise.reject(this.#createClosedError());
-    if (signal?.aborted) return Promise.reject(signal.reason as Error);
-    const call = new PendingCall(what, this.#clock.monotonicMs(), this.#remove);
-    call.entry = this.#pending.add(call);
-    if (signal) call.removeListener = onAbort(signal, () => call.reject(takeAbortReason(signal)));
-    try {
-      start(call);
-    } catch (thrown) {
-      call.reject(thrown);
-    }
-    return call.result.promise;
+  run(options: CallOptions, start: (resolvers: Resolvers) => void, what = ''): Promise<unknown> {
+    return new Promise((resolve, reject) => {
+      checkCallOptions(options);
+      const { signal } = options;
+      if (this.#phase !== 'open') throw this.#createClosedError();
+      if (signal?.aborted) throw signal.reason;
+      const call: PendingCall = {
+        what,
+        sinceMs: this.#clock.monotonicMs(),
+        resolve: (result) => {
+          resolve(result);
+          this.#remove(entry, removeListener);
+        },
+        reject: (reason) => {
+          reject(reason);
+          this.#remove(entry, removeListener);
+        },
+      };
+      const removeListener = signal && onAbort(signal, () => call.reject(takeAbortReason(signal)));
+      const entry = this.#pending.add(call);
+      try {
+        start(call);
+      } catch (thrown) {
+        call.reject(thrown);
+      }
+    });
   }
 
-  readonly #remove = ({ entry, removeListener }: PendingCall): void => {
-    if (!entry?.isQueued) return;
+  #remove(entry: WaitQueueEntry<PendingCall>, removeListener: (() => void) | undefined): void {
+    if (!entry.isQueued) return;
     removeListener?.();
     this.#pending.remove(entry);
     this.#resolveIfIdle();
-  };
+  }
 
   #createClosedError(): DecoraftError {
     const message =
@@ -87,32 +102,11 @@ export class CallTracker {
   }
 }
 
-/** A call of the user, with the only promise that it needs. */
-class PendingCall implements Resolvers {
+/** A call of the user. */
+interface PendingCall extends Resolvers {
   /** `machine.method`; empty for calls that may take any length of time. */
   readonly what: string;
   readonly sinceMs: number;
-  readonly result = createDeferred<unknown>();
-  readonly #onSettled: (call: PendingCall) => void;
-  entry: WaitQueueEntry<PendingCall> | undefined;
-  /** Removes the listener from the call's signal. */
-  removeListener: (() => void) | undefined;
-
-  constructor(what: string, sinceMs: number, onSettled: (call: PendingCall) => void) {
-    this.what = what;
-    this.sinceMs = sinceMs;
-    this.#onSettled = onSettled;
-  }
-
-  resolve(result: unknown): void {
-    this.result.resolve(result);
-    this.#onSettled(this);
-  }
-
-  reject(reason: unknown): void {
-    this.result.reject(reason);
-    this.#onSettled(this);
-  }
 }
 
 /**

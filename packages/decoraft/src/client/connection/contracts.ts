@@ -139,17 +139,14 @@ const MAX_ADAPTATIONS = 3;
 export class CallArguments {
   readonly #contracts: ContractNegotiator;
   readonly #call: ContractedCall;
-  #bytes: Uint8Array;
+  /** Replaced by {@link adapt}. */
+  bytes: Uint8Array;
   #adaptations = 0;
 
   constructor(contracts: ContractNegotiator, call: ContractedCall) {
     this.#contracts = contracts;
     this.#call = call;
-    this.#bytes = contracts.encode(call);
-  }
-
-  get bytes(): Uint8Array {
-    return this.#bytes;
+    this.bytes = contracts.encode(call);
   }
 
   /** Resets the limit of {@link adapt}: a live query outlasts any number of upgrades. */
@@ -166,7 +163,7 @@ export class CallArguments {
     const bytes = this.#adaptations < MAX_ADAPTATIONS && this.#contracts.adopt(this.#call, error);
     if (!bytes) return false;
     this.#adaptations++;
-    this.#bytes = bytes;
+    this.bytes = bytes;
     return true;
   }
 }
