@@ -15,7 +15,7 @@ await startNode({ id, dataDir, peers, machines: { cron: new CronJobs(), queues: 
 
 if (id === 'a') {
   const cluster = await connect(Object.values(peers), { connectTimeoutMs: 60_000 });
-  const stopping = cluster.workers.run('test', (signal) => once(signal, 'abort'));
+  const stopping = cluster.workers.run('test', (worker) => once(worker.stopping, 'abort'));
   const job = async (name) => {
     console.log(`${name} started`);
     await stopping;

@@ -50,3 +50,15 @@ it('an unknown option is refused, instead of waiting without a limit', () =>
     const acquired = lock.acquire({ timeoutMs: 200 } as never);
     await expect(acquired).rejects.toThrow('lock a: unknown option timeoutMs; use waitMs, signal');
   }));
+
+it('work that first reads its signals after the loss of the lock, through a spread, sees the loss', () =>
+  runScenario(async ({ client, spawn }) => {
+    let copy: unknown;
+    const child = spawn((own) =>
+      new Lock(own, 'locks', 'a').using((held) => own.close().then(() => (copy = { ...held }))).catch(String),
+    );
+    await sleep(3_000);
+    expect(await new Lock(client, 'locks', 'a').holder()).toBeUndefined();
+    expect(copy).toMatchObject({ signal: { aborted: true }, stopping: { aborted: false } });
+    child.kill();
+  }));

@@ -82,8 +82,8 @@ describe('one abort signal for many waits adds one listener', () => {
       return [];
     };
     const { signal } = controller;
-    const run = (_what: string, work: (stopping: AbortSignal) => unknown) =>
-      work(new AbortController().signal);
+    const run = (_what: string, work: (worker: { stopping: AbortSignal }) => unknown) =>
+      work({ stopping: new AbortController().signal });
     const cluster = { workers: { run } } as Cluster;
     const options = { signal, concurrency: MANY };
     const loops = Array.from({ length: MANY }, () =>

@@ -209,7 +209,7 @@ class Task implements CronTask {
     this.#calls = new WorkerCalls(cluster, `cron job ${job.name}`, this.#stopping.signal);
     this.ready = this.#define();
     this.#ended = cluster.workers
-      .run(`cron job ${job.name}`, (stopping) => this.#loop(stopping))
+      .run(`cron job ${job.name}`, ({ stopping }) => this.#loop(stopping))
       .catch((error: unknown) => {
         if (!['closed', 'draining'].includes(cluster.status))
           this.#warn('no longer runs in this process', error);

@@ -1,6 +1,8 @@
 import { type CallOptions, type Cluster, DecoraftError, onAbort } from 'decoraft/client';
 import { checkOptionNames, checkPositive, MAX_TIMER_MS } from '../support/calls.js';
+import { copyWith } from '../support/copy-with.js';
 import { HeldResource, toReleasable, withoutSignal } from '../support/holding.js';
+import { addSignal, addStopping } from '../support/lazy-signal.js';
 import {
   createNotFreeError,
   getWaiterSessions,
@@ -55,6 +57,11 @@ export interface LockedWork extends Pick<HeldLock, 'signal' | 'token'> {
   readonly stopping: AbortSignal;
 }
 
+interface Grant {
+  readonly held: HeldResource;
+  readonly token: number;
+}
+
 /**
  * A distributed lock. One client holds it at a time; waiting clients get it in order of arrival. Nodes need
  * `machines: { locks: new Locks() }`.
@@ -74,10 +81,9 @@ export class Lock {
   /** The name, or all names joined by commas. */
   readonly name: string;
   readonly #names: readonly string[];
+  /** Without the signal of the options, so that it also releases after an abort. */
   readonly #locks: LocksClient;
-  /** Releases also after the signal of the options has aborted. */
-  readonly #cleanUp: LocksClient;
-  readonly #signal: AbortSignal | undefined;
+  readonly #options: CallOptions;
   readonly #sessions: WaiterSessions<LockGrant>;
 
   /**
@@ -91,9 +97,8 @@ export class Lock {
   constructor(cluster: Cluster, machine: string, name: string | readonly string[], options?: CallOptions) {
     this.#names = typeof name === 'string' ? [name] : [...name];
     this.name = this.#names.join(', ');
-    this.#locks = new LocksClient(cluster, machine, options);
-    this.#cleanUp = new LocksClient(cluster, machine, withoutSignal(options));
-    this.#signal = options?.signal;
+    this.#locks = new LocksClient(cluster, machine, withoutSignal(options));
+    this.#options = options ?? {};
     this.#sessions = getWaiterSessions(cluster, machine, LocksClient, 'onGranted');
   }
 
@@ -106,8 +111,8 @@ export class Lock {
    *   neither held nor waited for.
    */
   async acquire(options: WaitOptions = {}): Promise<HeldLock> {
-    const held = await this.#acquire(options);
-    if (held) return held;
+    const grant = await this.#acquire(options);
+    if (grant) return this.#toHeldLock(grant);
     throw createNotFreeError(`lock ${this.name}`);
   }
 
@@ -117,8 +122,9 @@ export class Lock {
    * @returns `undefined` if the lock is taken, or an earlier request waits for it.
    * @throws DecoraftError The errors of commands.
    */
-  tryAcquire(options: Pick<WaitOptions, 'signal'> = {}): Promise<HeldLock | undefined> {
-    return this.#acquire({ ...options, waitMs: 0 });
+  async tryAcquire(options: Pick<WaitOptions, 'signal'> = {}): Promise<HeldLock | undefined> {
+    const grant = await this.#acquire(copyWith(options, { waitMs: 0 }));
+    return grant && this.#toHeldLock(grant);
   }
 
   /**
@@ -142,13 +148,15 @@ export class Lock {
     const { maxHoldMs, ...waiting } = options;
     checkOptionNames(what, options, ['waitMs', 'signal', 'maxHoldMs']);
     if (maxHoldMs !== undefined) checkPositive({ maxHoldMs }, MAX_TIMER_MS);
-    const held = await this.acquire(waiting);
+    const grant = await this.#acquire(waiting);
+    if (!grant) throw createNotFreeError(what);
+    const { held, token } = grant;
     // Not while waiting: a job that finishes during a shutdown may need the lock.
-    return this.#sessions.cluster.workers.run(what, async (stopping) => {
+    return this.#sessions.cluster.workers.run(what, async (worker) => {
       let result: Result;
       try {
-        result = await limitWork(held, maxHoldMs, async (signal) =>
-          work({ signal, token: held.token, stopping }),
+        result = await limitWork(what, held, maxHoldMs, (limit) =>
+          work(addStopping(addSignal({ token }, limit), worker)),
         );
       } catch (thrown) {
         await held.release().catch(() => undefined);
@@ -162,45 +170,50 @@ export class Lock {
 
   /** Returns the holder of the first name that is held (a linearizable read); `undefined` if none is. */
   holder(): Promise<LockHolder | undefined> {
-    return this.#locks.holderOf(this.#names);
+    return this.#locks.with(this.#options).holderOf(this.#names);
   }
 
   /** Returns the number of waiting requests (a linearizable read). */
   waiting(): Promise<number> {
-    return this.#locks.waitingFor(this.#names);
+    return this.#locks.with(this.#options).waitingFor(this.#names);
   }
 
-  async #acquire(options: WaitOptions): Promise<HeldLock | undefined> {
-    const locks = this.#locks;
+  async #acquire(options: WaitOptions): Promise<Grant | undefined> {
     const shouldWait = options.waitMs !== 0;
     const { certainty, response, requestId, session } = await requestAndWait<LockGrant, LockResponse>(
       this.#sessions,
       {
         resource: `lock ${this.name}`,
-        send: ({ id }, newId, call) => locks.with(call).acquire(this.#names, id, newId, shouldWait),
-        withdraw: ({ id }, newId) => this.#cleanUp.release(id, newId),
-        signal: this.#signal,
+        send: ({ id }, newId, call) => this.#locks.with(call).acquire(this.#names, id, newId, shouldWait),
+        withdraw: ({ id }, newId) => this.#locks.release(id, newId),
+        signal: this.#options.signal,
         isExclusive: (answer) => 'token' in answer,
       },
       options,
     );
     if (!('token' in response) || !certainty) return undefined;
     const held = new HeldResource(this.#sessions.cluster, session, certainty, () =>
-      this.#cleanUp.release(session.id, requestId),
+      this.#locks.release(session.id, requestId),
     );
-    return { name: this.name, token: response.token, ...toReleasable(held) };
+    return { held, token: response.token };
+  }
+
+  #toHeldLock({ held, token }: Grant): HeldLock {
+    return { name: this.name, token, ...toReleasable(held) };
   }
 }
 
 /** Runs `work` with a signal that also aborts after `maxHoldMs`. Does not wait for it any longer. */
-async function limitWork<Result>(
-  { name, signal }: HeldLock,
+function limitWork<Result>(
+  what: string,
+  held: HeldResource,
   maxHoldMs: number | undefined,
-  work: (signal: AbortSignal) => Promise<Result>,
-): Promise<Result> {
-  if (maxHoldMs === undefined) return work(signal);
+  work: (limit: Pick<LockedWork, 'signal'>) => Result | Promise<Result>,
+): Result | Promise<Result> {
+  if (maxHoldMs === undefined) return work(held);
+  const { signal } = held;
   const limit = new AbortController();
   const removeListener = onAbort(signal, () => limit.abort(signal.reason));
-  const message = `lock ${name}: the work has not ended within ${maxHoldMs} ms; check its effects, or raise maxHoldMs`;
-  return runJob(() => work(limit.signal), limit, { timeoutMs: maxHoldMs }, message).finally(removeListener);
+  const message = `${what}: the work has not ended within ${maxHoldMs} ms; check its effects, or raise maxHoldMs`;
+  return runJob(() => work(limit), limit, { timeoutMs: maxHoldMs }, message).finally(removeListener);
 }

@@ -9,7 +9,9 @@ import {
   sleep,
   warn,
 } from '../support/calls.js';
+import { copyWith } from '../support/copy-with.js';
 import { type Data, StaleReceipt, UnrecoverableError } from '../support/data.js';
+import { addSignal } from '../support/lazy-signal.js';
 import { isRetryableOrUnknown } from '../support/waiting.js';
 import { checkTimeouts, runJob, WorkerCalls } from '../support/worker.js';
 import type { ConsumeOptions, Delivery, HandledDelivery, ReceiveOptions } from './queue.js';
@@ -50,7 +52,7 @@ export async function consume<Item>(
 ): Promise<void> {
   checkConsumeOptions(handler, options);
   const worker = new QueueWorker(cluster, source, handler, options);
-  await cluster.workers.run(`queue ${source.name}`, (stopping) => worker.run(stopping));
+  await cluster.workers.run(`queue ${source.name}`, ({ stopping }) => worker.run(stopping));
 }
 
 /** Receives items, runs the handler, and reports each outcome to the machine. */
@@ -126,11 +128,10 @@ class QueueWorker<Item> {
     const extender = new DeliveryExtender(this.#cluster, delivery, visibilityMs);
     if (this.#endsWithSession) void extender.followSession(`queue ${this.#source.name}`);
     const forward: { queue: string; item: Data }[] = [];
-    const handled: HandledDelivery<Item> = {
-      ...delivery,
-      signal: extender.lost.signal,
-      forward: (queue, item) => void forward.push({ queue, item }),
-    };
+    const handled = addSignal(
+      copyWith(delivery, { forward: (queue: string, item: Data) => void forward.push({ queue, item }) }),
+      extender.lost,
+    );
     try {
       const returned = await runJob(() => this.#handler(handled), extender.lost, this.#options);
       const result = delivery.keepResult ? (returned as Data | undefined) : undefined;

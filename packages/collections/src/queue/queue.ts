@@ -1,6 +1,8 @@
 import { type CallOptions, type Cluster, DecoraftError, type Subscription } from 'decoraft/client';
 import { checkOptionNames, hasCode, rethrow, unwrapRejection } from '../support/calls.js';
+import { copyWith } from '../support/copy-with.js';
 import { type Data, StaleReceipt, truncateReason } from '../support/data.js';
+import { withoutSignal } from '../support/holding.js';
 import {
   getWaiterSessions,
   requestAndWait,
@@ -162,6 +164,8 @@ const ENQUEUE_OPTIONS = ['delayMs', 'deduplicationId', 'priority', 'maxAttempts'
 export class Queue<Item = Data> {
   readonly name: string;
   readonly #queues: QueuesClient;
+  /** Without the signal of the options: `receive` has its own. */
+  readonly #receiver: QueuesClient;
   readonly #sessions: WaiterSessions<QueueDeliveryNotice>;
   /** The withdrawal of the latest cancelled `receive`. Commands run in order, so earlier ones end before it. */
   #withdrawal: Promise<unknown> = Promise.resolve();
@@ -181,6 +185,7 @@ export class Queue<Item = Data> {
     }
     this.name = name;
     this.#queues = new QueuesClient(cluster, machine, options);
+    this.#receiver = new QueuesClient(cluster, machine, withoutSignal(options));
     this.#sessions = getWaiterSessions(cluster, machine, QueuesClient, 'onDelivered');
   }
 
@@ -198,9 +203,9 @@ export class Queue<Item = Data> {
   ): Promise<Enqueued> {
     checkOptionNames(`queue ${this.name}`, options, ENQUEUE_OPTIONS);
     const request = {
-      ...(Object.keys(options).length > 0 && { options }),
       body: item as Data,
       delayMs,
+      ...(Object.keys(options).length > 0 && { options }),
       ...(deduplicationId !== undefined && { deduplicationId }),
     };
     return this.#queues.enqueue(this.name, request).catch(rethrow);
@@ -316,7 +321,7 @@ export class Queue<Item = Data> {
   async receive(options: ReceiveOptions = {}): Promise<readonly Delivery<Item>[]> {
     checkOptionNames(`queue ${this.name}`, options, ['max', 'visibilityMs', 'waitMs', 'signal']);
     const { max = 1, signal, visibilityMs = 30_000, waitMs = 0 } = options;
-    const queues = this.#queues;
+    const queues = this.#receiver;
     const shouldWait = waitMs !== 0;
     const resource = `queue ${this.name}`;
     try {
@@ -444,15 +449,14 @@ export class Queue<Item = Data> {
 
   #toDelivery({ body, ...delivered }: Delivered): Delivery<Item> {
     const { receipt } = delivered;
-    return {
-      ...delivered,
+    return copyWith(delivered, {
       item: body as Item,
-      acknowledge: (completion) => this.acknowledge(receipt, completion),
-      setProgress: (progress) =>
+      acknowledge: (completion?: Completion) => this.acknowledge(receipt, completion),
+      setProgress: (progress: Data) =>
         this.#queues.setProgress(this.name, receipt, progress).catch(toStaleReceipt(receipt)),
-      extend: (visibilityMs) => this.extend(receipt, visibilityMs),
-      reject: (options) => this.reject(receipt, options),
-    };
+      extend: (visibilityMs: number) => this.extend(receipt, visibilityMs),
+      reject: (options?: RejectOptions) => this.reject(receipt, options),
+    });
   }
 }
 

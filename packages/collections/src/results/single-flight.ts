@@ -1,6 +1,7 @@
 import { type Cluster, DecoraftError } from 'decoraft/client';
 import { callInSession, checkPositive, MAX_TIMER_MS, sleep } from '../support/calls.js';
 import type { Data } from '../support/data.js';
+import { addSignal } from '../support/lazy-signal.js';
 import { isRetryableOrUnknown } from '../support/waiting.js';
 import { runJob } from '../support/worker.js';
 import { ResultStoreClient } from './generated/result-store.client.js';
@@ -87,7 +88,7 @@ export class SingleFlight {
     };
     const timer = setInterval(() => void extend(), this.leaseMs / 3);
     try {
-      return await runJob(() => work({ attempt, token, signal: lost.signal }), lost, { timeoutMs });
+      return await runJob(() => work(addSignal({ attempt, token }, lost)), lost, { timeoutMs });
     } catch (thrown) {
       const hasTimedOut = lost.signal.aborted && thrown === lost.signal.reason;
       if (!hasTimedOut) await this.abandon(key, token);

@@ -64,7 +64,8 @@ export function warn({ logger }: Cluster, what: string, err?: unknown): void {
 
 /** @throws DecoraftError `InvalidArgument` unless all options are integers from 1 to `max`. */
 export function checkPositive(options: Readonly<Record<string, number>>, max = 1e15): void {
-  for (const [name, value] of Object.entries(options)) {
+  for (const name of Object.keys(options)) {
+    const value = options[name]!;
     if (Number.isInteger(value) && value >= 1 && value <= max) continue;
     throw new DecoraftError('InvalidArgument', `${name} must be an integer from 1 to ${max}, got ${value}`);
   }

@@ -1,5 +1,6 @@
 import { type CallOptions, type Cluster, DecoraftError, onAbort, type Unsubscribe } from 'decoraft/client';
 import { checkOptionNames, hasCode, MAX_TIMER_MS, sleep, unwrapRejection } from './calls.js';
+import { copyWith } from './copy-with.js';
 
 /** How long to wait for a resource that others hold. */
 export interface WaitOptions {
@@ -45,7 +46,8 @@ export interface WaitRequest<Notice extends WaiterNotice, Response extends { rea
 }
 
 /** The response to a request, received at once or as a later notification. */
-export interface WaitResult<Notice, Response> {
+export interface WaitResult<Notice extends WaiterNotice, Response> {
+  readonly session: WaiterSession<Notice>;
   readonly requestId: number;
   readonly response: Response | Notice;
   /** Set if the response is exclusive: see `Cluster.confirmSession`. */
@@ -62,7 +64,7 @@ export async function requestAndWait<Notice extends WaiterNotice, Response exten
   sessions: WaiterSessions<Notice>,
   request: WaitRequest<Notice, Response>,
   options: WaitOptions,
-): Promise<{ readonly session: WaiterSession<Notice> } & WaitResult<Notice, Response>> {
+): Promise<WaitResult<Notice, Response>> {
   checkWaitOptions(request.resource, options);
   const limit = new WaitLimit(request.resource, options.waitMs, options.signal ?? request.signal);
   // A registration that is repeated only leaves an unused waiter, until the session ends.
@@ -73,7 +75,7 @@ export async function requestAndWait<Notice extends WaiterNotice, Response exten
         retryUntilAnswered(sessions.cluster, () => sessions.current(), policy),
       );
       const result = await requestOnce(sessions, session, request, limit);
-      if (result) return { session, ...result };
+      if (result) return result;
       session.end(new DecoraftError('SessionExpired', `${request.resource}: the client's session has ended`));
     }
   } finally {
@@ -111,11 +113,11 @@ async function requestOnce<Notice extends WaiterNotice, Response extends { reado
     if (isWaiting && !limit.canWait) throw createNotFreeError(resource, 'is not open');
     const response = isWaiting ? await cluster.trackWait(resource, limit.race(firstNotice)) : first;
     hasResponse = true;
-    if (!isExclusive?.(response)) return { requestId, response, certainty: undefined, stop };
+    if (!isExclusive?.(response)) return { session, requestId, response, certainty: undefined, stop };
     // The grant may have been on its way for so long that the session has expired.
     const certainty = await cluster.confirmSession(limit.callOptions);
     if (session.reason) throw session.reason;
-    return { requestId, response, certainty, stop };
+    return { session, requestId, response, certainty, stop };
   } catch (thrown) {
     stop();
     const hasEnded = (): boolean => session.reason !== undefined;
@@ -145,45 +147,46 @@ class WaitLimit {
   /** No timeout while waiting, and cancelled when the wait ends. */
   readonly callOptions: CallOptions;
   readonly canWait: boolean;
-  readonly #cancelled: Promise<never>;
-  readonly #release: () => void;
-  #isEnded = false;
+  readonly #signal: AbortSignal | undefined;
+  readonly #timer: ReturnType<typeof setTimeout> | undefined;
+  readonly #removeListeners: (() => void)[] = [];
+  #rejectStep: ((reason: unknown) => void) | undefined;
 
   constructor(resource: string, waitMs: number | undefined, signal: AbortSignal | undefined) {
-    const calls = new AbortController();
     this.canWait = waitMs !== 0;
-    this.callOptions = { signal: calls.signal, ...(this.canWait && { timeoutMs: MAX_TIMER_MS }) };
-    let reject!: (reason: unknown) => void;
-    this.#cancelled = new Promise<never>((_resolve, rejectCancelled) => (reject = rejectCancelled));
-    this.#cancelled.catch(() => undefined);
-    const cancel = (reason: unknown): void => {
-      this.#isEnded = true;
-      reject(reason);
-      calls.abort(reason);
-    };
-    const removeAbortListener = onAbort(signal, () => cancel(signal?.reason));
-    const timeOut = (): void => {
-      const message = `${resource}: timed out after ${waitMs} ms; retry or raise waitMs`;
-      cancel(new DecoraftError('DeadlineExceeded', message));
-    };
-    const timer = waitMs === undefined || waitMs === 0 ? undefined : setTimeout(timeOut, waitMs);
-    this.#release = () => {
-      this.#isEnded = true;
-      removeAbortListener();
-      clearTimeout(timer);
-    };
+    this.#signal = signal;
+    if (waitMs) {
+      const timed = new AbortController();
+      this.#signal = timed.signal;
+      this.#removeListeners.push(onAbort(signal, () => timed.abort(signal?.reason)));
+      this.#timer = setTimeout(() => {
+        const message = `${resource}: timed out after ${waitMs} ms; retry or raise waitMs`;
+        timed.abort(new DecoraftError('DeadlineExceeded', message));
+      }, waitMs);
+    }
+    this.#removeListeners.push(onAbort(this.#signal, () => this.#rejectStep?.(this.#signal?.reason)));
+    this.callOptions = copyWith(
+      this.canWait ? { timeoutMs: MAX_TIMER_MS } : {},
+      this.#signal ? { signal: this.#signal } : {},
+    );
   }
 
   /** Whether to stop retrying. */
-  readonly hasEnded = (): boolean => this.#isEnded || !this.canWait;
+  readonly hasEnded = (): boolean => this.#signal?.aborted || !this.canWait;
 
-  /** Settles like `work`, or rejects when the wait is cancelled or times out. */
-  race<Result>(work: Promise<Result>): Promise<Result> {
-    return Promise.race([this.#cancelled, work]);
+  /** Settles like `step`, or rejects when the wait is cancelled or times out. Takes one step at a time. */
+  race<Result>(step: Promise<Result>): Promise<Result> {
+    if (!this.#signal) return step;
+    return new Promise((resolve, reject) => {
+      this.#rejectStep = reject;
+      step.then(resolve, reject);
+      if (this.#signal?.aborted) reject(this.#signal.reason);
+    });
   }
 
   end(): void {
-    this.#release();
+    for (const remove of this.#removeListeners) remove();
+    clearTimeout(this.#timer);
   }
 }
 

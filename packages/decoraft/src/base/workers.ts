@@ -4,9 +4,18 @@ import { type Clock, systemClock } from './ports.js';
 /** How long a shutdown waits for running jobs: half of the time that Kubernetes allows a pod by default. */
 export const SHUTDOWN_TIMEOUT_MS = 15_000;
 
-interface Worker {
+class Worker {
   readonly what: string;
-  readonly stopping: AbortController;
+  readonly controller = new AbortController();
+
+  constructor(what: string) {
+    this.what = what;
+  }
+
+  /** Node.js creates a signal when it is first read, which costs about as much as sending a command. */
+  get stopping(): AbortSignal {
+    return this.controller.signal;
+  }
 }
 
 /**
@@ -39,11 +48,14 @@ export class Workers {
    * @param work When `stopping` aborts, it should start nothing new, finish what it has started, and return.
    *   The signal is aborted from the start if a shutdown is in progress.
    */
-  async run<Result>(what: string, work: (stopping: AbortSignal) => Promise<Result>): Promise<Result> {
-    const worker = { what, stopping: new AbortController() };
+  async run<Result>(
+    what: string,
+    work: (worker: { readonly stopping: AbortSignal }) => Promise<Result>,
+  ): Promise<Result> {
+    const worker = new Worker(what);
     for (const owner of this.#owners) owner.#add(worker);
     try {
-      return await work(worker.stopping.signal);
+      return await work(worker);
     } finally {
       for (const owner of this.#owners) owner.#delete(worker);
     }
@@ -59,7 +71,7 @@ export class Workers {
     if (this.isIdle) return [];
     let onIdle!: () => void;
     const idle = new Promise<void>((resolve) => this.#onIdle.add((onIdle = resolve)));
-    for (const { stopping } of this.#running) stopping.abort();
+    for (const { controller } of this.#running) controller.abort();
     await withTimeout(this.#clock, timeoutMs, idle, () => new Error('timed out')).catch(() => undefined);
     this.#onIdle.delete(onIdle);
     return Array.from(this.#running, ({ what }) => what);
@@ -67,7 +79,7 @@ export class Workers {
 
   #add(worker: Worker): void {
     this.#running.add(worker);
-    if (this.#onIdle.size > 0) worker.stopping.abort();
+    if (this.#onIdle.size > 0) worker.controller.abort();
   }
 
   #delete(worker: Worker): void {
