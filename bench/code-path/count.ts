@@ -84,8 +84,9 @@ async function trace(
   return Promise.all(tracers.map(async ({ stderr }) => (await stderr.toArray()).join('')));
 }
 
+const perCommand = (count: number): number => Math.round((10 * count) / COMMANDS) / 10;
+
 function toWork({ functions, promises, timers, turns }: Work, summary: string | undefined): Work {
-  const perCommand = (count: number): number => Math.round((10 * count) / COMMANDS) / 10;
   const lines = summary === undefined ? undefined : [...summary.matchAll(/^(\w+) +(\d+)$/gm)];
   return {
     calls: Math.round(perCommand(functions.reduce((sum, [, , count]) => sum + count, 0))),
