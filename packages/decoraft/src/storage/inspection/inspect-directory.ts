@@ -14,6 +14,7 @@ import { FORMAT_VERSION, parseSegmentName, segmentPath } from '../log/segment.js
 import { type FoundSegment, readSegment, type RecoverySource } from '../log/segment-reader.js';
 import { type Metadata, METADATA_FILE, readMetadata } from '../metadata.js';
 import { readOnlyDisk } from '../node-disk.js';
+import { ROWS_DIRECTORY } from '../rows/row-folders.js';
 import { parseSnapshotName } from '../snapshots/snapshot-file.js';
 import {
   DamageCollector,
@@ -390,7 +391,11 @@ function getOwner({ owner, salt }: Metadata): InspectedDirectory['owner'] {
 }
 
 function isKnown(name: string): boolean {
-  return isDataFile(name) || name === METADATA_FILE || name === LOCK_FILE || UNFINISHED_FILE.test(name);
+  return (
+    isDataFile(name) ||
+    [METADATA_FILE, LOCK_FILE, ROWS_DIRECTORY].includes(name) ||
+    UNFINISHED_FILE.test(name)
+  );
 }
 
 /** The configuration changes after an index. Reads all later entries, as a start does. */
