@@ -65,17 +65,6 @@ export async function writeHistory(options: HistoryOptions): Promise<void> {
   await Promise.all(logs.map((log) => log.close()));
 }
 
-/** Writes the disk of a node that has been down since the cluster was created. */
-export async function writeBeginning(
-  directory: string,
-  id: string,
-  peers: Readonly<Record<string, string>>,
-): Promise<void> {
-  const log = await durableStorage(directory).open({ nodeId: nodeId(id) });
-  await bootstrapLog(log, toMembers(peers));
-  await log.close();
-}
-
 /** Compacts the log, as a node does after a snapshot. */
 export async function compact(directory: string, id: string, through: number): Promise<void> {
   const log = await durableStorage(directory).open({ nodeId: nodeId(id) });

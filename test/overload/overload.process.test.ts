@@ -1,8 +1,7 @@
 /**
  * Applies ten times the load that a cluster can serve, from processes that start commands at a fixed rate, to
  * nodes with little memory. Slow disks and small limits keep the required load low, because this test shares
- * the computer with others. `OVERLOAD_SECONDS` makes it longer than 5 s. `bench/overload/main.ts` measures
- * the throughput of real nodes under such load.
+ * the computer with others. `OVERLOAD_SECONDS` makes it longer than 5 s.
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodeProposal } from 'decoraft/internal/protocol';
