@@ -6,12 +6,27 @@ import { readFileSync, writeFileSync } from 'node:fs';
 
 const PAGE = new URL('../docs/reference/performance.md', import.meta.url);
 const [TEAL, LIGHT_TEAL, GREY, LIGHT_GREY] = ['#0b7a70', '#5cc4b8', '#66707c', '#b9c0c8'];
+const SYSTEMS = { Decoraft: TEAL, etcd: GREY, Skeleton: LIGHT_GREY };
 
-/** By file name. `columns` has the colour of each column to draw, by its heading. */
+/** By file name. `columns` has the colours of bars by heading, and `curves` those of lines by row label. */
 const PLOTS = {
   commands: {
-    title: 'Durable commands per second on three nodes',
-    columns: { Decoraft: TEAL, Skeleton: LIGHT_GREY },
+    title: 'Durable commands per second on three nodes; each group has its own scale',
+    columns: SYSTEMS,
+    scalesEachRow: true,
+  },
+  latency: {
+    title: 'Latency against load: p50 solid, p99 dashed; lower and further right is better',
+    curves: SYSTEMS,
+  },
+  'fail-over': {
+    title: 'Slowest write when the leader fails; shorter is better',
+    columns: { Decoraft: TEAL, etcd: GREY },
+  },
+  counters: {
+    title: 'Durable increments per second on one node; each group has its own scale',
+    columns: { Decoraft: TEAL, Restate: GREY, workerd: LIGHT_GREY },
+    scalesEachRow: true,
   },
   rivals: {
     title: 'Operations per second; each group has its own scale',
@@ -43,6 +58,7 @@ const WIDTH = 720;
 const MARGIN = 16;
 const LEGEND_ITEM_WIDTH = 168;
 const BAR = { left: 260, maxLength: 380, height: 16 };
+const AREA = { left: 80, right: 680, top: 76, bottom: 360 };
 
 const parseNumber = (cell) => Number.parseFloat(cell.replaceAll(',', ''));
 
@@ -66,6 +82,8 @@ const drawText = (x, y, text, attributes = '') =>
   `<text x="${x}" y="${y}"${attributes}>${text.replaceAll('&', '&amp;').replaceAll('<', '&lt;')}</text>`;
 const drawBox = (x, y, width, height, colour) =>
   `<rect x="${x}" y="${y}" width="${width}" height="${height}" fill="${colour}"/>`;
+const drawLine = (points, colour, attributes = '') =>
+  `<polyline points="${points.join(' ')}" fill="none" stroke="${colour}"${attributes}/>`;
 
 function drawLegend(columns) {
   return Object.entries(columns).flatMap(([heading, colour], at) => {
@@ -75,10 +93,10 @@ function drawLegend(columns) {
 }
 
 /** Draws one group of horizontal bars per row. All bars start at zero. */
-function drawPlot({ columns, scalesEachRow, title }, rows) {
+function drawBars({ columns, scalesEachRow, title }, rows) {
   const colours = Object.values(columns);
   const legend = colours.length > 1 ? drawLegend(columns) : [];
-  const shapes = [drawText(MARGIN, 28, title, ' font-size="15" font-weight="bold"'), ...legend];
+  const shapes = [...legend];
   let y = legend.length > 0 ? 72 : 48;
   for (const { cells, label } of rows) {
     const max = Math.max(...(scalesEachRow ? cells : rows.flatMap((row) => row.cells)).map(parseNumber));
@@ -93,11 +111,53 @@ function drawPlot({ columns, scalesEachRow, title }, rows) {
     }
     y += MARGIN;
   }
-  const size = `viewBox="0 0 ${WIDTH} ${y}" width="${WIDTH}" height="${y}"`;
+  return drawImage(title, y, shapes);
+}
+
+/** Returns a logarithmic axis between two pixels, with ticks at 1, 3, 10 and so on that enclose `values`. */
+function createAxis(values, from, to) {
+  const all = Array.from({ length: 10 }, (_, at) => [10 ** at / 100, (3 * 10 ** at) / 100]).flat();
+  const min = all.findLast((tick) => tick <= Math.min(...values));
+  const max = all.find((tick) => tick > Math.max(...values));
+  const toPixel = (value) => Math.round(from + ((to - from) * Math.log(value / min)) / Math.log(max / min));
+  const ticks = all.filter((tick) => tick >= min && tick <= max);
+  return { toPixel, ticks: ticks.map((tick) => [toPixel(tick), tick.toLocaleString('en-US')]) };
+}
+
+/** Draws p50 and p99 against the rate, through all rows with the same label. */
+function drawCurves({ curves, title }, rows) {
+  const { bottom, left, right, top } = AREA;
+  const [rates, p50, p99] = [0, 1, 2].map((at) => rows.map(({ cells }) => parseNumber(cells[at])));
+  const [xAxis, yAxis] = [createAxis(rates, left, right), createAxis([...p50, ...p99], bottom, top)];
+  const shapes = drawLegend(curves);
+  for (const [x, text] of xAxis.ticks) {
+    shapes.push(drawBox(x, top, 1, bottom - top, '#eee'));
+    shapes.push(drawText(x, bottom + 20, text, ' text-anchor="middle"'));
+  }
+  for (const [y, text] of yAxis.ticks) {
+    shapes.push(drawBox(left, y, right - left, 1, '#eee'));
+    shapes.push(drawText(left - 8, y + 4, `${text} ms`, ' text-anchor="end"'));
+  }
+  shapes.push(drawText((left + right) / 2, bottom + 42, 'commands per second', ' text-anchor="middle"'));
+  for (const [label, colour] of Object.entries(curves)) {
+    const toPoints = (latencies) =>
+      latencies
+        .map((latency, at) => [xAxis.toPixel(rates[at]), yAxis.toPixel(latency)])
+        .filter((_, at) => rows[at].label === label);
+    shapes.push(drawLine(toPoints(p99), colour, ' stroke-width="1.5" stroke-dasharray="5"'));
+    shapes.push(drawLine(toPoints(p50), colour, ' stroke-width="3"'));
+    shapes.push(...toPoints(p50).map(([x, y]) => drawBox(x - 4, y - 4, 8, 8, colour)));
+  }
+  return drawImage(title, bottom + 42 + MARGIN, shapes);
+}
+
+function drawImage(title, height, shapes) {
+  const size = `viewBox="0 0 ${WIDTH} ${height}" width="${WIDTH}" height="${height}"`;
   return [
     '<!-- Generated by `node scripts/plots.mjs` from ../performance.md. Do not edit. -->',
     `<svg xmlns="http://www.w3.org/2000/svg" ${size} font-family="sans-serif" font-size="13">`,
-    drawBox(0, 0, WIDTH, y, '#fff'),
+    drawBox(0, 0, WIDTH, height, '#fff'),
+    drawText(MARGIN, 28, title, ' font-size="15" font-weight="bold"'),
     ...shapes,
     '</svg>\n',
   ].join('\n');
@@ -107,7 +167,9 @@ const page = readFileSync(PAGE, 'utf8');
 for (const [name, plot] of Object.entries(PLOTS)) {
   const image = `plots/${name}.svg`;
   const file = new URL(image, PAGE);
-  const svg = drawPlot(plot, readRows(page, image, Object.keys(plot.columns)));
+  const svg = plot.curves
+    ? drawCurves(plot, readRows(page, image, ['Per second', 'p50', 'p99']))
+    : drawBars(plot, readRows(page, image, Object.keys(plot.columns)));
   if (!process.argv.includes('--check')) writeFileSync(file, svg);
   else if (readFileSync(file, 'utf8') !== svg)
     throw new Error(`${image} does not match its table; run node scripts/plots.mjs`);

@@ -18,7 +18,7 @@ const scripts = {
   'test:packages': ['node scripts/test.mjs packages'],
   'test:all': ['node scripts/test.mjs fast faults packages'],
   'test:long': ['node scripts/test-long.mjs'],
-  bench: ['npx tsx bench/main.ts'],
+  bench: ['npx tsx bench/durable/main.ts'],
   docs: ['node site/main.mjs --serve'],
   'docs:build': ['node site/main.mjs'],
   'docs:test': ['node site/main.mjs', 'node --import tsx --test-reporter=spec site/site.test.mjs'],

@@ -1,19 +1,61 @@
-/** Client process of `main.ts`: `client.ts ADDRESSES_AS_JSON|SKELETON_URL IN_FLIGHT COMMANDS`. */
+/**
+ * The client process: `client.ts PROTOCOL ADDRESS…`. Runs the `Load` in each line of its input, and prints the
+ * latency of every write. A failed write ends the process. `etcd/main.go` does the same for etcd.
+ */
+import { Agent, request } from 'node:http';
+import { createInterface } from 'node:readline';
 import { connect } from 'decoraft/client';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
-import { measureLanes } from '../support/lanes.js';
 import { RawClient } from '../rpc/raw.js';
+import type { Load } from './rig.js';
 
+type Write = (ordinal: number) => Promise<unknown>;
+
+const KEYS = 1_000;
 const VALUE = 'x'.repeat(256);
+const [protocol = '', ...addresses] = process.argv.slice(2);
 
-const [addresses = '[]', inFlight = '1', commands = '1'] = process.argv.slice(2);
-const options = { inFlight: Number(inFlight), count: Number(commands) };
-if (addresses.startsWith('ws:')) {
-  const skeleton = await RawClient.connect(addresses);
-  console.log(JSON.stringify(await measureLanes(options, (key) => skeleton.call('set', [key, VALUE]))));
-  skeleton.close();
-} else {
-  await using cluster = await connect(JSON.parse(addresses) as string[], { connectTimeoutMs: 30_000 });
-  const users = new KeyValueClient(cluster, 'users').with({ timeoutMs: 60_000 });
-  console.log(JSON.stringify(await measureLanes(options, (key) => users.set(key, VALUE))));
+/** Each function opens one connection. */
+const PROTOCOLS: Record<string, () => Promise<Write>> = {
+  async decoraft() {
+    const users = new KeyValueClient(await connect(addresses), 'users');
+    return (ordinal) => users.set(`key-${ordinal % KEYS}`, VALUE);
+  },
+  async skeleton() {
+    const client = await RawClient.connect(`ws://${addresses[0]}`);
+    return (ordinal) => client.call('set', [`key-${ordinal % KEYS}`, VALUE]);
+  },
+  async http() {
+    const agent = new Agent({ keepAlive: true });
+    const options = { agent, method: 'POST', headers: { 'content-type': 'application/json' } };
+    return (ordinal) =>
+      new Promise((resolve, reject) => {
+        const call = request(addresses[ordinal % addresses.length]!, options, (response) => {
+          if (response.statusCode === 200) response.on('end', resolve).resume();
+          else reject(new Error(`a write failed with HTTP status ${response.statusCode}`));
+        });
+        call.on('error', reject).end('{"amount":1}');
+      });
+  },
+};
+
+const writers: Write[] = [];
+let started = 0;
+
+for await (const line of createInterface(process.stdin)) {
+  const { callers, connections, durationMs } = JSON.parse(line) as Load;
+  while (writers.length < connections) writers.push(await PROTOCOLS[protocol]!());
+  const latenciesMs: number[] = [];
+  const startMs = performance.now();
+  const runCaller = async (write: Write): Promise<void> => {
+    let nowMs = performance.now();
+    do {
+      const sentMs = nowMs;
+      await write(started++);
+      nowMs = performance.now();
+      latenciesMs.push(nowMs - sentMs);
+    } while (nowMs - startMs < durationMs);
+  };
+  await Promise.all(Array.from({ length: callers }, (_, at) => runCaller(writers[at % connections]!)));
+  console.log(JSON.stringify({ elapsedMs: performance.now() - startMs, latenciesMs }));
 }

@@ -1,83 +1,63 @@
-import { fileURLToPath } from 'node:url';
-import { connect } from 'decoraft/client';
-import { diskSyncsPerSecond } from './disk.js';
-import { type LanesResult, WARM_UP_FACTOR } from '../support/lanes.js';
-import { findLeader, runClient, withNodes } from '../support/processes.js';
-import { getMedianRow } from '../support/quantiles.js';
-import { rounded } from '../support/rounded.js';
-import { startSkeleton } from './skeleton.js';
+/**
+ * `npm run bench` compares Decoraft with other systems. Read `sections.ts` for the load,
+ * `systems.ts` for the settings of each system, and `client.ts` for the measurement.
+ */
+import { spawn } from 'node:child_process';
+import { availableParallelism, loadavg } from 'node:os';
+import { parseArgs } from 'node:util';
+import type { Plan } from './rounds.js';
+import { SECTIONS } from './sections.js';
+import { canIsolate, isolate } from './systems.js';
+import { getProgramPath, TYPESCRIPT_FLAGS } from '../support/processes.js';
 
-const LEVELS = [
-  { inFlight: 1, commands: 2_000 },
-  { inFlight: 64, commands: 40_000 },
-  { inFlight: 512, commands: 120_000 },
-] as const;
-const ROUNDS = 3;
+const HELP = `npm run bench -- [${Object.keys(SECTIONS).join('] [')}] [--rounds=5] [--scale=1]
 
-/** Durable commands of 256 bytes with three node processes and one client process. */
-export interface DurableRow {
-  readonly inFlight: number;
-  readonly perSecond: number;
-  /** The same for `skeleton.ts`, in the same round. */
-  readonly skeletonPerSecond: number;
-  readonly ratio: number;
-  readonly p50Ms: number;
-  readonly p99Ms: number;
-  /** Commands per fdatasync on the leader. */
-  readonly commandsPerSync: number;
+Measures the named sections, or all in about ten minutes, and rewrites their tables and plots in
+docs/reference/performance.md. Installs the other systems below bench/durable/.
+
+  --rounds  Each figure is the median of this many rounds.
+  --scale   Multiplies all durations, except those of the fail-over.`;
+
+const computer = `Node ${process.versions.node}, ${availableParallelism()} cores, initial load ${loadavg()[0]!.toFixed(1)}`;
+const plan: Plan = { ...parseOptionsOrExit(), computer, versions: {} };
+
+for (const { install, name } of new Set(plan.sections.flatMap((section) => SECTIONS[section]!.systems))) {
+  try {
+    if (install) plan.versions[name] = install();
+  } catch (error) {
+    console.error(`Continuing without ${name}. ${String(error)}`);
+  }
 }
 
-export interface DurableResult {
-  readonly rows: readonly DurableRow[];
-  /** Speed of the disk alone, measured in the same run. */
-  readonly diskSyncsPerSecond: number;
-}
+const command = [
+  process.execPath,
+  ...TYPESCRIPT_FLAGS,
+  getProgramPath('durable/rounds'),
+  JSON.stringify(plan),
+];
+const [program, ...args] = canIsolate() ? isolate(...command) : command;
+const child = spawn(program, args, { stdio: 'inherit' });
+child.on('exit', (code) => process.exit(code ?? 1));
+process.on('exit', () => child.kill());
 
-interface Statistics {
-  readonly fdatasyncs: number;
-}
-
-/** Runs all levels in turn for `ROUNDS` rounds and returns each level's median round. */
-export function benchDurable(): Promise<DurableResult> {
-  return withNodes({}, async (addresses, directory) => {
-    await findLeader(addresses);
-    const syncs = await diskSyncsPerSecond(directory);
-    await using skeleton = await startSkeleton(directory);
-    const rounds: DurableRow[] = [];
-    for (let round = 0; round < ROUNDS; round++) {
-      for (const level of LEVELS) rounds.push(await measure(addresses, skeleton.url, level));
-    }
-    const medians = LEVELS.map(({ inFlight }) => {
-      const level = rounds.filter((row) => row.inFlight === inFlight);
-      return getMedianRow(level, ({ ratio }) => ratio);
+function parseOptionsOrExit() {
+  try {
+    const { positionals, values } = parseArgs({
+      allowPositionals: true,
+      options: { rounds: { type: 'string' }, scale: { type: 'string' }, help: { type: 'boolean' } },
     });
-    return { rows: medians, diskSyncsPerSecond: syncs };
-  });
+    if (values.help) {
+      console.log(HELP);
+      process.exit(0);
+    }
+    const numbers = { rounds: Number(values.rounds ?? 5), scale: Number(values.scale ?? 1) };
+    if (!(numbers.rounds >= 1 && numbers.scale > 0)) throw new Error('--rounds and --scale must be positive');
+    const names = positionals.length > 0 ? positionals : Object.keys(SECTIONS);
+    const unknown = names.find((name) => !SECTIONS[name]);
+    if (unknown) throw new Error(`unknown section '${unknown}'`);
+    return { ...numbers, sections: names };
+  } catch (error) {
+    console.error(`${String(error)}\n\n${HELP}`);
+    return process.exit(2);
+  }
 }
-
-async function measure(
-  addresses: readonly string[],
-  skeletonUrl: string,
-  { commands, inFlight }: (typeof LEVELS)[number],
-): Promise<DurableRow> {
-  const before = await readLeaderStatistics(addresses);
-  const args = [JSON.stringify(addresses), `${inFlight}`, `${commands}`];
-  const measured = (await runClient('durable/client', args)) as LanesResult;
-  const after = await readLeaderStatistics(addresses);
-  const skeleton = (await runClient('durable/client', args.with(0, skeletonUrl))) as LanesResult;
-  return {
-    inFlight,
-    ...measured,
-    commandsPerSync: (commands * WARM_UP_FACTOR) / (after.fdatasyncs - before.fdatasyncs),
-    skeletonPerSecond: skeleton.perSecond,
-    ratio: measured.perSecond / skeleton.perSecond,
-  };
-}
-
-async function readLeaderStatistics(addresses: readonly string[]): Promise<Statistics> {
-  await using leader = await connect([await findLeader(addresses)]);
-  return (await leader.service('bench').call('statistics')) as Statistics;
-}
-
-if (process.argv[1] === fileURLToPath(import.meta.url))
-  console.table((await benchDurable()).rows.map(rounded));

@@ -10,6 +10,9 @@ type Request = readonly [id: number, method: string, args: readonly unknown[]];
 type Reply = readonly [id: number, result: unknown];
 type Handlers = Readonly<Record<string, (...args: never[]) => unknown>>;
 
+/** Like Decoraft's own sockets: `ws` skips masking if the mask is zero. */
+export const SOCKET_OPTIONS = { perMessageDeflate: false, generateMask: (mask: Buffer) => void mask.fill(0) };
+
 const packr = new Packr({ useRecords: false, mapsAsObjects: true });
 
 /** Collects the items of one turn and sends them as one message. */
@@ -57,7 +60,7 @@ export class RawClient {
   }
 
   static async connect(url: string): Promise<RawClient> {
-    const socket = new WebSocket(url, { perMessageDeflate: false });
+    const socket = new WebSocket(url, SOCKET_OPTIONS);
     await new Promise((resolve, reject) => {
       socket.once('open', resolve);
       socket.once('error', reject);

@@ -14,7 +14,7 @@ export const TYPESCRIPT_FLAGS = [
   pathToFileURL(createRequire(import.meta.url).resolve('tsx')).href,
 ] as const;
 
-/** Path of a program, such as `durable/node` for `bench/durable/node.ts`. */
+/** Path of a program, such as `support/node` for `bench/support/node.ts`. */
 export function getProgramPath(name: string): string {
   return fileURLToPath(new URL(`../${name}.ts`, import.meta.url));
 }
@@ -30,7 +30,7 @@ export async function runClient(name: string, args: readonly string[]): Promise<
 }
 
 export interface NodesOptions {
-  /** Program that each node runs, such as `durable/node`. */
+  /** Program that each node runs, such as `support/node`. */
   readonly node?: string;
   /** Number of nodes; 3 by default. */
   readonly count?: 1 | 3;
@@ -44,7 +44,7 @@ export interface NodesOptions {
 
 /** Runs `work` with node processes on empty disks. */
 export async function withNodes<Result>(
-  { count = 3, flags = () => [], more = {}, node = 'durable/node', signal = 'SIGKILL' }: NodesOptions,
+  { count = 3, flags = () => [], more = {}, node = 'support/node', signal = 'SIGKILL' }: NodesOptions,
   work: (addresses: readonly string[], directory: string) => Promise<Result>,
 ): Promise<Result> {
   const directory = await mkdtemp(join(tmpdir(), 'decoraft-bench-'));

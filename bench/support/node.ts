@@ -1,5 +1,4 @@
-/** Node process of `main.ts`: the key-value example's machine, and a service with statistics. */
-import { getStatistics } from 'decoraft/internal/storage';
+/** The default node of `withNodes`: the key-value example's machine, and a service with statistics. */
 import { startNode, createFunctionService } from 'decoraft/server';
 import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
 import '../../examples/key-value/src/generated/operations.js';
@@ -16,7 +15,6 @@ const node = await startNode({
   machines: { users: new KeyValue() },
   services: {
     bench: createFunctionService({
-      statistics: () => ({ fdatasyncs: node.raft.log && getStatistics(node.raft.log)?.fdatasyncs }),
       cpuMicroseconds: () => process.cpuUsage().user + process.cpuUsage().system,
       renewCertificates: (): Promise<void> => node.server.renewCertificates(),
       pid: () => process.pid,

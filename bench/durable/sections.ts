@@ -1,0 +1,125 @@
+/** The load of each section, which is the same for all of its systems, and its tables. */
+import { setTimeout as pause } from 'node:timers/promises';
+import type { Tables } from './page.js';
+import { type Load, Rig, type Sample } from './rig.js';
+import { decoraft, decoraftEntities, etcd, restate, skeleton, type System, workerd } from './systems.js';
+
+/** The results of one round, by step. */
+export type Figures = Record<string, Sample>;
+type GetMedian = (system: System, step: string, figure: keyof Sample) => number;
+type Steps = Record<string, Load & { readonly warmUpMs: number }>;
+
+export interface Section {
+  readonly title: string;
+  readonly systems: readonly System[];
+  /** Runs one round, in new processes with empty disks. */
+  measure(system: System, scale: number): Promise<Figures>;
+  tabulate(getMedian: GetMedian): Tables;
+}
+
+/** In this order, so each step also warms the processes up for the next. */
+const COMMANDS = {
+  fresh: { connections: 1, callers: 1, warmUpMs: 0, durationMs: 2_000 },
+  lone: { connections: 1, callers: 1, warmUpMs: 12_000, durationMs: 1_500 },
+  separate: { connections: 64, callers: 64, warmUpMs: 2_000, durationMs: 1_500 },
+  full: { connections: 1, callers: 512, warmUpMs: 1_500, durationMs: 1_500 },
+  many: { connections: 1, callers: 64, warmUpMs: 0, durationMs: 750 },
+  few: { connections: 1, callers: 8, warmUpMs: 0, durationMs: 750 },
+} satisfies Steps;
+
+const commands: Section = {
+  title: 'Durable commands',
+  systems: [decoraft, etcd, skeleton],
+  measure: (system, scale) => runSteps(system, COMMANDS, scale),
+  tabulate: (get) => ({
+    commands: Object.entries({
+      fresh: 'one caller, fresh processes',
+      lone: 'one caller, after 14 s',
+      separate: '64 connections, one call each',
+      full: 'one connection, 512 in flight',
+    }).map(([step, label]) => {
+      const getRate = (system: System): number => get(system, step, 'perSecond');
+      return {
+        'Per second': label,
+        ...toCells(commands, (system) => format(getRate(system))),
+        'Times etcd': (getRate(decoraft) / getRate(etcd)).toFixed(2),
+        'Times skeleton': (getRate(decoraft) / getRate(skeleton)).toFixed(2),
+      };
+    }),
+    latency: commands.systems.flatMap((system) =>
+      (['lone', 'few', 'many', 'full'] as const).map((step) => ({
+        System: system.name,
+        'In flight': format(COMMANDS[step].callers),
+        'Per second': format(get(system, step, 'perSecond')),
+        p50: `${format(get(system, step, 'p50Ms'), 2)} ms`,
+        p99: `${format(get(system, step, 'p99Ms'), 2)} ms`,
+      })),
+    ),
+  }),
+};
+
+const failOver: Section = {
+  title: 'Fail-over',
+  systems: [decoraft, etcd],
+  measure: async (system) => ({
+    crash: await loseLeader(system, 'SIGKILL'),
+    silence: await loseLeader(system, 'SIGSTOP'),
+  }),
+  tabulate: (get) => ({
+    'fail-over': Object.entries({ crash: 'crashes: `kill -9`', silence: 'is silent: `kill -STOP`' }).map(
+      ([step, label]) => ({
+        'The leader': label,
+        ...toCells(failOver, (system) => `${format(get(system, step, 'maxMs'))} ms`),
+      }),
+    ),
+  }),
+};
+
+const ENTITIES: Steps = {
+  '64 connections, one call each': { connections: 64, callers: 64, warmUpMs: 2_500, durationMs: 1_500 },
+  'one caller': { connections: 1, callers: 1, warmUpMs: 0, durationMs: 1_000 },
+};
+
+const entities: Section = {
+  title: 'Entities over HTTP',
+  systems: [decoraftEntities, restate, workerd],
+  measure: (system, scale) => runSteps(system, ENTITIES, scale),
+  tabulate: (get) => ({
+    counters: Object.keys(ENTITIES).map((step) => ({
+      'Per second': step,
+      ...toCells(entities, (system) => format(get(system, step, 'perSecond'))),
+    })),
+  }),
+};
+
+export const SECTIONS: Record<string, Section> = { commands, 'fail-over': failOver, entities };
+
+async function runSteps(system: System, steps: Steps, scale: number): Promise<Figures> {
+  await using rig = new Rig();
+  const run = rig.startClient((await system.start(rig)).client);
+  const figures: Figures = {};
+  for (const [name, step] of Object.entries(steps)) {
+    await run({ ...step, durationMs: step.warmUpMs * scale });
+    figures[name] = await run({ ...step, durationMs: step.durationMs * scale });
+  }
+  return figures;
+}
+
+/** Sends `signal` to the leader while one caller writes. The slowest write spans the fail-over. */
+async function loseLeader(system: System, signal: NodeJS.Signals): Promise<Sample> {
+  await using rig = new Rig();
+  const { client, failOverClient = client, leader } = await system.start(rig);
+  const run = rig.startClient(failOverClient);
+  const load = { connections: 1, callers: 1, durationMs: 500 };
+  await run(load);
+  const [sample] = await Promise.all([run(load), pause(100).then(() => leader!.kill(signal))]);
+  return sample;
+}
+
+function toCells({ systems }: Section, toCell: (system: System) => string): Record<string, string> {
+  return Object.fromEntries(systems.map((system) => [system.name, toCell(system)]));
+}
+
+function format(value: number, maximumSignificantDigits = 3): string {
+  return value.toLocaleString('en-US', { maximumSignificantDigits });
+}
