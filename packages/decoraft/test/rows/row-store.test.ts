@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { concatBytes, seededRandom } from '../../src/base/index.js';
+import { ByteWriter, concatBytes, seededRandom } from '../../src/base/index.js';
 import { type DeferredRow, GroupRows, type MachineRows, MemoryDatabase } from '../../src/rows/index.js';
 import { Gaps } from '../../src/storage/rows/gaps.js';
 import { SimulatedDisk } from '../../src/storage/simulated.js';
@@ -75,6 +75,17 @@ describe.each(['RocksDB', 'a simulated disk'])('rows on %s', (engine) => {
       run(500);
     }
   });
+});
+
+it('small values that are encoded between reads from RocksDB do not keep the memory of those reads', async () => {
+  await using node = await openRows(await createDirectory());
+  for (let at = 0; at < 200; at++) node.rows.set(`row ${at}`, new Uint8Array(4_000));
+  const slabs = new Set<ArrayBufferLike>();
+  for (let at = 0; at < 200; at++) {
+    expect(node.rows.get(`row ${at}`)).toHaveLength(4_000);
+    slabs.add(new ByteWriter().u32(at).finish().buffer);
+  }
+  expect(slabs.size).toBeLessThanOrEqual(2);
 });
 
 describe('the totals', () => {

@@ -3,7 +3,6 @@ import { copyFile, link, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RocksDatabase } from '@harperfast/rocksdb-js';
 import {
-  ByteWriter,
   DecoraftError,
   getErrorMessage,
   NO_BYTES,
@@ -88,8 +87,8 @@ export class RocksRows implements RowDatabase {
   get(key: RowKey): Uint8Array | undefined {
     try {
       const value = this.#database?.getBinaryFastSync(key) as SharedBuffer | undefined;
-      const bytes = value?.subarray(0, value.end);
-      return bytes && new ByteWriter(bytes.length).raw(bytes).finish();
+      // Not into a slab of `ByteWriter`: each buffered write would keep the reads around it in memory.
+      return value && toBytes(Buffer.from(value.subarray(0, value.end)));
     } catch (thrown) {
       throw this.#explain(thrown);
     }
