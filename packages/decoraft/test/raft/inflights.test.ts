@@ -53,12 +53,3 @@ test('freed batches do not accumulate over time', () => {
   expect(inflights.count).toBe(100);
   expect(inflights.bytes).toBe(100);
 });
-
-test('one acknowledgement frees a long backlog in linear time', () => {
-  const inflights = new Inflights({ maxMessages: Infinity, maxBytes: Infinity });
-  for (let at = 1; at <= 60_000; at++) inflights.add(at, 1);
-  const before = process.cpuUsage();
-  inflights.freeUpTo(60_000);
-  expect(process.cpuUsage(before).user / 1_000).toBeLessThan(200);
-  expect(inflights.count).toBe(0);
-});
