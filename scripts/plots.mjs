@@ -39,8 +39,12 @@ const PLOTS = {
     scalesEachRow: true,
   },
   entities: {
-    title: 'Processor time per command and node; shorter is better',
+    title: 'Processor time per command, by the number of entities; shorter is better',
     columns: { 'Processor time': TEAL },
+  },
+  disk: {
+    title: 'A snapshot and a restart, by the number of entities; shorter is better',
+    columns: { Snapshot: TEAL, Restart: GREY },
   },
   pauses: {
     title: 'Slowest command with a million records; shorter is better',
