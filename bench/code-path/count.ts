@@ -20,7 +20,7 @@ export interface Work {
   readonly timers: number;
   /** Turns of the event loop. */
   readonly turns: number;
-  /** Those that run for most commands. */
+  /** The functions that run for most commands. */
   readonly functions: readonly Calls[];
   /** The count of each, in all threads. */
   readonly systemCalls: ReadonlyMap<string, number> | undefined;

@@ -1,6 +1,6 @@
 /**
  * Counts the work of the process that imports it first, between the messages `start` and `stop` of its parent.
- * Time stands still from `start` on, so that heartbeats and a slow computer add nothing.
+ * The clock stops at `start`, so that heartbeats and a slow computer add nothing.
  */
 import { Session } from 'node:inspector/promises';
 import { promiseHooks } from 'node:v8';

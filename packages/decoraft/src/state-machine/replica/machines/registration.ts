@@ -77,7 +77,7 @@ export interface RegisteredMachine extends Pick<NamedMachine, 'onGrowth'> {
 }
 
 /**
- * Equals `{ ...machine, ...changes }`, but with one hidden class. On Node.js 20, the spread of so many properties
+ * Equals `{ ...machine, ...changes }`, but with one hidden class. On Node.js 20, the spread of these properties
  * costs a tenth of waking an entity, and makes the code that reads the result miss its inline caches.
  */
 export function copyMachine<Changes extends object>(
