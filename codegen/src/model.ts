@@ -47,6 +47,8 @@ export interface BaseFaultModel {
 export interface MachineModel extends DecoratedClass {
   readonly kind: 'machine';
   readonly state: StateModel;
+  /** Set if it extends `Workflow`. */
+  readonly workflow?: WorkflowModel | undefined;
   /** Whether its static `roles` or `access` may admit users. */
   readonly admitsUsers: boolean;
   /** Its calls of `this.schedule(…)`. */
@@ -59,6 +61,15 @@ export interface MachineModel extends DecoratedClass {
   readonly effects: readonly EffectModel[];
   /** `decoraft-allow` comments in its file and in functions that it reaches. */
   readonly allowances: readonly AllowanceModel[];
+}
+
+export interface WorkflowModel {
+  /** Mistakes in the class. */
+  readonly faults: readonly {
+    readonly kind: 'no-run' | 'member' | 'not-run';
+    readonly member: string;
+    readonly position: Position;
+  }[];
 }
 
 /** The statements of a class about the state of its earlier releases. */
@@ -260,6 +271,8 @@ export type MemberForm = 'method' | 'event' | 'unreadable-event' | 'other';
 
 export interface DecoratorModel {
   readonly name: DecoratorName;
+  /** The decorator of a workflow that stands for this `@cmd`. */
+  readonly alias?: 'workflow' | 'signal';
   readonly position: Position;
   readonly consistency: OptionModel<string>;
   /** The original name of a renamed operation. */
@@ -367,3 +380,6 @@ export function isInternal({ decorators }: MemberModel): boolean {
   const internal = decorators[0]?.internal;
   return internal?.kind === 'given' && internal.value;
 }
+
+export const isWorkflowModel = (model: ClassModel): boolean =>
+  model.kind === 'machine' && model.workflow !== undefined;

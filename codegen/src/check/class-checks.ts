@@ -6,6 +6,7 @@ import {
   type ClassModel,
   getFirstName,
   getOperationId,
+  isWorkflowModel,
   type MachineModel,
   type MemberModel,
   type NamedMachine,
@@ -23,6 +24,7 @@ import {
 import { checkEffects, checkPurity } from './purity-checks.js';
 import { checkEvolution, checkState } from './state-checks.js';
 import { TypeChecks } from './type-checks.js';
+import { checkWorkflows } from './workflow-checks.js';
 
 /**
  * Returns all problems of the classes of a run, unsorted.
@@ -33,7 +35,11 @@ export function checkClasses(
   classes: readonly ClassModel[],
   getDirectory: (model: ClassModel) => string,
 ): readonly Finding[] {
-  const findings = [...classes.flatMap(checkClass), ...checkDeferredCommands(classes)];
+  const findings = [
+    ...classes.flatMap(checkClass),
+    ...checkDeferredCommands(classes),
+    ...checkWorkflows(classes),
+  ];
   return [...applyAllowances(findings, classes), ...checkFileNames(classes, getDirectory)];
 }
 
@@ -110,7 +116,7 @@ function checkDeclaration(model: ClassModel): readonly Finding[] {
       remedy: `Make it abstract, and extend it with concrete types: \`export class Users extends ${name}<User> {}\`.`,
     });
   }
-  if (model.members.length === 0) {
+  if (model.members.length === 0 && !isWorkflowModel(model)) {
     return problem({
       code: 'class-without-operations',
       message: empty,

@@ -5,6 +5,7 @@ import {
   type ClassModel,
   type DecoratorModel,
   isIndexMember,
+  isWorkflowModel,
   type MachineModel,
   type MemberForm,
   type MemberModel,
@@ -94,7 +95,7 @@ export function checkMember(model: ClassModel, member: MemberModel): readonly Fi
     ...checkDecorators(kind, member),
     ...checkTraits(kind, member),
     ...checkForm(kind, member),
-    ...checkName(kind, member),
+    ...(isWorkflowModel(model) && member.name === 'cancel' ? [] : checkName(kind, member)),
     ...checkParameters(member),
     ...(isIndexMember(member) && member.form === 'method' ? checkIndex(model, member) : []),
   ];

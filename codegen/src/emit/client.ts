@@ -93,7 +93,11 @@ export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }
     unsubscribe: () => imports.type(client, 'Unsubscribe'),
   };
   // Names of the runtime are imported first, so that clashing names of the user get the alias.
-  const head = emitClassHead(machine, { className, base: 'MachineClient', imports });
+  const head = emitClassHead(machine, {
+    className,
+    base: machine.workflow ? 'WorkflowClient' : 'MachineClient',
+    imports,
+  });
   if (members.some((member) => getKind(member) === 'sub')) {
     runtime.subscription();
     runtime.unsubscribe();
@@ -106,7 +110,7 @@ export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }
     ...emitMember({ member, types, runtime, link: links?.toMember(member.name) }),
   ]);
   const indexes = emitIndexes(machine, imports, types, links);
-  const declared = errors ? emitErrors(errors, members, { imports, types, client }) : [];
+  const declared = errors ? emitErrors(errors, members.map(toThrower), { imports, types, client }) : [];
   return wrapLines([
     ...header(relativePath(file.path, machine.sourcePath)),
     ...imports.emit(),
@@ -120,6 +124,11 @@ export function emitClient(machine: NamedMachine, file: OutputFile, { hasLinks }
   ]);
 }
 
+/** The errors of a workflow reach the callers of `run`, not those of `start`. */
+function toThrower(member: MemberModel): MemberModel {
+  return member.decorators[0]?.alias === 'workflow' ? { ...member, name: 'run' } : member;
+}
+
 /** Emits the types that `MachineClient.entities` adds to its result, if the machine has indexes. */
 function emitIndexes(
   machine: NamedMachine,
@@ -128,7 +137,7 @@ function emitIndexes(
   links: SourceLinks | undefined,
 ): readonly string[] {
   const indexes = machine.members
-    .filter(isIndexMember)
+    .filter((member) => isIndexMember(member) && !isInternal(member))
     .flatMap((member) => [
       ...emitDocumentation(member.documentation, links?.toMember(member.name)),
       `readonly ${propertyName(member.name)}: ${imports.type(machine.runtime.client, 'IndexQuery')}<${types.emitResult(member)}>;`,

@@ -121,6 +121,10 @@ export const RULES = {
     'pending timers or messages call it as it was',
     'Keep it with `@cmd({ internal: true })`, and give the new command another name.',
   ),
+  'awaited-result-changed': log(
+    'runs of a workflow rely on the previous result',
+    'Keep it, and give the new one another name.',
+  ),
   'event-changed': log(
     'undelivered events have the previous type',
     'Accept both types; or keep it with `@sub({ internal: true })`, and add a new event.',

@@ -16,7 +16,7 @@ import type { Locate } from './positions.js';
 import { withoutAliases } from './types/type-names.js';
 
 /** Base classes of Decoraft that users extend. */
-export type BaseName = 'StateMachine' | 'RpcService';
+export type BaseName = 'StateMachine' | 'RpcService' | 'Workflow';
 
 /** Mixins return class expressions, which have members like declarations. */
 export type ClassNode = ClassDeclaration | ClassExpression;

@@ -18,6 +18,7 @@ import { PURE, PurityReader } from './purity/purity-reader.js';
 import { NO_STATE, readSchedules, StateReader } from './state-reader.js';
 import { Library, Origins } from './types/type-names.js';
 import { TypeReader } from './types/type-reader.js';
+import { readWorkflow, readWorkflowMembers } from './workflow-reader.js';
 
 /** Reads decorated classes into plain models. Caches what it reads, so create a new one when files change. */
 export class ClassReader {
@@ -67,7 +68,7 @@ export class ClassReader {
 
   #findBase(node: Node): BaseName | undefined {
     const name = this.#imports.findName(node);
-    return name === 'StateMachine' || name === 'RpcService' ? name : undefined;
+    return name === 'StateMachine' || name === 'RpcService' || name === 'Workflow' ? name : undefined;
   }
 
   #readClass(declaration: ClassDeclaration, chain: ClassChain): ClassModel {
@@ -76,6 +77,9 @@ export class ClassReader {
     const createReader = () => new TypeReader(declaration, this.#library, this.#origins, this.#imports);
     const types = createReader();
     const symbol = declaration.getSymbol();
+    const readMember = (member: PublicMember) =>
+      this.#members.read(member, { kind, declaration, createReader }, types);
+    const isWorkflow = chain.base === 'Workflow';
     const model = {
       name: declaration.getName(),
       sourcePath: declaration.getSourceFile().getFilePath(),
@@ -86,9 +90,9 @@ export class ClassReader {
       extendsBase: chain.base !== undefined,
       baseFault: readBaseFault(declaration, chain, this.#locate),
       documentation: declaration.getJsDocs().at(-1)?.getText(),
-      members: publicMembers.map((member) =>
-        this.#members.read(member, { kind, declaration, createReader }, types),
-      ),
+      members: isWorkflow
+        ? readWorkflowMembers(declaration, publicMembers, readMember, this.#locate)
+        : publicMembers.map(readMember),
       definitions: types.definitions,
     };
     if (kind === 'service') return { kind, ...model, derived: this.#state.readDerived(chain) };
@@ -98,6 +102,7 @@ export class ClassReader {
       kind,
       ...model,
       state,
+      ...(isWorkflow && { workflow: readWorkflow(declaration, chain, publicMembers, this.#locate) }),
       admitsUsers: readAdmitsUsers(chain),
       schedules: chain.base ? readSchedules(chain, this.#locate) : [],
       evolution: readEvolution(chain, this.#imports, this.#locate),

@@ -37,7 +37,17 @@ import type { Locate } from './positions.js';
 import { argumentNodes, type Library, writtenAs } from './types/type-names.js';
 import { readOptional, type TypeContext } from './types/context.js';
 
-const DECORATORS: ReadonlySet<string> = new Set<DecoratorName>(['cmd', 'qry', 'sub', 'index', 'rpc']);
+const DECORATORS: ReadonlySet<string> = new Set<WrittenName>([
+  'cmd',
+  'qry',
+  'sub',
+  'index',
+  'rpc',
+  'workflow',
+  'signal',
+]);
+
+type WrittenName = DecoratorName | NonNullable<DecoratorModel['alias']>;
 
 interface Owner {
   readonly kind: ClassModel['kind'];
@@ -60,15 +70,18 @@ export class MemberReader implements PublicMemberReader {
     const decorators = Node.isDecoratable(node) ? node.getDecorators() : [];
     return decorators.flatMap((decorator) => {
       const name = this.#findDecoratorName(decorator);
-      return name ? [{ name, position: this.#locate(decorator), ...readDecoratorOptions(decorator) }] : [];
+      if (!name) return [];
+      const names =
+        name === 'workflow' || name === 'signal' ? ({ name: 'cmd', alias: name } as const) : { name };
+      return [{ ...names, position: this.#locate(decorator), ...readDecoratorOptions(decorator) }];
     });
   }
 
-  #findDecoratorName(decorator: Decorator): DecoratorName | undefined {
+  #findDecoratorName(decorator: Decorator): WrittenName | undefined {
     const name = this.#imports.findName(
       decorator.getCallExpression()?.getExpression() ?? decorator.getExpression(),
     );
-    return name !== undefined && DECORATORS.has(name) ? (name as DecoratorName) : undefined;
+    return name !== undefined && DECORATORS.has(name) ? (name as WrittenName) : undefined;
   }
 
   /** Whether a field is initialised with `event<…>()`. */

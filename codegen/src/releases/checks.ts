@@ -1,8 +1,16 @@
+import { isWorkflow } from 'decoraft/internal/protocol';
 import { IDENTIFIER } from 'decoraft/internal/base';
 import { hasOwnSnapshot, type LockedMachine } from '../lock/lock.js';
 import type { Finding } from '../problem.js';
 import { findRenumbered } from './enums.js';
-import { classifyTables, findCallLosses, findEventLosses, findStateLosses, type Loss } from './losses.js';
+import {
+  classifyTables,
+  findCallLosses,
+  findEventLosses,
+  findResultLosses,
+  findStateLosses,
+  type Loss,
+} from './losses.js';
 import { checkMigrations, describeMigrate, RESET } from './migration-checks.js';
 import { type Build, listSteps } from './plan.js';
 
@@ -41,16 +49,20 @@ export function findLosses(
   senders: readonly LockedMachine[],
 ): readonly Loss[] {
   const own = new Set([older, build, ...build.releases].map(({ name }) => name));
-  const calls = senders.flatMap(({ code }) => code.defers).map((call) => call.split('.') as [string, string]);
-  // A receiver without a name in the lock may be a base class.
-  const deferred = new Set(
-    calls
-      .filter(([receiver]) => own.has(receiver) || !senders.some(({ name }) => name === receiver))
-      .map(([, command]) => command),
-  );
+  const isCalledBy = (callers: readonly LockedMachine[]) => {
+    const commands = new Set(
+      callers
+        .flatMap(({ code }) => code.defers.map((call) => call.split('.') as [string, string]))
+        // A receiver without a name in the lock may be a base class.
+        .filter(([receiver]) => own.has(receiver) || !senders.some(({ name }) => name === receiver))
+        .map(([, command]) => command),
+    );
+    return (name: string) => commands.has(name) || commands.has('*');
+  };
   return [
     ...findUnmigrated(older, build),
-    ...findCallLosses(older, build, (name) => deferred.has(name) || deferred.has('*')),
+    ...findCallLosses(older, build, isCalledBy(senders)),
+    ...findResultLosses(older, build, isCalledBy(senders.filter(isWorkflow))),
     ...findEventLosses(older, build),
   ];
 }
@@ -114,6 +126,13 @@ function describeLoss(
     'deferred-command-changed': {
       message: `pending timers or messages may call it as ${origin} declares it, but ${detail}`,
       remedy: adviseInternal('cmd'),
+    },
+    'awaited-result-changed': {
+      message: `runs of a workflow may rely on its result as ${origin} declares it, but ${detail}`,
+      remedy:
+        member === 'status'
+          ? 'Make the result of `run` accept the old values too, or write a new workflow.'
+          : 'Keep it as it was, and give the new one another name.',
     },
     'event-changed': {
       message: `undelivered events have the type of ${origin}, but ${detail}`,

@@ -1,6 +1,6 @@
 /** Writes and deletes releases and drafts. The generator must run again after a change of the releases. */
 import { getErrorMessage } from 'decoraft/internal/base';
-import { DRAFTS_DIRECTORY } from 'decoraft/internal/protocol';
+import { DRAFTS_DIRECTORY, isWorkflow } from 'decoraft/internal/protocol';
 import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { dirname } from 'node:path/posix';
@@ -118,14 +118,16 @@ export function prune(build: Build, oldest: LockedMachine): readonly string[] {
     (release) => release.number <= oldest.code.release && listChanges(oldest, release).length === 0,
   );
   const [old, kept] = [build.releases.slice(0, Math.max(0, first)), build.releases.slice(Math.max(0, first))];
-  // An entity may keep an old version, or lack a later field, for any length of time.
+  // An entity may keep an old version, or lack a later field, for any length of time. So may a run keep its code.
   const migrations = [...kept, build].flatMap(({ code }) => code.migrations ?? []);
   const lacksField = old.find(
     (release) => release.version === build.version && release.fields.length < build.fields.length,
   );
   const needed = old.filter(
     (release) =>
-      release === lacksField || migrations.some(({ by, from }) => [by, from].includes(release.code.id)),
+      isWorkflow(release) ||
+      release === lacksField ||
+      migrations.some(({ by, from }) => [by, from].includes(release.code.id)),
   );
   for (const { isPruned, path } of needed)
     if (!isPruned) renameSync(path, path.replace(RELEASE, '.pruned$&'));

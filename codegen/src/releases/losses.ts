@@ -8,6 +8,7 @@ import {
   findResultDifferences,
   findTableSchema,
   getSchemaParts,
+  isWorkflow,
   type Migration,
   type Schema,
   TABLE_ROWS,
@@ -23,7 +24,12 @@ import {
 import { toStateTypes } from '../lock/state-types.js';
 
 export interface Loss {
-  readonly code: 'field-changed' | 'field-dropped' | 'deferred-command-changed' | 'event-changed';
+  readonly code:
+    | 'field-changed'
+    | 'field-dropped'
+    | 'deferred-command-changed'
+    | 'awaited-result-changed'
+    | 'event-changed';
   /** An operation, a field, or the path of a property: `orders.note`. */
   readonly name: string;
   readonly detail: string;
@@ -153,6 +159,32 @@ export function findCallLosses(
       const detail = findCallChange(was, older, now);
       return detail === undefined ? [] : [{ code: 'deferred-command-changed', name: was.name, detail }];
     });
+}
+
+/** Returns the results of `now` that the runs of older workflows would misread, and the reverse. */
+export function findResultLosses(
+  older: LockedClass,
+  now: LockedClass,
+  isAwaited: (firstName: string) => boolean,
+): readonly Loss[] {
+  return older.operations.flatMap((was): Loss[] => {
+    const own = findOperation(was, now);
+    // The commands of a workflow are its signals, which its runs wait for.
+    const isNeeded = was.kind === 'cmd' && (isWorkflow(older) || isAwaited(was.names[0] ?? was.name));
+    const loss = { code: 'awaited-result-changed', name: was.name } as const;
+    if (!own) return isNeeded && isWorkflow(older) ? [{ ...loss, detail: 'it no longer exists' }] : [];
+    const [before, after] = [
+      { operation: was, types: older.types },
+      { operation: own, types: now.types },
+    ];
+    const [difference] =
+      isWorkflow(older) && was.name === 'status'
+        ? findResultDifferences(before, after)
+        : isNeeded && was.result.kind !== 'void'
+          ? findResultDifferences(after, before, { older: 'now', newer: 'before' })
+          : [];
+    return difference ? [{ ...loss, detail: describeDifference(difference) }] : [];
+  });
 }
 
 /** Returns the undelivered events that the consumers of `now` could not read. */

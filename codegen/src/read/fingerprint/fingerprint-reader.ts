@@ -14,7 +14,13 @@ import { isAbsolute } from 'node:path';
 import { type Project, ts } from 'ts-morph';
 import { digest } from '../../digest.js';
 import { GENERATED_MARK } from '../../emit/source-text.js';
-import { type CodeModel, getFirstName, isIndexMember, type MachineModel } from '../../model.js';
+import {
+  type CodeModel,
+  getFirstName,
+  isIndexMember,
+  type MachineModel,
+  type MemberModel,
+} from '../../model.js';
 import type { ClassChain } from '../class-chain.js';
 import { readIndexes } from '../table-reader.js';
 import { Bindings } from './bindings.js';
@@ -127,7 +133,7 @@ function listParts(
     // Also a part of its own, so that reports name it.
     ...(access.length > 0 ? [['access', graph.close(...access)] as const] : []),
     ...commands.map(
-      (command) => [`command ${getFirstName(command)}`, graph.close(members.find(command.name))] as const,
+      (command) => [`command ${getFirstName(command)}`, graph.close(findCommand(command, members))] as const,
     ),
     ...operations
       .filter(isIndexMember)
@@ -136,6 +142,11 @@ function listParts(
     ...state.fields.flatMap(({ isTable, name }) => (isTable ? listTableParts(name, members, graph) : [])),
     ['hooks', graph.close(...hooks, initializers, transactional, decorators, graph.listMixins(), ...access)],
   ]);
+}
+
+function findCommand({ decorators, name }: MemberModel, members: Members): readonly ts.Node[] {
+  const names = decorators[0]?.alias === 'workflow' ? ['run', 'retentionMs'] : [name];
+  return names.flatMap((each) => members.find(each));
 }
 
 /** A node builds an index again when its part changes. */

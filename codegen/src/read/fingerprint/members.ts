@@ -19,12 +19,14 @@ export class Members {
   /** The first name of each operation, by its name. */
   readonly firstNames: ReadonlyMap<string, string>;
 
+  readonly isWorkflow: boolean;
   constructor(
     classes: readonly ts.ClassLikeDeclaration[],
     { members, name = '' }: Pick<MachineModel, 'members' | 'name'>,
   ) {
     this.className = name;
     this.classes = classes;
+    this.isWorkflow = members.some(({ decorators }) => decorators[0]?.alias === 'workflow');
     this.all = classes
       .flatMap((declaration) => declaration.members)
       .filter((node) => !isErased(node) && !ts.isSemicolonClassElement(node));

@@ -187,7 +187,8 @@ export class Unit implements Route {
     if (isOwnName) return true;
     if (ts.isPropertyAccessExpression(node))
       return this.#writeMember(node) || this.#writeMessage(unwrap(node.expression), node.name);
-    if (ts.isCallExpression(node)) return this.#writeMessage(node) || this.#writeTimer(node);
+    if (ts.isCallExpression(node))
+      return this.#writeMessage(node) || this.#writeTimer(node) || this.#writeStep(node);
     if (!members.isThis(node) || node.kind === ts.SyntaxKind.SuperKeyword) return false;
     this.#leak('this');
     return true;
@@ -249,6 +250,26 @@ export class Unit implements Route {
     if (name === undefined) return false;
     this.#tokens.push(`timer ${name} ${call.arguments.length}`);
     [call.expression, ...call.arguments.toSpliced(1, 1)].forEach(this.#write);
+    return true;
+  }
+
+  /** Writes `this.call(Receiver, …)` without the code of the receiver, and notes the command that a step calls. */
+  #writeStep(call: ts.CallExpression): boolean {
+    const { bindings, members } = this.#context;
+    if (!members.isWorkflow) return false;
+    const { aliasSymbol, aliasTypeArguments: [receiver, command] = [] } = bindings.checker.getTypeAtLocation(
+      call.expression,
+    );
+    if (aliasSymbol?.name === 'CommandStep' && receiver) {
+      const name = command?.isStringLiteral()
+        ? (findFirstName(receiver, command.value) ?? command.value)
+        : '*';
+      this.defers.push(`${receiver.getSymbol()?.name ?? ''}.${name}`);
+      this.#tokens.push(`step ${name}`);
+    }
+    if (!this.#isOwnCall(call, 'call')) return false;
+    this.#tokens.push(`call ${call.arguments.length}`);
+    call.arguments.slice(1).forEach(this.#write);
     return true;
   }
 

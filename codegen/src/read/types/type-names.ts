@@ -174,7 +174,9 @@ function readPackageImports(file: SourceFile): ReadonlyMap<ts.Symbol, PackageNam
     const module = declaration.getModuleSpecifierSourceFile();
     const from =
       module && !module.isInNodeModules() ? { specifier, path: module.getFilePath() } : { specifier };
-    const all = declaration.getNamespaceImport() && module ? getNames(module.getExportSymbols()) : [];
+    // A class inherits signatures from Decoraft without importing their types.
+    const isWhole = declaration.getNamespaceImport() !== undefined || specifier === 'decoraft';
+    const all = isWhole && module ? getNames(module.getExportSymbols()) : [];
     for (const [symbol, exportedName] of all) names.set(symbol, { ...from, exportedName });
     const imported = declaration
       .getNamedImports()

@@ -13,7 +13,7 @@ import {
   vectorClock,
 } from '../base/index.js';
 import { createDashboard } from '../dashboard/index.js';
-import { canonicalKey, DRAFTS_DIRECTORY, LOCK_FILE_NAME } from '../protocol/index.js';
+import { canonicalKey, DRAFTS_DIRECTORY, LOCK_FILE_NAME, isRejected } from '../protocol/index.js';
 import { defineService, rpc, RpcService } from '../service/index.js';
 import {
   type ClassDefinition,
@@ -31,6 +31,9 @@ import {
   StateMachine,
   sub,
   table,
+  signal,
+  Workflow,
+  workflow,
 } from '../state-machine/index.js';
 import { findNearest, toPath } from './paths.js';
 
@@ -53,14 +56,18 @@ export const DECORAFT = {
   index,
   invalidateKey,
   IS_LEADER,
+  isRejected,
   NEXT_STEP,
   qry,
   rpc,
   RpcService,
+  signal,
   StateMachine,
   sub,
   table,
   vectorClock,
+  Workflow,
+  workflow,
 };
 
 const classesByPath = new Map<string, MachineClass>();

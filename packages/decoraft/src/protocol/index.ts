@@ -88,6 +88,7 @@ export {
   type SetGroupLimitsProposal,
   type StateCheckProposal,
   type StateHashesProposal,
+  type ServiceReplyProposal,
   type SubscribeProposal,
   type SubscriptionPosition,
   getSession,
@@ -236,8 +237,19 @@ export {
   type MessageList,
   type MessageRecord,
   type MessageSelection,
+  type StableError,
   readMessageSelection,
   type ResolveMessagesProposal,
   writeMessageSelection,
 } from './messages.js';
 export * from './indexes.js';
+export {
+  fromRunError,
+  isRejected,
+  isWorkflow,
+  type Rejection,
+  RESUME,
+  type RunError,
+  type RunState,
+  type RunStatus,
+} from './workflows.js';

@@ -40,6 +40,7 @@ export type Proposal =
   | UpgradeMachinesProposal
   | HoldUpgradesProposal
   | ResolveMessagesProposal
+  | ServiceReplyProposal
   | SplitProposal;
 
 /** The proposals that clients send. Nodes make the others. */
@@ -178,6 +179,12 @@ interface HoldUpgradesProposal {
   readonly isHeld: boolean;
 }
 
+/** Proposed by the leader: runs the internal command that passes the outcome of a service call to a workflow. */
+export interface ServiceReplyProposal {
+  readonly kind: 'service-reply';
+  readonly call: Call;
+}
+
 /** Hash of one machine's state. `MASTER_MACHINE` stands for all state outside of machines. */
 export interface MachineHash {
   readonly machine: MachineId;
@@ -233,6 +240,7 @@ const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
   delivered: 18,
   'resolve-messages': 19,
   'user-turns': 20,
+  'service-reply': 21,
 }) satisfies Record<Proposal['kind'], number>;
 
 const KIND_BY_CODE: ReadonlyMap<number, Proposal['kind']> = /* @__PURE__ */ new Map(
@@ -310,6 +318,9 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
         writer.u8(Number(proposal.action === 'retry')),
         proposal.selection,
       ).finish();
+    case 'service-reply':
+      writeCalls(writer, [proposal.call]);
+      return writer.finish();
     case 'split':
     case 'deliver':
     case 'delivered':
@@ -391,6 +402,8 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
         action: reader.u8() === 1 ? 'retry' : 'discard',
         selection: readMessageSelection(reader),
       };
+    case 'service-reply':
+      return { kind, call: readCalls(reader)[0]! };
     default:
       return readSplitProposal(kind, reader);
   }

@@ -46,6 +46,13 @@ export interface MessageError {
   readonly message: string;
 }
 
+/** The parts of a `DecoraftError`, as the replicated state keeps them. */
+export interface StableError {
+  readonly code: ErrorCode;
+  readonly message: string;
+  readonly data?: unknown;
+}
+
 export interface MessageList {
   /** The number of selected messages. */
   readonly count: number;

@@ -6,7 +6,7 @@ import { SUBSCRIPTIONS_MACHINE } from './named-subscriptions.js';
  * The version of Decoraft's own semantics: all rules and numbers by which a log becomes a state. Raise it
  * whenever an existing log would give another state, reply or event. See `test/semantics`.
  */
-export const SEMANTICS_VERSION = 5;
+export const SEMANTICS_VERSION = 6;
 
 /** A group activates {@link SEMANTICS_VERSION} as the version of this machine, which has no state. */
 export const SEMANTICS_NAME = 'decoraft.semantics';

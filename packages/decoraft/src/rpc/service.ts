@@ -28,6 +28,11 @@ export interface CallContext {
   readonly principal: Principal;
   /** Checks further permissions; `undefined` on a server without authentication, which allows everything. */
   readonly caller: Caller | undefined;
+  /**
+   * Only set in a step of a workflow: equal for all attempts of that step, and unique to it. Pass it to the outside
+   * system, so that a repeated attempt has no second effect.
+   */
+  readonly idempotencyKey?: string;
   /** @internal */
   readonly pass: InputMeter;
 }

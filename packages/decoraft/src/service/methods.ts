@@ -29,8 +29,22 @@ function decodeArguments(procedure: Procedure, payload: Uint8Array): readonly un
   const { input, method, table, where } = procedure;
   const args = readCall({ operation: method, types: table.types, where }, payload, { decode: decodeValue });
   const all = insertStream(method, args, undefined);
-  return input ? parseInput(input.values, all, where) : all;
+  try {
+    return input ? parseInput(input.values, all, where) : all;
+  } catch (thrown) {
+    throw markFinal(thrown as DecoraftError);
+  }
 }
+
+const finalErrors = new WeakSet<object>();
+
+function markFinal(error: DecoraftError): DecoraftError {
+  finalErrors.add(error);
+  return error;
+}
+
+/** Whether a method has declared an error, or its schema has refused the arguments. Its own calls may throw the same codes. */
+export const isFinalError = (thrown: unknown): thrown is DecoraftError => finalErrors.has(thrown as object);
 
 /** Pads omitted optional arguments before the stream. */
 function insertStream<Item>({ source }: ServiceMethod, args: readonly Item[], stream: Item): readonly Item[] {
@@ -195,10 +209,10 @@ function rethrow({ codes, where }: Procedure, thrown: unknown): never {
   if (!(thrown instanceof Error)) throw thrown;
   const { code, data, message } = thrown as Error & { readonly code?: unknown; readonly data?: unknown };
   if (!codes.includes(code)) throw thrown;
-  throw new DecoraftError('CommandRejected', `${where}: ${message}`, {
-    cause: thrown,
-    data: { message, code, ...(data !== undefined && { data }) },
-  });
+  const details = { message, code, ...(data !== undefined && { data }) };
+  throw markFinal(
+    new DecoraftError('CommandRejected', `${where}: ${message}`, { cause: thrown, data: details }),
+  );
 }
 
 /** Description of a method in the registry, for reflection. */

@@ -13,30 +13,33 @@ import {
   type IndexRange,
   isIndex,
   LIST_KEYS,
-  type MachineId,
   mergePages,
   type PartPage,
   type Operation,
   type OperationId,
-  type OperationTable,
   type Outcome,
   type Proposal,
   type SessionId,
 } from '../protocol/index.js';
-import { decodeValue, encodeValue } from '../rpc/index.js';
+import { decodeValue, encodeValue, type Service } from '../rpc/index.js';
 import { AuthenticatedCaller } from '../rpc/server/index.js';
+import { stderrLogger } from '../server/index.js';
 import {
   type EventSource,
   type Entities,
-  getEntityOptions,
   getOperations,
   type NondeterministicCommand,
+  type RegisteredMachine,
   Replica,
   selectEvent,
   type StateMachine,
+  type Workflow,
 } from '../state-machine/index.js';
+import { TestServices } from './test-services.js';
 
-export interface TestMachineOptions {
+type Machines = Readonly<Record<string, StateMachine>>;
+
+export interface TestMachineOptions<Receivers extends Machines = Machines> {
   /** Log time at the start, in milliseconds since 1970, above 0. 2030-01-01T00:00:00Z by default. */
   readonly timeMs?: number;
   /** The first value of {@link TestMachineControls.$principal}. */
@@ -45,8 +48,10 @@ export interface TestMachineOptions {
    * The name under which the machine is registered, for messages to itself. The name of its class by default.
    */
   readonly name?: string;
-  /** Further machines by name, which receive its messages at {@link TestMachineControls.$advance}. */
-  readonly receivers?: Readonly<Record<string, StateMachine>>;
+  /** Further machines or entities by name, for its messages and steps. `$receivers` has their operations. */
+  readonly receivers?: Receivers;
+  /** The services that workflows call, by name. For a fake, replace methods of an instance, as `vi.spyOn` does. */
+  readonly services?: Readonly<Record<string, Service>>;
 }
 
 /**
@@ -74,6 +79,11 @@ export interface TestMachineControls {
    *   `InvalidArgument` if timers schedule each other endlessly without a delay.
    */
   $advance(durationMs: number): void;
+  /**
+   * Like {@link $advance}, and also performs the service steps of workflows, with their timeouts and retries. The time
+   * does not wait for real timers or I/O in a service.
+   */
+  $advanceAsync(durationMs?: number): Promise<void>;
   /** Opens another session, to assign to {@link $session}. Sessions never time out here. */
   $openSession(): SessionId;
   /**
@@ -93,10 +103,21 @@ type AnyFunction = (...args: never[]) => unknown;
 export type TestMachine<Machine extends StateMachine> = TestMachineControls & TestOperations<Machine>;
 
 /** Entities under test. `get` returns the operations of one, like those of a {@link TestMachine}. */
-export interface TestEntities<Machine extends StateMachine> extends TestMachineControls {
+export type TestEntities<Machine extends StateMachine> = TestMachineControls & TestKeys<Machine>;
+
+interface TestKeys<Machine extends StateMachine> {
   get(key: string): TestOperations<Machine>;
   /** Returns the first 1,000 keys of the existing entities, sorted. */
   keys(): string[];
+}
+
+interface TestReceivers<Receivers extends Machines> {
+  /** The operations of {@link TestMachineOptions.receivers}, with the same time and caller. */
+  readonly $receivers: {
+    readonly [Name in keyof Receivers]: Receivers[Name] extends Entities<infer Machine>
+      ? TestKeys<Machine> & TestIndexes<Machine>
+      : TestOperations<Receivers[Name]>;
+  };
 }
 
 /** The indexes of entities under test. Types cannot tell them from other methods that return a `key`. */
@@ -112,7 +133,10 @@ type IndexMethod = () => { readonly key: unknown } | undefined;
 
 type TestOperations<Machine extends StateMachine> = {
   readonly [
-    Name in Exclude<keyof Machine, keyof StateMachine> as Machine[Name] extends AnyFunction ? Name : never
+    Name in Exclude<
+      keyof Machine,
+      keyof StateMachine | (Machine extends Workflow ? 'run' : never)
+    > as Machine[Name] extends AnyFunction ? Name : never
   ]: TestOperation<Machine[Name]>;
 };
 
@@ -149,14 +173,14 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
  * expect(leases.onExpired('printer')).toEqual([{ holder: 'Ada', fence: 1 }]);
  * ```
  */
-export function testMachine<Machine extends StateMachine>(
+export function testMachine<Machine extends StateMachine, Receivers extends Machines = Machines>(
   machine: Entities<Machine>,
-  options?: TestMachineOptions,
-): TestEntities<Machine> & TestIndexes<Machine>;
-export function testMachine<Machine extends StateMachine>(
+  options?: TestMachineOptions<Receivers>,
+): TestEntities<Machine> & TestIndexes<Machine> & TestReceivers<Receivers>;
+export function testMachine<Machine extends StateMachine, Receivers extends Machines = Machines>(
   machine: Machine,
-  options?: TestMachineOptions,
-): TestMachine<Machine>;
+  options?: TestMachineOptions<Receivers>,
+): TestMachine<Machine> & TestReceivers<Receivers>;
 export function testMachine(
   machine: StateMachine,
   { timeMs = DEFAULT_TIME_MS, ...options }: TestMachineOptions = {},
@@ -170,9 +194,10 @@ export function testMachine(
 /** Writes the entries that a leader would, and applies each at once. Defines a method per operation. */
 class MachineDriver implements TestMachineControls {
   $session: SessionId;
+  readonly $receivers: Record<string, object> = {};
   readonly #replica: Replica;
-  readonly #table: OperationTable;
-  readonly #id: MachineId;
+  readonly #name: string;
+  readonly #services: TestServices;
   /** Encoded values by subscription key. */
   readonly #events = new Map<string, Uint8Array[]>();
   #timeMs: number;
@@ -183,49 +208,51 @@ class MachineDriver implements TestMachineControls {
   #defect: DecoraftError | undefined;
 
   constructor(machine: StateMachine, timeMs: number, options: TestMachineOptions) {
-    const { name = getOperations(machine).machine, principal, receivers = {} } = options;
+    const { name = getOperations(machine).machine, principal, receivers = {}, services = {} } = options;
     this.#timeMs = timeMs;
     this.#replica = new Replica(
       { encode: encodeValue, decode: decodeValue },
       {
         verifyQueries: true,
+        beforeChange: (id, key) => this.#services.caller.noteChange(id, key),
         onNondeterminism: (differed) => (this.#defect ??= toNondeterminismError(differed)),
       },
     );
     this.#replica.register(name, machine);
     for (const entry of Object.entries(receivers)) this.#replica.register(...entry);
-    const { id, table } = [...this.#replica.machines.registered()][0]!;
-    this.#id = id;
-    this.#table = { ...table, machine: name };
+    this.#name = name;
+    this.#services = new TestServices(services, {
+      workflows: this.#replica.workflows,
+      getTimeMs: () => this.#timeMs,
+      apply: (proposal, caller) => this.#append(proposal, caller),
+    });
     this.#recordEvents();
     this.#apply(this.#replica.upgrades.createFirstProposal());
     this.#principal = principal && toPrincipal(principal);
     this.$session = this.$openSession();
-    const methods = getEntityOptions(machine)
-      ? {
-          get: (key: string) => this.#createMethods([key]),
-          keys: () => this.#call(LIST_KEYS, ['', '']),
-          ...this.#createIndexes(),
-        }
-      : this.#createMethods([]);
-    for (const [method, value] of Object.entries(methods)) Object.defineProperty(this, method, { value });
+    const [own, ...others] = this.#replica.machines.registered();
+    for (const other of others) this.$receivers[other.name] = this.#createMembers(other);
+    for (const [member, value] of Object.entries(this.#createMembers(own!)))
+      Object.defineProperty(this, member, { value });
   }
 
-  /** @param leading The key of an entity. */
-  #createMethods(leading: readonly string[]): object {
-    const bind =
-      (operation: Operation) =>
-      (...args: unknown[]) =>
-        this.#call(operation, [...leading, ...args]);
-    return Object.fromEntries(this.#table.operations.map((operation) => [operation.name, bind(operation)]));
-  }
-
-  #createIndexes(): object {
-    const bind = (index: Operation) => (range: IndexRange) =>
-      mergePages([this.#call(index, [range]) as PartPage], range, decodeValue);
-    return Object.fromEntries(
-      this.#table.operations.filter(isIndex).map((index) => [index.name, bind(index)]),
-    );
+  #createMembers(machine: RegisteredMachine): object {
+    const { operations } = machine.table;
+    const createMethods = (...leading: readonly string[]): object =>
+      Object.fromEntries(
+        operations.map((each) => [
+          each.name,
+          (...args: unknown[]) => this.#call(machine, each, [...leading, ...args]),
+        ]),
+      );
+    if (!machine.entityOptions) return createMethods();
+    const bindIndex = (index: Operation) => (range: IndexRange) =>
+      mergePages([this.#call(machine, index, [range]) as PartPage], range, decodeValue);
+    return {
+      get: (key: string) => createMethods(key),
+      keys: () => this.#call(machine, LIST_KEYS, ['', '']),
+      ...Object.fromEntries(operations.filter(isIndex).map((index) => [index.name, bindIndex(index)])),
+    };
   }
 
   get $principal(): Principal | undefined {
@@ -250,15 +277,21 @@ class MachineDriver implements TestMachineControls {
   }
 
   $advance(durationMs: number): void {
-    if (!Number.isFinite(durationMs) || durationMs < 0) {
-      throw new DecoraftError(
-        'InvalidArgument',
-        `$advance: durationMs must be a number of at least 0, got ${durationMs}`,
-      );
-    }
-    const untilMs = this.#timeMs + durationMs;
+    const untilMs = this.#timeMs + checkDuration(durationMs);
     while (this.#replica.nextDueMs <= untilMs) {
       this.#timeMs = Math.max(this.#timeMs, this.#replica.nextDueMs);
+      this.#runDueWork();
+    }
+    this.#timeMs = untilMs;
+  }
+
+  async $advanceAsync(durationMs = 0): Promise<void> {
+    const untilMs = this.#timeMs + checkDuration(durationMs);
+    for (;;) {
+      await this.#services.settle();
+      const dueMs = Math.min(this.#replica.nextDueMs, this.#services.nextDueMs);
+      if (dueMs > untilMs) break;
+      this.#timeMs = Math.max(this.#timeMs, dueMs);
       this.#runDueWork();
     }
     this.#timeMs = untilMs;
@@ -279,7 +312,7 @@ class MachineDriver implements TestMachineControls {
       if (count === MAX_ENTRIES_AT_ONE_TIME) {
         throw new DecoraftError(
           'InvalidArgument',
-          `${this.#table.machine} still has due work after ${count} entries at the same time; ` +
+          `${this.#name} still has due work after ${count} entries at the same time; ` +
             "give repeating timers a delay above 0, and let sessionEnded() stop returning 'more'",
         );
       }
@@ -287,9 +320,12 @@ class MachineDriver implements TestMachineControls {
     }
   }
 
-  #call(operation: Operation, args: readonly unknown[]): unknown {
+  #call(
+    { id, name: machine, types }: RegisteredMachine,
+    operation: Operation,
+    args: readonly unknown[],
+  ): unknown {
     const replica = this.#replica;
-    const { machine, types } = this.#table;
     if (operation.kind === 'sub') {
       const key = selectEvent(replica.machines.registered(), {
         machine,
@@ -300,7 +336,7 @@ class MachineDriver implements TestMachineControls {
       return (this.#events.get(key) ?? []).map((value) => decodeValue(value));
     }
     const declared = checkArguments(operation, types, args, `${machine}.${operation.name}`);
-    const call = { machine: this.#id, operation: operation.id as OperationId, args: encodeValue(declared) };
+    const call = { machine: id, operation: operation.id as OperationId, args: encodeValue(declared) };
     if (operation.kind === 'qry') return unwrap(replica.query(call, this.#checkAccess));
     const acknowledged = replica.sessions.get(this.$session)?.lastApplied ?? 0;
     const origin = { session: this.$session, sequence: acknowledged + 1, acknowledged };
@@ -308,13 +344,19 @@ class MachineDriver implements TestMachineControls {
   }
 
   #apply(proposal: Proposal): unknown {
+    return this.#append(this.#replica.checker.checkProposal(proposal, this.#checkAccess), this.#principal);
+  }
+
+  #append(proposal: Proposal, principal: Principal | undefined): unknown {
     const replica = this.#replica;
-    const checked = replica.checker.checkProposal(proposal, this.#checkAccess);
-    const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(checked), this.#principal);
+    const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(proposal), principal);
     const { effects = [], outcome } = replica.apply({ index: replica.appliedIndex + 1, term: 1, data });
     if (this.#defect) throw this.#defect;
-    // A node only logs the errors of timers and hooks.
-    for (const effect of effects) if ('code' in effect) throw new DecoraftError(effect.code, effect.message);
+    for (const effect of effects) {
+      if (effect.kind === 'error-withheld') stderrLogger().log('warn', effect.message);
+      // A node only logs the errors of timers and hooks.
+      else if ('code' in effect) throw new DecoraftError(effect.code, effect.message);
+    }
     return unwrap(outcome);
   }
 
@@ -326,15 +368,23 @@ class MachineDriver implements TestMachineControls {
         values.push(value);
         this.#events.set(key, values);
       },
-      lost: (_machine, operation, cause) => {
-        const { machine, operations } = this.#table;
-        const where = `${machine}.${operations.find(({ id }) => id === operation)?.name}`;
+      lost: (machine, operation, cause) => {
+        const { name, operations } = this.#replica.machines.find(machine)!.active;
+        const where = `${name}.${operations.get(operation)?.name}`;
         const message = `${where} was notified with a value that cannot be sent: ${getErrorMessage(cause)}`;
         this.#defect ??= new DecoraftError('InvalidArgument', message, { cause });
       },
       skipped: () => undefined,
     };
   }
+}
+
+function checkDuration(durationMs: number): number {
+  if (Number.isFinite(durationMs) && durationMs >= 0) return durationMs;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `$advance: durationMs must be a number of at least 0, got ${durationMs}`,
+  );
 }
 
 function unwrap(outcome: Outcome): unknown {

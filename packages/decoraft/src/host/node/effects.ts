@@ -5,6 +5,7 @@ import type {
   DivergenceFound,
   Effect,
   EntityFailed,
+  ErrorWithheld,
   MachineUpgraded,
   MigrationFailed,
   SessionEndFailed,
@@ -22,6 +23,7 @@ const FAILURES = {
   'session-end-failed': 'a machine failed as a session ended',
   'entity-failed': 'an entity could not be woken, migrated or indexed',
   'row-failed': 'a row of a table could not be migrated or indexed',
+  'error-withheld': 'a workflow or one of its steps failed',
 } as const;
 
 export interface EffectHandlerParts {
@@ -69,7 +71,7 @@ export class EffectHandler {
    * Logs the failure of a command without a caller. It is the same on every server, so only the leader logs
    * it.
    */
-  #logFailure(failure: DeliveryFailed | SessionEndFailed | EntityFailed): void {
+  #logFailure(failure: DeliveryFailed | SessionEndFailed | EntityFailed | ErrorWithheld): void {
     if (!this.#parts.node.isLeader) return;
     const { code, kind, message, principal, ...details } = { principal: undefined, ...failure };
     const logger = (principal && this.#options.getUserLogger?.(principal)) ?? this.#failureLogger;

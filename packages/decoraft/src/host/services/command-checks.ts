@@ -31,6 +31,7 @@ const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
   'deliver',
   'delivered',
   'resolve-messages',
+  'service-reply',
 ]);
 
 /** A client's proposal, as the leader has received it. */

@@ -33,6 +33,7 @@ import { ServerConnection } from './connection.js';
 import type { ServerScope } from './dispatcher.js';
 import type { ApiHandler } from './http-exchange.js';
 import { type HttpHandler, type HttpRequest, HttpRoutes } from './http-routes.js';
+import { callLocally, type LocalCall } from './local-call.js';
 import {
   checkInterceptors,
   type ServerInterceptor,
@@ -339,6 +340,16 @@ export class RpcServer {
       this.#listening = undefined;
       throw error;
     }
+  }
+
+  /** @internal */
+  callLocally(call: LocalCall): Promise<Uint8Array> {
+    return callLocally(this.#scope, call);
+  }
+
+  /** @internal */
+  getMaxConcurrentCalls(service: string): number {
+    return this.#registry.getMaxConcurrentCalls(service);
   }
 
   async #listen(): Promise<BoundListener> {

@@ -126,6 +126,7 @@ export interface RegisteredMethod {
 interface RegisteredService {
   readonly name: string;
   readonly id: number;
+  readonly limits: ServiceLimits | undefined;
   readonly methods: ReadonlyMap<number, RegisteredMethod>;
 }
 
@@ -176,7 +177,7 @@ export class ServiceRegistry {
     }
     const serviceLimiter = limits && new ServiceLimiter(name, limits, this.#clock);
     const methods = indexMethods(name, service, [...this.#interceptors, ...interceptors], serviceLimiter);
-    const registered = { name, id, methods: ready ? delayMethods(methods, ready) : methods };
+    const registered = { name, id, limits, methods: ready ? delayMethods(methods, ready) : methods };
     this.#services.set(id, registered);
     const removeDelay = (): void => {
       registered.methods = methods;
@@ -241,6 +242,26 @@ export class ServiceRegistry {
       );
     this.#last = { service, method, found };
     return found;
+  }
+
+  /** @throws DecoraftError `Unimplemented` if there is no such service. */
+  getId(name: string): number {
+    const id = this.#find(name)?.id;
+    if (id !== undefined) return id;
+    throw new DecoraftError(
+      'Unimplemented',
+      `this node has no service '${name}'; add it to the option services of all nodes`,
+    );
+  }
+
+  /** See {@link ServiceLimits.maxConcurrentCalls}. */
+  getMaxConcurrentCalls(name: string): number {
+    return this.#find(name)?.limits?.maxConcurrentCalls ?? Infinity;
+  }
+
+  #find(name: string): RegisteredService | undefined {
+    const usual = this.#services.get(serviceId(name));
+    return usual?.name === name ? usual : [...this.#services.values()].find((each) => each.name === name);
   }
 
   #createAbsentError(service: number): DecoraftError {

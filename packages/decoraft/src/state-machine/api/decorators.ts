@@ -187,14 +187,19 @@ export function field(_options: { readonly was: string }): FieldTag {
 /** A decorator that can be used bare (`@qry`) or called with options (`@qry({…})`). */
 export type OptionalCallDecorator<Decorator, Options> = Decorator & ((options?: Options) => Decorator);
 
-/** Creates a decorator that only records a member's kind and options; see {@link getMemberTags}. */
+/**
+ * Creates a decorator that only records a member's kind and options; see {@link getMemberTags}.
+ *
+ * @param fixed Names the member that they are for, if that is not the decorated one.
+ */
 export function memberDecorator<Decorator, Options>(
   kind: TagKind,
+  fixed?: Pick<MemberTag, 'member'>,
 ): OptionalCallDecorator<Decorator, Options> {
   const decorator = (...args: unknown[]): unknown =>
     isCall(args)
-      ? createTagDecorator({ kind, ...toOptions(args[0]) })
-      : createTagDecorator({ kind })(...args);
+      ? createTagDecorator({ kind, ...toOptions(args[0]), ...fixed })
+      : createTagDecorator({ kind, ...fixed })(...args);
   return decorator as OptionalCallDecorator<Decorator, Options>;
 }
 
@@ -231,7 +236,7 @@ function createTagDecorator(tagOptions: Omit<MemberTag, 'member'>) {
     const context = isStandardContext(memberOrContext) ? memberOrContext : undefined;
     const target = context ? context.metadata : targetOrValue;
     const member = String(context ? context.name : memberOrContext);
-    addTag(target as object, { ...tagOptions, member });
+    addTag(target as object, { member, ...tagOptions });
   };
 }
 

@@ -1,4 +1,4 @@
-import { DecoraftError, type Principal, type Random } from '../../base/index.js';
+import { DecoraftError, type LoggedPrincipal, type Principal, type Random } from '../../base/index.js';
 import type { OperationKind, SessionId, TimerId } from '../../protocol/index.js';
 import { getFirstName } from './decorators.js';
 import { findQueryContext } from './query-context.js';
@@ -81,6 +81,10 @@ export interface RequestedTimer {
   readonly isReserved?: boolean;
   /** The receiver of a message, see `StateMachine.send`. By default, the machine itself. */
   readonly to?: { readonly machine: string; readonly key: string | undefined; readonly firstName: string };
+  /** The own command that receives the outcome of a message, after these arguments: see `Message.reply`. */
+  readonly reply?: Pick<RequestedTimer, 'args' | 'method'>;
+  /** The principal whose accepted work this continues, in place of that of the running command. */
+  readonly onBehalfOf?: LoggedPrincipal | undefined;
 }
 
 /** The timers of one machine, used by its commands. */
@@ -123,6 +127,8 @@ export function setKey(machine: StateMachine, key: string): void {
  */
 export let setRunning: (machine: StateMachine, running: Running | undefined) => void;
 
+/** @throws DecoraftError `InvalidArgument` outside of a command. Its message names `member`. */
+export let getRunning: (machine: StateMachine, member: string) => Running;
 /**
  * Base class of replicated state machines. The fields are the state; `@cmd` methods change it, `@qry` methods
  * read it, and `@sub` fields are events.
@@ -329,6 +335,7 @@ export abstract class StateMachine {
     setRunning = (machine, running) => {
       machine.#running = running;
     };
+    getRunning = (machine, member) => machine.#getRunning(member);
   }
 
   /**

@@ -16,13 +16,22 @@ export interface Address {
 }
 
 /** A message of the running command. If it has a key, that is also its first argument. */
-export interface NewMessage extends Call, Address {}
+export interface NewMessage extends Call, Address {
+  readonly principal: LoggedPrincipal | undefined;
+  /**
+   * The message that carries the outcome back, with two more arguments: `'value'` or `'error'`, and the encoded
+   * result or `StableError`. If the command throws, there is no dead letter then.
+   */
+  readonly reply: (Call & Address) | undefined;
+}
+
+/** The limit of an encoded result or error in a reply. A change needs a new `SEMANTICS_VERSION`. */
+export const MAX_REPLY_BYTES = 256 * 1_024;
 
 /** A message, or a timer that is due. */
 export interface Message extends NewMessage {
   /** `machine`, or `machine/key`. */
   readonly sender: string;
-  readonly principal: LoggedPrincipal | undefined;
   /** The log time at which it was sent or due. */
   readonly timeMs: number;
   readonly timer: TimerId | undefined;
@@ -46,7 +55,7 @@ export interface Delivery {
    */
   assertRoom(receiver: Address, uncommitted: Backlog, cause: CommandCause): void;
   /** Takes the messages of a command that has succeeded. */
-  send(messages: readonly NewMessage[], sender: Address, principal: LoggedPrincipal | undefined): void;
+  send(messages: readonly NewMessage[], sender: Address): void;
   /** While this is false, the due timers of the machine must stay where they are. */
   takesTimers(machine: MachineId): boolean;
   /** Takes a timer that is due, and runs it unless it has to wait. */

@@ -48,7 +48,15 @@ export type Effect =
   | MachineUpgraded
   | MigrationFailed
   | EntityFailed
+  | ErrorWithheld
   | EntitiesPurged;
+
+/** The text of an error that the state only has in general terms: see `encodeStableError`. */
+export interface ErrorWithheld {
+  readonly kind: 'error-withheld';
+  readonly code: ErrorCode;
+  readonly message: string;
+}
 
 /** The group has deleted the last entity that a split has moved, so its snapshot is far too large. */
 interface EntitiesPurged {

@@ -222,8 +222,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    * Applies the next entry: first due timers and ended sessions, as many as one entry handles, then its
    * proposal, then messages.
    *
-   * @throws DecoraftError `SchemaMismatch` if this build cannot decode or run the entry. The entry has had no
-   *   effect, and the owner must stop the replica. It must also stop after an error of the disk.
+   * @throws DecoraftError `SchemaMismatch` if this build cannot decode or run the entry. The owner must then
+   *   stop the replica. It must also stop after an error of the disk.
    */
   apply(entry: LogEntry): Applied;
   /**
@@ -256,6 +256,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.features.users.bill(this.#payer);
     const applied = this.#started.work.resume(shouldPause);
     this.features.users.bill(undefined);
+    if (this.machines.missingCode) throw this.machines.missingCode;
     if (applied) this.#started = undefined;
     return applied;
   }
@@ -427,6 +428,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.#started = undefined;
     this.#time = time;
     machines.announce();
+    for (const feature of this.features.all) feature.restored?.();
     this.rows.assertHealthy();
   }
 

@@ -61,6 +61,8 @@ export interface Feature {
   host?(machine: VersionedMachine): Instances | undefined;
   /** Called when the group has replaced the activated table of a machine. */
   switched?(before: ActivatedOperations, after: ActivatedOperations): void;
+  /** Called after a snapshot. Throws `SchemaMismatch` if this build cannot continue from it, which stops the node. */
+  restored?(): void;
   sessionOpened?(session: Session): void;
   /** Called when an ended session has released everything that it held. */
   sessionRemoved?(id: SessionId): void;

@@ -1,9 +1,4 @@
-import {
-  DecoraftError,
-  getErrorMessageWithoutCode,
-  type LoggedPrincipal,
-  withoutQuotas,
-} from '../../base/index.js';
+import { DecoraftError, getErrorMessageWithoutCode, withoutQuotas } from '../../base/index.js';
 import {
   type Call,
   checkArguments,
@@ -77,9 +72,9 @@ export class MachineTimerScheduler implements TimerScheduler {
       this.#send(to, request);
       return 0 as TimerId;
     }
-    const { demand, features, getPosition } = this.#group;
+    const { demand, features } = this.#group;
     const { id, key } = this.#machine;
-    const position = getPosition();
+    const position = this.#getPosition(request);
     // A reserved timer works for all users of its machine, so it neither counts nor waits for one.
     const principal = isReserved ? withoutQuotas(position.principal) : position.principal;
     const call = this.#createCall(this.#machine, key, request);
@@ -112,13 +107,13 @@ export class MachineTimerScheduler implements TimerScheduler {
     return [...this.#added.slice(this.#cancelled?.size), ...this.#messages].map(({ args }) => args);
   }
 
-  commit(principal: LoggedPrincipal | undefined): void {
+  commit(): void {
     const { delivery } = this.#group.features;
     for (const timer of this.#added) this.#own.add(timer);
     this.#cancelled?.forEach((id) => {
       if (!this.#own.cancel(this.#machine.id, id)) delivery.cancelTimers(this.#address, id);
     });
-    if (this.#messages.length > 0) delivery.send(this.#messages, this.#address, principal);
+    if (this.#messages.length > 0) delivery.send(this.#messages, this.#address);
     this.discard();
   }
 
@@ -136,12 +131,24 @@ export class MachineTimerScheduler implements TimerScheduler {
     return { machine: this.#machine.id, key: this.#machine.key };
   }
 
+  #getPosition({ onBehalfOf: principal }: RequestedTimer): CommandPosition {
+    const position = this.#group.getPosition();
+    return principal ? { ...position, principal, cause: 'message' } : position;
+  }
+
   #send({ key, machine }: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
-    const { features, getPosition, getReceiver, demand } = this.#group;
+    const { features, getReceiver, demand } = this.#group;
     const receiver = demand(() => getReceiver(machine));
-    const message = { ...this.#createCall(receiver, key, request), key };
+    const position = this.#getPosition(request);
+    const message = Object.assign(this.#createCall(receiver, key, request), {
+      key,
+      principal: position.principal,
+      reply:
+        request.reply &&
+        Object.assign(this.#createCall(this.#machine, this.#machine.key, request.reply), this.#address),
+    });
     const uncommitted = { count: this.#messages.length + 1, bytes: this.#messageBytes + message.args.length };
-    const [position, weight] = [getPosition(), this.#messageWeight + weighCall(message)];
+    const weight = this.#messageWeight + weighCall(message);
     demand(() => {
       features.users.assertRoom(position, 'messages', weight);
       features.delivery.assertRoom(message, uncommitted, position.cause);
@@ -151,7 +158,11 @@ export class MachineTimerScheduler implements TimerScheduler {
     this.#messageBytes = uncommitted.bytes;
   }
 
-  #createCall(receiver: Receiver, key: string | undefined, { args, method, to }: RequestedTimer): Call {
+  #createCall(
+    receiver: Receiver,
+    key: string | undefined,
+    { args, method, to }: Omit<RequestedTimer, 'delayMs'>,
+  ): Call {
     const { id: machine, name } = receiver;
     const verb = to ? 'send' : 'schedule';
     const refuse = (problem: string): never => {

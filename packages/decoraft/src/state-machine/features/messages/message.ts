@@ -1,5 +1,6 @@
 import type { ByteReader, ByteWriter } from '../../../base/index.js';
 import {
+  type Call,
   type MachineId,
   type MessageRecord,
   type OperationId,
@@ -7,7 +8,7 @@ import {
   type TimerId,
   writePrincipal,
 } from '../../../protocol/index.js';
-import type { Backlog, Message } from '../../replica/delivery.js';
+import type { Address, Backlog, Message } from '../../replica/delivery.js';
 
 /** The heap that a message takes in addition to its arguments. */
 const OVERHEAD_BYTES = 512;
@@ -30,33 +31,46 @@ export const weigh = ({ bytes, count }: Backlog): number => bytes + count * OVER
 /** Adds a message to a backlog, or subtracts it. */
 export function tally(
   backlog: Backlog,
-  { args, key = '', principal, sender }: Message,
+  { args, key = '', principal, reply, sender }: Message,
   change: 1 | -1,
 ): void {
   const principalBytes = principal?.roles.reduce((sum, role) => sum + role.length, principal.id.length) ?? 0;
   backlog.count += change;
-  backlog.bytes += change * (args.length + key.length + sender.length + principalBytes);
+  backlog.bytes +=
+    change * (args.length + key.length + sender.length + principalBytes + (reply?.args.length ?? 0));
 }
 
 export function writeMessage(writer: ByteWriter, message: Message): ByteWriter {
-  const { args, chain, hops, key = '', machine, operation, principal, sender, timeMs, timer = 0 } = message;
-  writer.u32(machine).u32(operation).bytes(args).text(key).text(sender);
+  const { chain, hops, principal, reply, sender, timeMs, timer = 0 } = message;
+  writeCall(writer, message).u8(reply ? 1 : 0);
+  if (reply) writeCall(writer, reply);
+  writer.text(sender);
   writer.f64(timeMs).u53(timer).u53(chain).u53(hops);
   return principal ? writePrincipal(writer.u8(1), principal) : writer.u8(0);
 }
 
 /** The result shares no memory with the reader. */
 export function readMessage(reader: ByteReader): Message {
-  return {
-    machine: reader.u32() as MachineId,
-    operation: reader.u32() as OperationId,
-    args: new Uint8Array(reader.bytes()),
-    key: reader.text() || undefined,
+  return Object.assign(readCall(reader), {
+    reply: reader.u8() === 1 ? readCall(reader) : undefined,
     sender: reader.text(),
     timeMs: reader.f64(),
     timer: (reader.u53() as TimerId) || undefined,
     chain: reader.u53(),
     hops: reader.u53(),
     principal: reader.u8() === 1 ? readPrincipal(reader) : undefined,
+  });
+}
+
+function writeCall(writer: ByteWriter, { args, key = '', machine, operation }: Call & Address): ByteWriter {
+  return writer.u32(machine).u32(operation).bytes(args).text(key);
+}
+
+function readCall(reader: ByteReader): Call & Address {
+  return {
+    machine: reader.u32() as MachineId,
+    operation: reader.u32() as OperationId,
+    args: new Uint8Array(reader.bytes()),
+    key: reader.text() || undefined,
   };
 }

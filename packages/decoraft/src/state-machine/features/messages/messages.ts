@@ -10,9 +10,11 @@
  * 3. Its command throws, and it stays as a **dead letter** until an operator retries or discards it
  *    (`selection.ts`). Without room for another dead letter, it waits.
  *
+ * A message may request a reply: another message, which carries its result or error back. That error is then the
+ * concern of its sender, and leaves no dead letter.
+ *
  * The numbers in this folder are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
-import type { Principal } from '../../../base/index.js';
 import type {
   MachineId,
   MessageError,
@@ -21,6 +23,7 @@ import type {
   ResolveMessagesProposal,
   TimerId,
 } from '../../../protocol/index.js';
+import { encodeStableError } from '../../replica/calls/replies.js';
 import type { DeliveryFailure } from '../../replica/calls/run-command.js';
 import type {
   Address,
@@ -61,6 +64,8 @@ const NO_TURN: MessageError = {
   code: 'Overloaded',
   message: 'its user waits for its turn; if that lasts, raise quotas.workMs in startNode',
 };
+
+const DISCARDED: MessageError = { code: 'Unavailable', message: 'an operator has discarded the message' };
 
 /** Counts of messages and due timers. */
 export interface MessageStatus {
@@ -125,11 +130,11 @@ export class Messages implements Feature, Delivery {
     else if (this.#running) this.capacity.admitFromAccepted(this.#running, receiver, uncommitted);
   }
 
-  send(messages: readonly NewMessage[], from: Address, principal: Principal | undefined): void {
+  send(messages: readonly NewMessage[], from: Address, cause = this.#running): void {
     const [sender, timeMs] = [this.#format(from), this.#core.time];
-    const previous = this.#running?.timer === undefined ? this.#running : undefined;
+    const previous = cause?.timer === undefined ? cause : undefined;
     const hops = previous ? previous.hops + 1 : 0;
-    for (const { args, key, machine, operation } of messages) {
+    for (const { args, key, machine, operation, principal, reply } of messages) {
       const chain = previous?.chain ?? ++this.state.lastChain;
       // A copy, because a view would keep the encoder's whole buffer.
       const copy = new Uint8Array(args);
@@ -144,6 +149,7 @@ export class Messages implements Feature, Delivery {
         chain,
         hops,
         principal,
+        reply: reply && { ...reply, args: new Uint8Array(reply.args) },
       });
     }
   }
@@ -175,7 +181,19 @@ export class Messages implements Feature, Delivery {
   fire({ args, dueMs: timeMs, id: timer, machine, operation, principal }: Timer, key?: string): void {
     const { mailboxes } = this.state;
     const sender = this.#format({ machine, key });
-    const message = { machine, operation, args, key, sender, timeMs, timer, chain: 0, hops: 0, principal };
+    const message = {
+      machine,
+      operation,
+      args,
+      key,
+      sender,
+      timeMs,
+      timer,
+      chain: 0,
+      hops: 0,
+      principal,
+      reply: undefined,
+    };
     const isFirst = !mailboxes.hasEarlier(message) && this.#core.features.users.mayRun(principal, 'calls');
     const failure = isFirst ? this.#attempt(message) : undefined;
     if (isFirst && !failure) return;
@@ -260,11 +278,31 @@ export class Messages implements Feature, Delivery {
     const hasReserve = used >= 1 && machines.find(message.machine)?.active.isTransactional === false;
     if (hasReserve && used >= 2) return { error: NO_ROOM, isPassing: true };
     this.#running = message;
-    const failure = features.users.runDeferred(message.principal, 'calls', () => commands.deliver(message));
+    const outcome = features.users.runDeferred(message.principal, 'calls', () => commands.deliver(message));
     this.#running = undefined;
-    return failure?.isPassing === false && used >= 1 && !hasReserve
-      ? { error: NO_ROOM, isPassing: true }
-      : failure;
+    if (outcome instanceof Uint8Array) return this.#reply(message, 'value', outcome);
+    if (outcome.isPassing) return outcome;
+    // A quota says nothing about the command, which its sender may rely on to undo an earlier one.
+    if (message.reply && !outcome.isAboveQuota)
+      return this.#reply(
+        message,
+        'error',
+        encodeStableError(this.#core, outcome.thrown, getCommand(this.#core, message)),
+      );
+    return used >= 1 && !hasReserve ? { error: NO_ROOM, isPassing: true } : outcome;
+  }
+
+  /** A reply takes the place of its message, so it needs no room. */
+  #reply(message: Message, kind: 'value' | 'error', outcome: Uint8Array): undefined {
+    if (!message.reply) return;
+    const { codec } = this.#core;
+    const { key, machine, operation } = message.reply;
+    const args = codec.encode([...(codec.decode(message.reply.args) as unknown[]), kind, outcome]);
+    this.send(
+      [{ machine, operation, args, key, principal: message.principal, reply: undefined }],
+      message,
+      message,
+    );
   }
 
   /** Lets the first letter of a mailbox wait, or keeps it as a dead letter. */
@@ -300,6 +338,8 @@ export class Messages implements Feature, Delivery {
     } else if (action === 'discard') {
       selected = state.mailboxes.extract(state.mailboxes.listStopped(), isSelected);
     }
+    if (action === 'discard')
+      for (const { message } of selected) this.#reply(message, 'error', this.#core.codec.encode(DISCARDED));
     return this.#core.codec.encode(selected.length);
   }
 

@@ -249,11 +249,14 @@ function callMethod(self: RegisteredMachine, name: string, args: readonly unknow
     return forbidContext(where, () => method.apply(self.instance, args as unknown[]));
   } catch (thrown) {
     if (thrown === ABORTED) throw thrown;
-    throw new DecoraftError('CommandRejected', `${where}: ${getErrorMessage(thrown)}`, {
-      cause: thrown,
-      data: getErrorData(thrown),
-    });
+    throw toRejection(thrown, where);
   }
+}
+
+/** Returns the error that callers receive for an error of the user's code. */
+export function toRejection(thrown: unknown, where: string): DecoraftError {
+  const message = `${where}: ${getErrorMessage(thrown)}`;
+  return new DecoraftError('CommandRejected', message, { cause: thrown, data: getErrorData(thrown) });
 }
 
 /** The parts of an error that are sent to the caller: its message and, if present, `code` and `data`. */

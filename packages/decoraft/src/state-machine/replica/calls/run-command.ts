@@ -32,8 +32,10 @@ import { QuotaError } from '../users.js';
 import type { LiveResults } from './live-queries.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
+import { limitResult } from './replies.js';
 import {
   type CommandExecution,
+  type CommandGroup,
   type CommandPosition,
   type CommandRun,
   RunningCommand,
@@ -55,6 +57,7 @@ export interface DeliveryFailure {
   readonly isPassing: boolean;
   /** Whether a quota of its user was the cause. The command has had no effect then either. */
   readonly isAboveQuota?: boolean;
+  readonly thrown?: unknown;
 }
 
 export interface CommandRunnerOptions {
@@ -83,6 +86,7 @@ export interface CommandListeners {
 export class CommandRunner {
   readonly #options: CommandRunnerOptions;
   readonly #scheduling: SchedulingGroup;
+  readonly #group: CommandGroup;
   #entry: Pick<CommandPosition, 'index' | 'term' | 'time' | 'seed' | 'ordinals'> = {
     seed: TRIAL_SEED,
     index: 0,
@@ -97,8 +101,9 @@ export class CommandRunner {
   #obstacle: DecoraftError | undefined;
 
   constructor(options: CommandRunnerOptions) {
-    const { codec, features, machines, timers } = options;
+    const { codec, effects, features, machines, timers } = options;
     this.#options = options;
+    this.#group = { codec, effects, machines, isPassing: (thrown) => thrown === this.#obstacle };
     this.#scheduling = {
       codec,
       timers,
@@ -178,8 +183,8 @@ export class CommandRunner {
     return outcome;
   }
 
-  /** Runs a message, or the command of a due timer. Returns `undefined` if it has succeeded. */
-  deliver(message: Message): DeliveryFailure | undefined {
+  /** Runs a message, or the command of a due timer. Returns its encoded result if it has succeeded. */
+  deliver(message: Call & Partial<Message>): DeliveryFailure | Uint8Array {
     const { codec, dispatcher, listeners } = this.#options;
     const cause = message.timer === undefined ? 'message' : 'timer';
     const position = this.nextPosition(undefined, message.principal, cause);
@@ -187,12 +192,12 @@ export class CommandRunner {
     let hasStarted = false;
     try {
       bound = dispatcher.resolve('cmd', message);
-      const value = this.#call(bound, message.args, position, (...command) => {
+      const value = this.#call(bound, message.args, position, (method, args) => {
         hasStarted = true;
-        return this.execute(...command);
+        return this.execute(message.reply ? limitResult(method) : method, args, position);
       });
       listeners.onCommand?.(message, position, { kind: 'value', value });
-      return undefined;
+      return value;
     } catch (thrown) {
       const error = toErrorOutcome(codec, this.#obstacle ?? thrown);
       if ((this.#obstacle ?? thrown) instanceof QuotaError && bound?.machine.isTransactional)
@@ -200,7 +205,7 @@ export class CommandRunner {
       // A valid call only fails before its start if its instance cannot run yet.
       const isPassing = hasStarted ? this.#obstacle !== undefined : bound?.accepts(message.args) === true;
       if (!isPassing) listeners.onCommand?.(message, position, error);
-      return { error, isPassing };
+      return { error, isPassing, thrown };
     }
   }
 
@@ -360,7 +365,7 @@ export class CommandRunner {
       } else tables?.commit();
       throw thrown;
     } finally {
-      timers.commit(position.principal);
+      timers.commit();
     }
   }
 
@@ -397,7 +402,7 @@ export class CommandRunner {
   }
 
   #callInContext(method: CommandMethod, args: Uint8Array, run: CommandRun): CommandExecution {
-    const running = new RunningCommand(run);
+    const running = new RunningCommand(run, this.#group);
     setRunning(run.machine.instance, (this.#running = running));
     try {
       const result = run.tables

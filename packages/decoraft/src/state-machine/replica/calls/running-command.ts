@@ -1,6 +1,8 @@
 import { ANONYMOUS, copyPrincipal, DecoraftError, type LoggedPrincipal } from '../../../base/index.js';
 import type { SessionId } from '../../../protocol/index.js';
-import type { CommandContext, Running, TimerScheduler } from '../../api/machine.js';
+import type { CommandContext, Running, TimerScheduler, ValueCodec } from '../../api/machine.js';
+import type { ApplyEffects } from '../entry-result.js';
+import type { MachineRegistry } from '../machines/machine-registry.js';
 import type { CommandCause } from '../delivery.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from '../tables.js';
@@ -49,14 +51,25 @@ export interface CommandExecution {
   readonly isDestroyed: boolean;
 }
 
+/** The parts of a group that Decoraft's own base classes use in their commands. */
+export interface CommandGroup {
+  readonly codec: ValueCodec;
+  readonly machines: MachineRegistry;
+  readonly effects: ApplyEffects;
+  /** Whether an error is a passing condition, which the command must not store as an outcome. */
+  isPassing(thrown: unknown): boolean;
+}
+
 /** One attempt to run a command, as its machine sees it. */
 export class RunningCommand implements Running {
   readonly run: CommandRun;
+  readonly group: CommandGroup;
   readonly notifications: Notification[] = [];
   isDestroyed = false;
   #context: CommandContext | undefined;
 
-  constructor(run: CommandRun) {
+  constructor(run: CommandRun, group: CommandGroup) {
+    this.group = group;
     this.run = run;
   }
 

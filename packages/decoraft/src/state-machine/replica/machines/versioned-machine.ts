@@ -82,7 +82,8 @@ export class VersionedMachine {
    * @throws DecoraftError `SchemaMismatch`, also if the later switch to the newest class would lose data.
    */
   select(table: ActivatedOperations): RunnableVersion {
-    for (const type of this.#listCandidates(table)) {
+    const isNewer = table.activated.version > this.newest.version;
+    for (const type of isNewer ? [] : this.#listClasses(table.code?.id)) {
       if (!hasBehaviour(getDefinition(type).table, table)) continue;
       const runnable = this.#instantiate(type, table);
       if (findMismatch(runnable, table) !== undefined) continue;
@@ -128,11 +129,17 @@ export class VersionedMachine {
     freeState(before);
   }
 
+  /** Returns a class whose fingerprint has this part, if this build has kept any. @param id A class that had it. */
+  findCode(part: string, hash: string, id: string): MachineClass | undefined {
+    for (const type of this.#listClasses(id))
+      if (getDefinition(type).table.code?.fingerprint[part] === hash) return type;
+    return undefined;
+  }
+
   /** The newest first, because classes with equal behaviour may differ in their queries. */
-  *#listCandidates({ activated, code }: ActivatedOperations): Iterable<MachineClass> {
-    if (activated.version > this.newest.version) return;
+  *#listClasses(recordedId: string | undefined): Iterable<MachineClass> {
     yield this.newest.instance.constructor as MachineClass;
-    const recorded = code && this.#findClass(code.id);
+    const recorded = recordedId && this.#findClass(recordedId);
     if (recorded) yield recorded;
     // A release with additions can run it too.
     for (const release of this.#definition.releases?.toReversed() ?? []) yield release.load();

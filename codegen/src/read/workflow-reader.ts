@@ -1,0 +1,129 @@
+/** Reads a workflow as the machine that it is at run time: `run` becomes the command `start`. */
+import { RESUME } from 'decoraft/internal/protocol';
+import { type ClassDeclaration, type ClassMemberTypes, Node, ts } from 'ts-morph';
+import type { DecoratorName, MemberModel, WorkflowModel } from '../model.js';
+import { type ClassChain, getMemberName, type PublicMember } from './class-chain.js';
+import type { Locate } from './positions.js';
+
+/** The further operations of `Workflow`. Its declarations have their types, but not their decorators. */
+const INHERITED: ReadonlyMap<string, DecoratorName> = new Map([
+  ['status', 'qry'],
+  ['cancel', 'cmd'],
+  ['resolveStep', 'cmd'],
+  ['byState', 'index'],
+  [RESUME, 'cmd'],
+  ['$calls', 'index'],
+  ['$running', 'index'],
+]);
+
+/** Members that the class or its client has, and hooks for state. */
+const RESERVED = new Set([
+  ...INHERITED.keys(),
+  'start',
+  'result',
+  'migrate',
+  'restore',
+  'restored',
+  'sessionEnded',
+  'snapshot',
+]);
+
+const NOT_GIVEN = { kind: 'not-given' } as const;
+
+const isRun = ({ decorators, node }: PublicMember): boolean =>
+  decorators[0]?.alias === 'workflow' &&
+  getMemberName(node) === 'run' &&
+  Node.isMethodDeclaration(node) &&
+  node.isGenerator();
+
+const isSignal = ({ decorators }: PublicMember): boolean => decorators[0]?.alias === 'signal';
+
+export function readWorkflowMembers(
+  declaration: ClassDeclaration,
+  own: readonly PublicMember[],
+  read: (member: PublicMember) => MemberModel,
+  locate: Locate,
+): readonly MemberModel[] {
+  const run = own.find(isRun);
+  if (!run) return [];
+  const position = locate(run.node);
+  const inherited = [...INHERITED].flatMap(([member, name]) => {
+    const node = declaration.getType().getProperty(member)?.getValueDeclaration();
+    if (!Node.isMethodDeclaration(node)) return [];
+    const internal = { kind: 'given', value: member.startsWith('$') } as const;
+    const admitsUsers = { kind: 'given', value: false } as const;
+    const decorators = [{ name, position, internal, admitsUsers, consistency: NOT_GIVEN, was: NOT_GIVEN }];
+    return {
+      ...read({ node, comment: node.getJsDocs().at(-1), decorators }),
+      traits: [],
+      position,
+      resultPosition: position,
+    };
+  });
+  const { traits, ...written } = read(run);
+  const start: MemberModel = {
+    ...written,
+    name: 'start',
+    traits: traits.filter((trait) => trait !== 'generator'),
+    result: { kind: 'keyword', name: 'void' },
+  };
+  return [start, ...own.filter(isSignal).map(read), ...inherited];
+}
+
+export function readWorkflow(
+  declaration: ClassDeclaration,
+  { classes }: ClassChain,
+  own: readonly PublicMember[],
+  locate: Locate,
+): WorkflowModel {
+  const members = classes.flatMap((each) => each.getMembers());
+  const foreign = new Set([
+    ...own.filter((member) => !isRun(member) && !isSignal(member)).map(({ node }) => node),
+    ...members.filter(isFieldOrReserved),
+  ]);
+  if (!own.some(isRun))
+    return {
+      faults: [{ kind: 'no-run', member: 'run', position: locate(declaration.getNameNode() ?? declaration) }],
+    };
+  return {
+    faults: members.flatMap((node): WorkflowModel['faults'] => {
+      const member = getMemberName(node);
+      if (foreign.has(node)) return [{ kind: 'member', member, position: locate(node) }];
+      return findUnusedSteps(node).map((step) => ({ kind: 'not-run', member, position: locate(step) }));
+    }),
+  };
+}
+
+function isFieldOrReserved(node: ClassMemberTypes): boolean {
+  if (Node.isStaticable(node) && node.isStatic()) return false;
+  return Node.isPropertyDeclaration(node) || RESERVED.has(getMemberName(node));
+}
+
+/** Finds steps without `yield*`, which would silently do nothing. */
+function findUnusedSteps(member: ClassMemberTypes): readonly Node[] {
+  return member.getDescendantsOfKind(ts.SyntaxKind.CallExpression).filter((call) => {
+    const type = call.getType();
+    const [yielded] = (type.getArrayElementType() ?? type).getTypeArguments();
+    return (
+      yielded?.getUnionTypes().some((option) => option.getSymbol()?.getName() === 'Fork') && isDiscarded(call)
+    );
+  });
+}
+
+/** Whether an expression is a statement or a condition, or is returned to `forEach`. */
+function isDiscarded(node: Node): boolean {
+  const parent = node.getParentOrThrow();
+  if (Node.isExpressionStatement(parent) || Node.isVoidExpression(parent) || Node.isIfStatement(parent))
+    return true;
+  if (Node.isPrefixUnaryExpression(parent) || Node.isTemplateSpan(parent)) return true;
+  if (Node.isArrowFunction(parent))
+    return (
+      parent.getParentIfKind(ts.SyntaxKind.CallExpression)?.getExpression().getText().endsWith('.forEach') ===
+      true
+    );
+  const isOperand = Node.isBinaryExpression(parent) && !parent.getOperatorToken().getText().endsWith('=');
+  return (
+    (isOperand || Node.isParenthesizedExpression(parent) || Node.isConditionalExpression(parent)) &&
+    isDiscarded(parent)
+  );
+}

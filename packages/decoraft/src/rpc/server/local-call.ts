@@ -1,0 +1,79 @@
+/** Calls that a node makes to its own services, for work that it has accepted earlier. */
+import {
+  CALL_METADATA,
+  DecoraftError,
+  NO_METADATA,
+  type Principal,
+  runWithoutContext,
+  withTimeout,
+} from '../../base/index.js';
+import { type CallContext, type InputMeter, methodId } from '../service.js';
+import type { ServerScope } from './dispatcher.js';
+
+export interface LocalCall {
+  readonly service: string;
+  readonly method: string;
+  readonly payload: Uint8Array;
+  /** The handler sees this principal. Its roles and quotas are not checked. */
+  readonly principal: Principal;
+  readonly idempotencyKey: string;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}
+
+const CONNECTION = { id: 0, remoteAddress: 'local', maxResultBytes: Infinity };
+const NO_METER: InputMeter = { account: undefined, decode: (read) => read(), release() {} };
+
+/**
+ * Runs a unary method with its interceptors. Rejects with the handler's own error, which may contain secrets; with
+ * `DeadlineExceeded`; with the reason of the signal; and with `Unimplemented` or `Overloaded` if it has not run.
+ */
+export async function callLocally(
+  { clock, handlerWrapper, registry }: ServerScope,
+  call: LocalCall,
+): Promise<Uint8Array> {
+  const { idempotencyKey, payload, principal, signal, timeoutMs } = call;
+  const { duration, fullName, method, readsContext, serviceLimiter } = registry.resolve(
+    registry.getId(call.service),
+    methodId(call.method),
+  );
+  if (method.kind !== 'unary') throw new DecoraftError('Unimplemented', `${fullName} is not a unary method`);
+  const [startedMs, ended] = [clock.monotonicMs(), new AbortController()];
+  const context: CallContext = {
+    get signal() {
+      return ended.signal;
+    },
+    get isAwaited() {
+      return !ended.signal.aborted;
+    },
+    get remainingMs() {
+      return Math.max(0, startedMs + timeoutMs - clock.monotonicMs());
+    },
+    metadata: NO_METADATA,
+    connection: CONNECTION,
+    principal,
+    caller: undefined,
+    idempotencyKey,
+    pass: NO_METER,
+  };
+  const handle = async (): Promise<Uint8Array> => {
+    serviceLimiter?.acquire();
+    try {
+      return await method.handle(payload, context);
+    } finally {
+      serviceLimiter?.release(startedMs);
+      duration?.record(clock.monotonicMs() - startedMs);
+    }
+  };
+  const result = readsContext
+    ? runWithoutContext(() => CALL_METADATA.run(NO_METADATA, () => handlerWrapper?.(handle) ?? handle()))
+    : handle();
+  const createError = () =>
+    new DecoraftError('DeadlineExceeded', `${fullName} did not respond within ${timeoutMs} ms`);
+  try {
+    return await withTimeout(clock, timeoutMs, result, createError, signal);
+  } catch (thrown) {
+    ended.abort(thrown);
+    throw thrown;
+  }
+}

@@ -1,0 +1,50 @@
+/** Outcomes that become part of the replicated state, and so must be small and equal on all replicas. */
+import { DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
+import type { StableError } from '../../../protocol/index.js';
+import { MAX_REPLY_BYTES } from '../delivery.js';
+import type { CommandMethod } from './operation.js';
+import type { CommandGroup } from './running-command.js';
+
+/** Their texts differ between versions of Node.js, and quote variables that a bundler may rename. */
+const ENGINE_ERRORS: ReadonlySet<unknown> = new Set([
+  TypeError,
+  RangeError,
+  ReferenceError,
+  SyntaxError,
+  URIError,
+]);
+
+/** @throws DecoraftError `InvalidArgument` above {@link MAX_REPLY_BYTES}. */
+export function checkReplySize(bytes: Uint8Array, what: string): Uint8Array {
+  if (bytes.length <= MAX_REPLY_BYTES) return bytes;
+  const message = `${what}: ${bytes.length} bytes are above the limit of ${MAX_REPLY_BYTES}; store the data elsewhere, and pass its ID`;
+  throw new DecoraftError('InvalidArgument', message);
+}
+
+/** Returns a method that fails, within its transaction, if its result does not fit a reply. */
+export function limitResult(method: CommandMethod): CommandMethod {
+  const { inspect, machine, name, observer, verify } = method;
+  const run: CommandMethod['run'] = (self, args) =>
+    checkReplySize(method.run(self, args), `the result of ${machine.name}.${name}`);
+  return { machine, name, observer, run, inspect, verify };
+}
+
+/** Encodes an error as a `StableError`. Only the text of the user's own error is kept; others go to the log. */
+export function encodeStableError(
+  { codec, effects }: Pick<CommandGroup, 'codec' | 'effects'>,
+  thrown: unknown,
+  where: string,
+): Uint8Array {
+  const { cause, code, data } = DecoraftError.from(thrown);
+  const isFromEngine = ENGINE_ERRORS.has(Object(cause).constructor);
+  let reason = getErrorMessageWithoutCode(thrown);
+  try {
+    if (code === 'CommandRejected' && !isFromEngine)
+      return checkReplySize(codec.encode({ code, message: reason, data } satisfies StableError), 'its error');
+  } catch (refusal) {
+    reason = `${where}: ${getErrorMessageWithoutCode(refusal)}`;
+  }
+  effects.addEffects([{ kind: 'error-withheld', code, message: reason }]);
+  const message = `${where} has failed with ${isFromEngine ? (cause as Error).name : code}; the log of the leader has the details`;
+  return codec.encode({ code, message, data: { message } } satisfies StableError);
+}

@@ -1,0 +1,72 @@
+import { afterEventLoopTurn, type Clock, DecoraftError, hasCode, type Principal } from '../base/index.js';
+import type { Proposal } from '../protocol/index.js';
+import type { Service } from '../rpc/index.js';
+import { RpcServer } from '../rpc/server/index.js';
+import { ServiceCaller } from '../server/workflows/service-caller.js';
+import type { Replica } from '../state-machine/index.js';
+
+interface TestGroup {
+  readonly workflows: Replica['workflows'];
+  readonly getTimeMs: () => number;
+  readonly apply: (proposal: Proposal, principal: Principal | undefined) => unknown;
+}
+
+/** Performs the service steps of a `testMachine` with the code of a leader, on the time of the test. */
+export class TestServices {
+  readonly caller: ServiceCaller;
+  readonly #timers = new Map<() => void, number>();
+  readonly #getTimeMs: () => number;
+  #hasWork = false;
+  /** A leader would only log it, and retry. */
+  #failure: DecoraftError | undefined;
+
+  constructor(services: Readonly<Record<string, Service>>, { apply, getTimeMs, workflows }: TestGroup) {
+    this.#getTimeMs = getTimeMs;
+    const clock: Clock = {
+      now: getTimeMs,
+      monotonicMs: getTimeMs,
+      after: (delayMs, callback) => {
+        this.#timers.set(callback, getTimeMs() + delayMs);
+        return { cancel: () => void this.#timers.delete(callback) };
+      },
+    };
+    // It never listens.
+    const server = new RpcServer({ address: '127.0.0.1:0', clock });
+    for (const [name, service] of Object.entries(services)) server.register(name, service);
+    this.caller = new ServiceCaller({
+      workflows,
+      server,
+      clock,
+      logger: {
+        log: (_level, _message, details) =>
+          hasCode(details?.['err'], 'Unimplemented') && this.#fail(details!['err']),
+      },
+      propose: (...entry) =>
+        Promise.resolve()
+          .then(() => void apply(...entry))
+          .catch((thrown: unknown) => this.#fail(thrown)),
+      onWork: () => (this.#hasWork = true),
+    });
+  }
+
+  /** The time at which the next attempt times out. */
+  get nextDueMs(): number {
+    return Math.min(...this.#timers.values());
+  }
+
+  /** Resolves when all attempts have ended, or wait for more than promises. Rejects for a missing service. */
+  async settle(): Promise<void> {
+    for (const [callback, dueMs] of this.#timers)
+      if (dueMs <= this.#getTimeMs() && this.#timers.delete(callback)) callback();
+    do {
+      this.#hasWork = false;
+      this.caller.dispatch();
+      await new Promise<void>((resolve) => afterEventLoopTurn(resolve));
+      if (this.#failure) throw this.#failure;
+    } while (this.#hasWork);
+  }
+
+  #fail(thrown: unknown): void {
+    this.#failure ??= DecoraftError.from(thrown);
+  }
+}
