@@ -35,7 +35,7 @@ const SHRUNK_FRACTION = 2 / 3;
 const SCRUB_INTERVAL_MS = 30_000;
 
 /** The binding applies the first two to the lower and the upper bound, also in reverse. */
-const SCAN_OPTIONS = { exclusiveStart: false, inclusiveEnd: false, fillCache: true, asyncIO: false };
+const SCAN_OPTIONS = { exclusiveStart: false, inclusiveEnd: false, asyncIO: false };
 
 /** Each blocks one of the four threads that the logs of all groups need for their writes. */
 const [checkpoints, compactions] = [new Semaphore(2), new Semaphore(1)];

@@ -84,7 +84,7 @@ export function copyMachine<Changes extends object>(
   machine: RegisteredMachine,
   changes: Changes,
 ): RegisteredMachine & Changes {
-  const copy: RegisteredMachine = {
+  const copy: Required<RegisteredMachine> = {
     id: machine.id,
     name: machine.name,
     instance: machine.instance,
