@@ -1,6 +1,7 @@
 /** Calls that a node makes to its own services, for work that it has accepted earlier. */
 import {
   CALL_METADATA,
+  type Clock,
   DecoraftError,
   NO_METADATA,
   type Principal,
@@ -8,7 +9,7 @@ import {
   withTimeout,
 } from '../../base/index.js';
 import { type CallContext, type InputMeter, methodId } from '../service.js';
-import type { ServerScope } from './dispatcher.js';
+import type { ServiceRegistry } from './service-registry.js';
 
 export interface LocalCall {
   readonly service: string;
@@ -21,6 +22,12 @@ export interface LocalCall {
   readonly signal: AbortSignal;
 }
 
+interface LocalScope {
+  readonly clock: Clock;
+  readonly registry: ServiceRegistry;
+  readonly handlerWrapper: (<Result>(handle: () => Result) => Result) | undefined;
+}
+
 const CONNECTION = { id: 0, remoteAddress: 'local', maxResultBytes: Infinity };
 const NO_METER: InputMeter = { account: undefined, decode: (read) => read(), release() {} };
 
@@ -29,7 +36,7 @@ const NO_METER: InputMeter = { account: undefined, decode: (read) => read(), rel
  * `DeadlineExceeded`; with the reason of the signal; and with `Unimplemented` or `Overloaded` if it has not run.
  */
 export async function callLocally(
-  { clock, handlerWrapper, registry }: ServerScope,
+  { clock, handlerWrapper, registry }: LocalScope,
   call: LocalCall,
 ): Promise<Uint8Array> {
   const { idempotencyKey, payload, principal, signal, timeoutMs } = call;

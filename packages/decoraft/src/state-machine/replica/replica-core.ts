@@ -43,6 +43,7 @@ import {
 import { Subscriptions } from './events/subscriptions.js';
 import { MachineRegistry } from './machines/machine-registry.js';
 import type { RunnableVersion } from './machines/machine-versions.js';
+import { PinnedCode } from './machines/pinned-code.js';
 import type { RegisteredMachine } from './machines/registration.js';
 import { Semantics } from './machines/semantics.js';
 import { Upgrades } from './machines/upgrades.js';
@@ -128,6 +129,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly queries: QueryRunner;
   readonly upgrades: Upgrades;
 
+  readonly pins: PinnedCode;
   // Observers of its changes on this node.
   readonly views = new MachineViews((name, bytes) => this.options.onLargeMachine?.(name, bytes));
   readonly live = new LiveResults();
@@ -152,7 +154,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.subscriptions = subscriptions;
     this.dispatcher = dispatcher;
     this.checker = new CallChecker({ ...common, sessions });
-    this.commands = new CommandRunner({ ...common, timers, views, listeners: options });
+    this.pins = new PinnedCode(machines);
+    this.commands = new CommandRunner({ ...common, pins: this.pins, timers, views, listeners: options });
     this.queries = new QueryRunner({ ...common, checker: this.checker, rows: this.rows });
     this.upgrades = new Upgrades(common);
     machines.register(SEMANTICS_NAME, new Semantics());
@@ -256,7 +259,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.features.users.bill(this.#payer);
     const applied = this.#started.work.resume(shouldPause);
     this.features.users.bill(undefined);
-    if (this.machines.missingCode) throw this.machines.missingCode;
+    if (this.pins.failure) throw this.pins.failure;
     if (applied) this.#started = undefined;
     return applied;
   }

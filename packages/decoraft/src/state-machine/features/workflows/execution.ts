@@ -13,8 +13,7 @@ import { toRejection } from '../../replica/calls/operation.js';
 import { createRandom } from '../../replica/calls/random.js';
 import { checkReplySize, encodeStableError } from '../../replica/calls/replies.js';
 import type { RunningCommand } from '../../replica/calls/running-command.js';
-import { CANCELLATION, type Encoded, type Journal, type KeptSignal, type Step } from './journal.js';
-import { loadCode } from './pinned-code.js';
+import { CANCELLATION, type Encoded, type Journal, type KeptSignal, RUN_PART, type Step } from './journal.js';
 import { type PendingStep, Replay, type Settled } from './replay.js';
 import { getStepName, isCancellable, type Steps } from './steps.js';
 
@@ -103,9 +102,9 @@ export class Execution {
   #createGenerator(): Steps<unknown> {
     const { group, run } = this.#command;
     const { args, principal = ANONYMOUS, seed } = this.#journal;
-    const instance = new (loadCode(
-      group.machines,
+    const instance = new (group.pins.load(
       run.machine.id,
+      RUN_PART,
       this.#journal,
     ) as unknown as WorkflowClass)();
     const [caller, getTime] = [copyPrincipal(principal), () => this.#workflowMs];

@@ -6,7 +6,7 @@
  *
  * - `workflow.ts` is the class that users extend, and `steps.ts` the requests that its generator yields.
  * - `run.ts` handles the commands of a run, and records them in the journal (`journal.ts`).
- * - `execution.ts` passes the journal to the generators (`replay.ts`) of the right release (`pinned-code.ts`), and
+ * - `execution.ts` passes the journal to the generators (`replay.ts`) of the release that the run began with, and
  *   begins the new steps. A command is a message that replies; a sleep is a timer.
  * - A service step is an entry in an index. That queue is on disk, and moves with the run in a split.
  *   `server/workflows/` works through it on the leader.
@@ -28,8 +28,7 @@ import type { VersionedMachine } from '../../replica/machines/versioned-machine.
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntryHandlers, Feature } from '../../replica/seams.js';
 import type { EntityIndexes } from '../indexes/feature.js';
-import type { Journal } from './journal.js';
-import { loadCode } from './pinned-code.js';
+import { type Journal, RUN_PART } from './journal.js';
 import { getJournal, Workflow } from './workflow.js';
 
 type Core = ReplicaCore & { readonly indexes: EntityIndexes };
@@ -67,7 +66,7 @@ export class Workflows implements Feature {
   restored(): void {
     for (const machine of this.machines)
       for (const [code, release] of this.#listPrefixes(machine, '$running'))
-        loadCode(this.#core.machines, machine, { code: code!, release: release! });
+        this.#core.pins.load(machine, RUN_PART, { code: code!, release: release! });
   }
 
   /** Returns the journal of a run of this group, if any. Valid until the next entry, and must not be changed. */

@@ -1,6 +1,7 @@
 /** The replicated state of one run. Times are log times. */
 import type { LoggedPrincipal } from '../../../base/index.js';
 import type { RunStatus } from '../../../protocol/index.js';
+import type { CodePin } from '../../replica/calls/running-command.js';
 import type { ServiceStepOptions, StepRequest } from './steps.js';
 
 /** An encoded value, with one character per byte. Each replay decodes its own copy. */
@@ -12,10 +13,10 @@ export const CANCELLATION = -1;
 /** A run is stuck when a step has taken this much longer than it should. */
 const STUCK_AFTER_MS = 60_000;
 
-export interface Journal {
-  /** The hash of the workflow's code at the start, and the ID of a release that has it. */
-  readonly code: string;
-  readonly release: string;
+/** The part of a fingerprint that covers the `@workflow` method, with all code that it reaches. */
+export const RUN_PART = 'command start';
+
+export interface Journal extends CodePin {
   readonly args: Encoded;
   /** The caller of `start`. All steps run in its name. */
   readonly principal: LoggedPrincipal | undefined;

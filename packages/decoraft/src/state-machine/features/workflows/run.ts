@@ -10,10 +10,9 @@ import {
   isReady,
   type Journal,
   type KeptSignal,
+  RUN_PART,
   type Step,
 } from './journal.js';
-import { pinCode } from './pinned-code.js';
-
 /** The limits of the signals that a run keeps until its workflow receives them. */
 const [MAX_SIGNALS, MAX_SIGNAL_BYTES] = [100, 2 ** 20];
 
@@ -59,7 +58,7 @@ export class Run {
     const { principal } = run.position;
     const args = encode(this.#command, given, 'the arguments');
     if (this.#record.journal) return this.#assertRepeated(this.#record.journal, given);
-    const { code, release } = pinCode(group.machines, run.machine.id);
+    const { code, release } = group.pins.pin(run.machine.id, RUN_PART);
     this.#record.journal = {
       code,
       release,

@@ -63,6 +63,7 @@ export interface DeliveryFailure {
 export interface CommandRunnerOptions {
   readonly codec: ValueCodec;
   readonly machines: MachineRegistry;
+  readonly pins: CommandGroup['pins'];
   readonly dispatcher: MachineDispatcher;
   readonly subscriptions: Subscriptions;
   readonly timers: Timers;
@@ -101,9 +102,9 @@ export class CommandRunner {
   #obstacle: DecoraftError | undefined;
 
   constructor(options: CommandRunnerOptions) {
-    const { codec, effects, features, machines, timers } = options;
+    const { codec, effects, features, machines, pins, timers } = options;
     this.#options = options;
-    this.#group = { codec, effects, machines, isPassing: (thrown) => thrown === this.#obstacle };
+    this.#group = { codec, effects, pins, isPassing: (thrown) => thrown === this.#obstacle };
     this.#scheduling = {
       codec,
       timers,

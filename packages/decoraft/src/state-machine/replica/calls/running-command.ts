@@ -1,8 +1,8 @@
 import { ANONYMOUS, copyPrincipal, DecoraftError, type LoggedPrincipal } from '../../../base/index.js';
-import type { SessionId } from '../../../protocol/index.js';
+import type { MachineId, SessionId } from '../../../protocol/index.js';
 import type { CommandContext, Running, TimerScheduler, ValueCodec } from '../../api/machine.js';
 import type { ApplyEffects } from '../entry-result.js';
-import type { MachineRegistry } from '../machines/machine-registry.js';
+import type { MachineClass } from '../machines/definition.js';
 import type { CommandCause } from '../delivery.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from '../tables.js';
@@ -51,10 +51,23 @@ export interface CommandExecution {
   readonly isDestroyed: boolean;
 }
 
+/** The hash of one part of a fingerprint, and the ID of a release that has it. */
+export interface CodePin {
+  readonly code: string;
+  readonly release: string;
+}
+
+export interface CodePins {
+  /** Names the code that the group has activated, which is the same on all replicas. */
+  pin(machine: MachineId, part: string): CodePin;
+  /** @throws DecoraftError `SchemaMismatch` if this build lacks the code. That stops the replica. */
+  load(machine: MachineId, part: string, pin: CodePin): MachineClass;
+}
+
 /** The parts of a group that Decoraft's own base classes use in their commands. */
 export interface CommandGroup {
   readonly codec: ValueCodec;
-  readonly machines: MachineRegistry;
+  readonly pins: CodePins;
   readonly effects: ApplyEffects;
   /** Whether an error is a passing condition, which the command must not store as an outcome. */
   isPassing(thrown: unknown): boolean;

@@ -20,8 +20,6 @@ export interface MachineRegistryOptions extends VersionedMachineOptions {
 /** Holds the machines of this build, and the versions that the group has activated. */
 export class MachineRegistry {
   readonly activations = new ActivatedVersions();
-  /** Set when a command has needed code that this build lacks. Other replicas may have it, so this one must stop. */
-  missingCode: DecoraftError | undefined;
   readonly #options: MachineRegistryOptions;
   readonly #machines = new Map<MachineId, VersionedMachine>();
   readonly #instances = new Map<MachineId, Instances>();

@@ -1,0 +1,35 @@
+import { DecoraftError } from '../../../base/index.js';
+import type { MachineId } from '../../../protocol/index.js';
+import type { CodePin, CodePins } from '../calls/running-command.js';
+import type { MachineClass } from './definition.js';
+import type { MachineRegistry } from './machine-registry.js';
+import { describeRecovery } from './mismatches.js';
+
+/** Finds the code for work that outlasts an upgrade. Releases keep it, as they do for old entries of the log. */
+export class PinnedCode implements CodePins {
+  /** Set when this build has lacked such code. Other replicas may have it, so this one must stop. */
+  failure: DecoraftError | undefined;
+  readonly #machines: MachineRegistry;
+
+  constructor(machines: MachineRegistry) {
+    this.#machines = machines;
+  }
+
+  pin(machine: MachineId, part: string): CodePin {
+    const { fingerprint, id } = this.#machines.activations.of(machine)!.code!;
+    return { code: fingerprint[part]!, release: id };
+  }
+
+  load(id: MachineId, part: string, { code, release }: CodePin): MachineClass {
+    const machine = this.#machines.find(id)!;
+    let cause: unknown;
+    try {
+      const type = machine.findCode(part, code, release);
+      if (type) return type;
+    } catch (thrown) {
+      cause = thrown;
+    }
+    const message = `${machine.name} has runs that began with code that this build lacks; ${describeRecovery(release)}`;
+    throw (this.failure = new DecoraftError('SchemaMismatch', message, { cause, data: { code: release } }));
+  }
+}
