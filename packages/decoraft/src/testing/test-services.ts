@@ -59,6 +59,7 @@ export class TestServices {
     for (const [callback, dueMs] of this.#timers)
       if (dueMs <= this.#getTimeMs() && this.#timers.delete(callback)) callback();
     do {
+      this.caller.maintain();
       this.#hasWork = false;
       this.caller.dispatch();
       await new Promise<void>((resolve) => afterEventLoopTurn(resolve));

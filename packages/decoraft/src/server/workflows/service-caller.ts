@@ -22,9 +22,10 @@ import {
   type ReplyKind,
   type ServiceCall,
 } from '../../state-machine/index.js';
+import { Lane } from './lane.js';
 
-/** The calls of one service that a group has in flight, and the part of them for one user. */
-const [MAX_CALLS, USER_SHARE] = [256, 1 / 8];
+/** The calls of one service that a group has in flight. */
+const MAX_CALLS = 256;
 const REPLY_RETRY_MS = 1_000;
 const MAX_REASON_LENGTH = 500;
 
@@ -50,40 +51,6 @@ interface Attempt {
   readonly user: string | undefined;
 }
 
-/** The attempts for one service. Services have separate limits, so that one that hangs stops no other. */
-class Lane {
-  readonly #limit: number;
-  readonly #byUser = new Map<string | undefined, number>();
-  #count = 0;
-  /** Whether a call has found no room since the last scan. */
-  hasBacklog = false;
-
-  constructor(limit: number) {
-    this.#limit = limit;
-  }
-
-  /** Whether there is room for a call of this user. Notes the backlog otherwise. */
-  admits(user?: string): boolean {
-    const hasRoom =
-      this.#count < this.#limit &&
-      (user === undefined || (this.#byUser.get(user) ?? 0) < USER_SHARE * this.#limit);
-    this.hasBacklog ||= !hasRoom;
-    return hasRoom;
-  }
-
-  count(user: string | undefined, change: 1 | -1): void {
-    const own = (this.#byUser.get(user) ?? 0) + change;
-    this.#count += change;
-    if (own > 0) this.#byUser.set(user, own);
-    else this.#byUser.delete(user);
-  }
-
-  /** A scan passes all calls in flight, so it waits until it can start several. */
-  get needsScan(): boolean {
-    return this.hasBacklog && this.#count <= 0.75 * this.#limit;
-  }
-}
-
 /**
  * Performs the service steps of a group's workflows, for one term of its leader. Nothing here must survive: the next
  * leader finds every step without a logged outcome, and repeats it with the same idempotency key.
@@ -107,9 +74,9 @@ export class ServiceCaller {
     if (this.#changed.get(machine)?.add(key!)) this.#options.onWork();
   }
 
-  /** Lets the next {@link dispatch} read the queue, which also has the runs that a split has brought. */
-  requestScan(): void {
-    this.#needsScan = true;
+  /** Must be called regularly, so that a few free places do not stay unused. */
+  maintain(): void {
+    for (const lane of this.#lanes.values()) this.#needsScan ||= lane.hasBacklog;
     this.#options.onWork();
   }
 
@@ -130,8 +97,7 @@ export class ServiceCaller {
 
   #scan(): void {
     const { workflows } = this.#options;
-    this.#needsScan = false;
-    for (const lane of this.#lanes.values()) lane.hasBacklog = false;
+    for (const lane of this.#lanes.values()) lane.beginScan();
     for (const machine of this.#changed.keys()) {
       for (const service of workflows.listServices(machine)) {
         const lane = this.#getLane(service);
@@ -141,6 +107,7 @@ export class ServiceCaller {
         }
       }
     }
+    this.#needsScan = false;
     // Workflows take turns at being first.
     const [first] = this.#changed;
     if (first && this.#changed.delete(first[0])) this.#changed.set(...first);
@@ -184,9 +151,9 @@ export class ServiceCaller {
     const { call, id, machine, user } = attempt;
     const lane = this.#getLane(call.service);
     this.#inFlight.add(call.idempotencyKey);
-    lane.count(user, 1);
+    lane.take(user);
     await this.#reply(attempt, await this.#call(attempt));
-    lane.count(user, -1);
+    lane.release(user);
     this.#inFlight.delete(call.idempotencyKey);
     this.#needsScan ||= lane.needsScan;
     this.noteChange(machine, id);
@@ -222,7 +189,7 @@ export class ServiceCaller {
 
   /** Repeats the entry, not the call, while a limit keeps the run from its next step. */
   async #reply(
-    { id, machine, principal, step, uuid }: Attempt,
+    { call: { service }, id, machine, principal, step, user, uuid }: Attempt,
     reply: readonly [ReplyKind, Uint8Array],
   ): Promise<void> {
     const { clock, logger, propose } = this.#options;
@@ -243,7 +210,7 @@ export class ServiceCaller {
           `a run cannot continue after a service step; retrying: ${getErrorMessage(thrown)}`,
           { run: id },
         );
-        await sleep(clock, REPLY_RETRY_MS, signal);
+        await this.#getLane(service).pause(user, sleep(clock, REPLY_RETRY_MS, signal));
       }
     }
   }

@@ -11,6 +11,8 @@ import { encodeProposal, type MachineId, type Proposal } from '../../protocol/in
 import type { RpcServer } from '../../rpc/server/index.js';
 import { ServiceCaller } from './service-caller.js';
 
+const RETRY_MS = 100;
+
 /** Runs a {@link ServiceCaller} while this node leads a group with workflows. */
 export class ServiceSteps implements Duty {
   readonly #server: RpcServer;
@@ -34,7 +36,7 @@ export class ServiceSteps implements Duty {
   }
 
   maintain(): void {
-    this.#caller?.requestScan();
+    this.#caller?.maintain();
   }
 
   stopped(): void {
@@ -89,8 +91,6 @@ export class ServiceSteps implements Duty {
     if (outcome.kind === 'error') throw new DecoraftError(outcome.code, outcome.message);
   }
 }
-
-const RETRY_MS = 100;
 
 function hasCaughtUp({ reads }: RaftNode): Promise<boolean> {
   return reads.linearize('round', { isAwaited: true }).then(
