@@ -1,7 +1,7 @@
 /** The recorded builds. Their fingerprints are the names of the classes, so the generator cannot change them. */
-import { cmd } from 'decoraft';
+import { cmd, type Steps } from 'decoraft';
 import { defineMigration, defineRelease } from '../support/releases.js';
-import { Journal, Purse } from './generated/operations.js';
+import { Errand, Journal, Purse } from './generated/operations.js';
 
 class FirstJournal extends Journal {}
 defineRelease(FirstJournal);
@@ -37,8 +37,19 @@ class DoublingPurse extends CentPurse {
 }
 defineRelease(DoublingPurse, CentPurse);
 
+class FirstErrand extends Errand {}
+defineRelease(FirstErrand);
+
+class LateErrand extends FirstErrand {
+  override *run(): Steps<string> {
+    yield* this.sleep(1);
+    return `late ${yield* super.run()}`;
+  }
+}
+defineRelease(LateErrand, FirstErrand);
+
 export const BUILDS = {
-  first: [FirstJournal, FirstPurse],
-  migrated: [LoudJournal, CentPurse],
-  changed: [SignedJournal, DoublingPurse],
+  first: [FirstJournal, FirstPurse, FirstErrand],
+  migrated: [LoudJournal, CentPurse, FirstErrand],
+  changed: [SignedJournal, DoublingPurse, LateErrand],
 } as const;

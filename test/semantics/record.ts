@@ -15,12 +15,13 @@ import {
   createCode,
   createWriterToken,
   type Expected,
+  getErrands,
   getJournal,
   getPurses,
+  getRecording,
   GROUPS,
   KEYS,
   query,
-  RECORDING,
   replayHashes,
   SECRET,
   signIn,
@@ -30,6 +31,7 @@ import {
 /** More than the 500 timers, items or keys of one entry, and than the 100 entities of a migration step. */
 const MANY = 530;
 const DAY_MS = 86_400_000;
+const RECORDING = getRecording();
 
 if (existsSync(RECORDING)) {
   console.error(`${RECORDING} exists and is never overwritten; raise SEMANTICS_VERSION to record again`);
@@ -58,6 +60,7 @@ async function run(): Promise<Expected['results']> {
   await (await visit(first)).close();
   await untilReleased(cluster);
   await usePurses(first, cluster);
+  await startErrands(first);
   await first.raft.holdUpgrades();
   const lost = await visit(first);
   await takeSnapshots(first);
@@ -78,6 +81,7 @@ async function run(): Promise<Expected['results']> {
   await getJournal(cluster).write('after the snapshot');
   assert.equal(await post(third, 'journal/write', 'once', { text: 'keyed' }), 200);
   await payAll(cluster, 2);
+  await endErrands(cluster);
   const results = await query(cluster);
   await cluster.close();
   await third.close();
@@ -163,6 +167,28 @@ async function usePurses(node: DecoraftNode, cluster: Cluster): Promise<void> {
   await admin.resolveMessages('retry', { state: 'failed', key: '8' });
   await admin.resolveMessages('discard', { state: 'failed', key: '9' });
   admin.close();
+}
+
+/** Runs of a user, which wait through the split and the change of their code. */
+async function startErrands(node: DecoraftNode): Promise<void> {
+  await using user = await signIn(node, {
+    token: await createToken({ secret: SECRET, id: 'eve', roles: ['writer'] }),
+  });
+  const runs = KEYS.slice(0, 7).map((key) => getErrands(user).get(key));
+  await runs[1]!.finish('early');
+  await Promise.all(runs.map((each) => each.start()));
+  assert.equal(await runs[1]!.result(), 'early');
+}
+
+/** Leaves the run `0`, which the test ends. */
+async function endErrands(cluster: Cluster): Promise<void> {
+  const errands = getErrands(cluster);
+  const finish = (key: string, note: string) => errands.get(key).finish(note).then(errands.get(key).result);
+  for (const key of '234') assert.equal(await finish(key, 'done'), 'done');
+  await assert.rejects(finish('5', 'wrong'), /overdrawn/);
+  await assert.rejects(errands.get('6').cancel().then(errands.get('6').result), /Cancelled/);
+  await errands.get('8').start();
+  assert.equal(await finish('8', 'done'), 'late done');
 }
 
 async function upgrade(node: DecoraftNode, cluster: Cluster): Promise<void> {

@@ -1,5 +1,20 @@
 /** The recordings have run these classes, so a change of their fields or commands changes the hashes. */
-import { cmd, event, qry, type SessionId, StateMachine, sub } from 'decoraft';
+import {
+  cmd,
+  event,
+  index,
+  qry,
+  rpc,
+  RpcService,
+  type SessionId,
+  signal,
+  StateMachine,
+  type Steps,
+  sub,
+  table,
+  Workflow,
+  workflow,
+} from 'decoraft';
 
 export class Journal extends StateMachine {
   static override readonly roles = ['writer'];
@@ -25,8 +40,8 @@ export class Journal extends StateMachine {
   /** Fails after its changes if `text` is `wrong`. */
   // decoraft-allow deferred-command-public: tests call it in both ways
   @cmd write(text: string): number {
-    const { index, ordinal, principal, random, randomUUID, term, time } = this.context;
-    this.lines.push([text, principal.id, index, ordinal, term, time, random(), randomUUID()].join(' '));
+    const { index: at, ordinal, principal, random, randomUUID, term, time } = this.context;
+    this.lines.push([text, principal.id, at, ordinal, term, time, random(), randomUUID()].join(' '));
     this.onWritten().notify(text);
     this.schedule(0, 'tick');
     if (text === 'wrong') throw new Error('not written');
@@ -49,8 +64,8 @@ export class Journal extends StateMachine {
 
   // decoraft-allow deferred-command-public: tests call it in both ways
   @cmd tick(): void {
-    const { index } = this.context;
-    this.ticks.set(index, (this.ticks.get(index) ?? 0) + 1);
+    const { index: at } = this.context;
+    this.ticks.set(at, (this.ticks.get(at) ?? 0) + 1);
   }
 
   @cmd pad(length: number): string {
@@ -76,6 +91,7 @@ export class Purse extends StateMachine {
 
   protected sum = 0;
 
+  protected gains = table<number, number>({ indexes: { amount: (amount) => amount } });
   @sub onPaid = event<() => number>();
 
   override sessionEnded(): void {
@@ -85,6 +101,7 @@ export class Purse extends StateMachine {
   // decoraft-allow deferred-command-public: tests call it in both ways
   @cmd add(amount: number): void {
     this.sum += amount;
+    if (amount > 2) this.gains.set(this.gains.size, amount);
     if (this.sum < 0) throw new Error('overdrawn');
   }
 
@@ -102,7 +119,45 @@ export class Purse extends StateMachine {
     this.destroy();
   }
 
+  @index bySum(): { key: number } | undefined {
+    return this.sum % 100 > 1 ? { key: this.sum } : undefined;
+  }
+
   @qry getSum(): number {
     return this.sum;
+  }
+}
+
+/** Fails the first attempt of each step. */
+export class Courier extends RpcService {
+  readonly #keys = new Set<unknown>();
+
+  @rpc carry(parcel: string): string {
+    if (this.#keys.size < this.#keys.add(this.context.idempotencyKey).size) throw new Error('not at home');
+    return parcel;
+  }
+}
+
+/** Has every kind of step. Its keys are those of purses. */
+export class Errand extends Workflow {
+  static override readonly access = 'everybody';
+  static override readonly roles = ['writer'];
+  /** A node must find the recorded runs in any later year. */
+  static override readonly retentionMs = 1e13;
+
+  @workflow *run(): Steps<string> {
+    const courier = this.service<Courier>('courier', { backoffMs: 10 });
+    yield* this.all([
+      courier.carry(this.context.randomUUID()),
+      this.sleep(5),
+      this.call(Purse, 'purses', this.key).add(0),
+    ]);
+    const note = yield* this.receive(this.finish);
+    yield* this.call(Purse, 'purses', '0').add(note === 'wrong' ? -1e9 : 0);
+    return note;
+  }
+
+  @signal finish(note: string): string {
+    return note;
   }
 }

@@ -8,11 +8,14 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { BUILDS } from './builds.js';
+import { ErrandClient } from './generated/errand.client.js';
 import { JournalClient } from './generated/journal.client.js';
+import { Courier } from './generated/operations.js';
 import { PurseClient } from './generated/purse.client.js';
 
-/** The folder with `data`, `archive` and `expected.json`. */
-export const RECORDING = join(import.meta.dirname, 'recordings', String(SEMANTICS_VERSION));
+/** Returns the folder with `data`, `archive` and `expected.json`. */
+export const getRecording = (version = SEMANTICS_VERSION): string =>
+  join(import.meta.dirname, 'recordings', String(version));
 export const GROUPS = ['main', 'shop', 'shop--2'] as const;
 /** Purses in both parts of the split. */
 export const KEYS = Array.from({ length: 10 }, (_, key) => String(key));
@@ -28,8 +31,8 @@ export interface Expected {
 }
 
 export function createCode(build: keyof typeof BUILDS = 'changed') {
-  const [Journal, Purse] = BUILDS[build];
-  const shop = () => ({ machines: { purses: entities(Purse) } });
+  const [Journal, Purse, Errand] = BUILDS[build];
+  const shop = () => ({ machines: { purses: entities(Purse), errands: entities(Errand) } });
   return {
     machines: { journal: new Journal() },
     groups: { shop },
@@ -39,6 +42,7 @@ export function createCode(build: keyof typeof BUILDS = 'changed') {
 export function start(options: Partial<NodeOptions>): Promise<DecoraftNode> {
   return startNode({
     ...createCode(),
+    services: { courier: new Courier() },
     id: 'a',
     secret: SECRET,
     segmentBytes: 32_768,
@@ -58,6 +62,8 @@ export async function signIn({ address }: DecoraftNode, options?: ConnectOptions
 export const getJournal = (cluster: Cluster) => new JournalClient(cluster, 'journal', PATIENT);
 export const getPurses = (cluster: Cluster) => PurseClient.entities(cluster.group('shop'), 'purses', PATIENT);
 
+export const getErrands = (cluster: Cluster) =>
+  ErrandClient.entities(cluster.group('shop'), 'errands', PATIENT);
 /** Reads state of all groups that no remaining timer or session changes. */
 export async function query(cluster: Cluster) {
   const purses = getPurses(cluster);

@@ -1,3 +1,4 @@
+import { SEMANTICS_VERSION } from 'decoraft/internal/protocol';
 import { restoreBackup } from 'decoraft/server';
 import { cpSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -7,10 +8,11 @@ import { freePeers } from '../support/node-process.js';
 import {
   createCode,
   type Expected,
+  getErrands,
   getJournal,
+  getRecording,
   GROUPS,
   query,
-  RECORDING,
   replayHashes,
   SECRET,
   signIn,
@@ -21,18 +23,21 @@ const RULE =
   'A changed hash needs a new version: nodes of two builds would apply one log differently. Undo the ' +
   'change, or raise SEMANTICS_VERSION and run `npm run record:semantics`. Never edit a recording.';
 
-let expected: Expected;
+/** The formats are frozen since this version: every later build must run its data. Never raise it. */
+const FROZEN_VERSION = 6;
 
-beforeAll(() => {
-  if (!existsSync(RECORDING))
-    throw new Error(
-      `this SEMANTICS_VERSION has no recording in ${RECORDING}; run \`npm run record:semantics\``,
-    );
-  expected = JSON.parse(readFileSync(join(RECORDING, 'expected.json'), 'utf8')) as Expected;
-});
+const recordings = Array.from({ length: SEMANTICS_VERSION - FROZEN_VERSION + 1 }, (_, at) =>
+  ['data', 'archive'].map((folder) => [folder, FROZEN_VERSION + at] as const),
+).flat();
 
-describe.each(['data', 'archive'])('the recorded %s', (folder) => {
-  const from = join(RECORDING, folder);
+describe.each(recordings)('the recorded %s of version %i', (folder, version) => {
+  const from = join(getRecording(version), folder);
+  let expected: Expected;
+
+  beforeAll(() => {
+    if (!existsSync(from)) throw new Error(`${from} is missing; run \`npm run record:semantics\``);
+    expected = JSON.parse(readFileSync(join(from, '../expected.json'), 'utf8')) as Expected;
+  });
 
   it.each(GROUPS)('replays group %s to the known hash after each entry', async (group) => {
     const hashes = expected.hashes[group]!;
@@ -57,5 +62,8 @@ describe.each(['data', 'archive'])('the recorded %s', (folder) => {
     await using cluster = await signIn(node);
     expect(await query(cluster), RULE).toEqual(expected.results);
     expect(await getJournal(cluster).write('new')).toBe(expected.results.lines.length + 1);
+    const errand = getErrands(cluster).get('0');
+    await errand.finish('at last');
+    expect(await errand.result()).toBe('at last');
   });
 });

@@ -4,6 +4,7 @@ import {
   encodeOperationTable,
   INDEX_PART,
   isIndex,
+  isWorkflow,
   type MachineDefinition,
   type Migration,
 } from 'decoraft/internal/protocol';
@@ -57,15 +58,22 @@ function define(
     : [];
   const indexes = table.operations
     .filter(isIndex)
-    .map(({ name }) => [INDEX_PART + name, `${version} ${Reflect.get(type.prototype, name)}`]);
+    .map(({ name }) => [INDEX_PART + name, `${version} ${findOwner(type, name).name}`]);
   const code: Code = {
     id: type.name,
     release: releases.length + 1,
-    fingerprint: { hooks: type.name, ...Object.fromEntries(indexes) },
+    fingerprint: {
+      hooks: type.name,
+      ...(isWorkflow(table) && { 'command start': type.name }),
+      ...Object.fromEntries(indexes),
+    },
     migrations,
   };
   defineOperations(type, { ...table, version }, { code, releases, takesArguments });
 }
+
+const findOwner = (type: Class, method: string): Class =>
+  Object.hasOwn(type.prototype, method) ? type : findOwner(Object.getPrototypeOf(type) as Class, method);
 
 const getId = (type: Class): string => getDefinition(type).table.code?.id ?? type.name;
 

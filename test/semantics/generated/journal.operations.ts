@@ -33,7 +33,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': '502ba156',
+    '../recorded.machine.ts': '80b1d56d',
   },
 });
 export type Journal = Source;

@@ -8,23 +8,27 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
   state: {
     fields: {
       sum: 'number',
+      gains: '{ $table: Map<number, number> }',
     },
   },
   code: {
-    id: '37e08d63cd31',
+    id: '933aed388050',
     release: 1,
     fingerprint: {
       access: 'a2c6cacc0506',
-      'command add': 'ef9e5ac326c2',
+      'command add': '88634fe8583d',
       'command addLater': '07aa154714bd',
       'command close': '3b83aa1afe57',
       'command pay': '1a7946b7b052',
+      'field gains': '98356aa2cad3',
       'field sum': '731e8a229f21',
       hooks: '2257ed8e323a',
+      'index bySum': 'a914b0dba3bc',
+      'table gains.amount': 'c3ea9e167f2e',
     },
   },
   sources: {
-    '../recorded.machine.ts': '502ba156',
+    '../recorded.machine.ts': '80b1d56d',
   },
 });
 export type Purse = Source;
