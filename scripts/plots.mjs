@@ -28,6 +28,11 @@ const PLOTS = {
     columns: { Decoraft: TEAL, Restate: GREY, workerd: LIGHT_GREY },
     scalesEachRow: true,
   },
+  checkouts: {
+    title: 'Finished checkouts per second on one node; each group has its own scale',
+    columns: { Decoraft: TEAL, Restate: GREY },
+    scalesEachRow: true,
+  },
   rivals: {
     title: 'Operations per second; each group has its own scale',
     columns: {

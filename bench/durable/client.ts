@@ -30,7 +30,8 @@ const PROTOCOLS: Record<string, () => Promise<Write>> = {
     const options = { agent, method: 'POST', headers: { 'content-type': 'application/json' } };
     return (ordinal) =>
       new Promise((resolve, reject) => {
-        const call = request(addresses[ordinal % addresses.length]!, options, (response) => {
+        const url = addresses[ordinal % addresses.length]!.replace('ORDINAL', String(ordinal));
+        const call = request(url, options, (response) => {
           if (response.statusCode === 200) response.on('end', resolve).resume();
           else reject(new Error(`a write failed with HTTP status ${response.statusCode}`));
         });

@@ -1,11 +1,20 @@
-/** A node with a machine of the examples: `decoraft.mjs commands|entities OPTIONS_AS_JSON`. */
+/** A node with the machines of a section: `decoraft.mjs SECTION OPTIONS_AS_JSON`. */
 import { entities, startNode } from 'decoraft/server';
 import { Counter } from '../../examples/counter/dist/generated/operations.js';
 import { KeyValue } from '../../examples/key-value/dist/generated/operations.js';
 
 const [section, options] = process.argv.slice(2);
-const content =
-  section === 'entities'
-    ? { machines: { counter: entities(Counter) }, http: true }
-    : { machines: { users: new KeyValue() } };
+const SECTIONS = {
+  commands: () => ({ machines: { users: new KeyValue() } }),
+  entities: () => ({ machines: { counter: entities(Counter) }, http: true }),
+  async workflows() {
+    const { Booking, Till, Venue } = await import('../state/generated/operations.js');
+    return {
+      machines: { booking: entities(Booking), venues: entities(Venue) },
+      services: { till: new Till() },
+      http: true,
+    };
+  },
+};
+const content = await SECTIONS[section]();
 await startNode({ ...JSON.parse(options), ...content, insecure: true });

@@ -1,6 +1,6 @@
-/** The counter as a virtual object, in the process that Restate calls: `restate.mjs ADDRESS`. */
+/** Virtual objects and a workflow, in the process that Restate calls: `restate.mjs ADDRESS`. */
 import { createServer } from 'node:http2';
-import { createEndpointHandler, object } from '@restatedev/restate-sdk';
+import { createEndpointHandler, object, workflow } from '@restatedev/restate-sdk';
 
 // The SDK needs this function, which Node 20 lacks.
 Promise.withResolvers ??= () => {
@@ -19,5 +19,29 @@ const counter = object({
     },
   },
 });
+const venue = object({
+  name: 'venue',
+  handlers: {
+    async reserve(context, amount) {
+      context.set('held', ((await context.get('held')) ?? 0) + amount);
+      return 40 * amount;
+    },
+    async sell(context, amount) {
+      context.set('held', (await context.get('held')) - amount);
+    },
+  },
+});
+const booking = workflow({
+  name: 'booking',
+  handlers: {
+    async run(context, { amount }) {
+      const own = context.objectClient(venue, context.key.slice(-2));
+      const total = await own.reserve(amount);
+      await context.run(async () => `${context.key}: ${total}`);
+      await own.sell(amount);
+      return total;
+    },
+  },
+});
 const [host, port] = process.argv[2].split(':');
-createServer(createEndpointHandler({ services: [counter] })).listen({ host, port });
+createServer(createEndpointHandler({ services: [counter, venue, booking] })).listen({ host, port });

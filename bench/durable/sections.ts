@@ -2,7 +2,17 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Tables } from './page.js';
 import { type Load, Rig, type Sample } from './rig.js';
-import { decoraft, decoraftEntities, etcd, restate, skeleton, type System, workerd } from './systems.js';
+import {
+  decoraft,
+  decoraftEntities,
+  decoraftWorkflows,
+  etcd,
+  restate,
+  restateWorkflows,
+  skeleton,
+  type System,
+  workerd,
+} from './systems.js';
 
 /** The results of one round, by step. */
 export type Figures = Record<string, Sample>;
@@ -92,7 +102,25 @@ const entities: Section = {
   }),
 };
 
-export const SECTIONS: Record<string, Section> = { commands, 'fail-over': failOver, entities };
+const CHECKOUTS: Steps = {
+  '64 buyers': { connections: 64, callers: 64, warmUpMs: 5_000, durationMs: 3_000 },
+  'one buyer': { connections: 1, callers: 1, warmUpMs: 0, durationMs: 2_000 },
+};
+
+const workflows: Section = {
+  title: 'Workflows over HTTP',
+  systems: [decoraftWorkflows, restateWorkflows],
+  measure: (system, scale) => runSteps(system, CHECKOUTS, scale),
+  tabulate: (get) => ({
+    checkouts: Object.keys(CHECKOUTS).map((step) => ({
+      'Per second': step,
+      ...toCells(workflows, (system) => format(get(system, step, 'perSecond'))),
+      p50: `${workflows.systems.map((system) => format(get(system, step, 'p50Ms'), 2)).join(' against ')} ms`,
+    })),
+  }),
+};
+
+export const SECTIONS: Record<string, Section> = { commands, 'fail-over': failOver, entities, workflows };
 
 async function runSteps(system: System, steps: Steps, scale: number): Promise<Figures> {
   await using rig = new Rig();

@@ -102,23 +102,45 @@ export const restate: System = {
       throw new Error('it contacts GitHub at each start; blocking that needs `unshare -rn` and `ip`');
     return installFromNpm(findRestate);
   },
+  start: async (rig) => createCounters(rig, await startRestate(rig)),
+};
+
+/** Returns the URL of its ingress. */
+async function startRestate(rig: Rig): Promise<string> {
+  const { admin, handler, ingress, node } = await freePeers(['admin', 'handler', 'ingress', 'node']);
+  rig.start([NODE, 'restate.mjs', handler!], { RESTATE_LOGGING: 'ERROR' });
+  rig.start([findRestate()], {
+    RESTATE_BASE_DIR: rig.directory,
+    RESTATE_DISABLE_TELEMETRY: 'true',
+    RESTATE_LOG_FILTER: 'error',
+    RESTATE_LISTEN_MODE: 'tcp',
+    RESTATE_BIND_ADDRESS: node!,
+    RESTATE_ADVERTISED_ADDRESS: `http://${node}`,
+    RESTATE_ADMIN__BIND_ADDRESS: admin!,
+    RESTATE_INGRESS__BIND_ADDRESS: ingress!,
+  });
+  await rig.request(`http://${admin}/deployments`, { uri: `http://${handler}` });
+  return `http://${ingress}`;
+}
+
+export const restateWorkflows: System = {
+  ...restate,
+  start: async (rig) => prepareBookings(rig, await startRestate(rig)),
+};
+
+export const decoraftWorkflows: System = {
+  name: 'Decoraft',
   async start(rig) {
-    const { admin, handler, ingress, node } = await freePeers(['admin', 'handler', 'ingress', 'node']);
-    rig.start([NODE, 'restate.mjs', handler!], { RESTATE_LOGGING: 'ERROR' });
-    rig.start([findRestate()], {
-      RESTATE_BASE_DIR: rig.directory,
-      RESTATE_DISABLE_TELEMETRY: 'true',
-      RESTATE_LOG_FILTER: 'error',
-      RESTATE_LISTEN_MODE: 'tcp',
-      RESTATE_BIND_ADDRESS: node!,
-      RESTATE_ADVERTISED_ADDRESS: `http://${node}`,
-      RESTATE_ADMIN__BIND_ADDRESS: admin!,
-      RESTATE_INGRESS__BIND_ADDRESS: ingress!,
-    });
-    await rig.request(`http://${admin}/deployments`, { uri: `http://${handler}` });
-    return createCounters(rig, `http://${ingress}`);
+    const peers = await freePeers(['a']);
+    startDecoraft(rig, 'workflows', 'a', peers);
+    return prepareBookings(rig, `http://${peers['a']}/api`);
   },
 };
+
+async function prepareBookings(rig: Rig, base: string): Promise<{ client: Command }> {
+  await rig.request(`${base}/booking/first/run`, { amount: 1 });
+  return { client: [...CLIENT, 'http', `${base}/booking/run-ORDINAL/run`] };
+}
 
 const findWorkerd = (): string => (require('workerd') as { default: string }).default;
 
@@ -154,7 +176,8 @@ export function canIsolate(): boolean {
 
 function startDecoraft(rig: Rig, section: string, id: string, peers: object): ChildProcess {
   const options = { id, peers, dataDir: join(rig.directory, id) };
-  return rig.start([NODE, 'decoraft.mjs', section, JSON.stringify(options)]);
+  const node: Command = section === 'workflows' ? [...TSX] : [NODE];
+  return rig.start([...node, 'decoraft.mjs', section, JSON.stringify(options)]);
 }
 
 /** Creates all counters in advance: workerd needs a new database for each. */

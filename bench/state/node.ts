@@ -5,7 +5,7 @@ import { Queues, RateLimits, ReplicatedMap, ReplicatedSet, ResultStore } from '@
 import { createFunctionService, entities, startNode } from 'decoraft/server';
 import { existsSync } from 'node:fs';
 import { getHeapStatistics } from 'node:v8';
-import { Customers, Journal, Note, Purchase } from './generated/operations.js';
+import { Customers, Journal, Note, Purchase, Reminder, Till } from './generated/operations.js';
 import { LinedNote } from './lined-note.js';
 
 process.env['NODE_ENV'] ??= 'production';
@@ -34,10 +34,12 @@ const node = await startNode({
     store: new ResultStore(),
     limits: new RateLimits(),
     purchases: entities(Purchase),
+    reminders: entities(Reminder),
     journals: entities(Journal),
     notes: existsSync(`${dataDir}.upgraded`) ? entities(LinedNote) : entities(Note),
   },
   services: {
+    till: new Till(),
     bench: createFunctionService({
       split: (): Promise<unknown> => node.splitGroup('main'),
       takeSnapshot: (): Promise<number> => node.raft.takeSnapshot(),
