@@ -327,6 +327,12 @@ export const ROWS: readonly Row[] = [
     changes: ['code-not-kept Store', 'command-removed Store.put', 'deferred-command-changed Store.put'],
   },
   {
+    claim: 'a signal keeps its result',
+    before: 'class Store extends Workflow { @workflow *run() {} @signal put(): number { return 1; } }',
+    after: 'class Store extends Workflow { @workflow *run() {} @signal put(): string { return ""; } }',
+    changes: ['awaited-result-changed Store.put', 'code-not-kept Store', 'result-changed Store.put'],
+  },
+  {
     claim: 'service methods may be added, accept more and return less',
     before: 'class Store extends RpcService { @rpc get(key: string): number | string { return 1; } }',
     after:

@@ -14,7 +14,9 @@ import { lockText } from '../src/lock/lock-text.js';
 import { type Row, ROWS } from './lock-rows.js';
 import { Workspace } from './workspace.js';
 
-const IMPORTS = `import { cmd, derived, event, field, qry, rpc, RpcService, StateMachine, sub } from 'decoraft';\n`;
+const IMPORTS = `import { cmd, derived, event, field, qry, rpc, RpcService, signal, StateMachine, sub, Workflow, workflow } from 'decoraft';\n`;
+
+const DECORAFT = readFileSync(new URL('fixtures/modules/decoraft.d.ts', import.meta.url), 'utf8');
 
 /** Returns the file for a row. Class names contain the row number, so that one run can read all rows. */
 function getSource(text: string, at: number): string {
@@ -24,7 +26,7 @@ function getSource(text: string, at: number): string {
 }
 
 function getChanges(rows: readonly Row[]): readonly (readonly Change[])[] {
-  const workspace = new Workspace({ 'package.json': '{}' });
+  const workspace = new Workspace({ 'package.json': '{}', 'node_modules/decoraft/index.d.ts': DECORAFT });
   const options = { cwd: workspace.root, lockPath: workspace.path('decoraft.lock.json') };
   const write = (side: 'before' | 'after'): void => {
     for (const [at, row] of rows.entries()) workspace.write(`r${at}.machine.ts`, getSource(row[side], at));

@@ -67,7 +67,7 @@ describe('docs/reference/problems', () => {
 
 const IMPORTS = `import {
   cmd, derived, event, field, index, qry, rpc, RpcService, type SessionId, StateMachine, sub, type TimerId,
-  table, type Unchecked,
+  table, type Unchecked, signal, type Steps, Workflow, workflow,
 } from 'decoraft';
 `;
 

@@ -94,6 +94,12 @@ afterAll(() => {
 it('the code generator runs from its package and writes the files that the examples import', async () => {
   await run('npx', 'decoraft', 'generate');
   expect(readdirSync(join(folder, 'generated')).toSorted()).toEqual([
+    'bank.client.ts',
+    'bank.operations.ts',
+    'bank.table.ts',
+    'budget.client.ts',
+    'budget.operations.ts',
+    'budget.table.ts',
     'cart.client.ts',
     'cart.operations.ts',
     'cart.table.ts',
@@ -103,6 +109,9 @@ it('the code generator runs from its package and writes the files that the examp
     'counter.client.ts',
     'counter.operations.ts',
     'counter.table.ts',
+    'expense.client.ts',
+    'expense.operations.ts',
+    'expense.table.ts',
     'greeter.client.ts',
     'greeter.operations.ts',
     'greeter.table.ts',
@@ -215,6 +224,8 @@ it.each([
   'chat.ts',
   'carts.ts',
   'list-orders.ts',
+  'expenses.ts',
+  'expense-test.ts',
 ])('%s prints what its comments say', async (file) => {
   const comments = [...(documentedFiles().get(file) ?? '').matchAll(/\/\/ prints: (.*)/g)];
   expect((await runExample(file)).trim().split('\n')).toEqual(comments.map(([, line]) => line));

@@ -1,0 +1,57 @@
+import type { LoggedPrincipal, StoredQuotas } from 'decoraft/internal/base';
+import { machineId, type RunStatus } from 'decoraft/internal/protocol';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
+import { Replica } from 'decoraft/internal/state-machine';
+import { entities } from 'decoraft/server';
+import { expect, it } from 'vitest';
+import { createCall, GroupLog } from '../split/group-log.js';
+import { Hall, Script } from './generated/operations.js';
+import type { Instruction } from './shop.machine.js';
+
+const SCRIPTS = machineId('scripts');
+const FOREVER: Instruction = ['receive', Infinity];
+
+const createUser = (id: string, quotas: Partial<StoredQuotas>): LoggedPrincipal => ({
+  id,
+  roles: [],
+  quotas: { ...DEFAULT_QUOTAS, ...quotas },
+});
+
+function createGroup() {
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  replica.register('scripts', entities(Script));
+  replica.register('halls', entities(Hall));
+  const log = new GroupLog(undefined, undefined, replica);
+  return {
+    log,
+    call: (user: LoggedPrincipal, id: string, method: string, ...args: readonly unknown[]): void => {
+      const origin = { session: log.open(user), sequence: 1, acknowledged: 0 };
+      log.append({ kind: 'command', origin, calls: [createCall(method, [id, ...args], SCRIPTS)] }, user);
+      replica.restore(replica.snapshot());
+    },
+    getStatus: (id: string): RunStatus | undefined => replica.workflows.findJournal(SCRIPTS, id)?.status,
+  };
+}
+
+it('a user at its quota of timers cannot start a run, but its runs continue', () => {
+  const { call, getStatus } = createGroup();
+  const [eve, bob] = [createUser('eve', { timers: 1 }), createUser('bob', { timers: 1 })];
+  call(eve, '1', 'start', FOREVER, ['sleep', 1e6]);
+  expect(() => call(eve, '2', 'start', ['sell', 'main'])).toThrow('quota of 1 timers');
+  call(bob, '3', 'start', FOREVER);
+  call(bob, '1', 'note', 'go');
+  expect([getStatus('1'), getStatus('2')]).toMatchObject([{ step: 'sleep' }, undefined]);
+  call(eve, '1', 'cancel');
+  call(eve, '2', 'start', FOREVER);
+});
+
+it('a step above a quota is a dead letter of a stuck run, and throws if an operator discards it', () => {
+  const { call, getStatus, log } = createGroup();
+  const { messages, workflows } = log.replica;
+  call(createUser('eve', { entities: 1 }), '1', 'start', ['sell', 'first'], ['try', [['sell', 'second']]]);
+  const listStuck = (afterMs: number) => [...workflows.listStuck(SCRIPTS, log.replica.time + afterMs)];
+  expect([messages.status.failed, listStuck(59_000), listStuck(60_000)]).toEqual([1, [], ['1']]);
+  log.append({ kind: 'resolve-messages', action: 'discard', selection: { state: 'failed' } });
+  expect(getStatus('1')).toMatchObject({ result: [undefined, 'Unavailable'] });
+});
