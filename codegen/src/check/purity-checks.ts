@@ -2,7 +2,7 @@ import type { EffectModel, EntryModel, ImpurityKind, MachineModel, ReachedModel 
 import type { Finding } from '../problem.js';
 
 /** Reports code that makes replicas differ. */
-export function checkPurity({ impurities, name = '' }: MachineModel): readonly Finding[] {
+export function checkPurity({ impurities, name = '', workflow }: MachineModel): readonly Finding[] {
   return impurities.map((impurity) => {
     const { kind, position, text } = impurity;
     const { describe, remedy } = IMPURITY_MESSAGES[kind];
@@ -11,7 +11,7 @@ export function checkPurity({ impurities, name = '' }: MachineModel): readonly F
       position,
       subject: `${name}.${impurity.entry.name}`,
       message: `${describe}: \`${text}\`${describePath(name, impurity)}`,
-      remedy: remedy[impurity.entry.role],
+      remedy: (workflow && WORKFLOW_REMEDIES[kind]) ?? remedy[impurity.entry.role],
     };
   });
 }
@@ -62,6 +62,13 @@ interface ImpurityMessages {
   /** The recommended fix, by the kind of code that contains the expression. */
   readonly remedy: Readonly<Record<EntryModel['role'], string>>;
 }
+
+const WORKFLOW_REMEDIES: Readonly<Partial<Record<ImpurityKind, string>>> = {
+  await:
+    'Write `yield*` for `await`, and `this.all` for `Promise.all`. Asynchronous code belongs in a service.',
+  io: "Move it to an @rpc method, and call that with `yield* this.service<Class>('name').method(…)`.",
+  timer: 'Write `yield* this.sleep(durationMs)`.',
+};
 
 const ARGUMENT = 'Pass it as an argument';
 

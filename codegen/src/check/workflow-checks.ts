@@ -7,7 +7,8 @@ const FAULTS: Readonly<
   'no-run': {
     code: 'workflow-form',
     message: 'is missing, or is not a generator with @workflow',
-    remedy: 'Write `@workflow *run(…): Steps<Result> { … }`. Each workflow is a class of its own.',
+    remedy:
+      'Write `@workflow *run(…): Steps<Result> { … }`, without `async`, and with `yield*` for `await`. Each workflow is a class of its own.',
   },
   member: {
     code: 'workflow-form',

@@ -1,6 +1,6 @@
 /** Reads a workflow as the machine that it is at run time: `run` becomes the command `start`. */
 import { RESUME } from 'decoraft/internal/protocol';
-import { type ClassDeclaration, type ClassMemberTypes, Node, ts } from 'ts-morph';
+import { type ClassDeclaration, type ClassMemberTypes, Node, ts, type Type } from 'ts-morph';
 import type { DecoratorName, MemberModel, WorkflowModel } from '../model.js';
 import { type ClassChain, getMemberName, type PublicMember } from './class-chain.js';
 import type { Locate } from './positions.js';
@@ -28,13 +28,23 @@ const RESERVED = new Set([
   'snapshot',
 ]);
 
+const DEAD_ENDS = new Set([
+  ts.SyntaxKind.ExpressionStatement,
+  ts.SyntaxKind.VoidExpression,
+  ts.SyntaxKind.IfStatement,
+  ts.SyntaxKind.WhileStatement,
+  ts.SyntaxKind.PrefixUnaryExpression,
+  ts.SyntaxKind.TemplateSpan,
+]);
+
 const NOT_GIVEN = { kind: 'not-given' } as const;
 
 const isRun = ({ decorators, node }: PublicMember): boolean =>
   decorators[0]?.alias === 'workflow' &&
   getMemberName(node) === 'run' &&
   Node.isMethodDeclaration(node) &&
-  node.isGenerator();
+  node.isGenerator() &&
+  !node.isAsync();
 
 const isSignal = ({ decorators }: PublicMember): boolean => decorators[0]?.alias === 'signal';
 
@@ -101,29 +111,35 @@ function isFieldOrReserved(node: ClassMemberTypes): boolean {
 
 /** Finds steps without `yield*`, which would silently do nothing. */
 function findUnusedSteps(member: ClassMemberTypes): readonly Node[] {
-  return member.getDescendantsOfKind(ts.SyntaxKind.CallExpression).filter((call) => {
-    const type = call.getType();
-    const [yielded] = (type.getArrayElementType() ?? type).getTypeArguments();
-    return (
-      yielded?.getUnionTypes().some((option) => option.getSymbol()?.getName() === 'Fork') && isDiscarded(call)
-    );
-  });
+  return member
+    .getDescendantsOfKind(ts.SyntaxKind.CallExpression)
+    .filter((call) => isSteps(call.getType()) && !mayRun(call, member));
 }
 
-/** Whether an expression is a statement or a condition, or is returned to `forEach`. */
-function isDiscarded(node: Node): boolean {
+/** Also accepts a list of steps. */
+function isSteps(type: Type): boolean {
+  const [yielded] = (type.getArrayElementType() ?? type).getTypeArguments();
+  return yielded?.getUnionTypes().some((option) => option.getSymbol()?.getName() === 'Fork') === true;
+}
+
+/** Whether steps may reach a `yield*`: they are neither dropped, nor taken for their result. */
+function mayRun(node: Node, member: Node): boolean {
   const parent = node.getParentOrThrow();
-  if (Node.isExpressionStatement(parent) || Node.isVoidExpression(parent) || Node.isIfStatement(parent))
-    return true;
-  if (Node.isPrefixUnaryExpression(parent) || Node.isTemplateSpan(parent)) return true;
+  if (Node.isVariableDeclaration(parent) && Node.isIdentifier(parent.getNameNode())) {
+    const uses = member
+      .getDescendantsOfKind(ts.SyntaxKind.Identifier)
+      .filter((each) => each.getText() === parent.getName() && each.getPos() >= parent.getEnd());
+    return uses.some((use) => mayRun(use, member));
+  }
   if (Node.isArrowFunction(parent))
-    return (
-      parent.getParentIfKind(ts.SyntaxKind.CallExpression)?.getExpression().getText().endsWith('.forEach') ===
-      true
-    );
-  const isOperand = Node.isBinaryExpression(parent) && !parent.getOperatorToken().getText().endsWith('=');
-  return (
-    (isOperand || Node.isParenthesizedExpression(parent) || Node.isConditionalExpression(parent)) &&
-    isDiscarded(parent)
-  );
+    return !parent
+      .getParentIfKind(ts.SyntaxKind.CallExpression)
+      ?.getExpression()
+      .getText()
+      .endsWith('.forEach');
+  if (Node.isConditionalExpression(parent)) return node !== parent.getCondition() && mayRun(parent, member);
+  if (Node.isParenthesizedExpression(parent)) return mayRun(parent, member);
+  if (!Node.isBinaryExpression(parent)) return !DEAD_ENDS.has(parent.getKind());
+  const operator = parent.getOperatorToken().getText();
+  return operator === '=' || (['&&', '||', '??'].includes(operator) && mayRun(parent, member));
 }
