@@ -185,7 +185,11 @@ export function unreachable(value: never): never {
 
 /** The message of any thrown value. */
 export function getErrorMessage(thrown: unknown): string {
-  return thrown instanceof Error ? thrown.message : String(thrown);
+  try {
+    return String(thrown instanceof Error ? thrown.message : thrown);
+  } catch {
+    return 'a value without a text';
+  }
 }
 
 /** The message of any thrown value, without the code that {@link DecoraftError} prepends. */
