@@ -1,6 +1,11 @@
+import { machineId } from 'decoraft/internal/protocol';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { expect, it, vi } from 'vitest';
+import { createCall, GroupLog } from '../split/group-log.js';
+import { defineRelease } from '../support/releases.js';
 import { Gateway, Hall, Script } from './generated/operations.js';
 
 function createTest(type = Script) {
@@ -19,3 +24,19 @@ it.each([Object.assign(new Error(), { message: null }), Object.create(null)])(
     expect(run.status()?.state).toBe('completed');
   },
 );
+
+it('a snapshot can be restored while a release builds the indexes of runs', () => {
+  class Next extends Script {}
+  defineRelease(Next, Script);
+  const deploy = (type: typeof Script, earlier?: GroupLog): GroupLog => {
+    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    replica.register('scripts', entities(type));
+    if (earlier) replica.restore(earlier.replica.snapshot());
+    return new GroupLog(undefined, undefined, replica);
+  };
+  const first = deploy(Script);
+  first.command(first.open(), createCall('start', ['1', ['sleep', 1e9]], machineId('scripts')));
+  const { replica } = deploy(Next, first);
+  replica.restore(replica.snapshot());
+  expect(replica.indexes.describeProblems().join()).toContain('is being built');
+});

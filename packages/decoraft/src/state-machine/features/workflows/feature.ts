@@ -64,9 +64,12 @@ export class Workflows implements Feature {
 
   /** A build that lacks the code of a sleeping run must fail when it is deployed, not when the run wakes. */
   restored(): void {
-    for (const machine of this.machines)
+    for (const machine of this.machines) {
+      // An index cannot be read during its build. Each run still checks its code when it wakes.
+      if (this.#core.indexes.machines.get(machine)!.isBuilding) continue;
       for (const [code, release] of this.#listPrefixes(machine, '$running'))
         this.#core.pins.load(machine, RUN_PART, { code: code!, release: release! });
+    }
   }
 
   /** Returns the journal of a run of this group, if any. Valid until the next entry, and must not be changed. */
