@@ -3,10 +3,12 @@ import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { createCall, GroupLog } from '../split/group-log.js';
 import { defineRelease } from '../support/releases.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
 import { Gateway, Hall, Script } from './generated/operations.js';
+import { ScriptClient } from './generated/script.client.js';
 
 function createTest(type = Script) {
   const gateway = new Gateway();
@@ -39,4 +41,17 @@ it('a snapshot can be restored while a release builds the indexes of runs', () =
   const { replica } = deploy(Next, first);
   replica.restore(replica.snapshot());
   expect(replica.indexes.describeProblems().join()).toContain('is being built');
+});
+
+it('a run continues when the nodes register a forgotten receiver', async () => {
+  const cluster = new VirtualCluster();
+  onTestFinished(() => cluster.close());
+  for (const id of 'abc') await cluster.startNode(id, { machines: { scripts: entities(Script) } });
+  const run = ScriptClient.entities(await cluster.connect(), 'scripts').get('1');
+  await cluster.during(run.start(['sleep', 1], ['print', 1]));
+  for (const id of 'abc') {
+    await cluster.closeNode(id);
+    await cluster.startNode(id, { machines: { scripts: entities(Script), halls: entities(Hall) } });
+  }
+  expect(await cluster.during(run.result())).toEqual([undefined, 1]);
 });

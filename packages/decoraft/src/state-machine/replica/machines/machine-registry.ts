@@ -20,6 +20,8 @@ export interface MachineRegistryOptions extends VersionedMachineOptions {
 /** Holds the machines of this build, and the versions that the group has activated. */
 export class MachineRegistry {
   readonly activations = new ActivatedVersions();
+  /** The machines that a message has needed before their activation. Only a hint for the leader. */
+  readonly missedReceivers = new Set<MachineId>();
   readonly #options: MachineRegistryOptions;
   readonly #machines = new Map<MachineId, VersionedMachine>();
   readonly #instances = new Map<MachineId, Instances>();
@@ -89,6 +91,7 @@ export class MachineRegistry {
     if (remote?.name === name) return { ...remote, id };
     const machine = this.#machines.get(id);
     if (machine?.name === name && !isSystemMachine(id) && this.activations.of(id)) return machine.active;
+    if (machine) this.missedReceivers.add(id);
     throw new DecoraftError(
       'NotFound',
       `send: the group runs no machine ${name}; check the name, and that all nodes register it`,

@@ -49,7 +49,8 @@ export class Upgrades {
   canWaitForUse(own: RegisteredMachine): boolean {
     if (this.#options.features.ownership.hasNeighbours) return false;
     const activated = this.#machines.activations.of(own.id);
-    return !activated || (this.#machines.find(own.id)?.active === own && canWaitForUse(activated, own));
+    if (!activated) return !this.#machines.missedReceivers.has(own.id);
+    return this.#machines.find(own.id)?.active === own && canWaitForUse(activated, own);
   }
 
   /** @throws DecoraftError `SchemaMismatch` if this build cannot run the machine. */
