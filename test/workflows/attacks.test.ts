@@ -1,7 +1,7 @@
 import { machineId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Replica } from 'decoraft/internal/state-machine';
-import { entities } from 'decoraft/server';
+import { createSecret, createToken, entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { createCall, GroupLog } from '../split/group-log.js';
@@ -54,4 +54,27 @@ it('a run continues when the nodes register a forgotten receiver', async () => {
     await cluster.startNode(id, { machines: { scripts: entities(Script), halls: entities(Hall) } });
   }
   expect(await cluster.during(run.result())).toEqual([undefined, 1]);
+});
+
+it('the service steps of a user wait for its quota of work', async () => {
+  const [cluster, gateway, secret] = [new VirtualCluster(), new Gateway(), createSecret()];
+  onTestFinished(() => cluster.close());
+  await cluster.startNode('a', {
+    peers: { a: cluster.address('a') },
+    secret,
+    machines: { scripts: entities(Script) },
+    services: { gateway },
+  });
+  const eve = await cluster.connect({ token: await createToken({ secret, id: 'eve' }) });
+  const { server } = cluster.assembled('a');
+  vi.spyOn(gateway, 'charge').mockImplementationOnce(async () => {
+    server.getAccount({ id: 'eve', roles: [] })!.spend(1_000);
+    return 'paid';
+  });
+  await cluster.during(
+    ScriptClient.entities(eve, 'scripts').get('1').start(['charge', 'visa'], ['charge', 'visa']),
+  );
+  await cluster.pass(1_000);
+  expect(gateway.attempts).toHaveLength(0);
+  await cluster.until('the second step has begun', () => gateway.attempts[0]);
 });

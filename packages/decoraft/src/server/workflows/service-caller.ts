@@ -31,7 +31,7 @@ const MAX_REASON_LENGTH = 500;
 
 export interface ServiceCallerOptions {
   readonly workflows: Replica['workflows'];
-  readonly server: Pick<RpcServer, 'callLocally' | 'getMaxConcurrentCalls'>;
+  readonly server: Pick<RpcServer, 'callLocally' | 'getAccount' | 'getMaxConcurrentCalls'>;
   readonly clock: Clock;
   readonly logger: Logger;
   /** Appends an entry. Resolves when it has been applied, and rejects with its error. */
@@ -192,13 +192,16 @@ export class ServiceCaller {
     { call: { service }, id, machine, principal, step, user, uuid }: Attempt,
     reply: readonly [ReplyKind, Uint8Array],
   ): Promise<void> {
-    const { clock, logger, propose } = this.#options;
+    const { clock, logger, propose, server } = this.#options;
     const { signal } = this.#stopped;
     const call = {
       machine,
       operation: operationId(RESUME),
       args: encodeValue([id, uuid, step, ...reply]),
     };
+    // Unlike a message, this entry waits for no turn of its user. Only one delay: a busy user is never free of debt.
+    const delayMs = principal && server.getAccount(principal)?.getDelayMs();
+    if (delayMs) await this.#getLane(service).pause(user, sleep(clock, delayMs, signal));
     while (!signal.aborted) {
       try {
         return await propose({ kind: 'service-reply', call }, principal);
