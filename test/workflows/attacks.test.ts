@@ -1,3 +1,4 @@
+import { type Steps } from 'decoraft';
 import { machineId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Replica } from 'decoraft/internal/state-machine';
@@ -77,4 +78,22 @@ it('the service steps of a user wait for its quota of work', async () => {
   await cluster.pass(1_000);
   expect(gateway.attempts).toHaveLength(0);
   await cluster.until('the second step has begun', () => gateway.attempts[0]);
+});
+
+it('a failed step does not succeed at a second yield*', async () => {
+  class Retrying extends Script {
+    override *run(): Steps<unknown[]> {
+      const charge = this.service<Gateway>('gateway').charge(1, 'empty');
+      try {
+        return [yield* charge];
+      } catch {
+        return [yield* charge];
+      }
+    }
+  }
+  defineRelease(Retrying);
+  const { run, test } = createTest(Retrying);
+  run.start();
+  await test.$advanceAsync();
+  expect(run.status()).toMatchObject({ error: { message: expect.stringContaining('only once') } });
 });

@@ -95,7 +95,18 @@ export function checkDuration(durationMs: number, name: string): number {
   throw new DecoraftError('InvalidArgument', `${name} must be a number of milliseconds, got ${durationMs}`);
 }
 
-export function* perform<Result>(request: StepRequest | Fork): Steps<Result> {
+export function perform<Result>(request: StepRequest | Fork): Steps<Result> {
+  const steps = yieldRequest<Result>(request);
+  let uses = 0;
+  // A finished generator returns `undefined`, which would look like a success.
+  steps[Symbol.iterator] = () => {
+    if (uses++ === 0) return steps;
+    throw new DecoraftError('InvalidArgument', 'a step runs only once; to repeat it, call its method again');
+  };
+  return steps;
+}
+
+function* yieldRequest<Result>(request: StepRequest | Fork): Steps<Result> {
   return (yield request) as Result;
 }
 
