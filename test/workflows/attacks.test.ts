@@ -97,3 +97,17 @@ it('a failed step does not succeed at a second yield*', async () => {
   await test.$advanceAsync();
   expect(run.status()).toMatchObject({ error: { message: expect.stringContaining('only once') } });
 });
+
+it('the method run can read startedBy', () => {
+  class Named extends Script {
+    override *run(): Steps<unknown[]> {
+      yield* this.sleep(0);
+      return [this.startedBy];
+    }
+  }
+  defineRelease(Named);
+  const { run, test } = createTest(Named);
+  test.$principal = { id: 'ann', roles: ['admin'] };
+  run.start();
+  expect(run.status()).toMatchObject({ result: ['ann'] });
+});

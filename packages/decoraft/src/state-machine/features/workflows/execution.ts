@@ -110,6 +110,7 @@ export class Execution {
     const [caller, getTime] = [copyPrincipal(principal), () => this.#workflowMs];
     const { random, randomUUID } = createRandom(keyToBytes(seed), 0, 0);
     setKey(instance, run.machine.key!);
+    Object.defineProperty(instance, 'startedBy', { value: this.#journal.principal?.id });
     setRunning(instance, {
       get context(): CommandContext {
         return {

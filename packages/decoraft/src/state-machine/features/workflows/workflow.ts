@@ -118,7 +118,7 @@ export abstract class Workflow extends StateMachine {
   /** The workflow: a generator with the decorator `@workflow`. */
   abstract run(...args: never[]): Steps<unknown>;
 
-  /** For access rules and signals: the ID of the caller of `start`. `undefined` before that, or without authentication. */
+  /** The ID of the caller of `start`. `undefined` before that, or without authentication. */
   get startedBy(): string | undefined {
     return this.$run.journal?.principal?.id;
   }
