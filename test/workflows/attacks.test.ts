@@ -1,4 +1,4 @@
-import { type Steps } from 'decoraft';
+import { signal, type Steps } from 'decoraft';
 import { machineId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Replica } from 'decoraft/internal/state-machine';
@@ -110,4 +110,17 @@ it('the method run can read startedBy', () => {
   test.$principal = { id: 'ann', roles: ['admin'] };
   run.start();
   expect(run.status()).toMatchObject({ result: ['ann'] });
+});
+
+it('a signal that calls super arrives once', () => {
+  class Loud extends Script {
+    @signal override note(text: string): string {
+      return `${super.note(text)}!`;
+    }
+  }
+  defineRelease(Loud);
+  const { run } = createTest(Loud);
+  run.note('go');
+  run.start(['receive', 0], ['try', [['receive', 0]]]);
+  expect(run.status()).toMatchObject({ result: ['go!', 'DeadlineExceeded'] });
 });

@@ -61,10 +61,13 @@ function createSignalDecorator(options: CommandOptions = {}) {
       PropertyDescriptor?,
     ];
     const method = (descriptor?.value as SignalMethod | undefined) ?? first;
-    const name = options.was ?? (typeof second === 'string' ? second : second.name);
+    const member = typeof second === 'string' ? second : second.name;
+    const name = options.was ?? member;
     const value: SignalMethod = function (...values) {
       const result = method.apply(this, values);
-      openRun(this).signal(name, result);
+      // A signal that calls this one through `super` delivers its own result.
+      const outermost = Reflect.get(this, member) as SignalMethod;
+      if (outermost === value || !signalNames.has(outermost)) openRun(this).signal(name, result);
       return result;
     };
     signalNames.set(value, name);
