@@ -124,3 +124,11 @@ it('a signal that calls super arrives once', () => {
   run.start(['receive', 0], ['try', [['receive', 0]]]);
   expect(run.status()).toMatchObject({ result: ['go!', 'DeadlineExceeded'] });
 });
+
+it('a run without a starter does not continue as the sender of a signal', () => {
+  const { run, test } = createTest();
+  run.start(['receive', Infinity], ['sell', 'main']);
+  test.$principal = { id: 'root', roles: ['admin'] };
+  run.note('approved');
+  expect(test.$receivers.halls.get('main').get('A1')).toBe('sold to decoraft:anonymous');
+});

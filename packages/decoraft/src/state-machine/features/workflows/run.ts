@@ -1,4 +1,4 @@
-import { bytesToKey, DecoraftError, keyToBytes } from '../../../base/index.js';
+import { ANONYMOUS, bytesToKey, DecoraftError, keyToBytes } from '../../../base/index.js';
 import { canonicalKey, RESUME, type StableError, type TimerId } from '../../../protocol/index.js';
 import { RunningCommand } from '../../replica/calls/running-command.js';
 import type { RequestedTimer, Running } from '../../api/machine.js';
@@ -176,7 +176,9 @@ export class Run {
   #advance({ isAccepted } = { isAccepted: true }): void {
     const record = this.#record;
     const journal = record.journal!;
-    const onBehalfOf = isAccepted ? copy(journal.principal) : undefined;
+    // A run that began without authentication must not continue as the sender of a signal.
+    const starter = journal.principal ?? (this.#command.run.position.principal && ANONYMOUS);
+    const onBehalfOf = isAccepted ? copy(starter) : undefined;
     const pending = new Execution(this.#command, journal, record.signals, onBehalfOf).advance();
     journal.stuckMs = findStuckMs(pending);
     journal.readyCall = findReadyCall(pending);
