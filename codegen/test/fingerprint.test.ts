@@ -13,7 +13,8 @@ function readFingerprints(sources: readonly string[], options = {}): readonly Fi
   const compilerOptions = { target: 'es2022', lib: ['es2015'], module: 'preserve', types: [], ...options };
   const workspace = new Workspace({
     'tsconfig.json': JSON.stringify({ compilerOptions }),
-    'node_modules/decoraft/index.d.ts': 'export class StateMachine {} export const cmd, derived, qry;',
+    'node_modules/decoraft/index.d.ts':
+      'export class StateMachine {} export class Workflow {} export const cmd, derived, qry, workflow;',
   });
   for (const [at, source] of sources.entries()) {
     for (const [path, ...lines] of (HEAD + source).split('\n--- ').map((file) => file.split('\n')))
@@ -51,6 +52,13 @@ test('a compiler option changes only the fingerprints of code that depends on it
     [],
     ['command go'],
   ]);
+});
+
+test('the code of a run includes the constructor of its workflow', () => {
+  const source = `import { Workflow, workflow } from 'decoraft';
+    export class M extends Workflow { constructor(private fee = FEE) { super() } @workflow *run() { return this.fee } }`;
+  const [before, after] = readFingerprints(['1', '2'].map((fee) => source.replace('FEE', fee)));
+  expect(findChangedParts(before, after)).toContain('command start');
 });
 
 const SYNTAX = `

@@ -129,11 +129,13 @@ function listParts(
   const hooks = [...HOOKS, ''].map((name) => members.find(name));
   const access = listAccessCode(members, graph);
   const waking = [...['restore', 'restored', ''].map((name) => members.find(name)), initializers, decorators];
+  const setup = [...members.find(''), ...decorators, ...graph.listMixins()];
   return new Map([
     // Also a part of its own, so that reports name it.
     ...(access.length > 0 ? [['access', graph.close(...access)] as const] : []),
     ...commands.map(
-      (command) => [`command ${getFirstName(command)}`, graph.close(findCommand(command, members))] as const,
+      (command) =>
+        [`command ${getFirstName(command)}`, graph.close(findCommand(command, members, setup))] as const,
     ),
     ...operations
       .filter(isIndexMember)
@@ -144,9 +146,14 @@ function listParts(
   ]);
 }
 
-function findCommand({ decorators, name }: MemberModel, members: Members): readonly ts.Node[] {
-  const names = decorators[0]?.alias === 'workflow' ? ['run', 'retentionMs'] : [name];
-  return names.flatMap((each) => members.find(each));
+/** A run finds its class by this part alone, so that of a workflow includes the code that sets the class up. */
+function findCommand(
+  { decorators, name }: MemberModel,
+  members: Members,
+  setup: readonly ts.Node[],
+): readonly ts.Node[] {
+  if (decorators[0]?.alias !== 'workflow') return members.find(name);
+  return [...members.find('run'), ...members.find('retentionMs'), ...setup];
 }
 
 /** A node builds an index again when its part changes. */
