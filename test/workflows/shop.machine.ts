@@ -57,7 +57,7 @@ export class Purchase extends Workflow {
 }
 
 export type Instruction =
-  | readonly ['sleep' | 'receive' | 'print' | 'loop', number]
+  | readonly ['sleep' | 'insist' | 'receive' | 'print' | 'loop', number]
   | readonly ['sell' | 'charge' | 'chargeTwice' | 'chargeCancellably' | 'throw', string]
   | readonly ['context' | 'crash']
   | readonly ['all' | 'try' | 'sequence', readonly Instruction[]];
@@ -83,6 +83,8 @@ export class Script extends Workflow {
     switch (kind) {
       case 'sleep':
         return yield* this.sleep(value);
+      case 'insist':
+        return yield* this.sleep(value, { isCancellable: false });
       case 'receive':
         return yield* this.receive(this.note, { timeoutMs: value });
       case 'print':

@@ -43,7 +43,7 @@ describe('a purchase', () => {
 
   it.each([
     ['empty', { code: 'CommandRejected', data: { code: 'declined', data: { reason: 'no funds' } } }],
-    ['', { code: 'InvalidArgument' }],
+    ['', { code: 'CommandRejected', data: { code: 'InvalidArgument' } }],
   ])('compensates for the final error of the card %j', async (card, error) => {
     const { hall, purchases, test } = createShop();
     purchases.get('1').start('main', 'A1', card);
@@ -244,6 +244,13 @@ describe('cancel', () => {
     run.cancel();
     await test.$advanceAsync(1_000);
     expect(run.status()?.state).toBe('cancelled');
+  });
+
+  it('passes a sleep that is not cancellable', async () => {
+    const { hall, run, test } = await start(['insist', 10], ['print', 1], ['sleep', 10]);
+    run.cancel();
+    test.$advance(10);
+    expect([hall.get('printer'), run.status()?.state]).toEqual(['used', 'cancelled']);
   });
 
   it('creates no run', () => {

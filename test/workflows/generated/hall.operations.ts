@@ -24,7 +24,7 @@ export const Hall: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../shop.machine.ts': '5c1137f8',
+    '../shop.machine.ts': '901988ee',
   },
 });
 export type Hall = Source;

@@ -21,7 +21,7 @@ export const Purchase: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../shop.machine.ts': '5c1137f8',
+    '../shop.machine.ts': '901988ee',
   },
 });
 export type Purchase = Source;

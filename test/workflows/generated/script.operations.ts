@@ -6,7 +6,7 @@ import { TABLE } from './script.table.js';
 
 export const Script: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '2d1cefc8f2b3',
+    id: 'f3fd4e275bc7',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -14,7 +14,7 @@ export const Script: typeof Source = defineOperations(Source, TABLE, {
       'command cancel': '33ea8a78f520',
       'command note': '3bb80e5299ab',
       'command resolveStep': '33ea8a78f520',
-      'command start': 'f4777f17a513',
+      'command start': 'a1dc795fea0f',
       hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',
       'index $running': '33602bca03ec',
@@ -22,7 +22,7 @@ export const Script: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../shop.machine.ts': '5c1137f8',
+    '../shop.machine.ts': '901988ee',
   },
 });
 export type Script = Source;

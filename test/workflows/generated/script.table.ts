@@ -26,8 +26,9 @@ qry $running($range: { prefix?: string | number | boolean | (string | number | b
   number | boolean | (string | number | boolean)[]; after?: string; reverse?: boolean;
   allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, string, number] }[];
   next?: string; isIncomplete?: true }
-type Instruction = ["sleep" | "receive" | "print" | "loop", number] | ["sell" | "charge" | "chargeTwice" |
-  "chargeCancellably" | "throw", string] | ["context" | "crash"] | ["all" | "try" | "sequence", Instruction[]]
+type Instruction = ["sleep" | "insist" | "receive" | "print" | "loop", number] | ["sell" | "charge" |
+  "chargeTwice" | "chargeCancellably" | "throw", string] | ["context" | "crash"] | ["all" | "try" |
+  "sequence", Instruction[]]
 type RunError = { code: string; message: string; data?: unknown }
 type RunState = "running" | "completed" | "failed" | "cancelled"
 type RunStatus<unknown[]> = { state: "completed"; startedMs: number; endedMs: number; result: unknown[] } |

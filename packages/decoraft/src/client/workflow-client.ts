@@ -23,7 +23,7 @@ export abstract class WorkflowClient extends MachineClient {
    * Waits for the end of the run, through lost connections and elections, and returns its result. Only the option
    * `signal` limits the wait; the run continues after that.
    *
-   * @throws DecoraftError The error of the workflow: `CommandRejected` for one of yours, `Cancelled` after `cancel()`.
+   * @throws DecoraftError `CommandRejected` with the error of the workflow in `data`, or `Cancelled` after `cancel()`.
    *   `NotFound` if the run has not started, or has expired. `PermissionDenied`. `Indeterminate` if the signal aborts
    *   or the connection is closed.
    */

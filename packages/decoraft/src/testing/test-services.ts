@@ -2,6 +2,7 @@ import { afterEventLoopTurn, type Clock, DecoraftError, hasCode, type Principal 
 import type { Proposal } from '../protocol/index.js';
 import type { Service } from '../rpc/index.js';
 import { RpcServer } from '../rpc/server/index.js';
+import { stderrLogger } from '../server/index.js';
 import { ServiceCaller } from '../server/workflows/service-caller.js';
 import type { Replica } from '../state-machine/index.js';
 
@@ -16,6 +17,7 @@ export class TestServices {
   readonly caller: ServiceCaller;
   readonly #timers = new Map<() => void, number>();
   readonly #getTimeMs: () => number;
+  readonly #reported = new Set<string>();
   #hasWork = false;
   /** A leader would only log it, and retry. */
   #failure: DecoraftError | undefined;
@@ -37,10 +39,7 @@ export class TestServices {
       workflows,
       server,
       clock,
-      logger: {
-        log: (_level, _message, details) =>
-          hasCode(details?.['err'], 'Unimplemented') && this.#fail(details!['err']),
-      },
+      logger: { log: (_level, message, details) => this.#report(message, details?.['err']) },
       propose: (...entry) =>
         Promise.resolve()
           .then(() => void apply(...entry))
@@ -65,6 +64,13 @@ export class TestServices {
       await new Promise<void>((resolve) => afterEventLoopTurn(resolve));
       if (this.#failure) throw this.#failure;
     } while (this.#hasWork);
+  }
+
+  /** Prints each reason for a retry once. */
+  #report(message: string, error: unknown): void {
+    if (hasCode(error, 'Unimplemented')) this.#fail(error);
+    else if (!this.#reported.has(message)) stderrLogger().log('warn', message);
+    this.#reported.add(message);
   }
 
   #fail(thrown: unknown): void {

@@ -31,9 +31,16 @@ export class Lane {
   }
 
   /** Whether there is room for a call of this user. Notes the backlog otherwise. */
-  admits(user?: string): boolean {
-    const own = user === undefined ? 0 : (this.#byUser.get(user) ?? 0);
-    const hasRoom = this.#count < this.#limit && own < USER_SHARE * this.#limit;
+  admits(user: string | undefined): boolean {
+    const share = user === undefined ? 1 : USER_SHARE;
+    return this.#check((this.#byUser.get(user) ?? 0) < share * this.#limit) && this.admitsAny();
+  }
+
+  admitsAny(): boolean {
+    return this.#check(this.#count < this.#limit);
+  }
+
+  #check(hasRoom: boolean): boolean {
     this.#hasBacklog ||= !hasRoom;
     return hasRoom;
   }
@@ -52,10 +59,9 @@ export class Lane {
   }
 
   /** Counts an attempt only towards its user meanwhile. Otherwise eight users at their quotas could stop all others. */
-  async pause(user: string | undefined, delay: Promise<void>): Promise<void> {
-    const freed = user === undefined ? 0 : 1;
-    this.#count -= freed;
+  async pause(delay: Promise<void>): Promise<void> {
+    this.#count -= 1;
     await delay;
-    this.#count += freed;
+    this.#count += 1;
   }
 }

@@ -101,9 +101,9 @@ export class ServiceCaller {
     for (const machine of this.#changed.keys()) {
       for (const service of workflows.listServices(machine)) {
         const lane = this.#getLane(service);
-        for (const { id, user } of lane.admits() ? workflows.listCallers(machine, service) : []) {
+        for (const { id, user } of lane.admitsAny() ? workflows.listCallers(machine, service) : []) {
           if (lane.admits(user)) this.#visit(machine, id);
-          else if (!lane.admits()) break;
+          else if (!lane.admitsAny()) break;
         }
       }
     }
@@ -189,7 +189,7 @@ export class ServiceCaller {
 
   /** Repeats the entry, not the call, while a limit keeps the run from its next step. */
   async #reply(
-    { call: { service }, id, machine, principal, step, user, uuid }: Attempt,
+    { call: { service }, id, machine, principal, step, uuid }: Attempt,
     reply: readonly [ReplyKind, Uint8Array],
   ): Promise<void> {
     const { clock, logger, propose, server } = this.#options;
@@ -201,7 +201,7 @@ export class ServiceCaller {
     };
     // Unlike a message, this entry waits for no turn of its user. Only one delay: a busy user is never free of debt.
     const delayMs = principal && server.getAccount(principal)?.getDelayMs();
-    if (delayMs) await this.#getLane(service).pause(user, sleep(clock, delayMs, signal));
+    if (delayMs) await this.#getLane(service).pause(sleep(clock, delayMs, signal));
     while (!signal.aborted) {
       try {
         return await propose({ kind: 'service-reply', call }, principal);
@@ -213,7 +213,7 @@ export class ServiceCaller {
           `a run cannot continue after a service step; retrying: ${getErrorMessage(thrown)}`,
           { run: id },
         );
-        await this.#getLane(service).pause(user, sleep(clock, REPLY_RETRY_MS, signal));
+        await this.#getLane(service).pause(sleep(clock, REPLY_RETRY_MS, signal));
       }
     }
   }

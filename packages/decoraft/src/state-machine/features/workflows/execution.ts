@@ -4,6 +4,7 @@ import {
   copyPrincipal,
   DecoraftError,
   getErrorMessageWithoutCode,
+  hasCode,
   keyToBytes,
   unreachable,
 } from '../../../base/index.js';
@@ -228,6 +229,7 @@ export class Execution {
     return undefined;
   }
 
+  /** A client would take any other code than these two, such as that of a timeout, for a reason to repeat its call. */
   #toEndStatus(outcome: Settled, startedMs: number): RunStatus {
     const { group, run } = this.#command;
     const [where, endedMs] = [`${run.machine.name}.run`, this.#nowMs];
@@ -240,9 +242,8 @@ export class Execution {
           endedMs,
           result: this.#decode(this.#encode(outcome.value, `the result of ${where}`)),
         };
-      // The error of a step reaches the client as it has reached the workflow.
-      if (!(outcome.error instanceof DecoraftError)) throw toRejection(outcome.error, where);
-      const { code, data } = outcome.error;
+      if (!hasCode(outcome.error, 'CommandRejected', 'Cancelled')) throw toRejection(outcome.error, where);
+      const { code, data } = outcome.error as DecoraftError;
       error = this.#decode(
         this.#encode({ code, message: getErrorMessageWithoutCode(outcome.error), data }),
       ) as StableError;

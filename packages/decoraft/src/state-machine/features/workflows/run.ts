@@ -29,7 +29,7 @@ export interface RunRecord {
   signals: KeptSignal[];
   /**
    * The only timer. While the run is not running, it removes the entity. Otherwise it is there even if no step is
-   * due, so that a user at its quota of timers is refused at the start, and not in the midst of a run.
+   * due, so that a user at its quota of timers is refused at the start, and not during a run.
    */
   timer: { readonly id: TimerId; readonly dueMs: number } | undefined;
 }

@@ -5,6 +5,12 @@ import type { StateMachine } from '../../api/machine.js';
 /** A part of a workflow. It does nothing until `yield*` runs it, which returns its result or throws its error. */
 export type Steps<Result> = Generator<StepRequest | Fork, Result, unknown>;
 
+/** Options of `sleep` and `receive`. */
+export interface WaitOptions {
+  /** Whether `cancel()` interrupts the step. True by default; pass false in a compensation. */
+  readonly isCancellable?: boolean;
+}
+
 /** Options of the calls of a service. */
 export interface ServiceStepOptions {
   /** The limit of one attempt, after which its `context.signal` aborts. 30,000 by default. */
@@ -36,7 +42,7 @@ export type MachineSteps<Machine> = {
   >;
 };
 
-/** The methods of a service as steps. Those with streams cannot be called. */
+/** The methods of a service as steps. A method with a stream cannot be called. */
 export type ServiceSteps<Service> = {
   readonly [Name in MethodNames<Service>]: Service[Name] extends (...args: infer Args) => infer Result
     ? Awaited<Result> extends AsyncIterable<unknown>
@@ -55,8 +61,13 @@ interface CallRequest {
 export type StepRequest =
   | (CallRequest & { readonly kind: 'command'; readonly key: string | undefined; readonly firstName: string })
   | (CallRequest & { readonly kind: 'service'; readonly options: Required<ServiceStepOptions> })
-  | { readonly kind: 'sleep'; readonly durationMs: number }
-  | { readonly kind: 'signal'; readonly name: string; readonly durationMs: number };
+  | { readonly kind: 'sleep'; readonly durationMs: number; readonly options: WaitOptions }
+  | {
+      readonly kind: 'signal';
+      readonly name: string;
+      readonly durationMs: number;
+      readonly options: WaitOptions;
+    };
 
 /** Runs several parts of a workflow at once. Not a step itself. */
 export interface Fork {
@@ -124,7 +135,6 @@ export function getStepName(request: StepRequest): string {
   return request.kind === 'signal' ? request.name : `${request.target}.${request.method}`;
 }
 
-/** A call is not, because the workflow could not tell whether it has had its effect. */
 export function isCancellable(request: StepRequest): boolean {
-  return request.kind === 'service' ? request.options.isCancellable : request.kind !== 'command';
+  return request.kind !== 'command' && request.options.isCancellable !== false;
 }

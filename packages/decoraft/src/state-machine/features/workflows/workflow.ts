@@ -26,6 +26,7 @@ import {
   type ServiceStepOptions,
   type ServiceSteps,
   type Steps,
+  type WaitOptions,
 } from './steps.js';
 
 type StepResult<Part> = Part extends Steps<infer Result> ? Result : never;
@@ -109,6 +110,9 @@ export abstract class Workflow extends StateMachine {
     call: { readonly method: string },
   ): boolean =>
     run.$run.journal ? run.startedBy === caller.id : call.method === 'start' || call.method === 'status';
+
+  /** A full node must still let runs end. */
+  static override readonly commandsThatAddData = ['start'];
 
   // Each replay would repeat their effects.
   declare protected readonly send: never;
@@ -241,8 +245,8 @@ export abstract class Workflow extends StateMachine {
   }
 
   /** Waits on disk. A duration up to 0 ends at once. The step throws `Cancelled` after {@link cancel}. */
-  protected sleep(durationMs: number): Steps<void> {
-    return perform({ kind: 'sleep', durationMs: checkDuration(durationMs, 'sleep: the duration') });
+  protected sleep(durationMs: number, options: WaitOptions = {}): Steps<void> {
+    return perform({ kind: 'sleep', durationMs: checkDuration(durationMs, 'sleep: the duration'), options });
   }
 
   /**
@@ -251,7 +255,7 @@ export abstract class Workflow extends StateMachine {
    */
   protected receive<Value>(
     method: (...args: never[]) => Value,
-    { timeoutMs = Infinity }: { readonly timeoutMs?: number } = {},
+    { timeoutMs = Infinity, ...options }: WaitOptions & { readonly timeoutMs?: number } = {},
   ): Steps<Value> {
     const name = signalNames.get(method);
     if (name === undefined)
@@ -259,7 +263,12 @@ export abstract class Workflow extends StateMachine {
         'InvalidArgument',
         'receive takes a method with @signal, as in this.receive(this.approve)',
       );
-    return perform({ kind: 'signal', name, durationMs: checkDuration(timeoutMs, 'receive: timeoutMs') });
+    return perform({
+      kind: 'signal',
+      name,
+      durationMs: checkDuration(timeoutMs, 'receive: timeoutMs'),
+      options,
+    });
   }
 
   /**

@@ -37,7 +37,7 @@ export function encodeStableError(
 ): Uint8Array {
   const { cause, code, data } = DecoraftError.from(thrown);
   const isFromEngine = ENGINE_ERRORS.has(Object(cause).constructor);
-  let reason = getErrorMessageWithoutCode(thrown);
+  let reason = isFromEngine ? `${where}: ${(cause as Error).stack}` : getErrorMessageWithoutCode(thrown);
   try {
     if (code === 'CommandRejected' && !isFromEngine)
       return checkReplySize(codec.encode({ code, message: reason, data } satisfies StableError), 'its error');
