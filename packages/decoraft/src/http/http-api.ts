@@ -23,6 +23,7 @@ import {
   getHttpMethods,
   type GroupLimits,
   IDEMPOTENCY_KEY,
+  isWorkflow,
   KEYS_NAME,
   LIST_ENTITIES,
   listApiOperations,
@@ -49,6 +50,7 @@ import { REFLECTION_SERVICE } from '../service/standard/index.js';
 import { estimateHeapBytes, quote, readJson, readQuery } from './arguments.js';
 import { type Caller, Callers, type CallersOptions } from './callers.js';
 import { HttpError, toProblemResponse } from './problems.js';
+import { awaitResult } from './runs.js';
 import { followQuery, openStream, type StreamOptions, toMessages } from './streams.js';
 import { followEvents } from './subscriptions.js';
 
@@ -91,6 +93,8 @@ interface Route {
   readonly operation: ApiOperation;
   readonly methods: readonly string[];
   readonly access: Access;
+  /** The query `status` of a workflow, if the response waits for the end of the run. */
+  readonly awaited?: ApiOperation;
 }
 
 interface Match {
@@ -254,7 +258,7 @@ export class HttpApi implements HttpHandlers {
     const call = { ...exchange, ...route, cluster: group, args, entity };
     if (isStream(call)) return openStream(this.#describeStream(call));
     // Starting a call encodes its arguments.
-    const result = await pass.work(() => callOnce(call));
+    const result = await pass.work(() => (call.awaited ? callAndAwait(call, call.awaited) : callOnce(call)));
     // A decoded result is not counted, so it must not wait.
     return { status: 200, headers: JSON_HEADERS, body: pass.measure(() => toJson(result)) };
   }
@@ -310,6 +314,11 @@ class Routes {
       for (const each of listApiOperations(target))
         routes.set(each.name, toRoute(each)).set(each.id, toRoute(each));
       if (target.kind === 'entities') routes.set(undefined, toRoute(LIST_ENTITIES));
+      if (isWorkflow(target)) {
+        const status = routes.get('status')!;
+        routes.set('run', { ...routes.get('start')!, awaited: status.operation });
+        routes.set('result', { ...status, awaited: status.operation });
+      }
       this.#byName.set(target.name, [...(this.#byName.get(target.name) ?? []), { target, routes }]);
     }
   }
@@ -393,8 +402,8 @@ async function readArguments(
 }
 
 /** A client that has not requested a stream would wait forever for its end. */
-function isStream({ operation: { kind, name }, request }: ApiCall): boolean {
-  if (kind === 'cmd' || kind === 'unary') return false;
+function isStream({ awaited, operation: { kind, name }, request }: ApiCall): boolean {
+  if (awaited || kind === 'cmd' || kind === 'unary') return false;
   const isAccepted = getHeader(request, 'accept')?.includes('text/event-stream') === true;
   if (isAccepted || kind === 'qry') return isAccepted;
   throw new HttpError(406, 'InvalidArgument', `${name} is a stream; send Accept: text/event-stream`);
@@ -412,6 +421,12 @@ function callOnce(call: ApiCall): Promise<unknown> {
     'InvalidArgument',
     `${operation.name} is a method of a service, but only commands take an Idempotency-Key`,
   );
+}
+
+async function callAndAwait(call: ApiCall, status: ApiOperation): Promise<unknown> {
+  if (call.operation !== status) await callOnce(call);
+  const query = toMachineCall({ ...call, operation: status, args: [call.entity] });
+  return awaitResult(call.cluster, call.request, query);
 }
 
 async function runKeyed(call: ApiCall, key: string): Promise<unknown> {

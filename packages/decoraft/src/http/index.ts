@@ -9,6 +9,7 @@
  * 2. `callers.ts`: one client per token.
  * 3. `arguments.ts`: named arguments in a URL or a body. `problems.ts`: errors.
  * 4. `streams.ts`: server-sent events. `subscriptions.ts`: events that resume on any node.
+ * 5. `runs.ts`: requests that await a workflow.
  *
  * `openapi.ts` and `keyed-calls.ts` of `protocol/` define the URLs and idempotency keys.
  *

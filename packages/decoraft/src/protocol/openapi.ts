@@ -22,6 +22,7 @@ import {
 } from './schema.js';
 import { getElementSchema } from './schema-parts.js';
 import { BIGINT_PLACEHOLDER } from './templates.js';
+import { isWorkflow } from './workflows.js';
 
 export const API_PATH = '/api';
 
@@ -55,6 +56,25 @@ export function listApiOperations({ operations }: ApiTarget): readonly ApiOperat
   return operations.filter(
     (operation) => !('internal' in operation) && !('source' in operation) && !isIndex(operation),
   );
+}
+
+/** Describes `run` and `result` of a workflow: `start` and `status` that respond when the run has ended. */
+function listRunOperations(target: ApiTarget): readonly ApiOperation[] {
+  if (!isWorkflow(target)) return [];
+  const find = (name: string): ApiOperation => target.operations.find((each) => each.name === name)!;
+  const [start, status] = [find('start'), find('status')];
+  const { schema: result } = getUnionOptions(status.result, target.types)
+    .flatMap((option) => (option.kind === 'object' ? option.properties : []))
+    .find(({ name }) => name === 'result')!;
+  return [
+    { ...start, name: 'run', result, description: 'Calls `start`, and waits like `result`.' },
+    {
+      ...status,
+      name: 'result',
+      result,
+      description: 'Waits for the end of the run, and returns its result or its error.',
+    },
+  ];
 }
 
 /** `POST` also reads if the arguments have structure, because few generated clients put JSON into a URL. */
@@ -188,7 +208,7 @@ class TargetDescriber {
     const { kind, name } = this.#target;
     const base = `${API_PATH}/${encodeURIComponent(name)}`;
     const [prefix, parameters] = kind === 'entities' ? [`${base}/{entity}`, [ENTITY]] : [base, []];
-    const paths = listApiOperations(this.#target).map(
+    const paths = [...listApiOperations(this.#target), ...listRunOperations(this.#target)].map(
       (operation) =>
         [
           `${prefix}/${encodeURIComponent(operation.name)}`,
@@ -234,15 +254,16 @@ class TargetDescriber {
     return { required, content: { [JSON_TYPE]: { schema } } };
   }
 
-  #describeResponses({ kind, result }: ApiOperation): Json {
+  #describeResponses({ kind, name, result }: ApiOperation): Json {
     const schema = this.#describe(result);
     // OpenAPI 3.2 has `itemSchema`, but generators lose the types of such documents.
     const stream = { 'text/event-stream': { schema: STRING, 'x-data-schema': schema } };
     const single = { [JSON_TYPE]: { schema } };
+    const isLive = kind === 'qry' && !(name === 'result' && isWorkflow(this.#target));
     const success =
       kind === 'sub' || kind === 'stream'
         ? { description: 'Server-sent events. Needs `Accept: text/event-stream`.', content: stream }
-        : { description: 'The result.', content: kind === 'qry' ? { ...single, ...stream } : single };
+        : { description: 'The result.', content: isLive ? { ...single, ...stream } : single };
     const problem = { 'application/problem+json': { schema: toReference('Problem') } };
     return { 200: success, default: { description: 'An error.', content: problem } };
   }

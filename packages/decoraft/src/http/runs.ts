@@ -1,0 +1,22 @@
+/** The requests that await a workflow: `run` and `result`. */
+import { amendError, DecoraftError, hasCode } from '../base/index.js';
+import { awaitRun, type Cluster, type MachineCall } from '../client/index.js';
+import type { ApiRequest } from '../rpc/server/index.js';
+
+/** Returns the result of a run, or throws its error. Throws `Indeterminate` when the request ends or the client closes. */
+export async function awaitResult(
+  cluster: Cluster,
+  request: ApiRequest,
+  status: MachineCall,
+): Promise<unknown> {
+  try {
+    return await awaitRun(cluster, status, { consistency: 'linearizable', signal: request.ended });
+  } catch (thrown) {
+    if (request.method === 'GET' || !hasCode(thrown, 'PermissionDenied', 'Unauthenticated')) throw thrown;
+    // A caller may be allowed to start a run, but not to read it.
+    throw amendError(DecoraftError.from(thrown), {
+      prefix: 'the run has started, but ',
+      mayHaveHappened: true,
+    });
+  }
+}
