@@ -1,6 +1,6 @@
 import { DecoraftError } from 'decoraft/internal/base';
 import { type ApiTarget, createOpenApi } from 'decoraft/internal/protocol';
-import type { NamedClass } from '../model.js';
+import { isWorkflowModel, type NamedClass } from '../model.js';
 import { toMarkdown } from './documentation.js';
 import { createOperationTable, createServiceTable } from './operations.js';
 
@@ -19,8 +19,13 @@ export function emitOpenApi(classes: readonly NamedClass[], served?: readonly Se
   return `${JSON.stringify(createOpenApi(targets), undefined, 2)}\n`;
 }
 
-function toDefault({ name }: NamedClass): ServedClass {
-  return { name: name.replace(/^./, (first) => first.toLowerCase()), className: name, isEntities: false };
+function toDefault(model: NamedClass): ServedClass {
+  const { name } = model;
+  return {
+    name: name.replace(/^./, (first) => first.toLowerCase()),
+    className: name,
+    isEntities: isWorkflowModel(model),
+  };
 }
 
 function findClass(classes: readonly NamedClass[], { className, isEntities }: ServedClass): NamedClass {

@@ -170,7 +170,7 @@ function writeOpenApi(options: GenerateOptions, flags: GenerateFlags, terminal: 
   terminal.print(isCurrent ? `${file} is up to date.` : `Wrote ${file}.`);
   if (!flags.serve)
     terminal.printError(
-      'It names each class as a single machine. Pass --serve for the names in `machines`, and for entities.',
+      'It names each class but a workflow as a single machine. Pass --serve for the names in `machines`, and for entities.',
     );
   return EXIT.done;
 }

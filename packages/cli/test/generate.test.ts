@@ -34,6 +34,18 @@ describe('decoraft generate', () => {
     );
   });
 
+  test('--openapi describes a workflow as entities, with the type of its result', async () => {
+    const workspace = new Workspace({
+      'src/nap.machine.ts': `import { type Steps, Workflow, workflow } from 'decoraft';
+        export class Nap extends Workflow {
+          @workflow *run(): Steps<void> { yield* this.sleep(1); }
+        }`,
+    }).install();
+    expect(await workspace.run('generate', '--openapi')).toMatchObject({ code: 0 });
+    const { post } = JSON.parse(workspace.read('openapi.json')).paths['/api/nap/{entity}/run'];
+    expect(post.responses[200].content).toEqual({ 'application/json': { schema: { type: 'null' } } });
+  });
+
   test('reads the given globs and writes to --out', async () => {
     const workspace = new Workspace({ 'a.ts': machine('A'), 'b.ts': machine('B'), 'c.ts': machine('C') });
     expect((await workspace.run('generate', 'a.ts', 'b.ts', '--out', 'out')).code).toBe(0);
