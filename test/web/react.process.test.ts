@@ -1,7 +1,7 @@
 import { noopLogger } from 'decoraft/internal/base';
 import { useSuspenseLive } from '@decoraft/react';
 import { connect } from 'decoraft/client';
-import { startNode } from 'decoraft/server';
+import { entities, startNode } from 'decoraft/server';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath } from 'node:url';
 import { createElement } from 'react';
@@ -11,6 +11,8 @@ import { CounterClient } from '../../examples/counter/src/generated/counter.clie
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { useSecret } from '../examples/users.js';
 import { freePeers } from '../support/node-process.js';
+import { Script } from '../workflows/generated/operations.js';
+import { ScriptClient } from '../workflows/generated/script.client.js';
 import { bundle } from './bundle.js';
 import { chromiumFor, Page } from './chromium.js';
 import { closeAll, later } from '../support/later.js';
@@ -30,7 +32,7 @@ async function start(origins: string[] = []) {
       peers,
       origins,
       logger: noopLogger,
-      machines: { counter: new Counter() },
+      machines: { counter: new Counter(), scripts: entities(Script) },
     }),
   );
   const cluster = later(await connect([node.address]));
@@ -73,6 +75,36 @@ it.for([
   await cluster.close();
   await node.close();
   await shown().toEqual(['reconnecting stale 3 [1,3] false InvalidArgument', '3.0', 'NotFound']);
+});
+
+it('useCommand awaits a run of a workflow, and useLive follows it', async (context) => {
+  const chromium = chromiumFor(context);
+  const { code } = await bundle(
+    'test/web/run.js',
+    `import { useCommand, useLive } from '@decoraft/react';
+    import { connect } from 'decoraft/client';
+    import { createElement } from 'react';
+    import { createRoot } from 'react-dom/client';
+    import { ScriptClient } from '../workflows/generated/script.client.ts';
+
+    const run = ScriptClient.entities(await connect([location.hash.slice(1)]), 'scripts').get('1');
+    function Run() {
+      const { isPending } = (globalThis.command = useCommand(run.run));
+      const { status, value } = useLive(run.status);
+      return [status, value?.state, isPending].join();
+    }
+    createRoot(document.body).render(createElement(Run));`,
+  );
+  const server = later(await PageServer.start(() => code));
+  const { cluster, node } = await start([server.origin]);
+  const page = later(await Page.open(chromium, `${server.origin}#${node.address}`));
+  const shown = () => expect.poll(() => page.evaluate('document.body.innerText'));
+  await shown().toBe('live,,false');
+  const result = page.evaluate(`command.run(['receive', 1e9])`);
+  await shown().toBe('live,running,true');
+  await ScriptClient.entities(cluster, 'scripts').get('1').note('hello');
+  expect(await result).toEqual(['hello']);
+  await shown().toBe('live,completed,false');
 });
 
 it('each hook works in 2,000 components', async (context) => {
