@@ -16,6 +16,7 @@ import {
   type Operation,
   type OperationKind,
   parseValue,
+  isEngineIndex,
   isIndex,
   takesEntityKey,
   toJson,
@@ -127,7 +128,7 @@ async function readChoices(cluster: Cluster, { group, timeoutMs }: Invocation): 
   }
   return selected.flatMap((machine) =>
     machine.operations
-      .filter(({ internal }) => !internal)
+      .filter((operation) => !operation.internal && !isEngineIndex(operation))
       .map((operation) => ({ name: `${machine.name}.${operation.name}`, machine, operation })),
   );
 }

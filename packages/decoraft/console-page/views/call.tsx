@@ -4,6 +4,7 @@ import {
   checkArguments,
   describeSchema,
   getUnionOptions,
+  isEngineIndex,
   isIndex,
   type NamedTypes,
   type Operation,
@@ -203,7 +204,9 @@ async function listMethods(cluster: Cluster) {
   const described = await Promise.all(names.map(({ name }) => reflection.describe(name)));
   return described.flat().flatMap((machine) => {
     if (machine.kind !== 'machine' || machine.group !== cluster.groupName) return [];
-    const callable = machine.operations.filter(({ kind, internal }) => kind !== 'sub' && !internal);
+    const callable = machine.operations.filter(
+      (each) => each.kind !== 'sub' && !each.internal && !isEngineIndex(each),
+    );
     return callable.map((operation) => ({ name: `${machine.name}.${operation.name}`, machine, operation }));
   });
 }

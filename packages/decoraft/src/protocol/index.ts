@@ -245,6 +245,7 @@ export {
 export * from './indexes.js';
 export {
   fromRunError,
+  isEngineIndex,
   isRejected,
   isWorkflow,
   type Rejection,

@@ -50,6 +50,11 @@ export function isWorkflow({
   return operations.some(({ name }) => name === RESUME);
 }
 
+/** Whether an operation is an index that only the engine reads. Lists of methods leave it out. */
+export function isEngineIndex({ name }: { readonly name: string }): boolean {
+  return name === '$calls' || name === '$running';
+}
+
 export function fromRunError({ code, data, message }: RunError): DecoraftError {
   return new DecoraftError(code as StableError['code'], message, { data });
 }
