@@ -2,12 +2,15 @@ import { CronJobs, Locks, Queues } from '@decoraft/collections';
 import { Lock, Queue } from '@decoraft/collections/client';
 import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
-import { createSecret, createToken, type NodeOptions, startNode } from 'decoraft/server';
+import { createSecret, createToken, entities, type NodeOptions, startNode } from 'decoraft/server';
 import { afterEach, expect, it, vi } from 'vitest';
 import { run } from '../../packages/cli/src/run.js';
 import { CronJobsClient } from '../../packages/collections/src/cron/generated/cron-jobs.client.js';
 import { closeAll, later } from '../support/later.js';
 import { freePeers } from '../support/node-process.js';
+import { MOVES, STAYS } from '../split/support.js';
+import { Script } from '../workflows/generated/operations.js';
+import { ScriptClient } from '../workflows/generated/script.client.js';
 import { Orders } from './generated/operations.js';
 import { OrdersClient } from './generated/orders.client.js';
 import { failItem, runJob, SCHEDULE } from './support.js';
@@ -149,4 +152,25 @@ it('names the mistake and the choices', async () => {
   vi.stubEnv('DECORAFT_SECRET', undefined);
   vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'worker', roles: ['backend'] }));
   expect(await decoraft('cron')).toMatch(/^1: .*PermissionDenied/);
+});
+
+it('shows and changes the runs of a workflow in the parts of a split group', async () => {
+  const cluster = await start({ groups: { shop: () => ({ machines: { scripts: entities(Script) } }) } });
+  const scripts = ScriptClient.entities(cluster.group('shop'), 'scripts');
+  for (const id of [STAYS, MOVES]) await scripts.get(id).start(['sleep', 1e9]);
+  expect((await decoraft('get scripts')).match(/(?<=scripts\.)[$\w]+/g)).toEqual([
+    'status',
+    'byState',
+    '$keys',
+  ]);
+  expect(await decoraft('split shop')).toMatch(/^0/);
+  const [parent, child] = ['dashboard scripts --group shop', 'dashboard scripts --group shop--2'];
+  expect(await readJson(parent)).toMatchObject({
+    rows: [{ id: STAYS }],
+    facts: { 'Further runs in': 'shop--2' },
+  });
+  expect(await readJson(child)).toMatchObject({ rows: [{ id: MOVES }] });
+  expect(await decoraft(`${parent} runs ${MOVES}`)).toContain('Continue in the group shop--2');
+  expect(await decoraft(`${child} runs ${MOVES} 0 --action fail`)).toMatch(/^0: .*done/);
+  expect(await decoraft(`${child} runs ${MOVES}`)).toMatch(/0\. sleep +failed/);
 });

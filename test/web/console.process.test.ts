@@ -22,6 +22,8 @@ import { BoxClient } from '../messages/generated/box.client.js';
 import { Box } from '../messages/generated/operations.js';
 import { SecureCluster } from '../security/secure-cluster.js';
 import { MOVES } from '../split/support.js';
+import { Script } from '../workflows/generated/operations.js';
+import { ScriptClient } from '../workflows/generated/script.client.js';
 import { chromiumFor, Page } from './chromium.js';
 import { closeAll, later } from '../support/later.js';
 
@@ -204,6 +206,38 @@ describe('the console in Chromium', () => {
     await click('dialog footer button:last-child');
     await see('There is no dead letter');
     expect(await box.read()).toEqual(['second']);
+  });
+
+  it('draws the parallel steps of a run, and cancels it', async (context) => {
+    const chromium = chromiumFor(context);
+    const { address } = await start({ machines: { scripts: entities(Script) } });
+    const run = ScriptClient.entities(later(await connect([address])), 'scripts', PATIENT).get('order-1');
+    await run.start(
+      ['receive', 1e9],
+      [
+        'all',
+        [
+          ['sleep', 1e9],
+          ['sleep', 1e9],
+        ],
+      ],
+    );
+    const page = later(await Page.open(chromium, `http://${address}/console`));
+    const { click, follow, press, see } = operate(page);
+    await follow('Script');
+    await follow('order-1');
+    await run.note('go');
+    await see(/Timeline 0. note .* 2. sleep/);
+    const [first, second, third] = (await page.evaluate(
+      `[...document.querySelectorAll('.timeline div div')].map((bar) => bar.offsetLeft)`,
+    )) as number[];
+    expect([second! > first!, third]).toEqual([true, second]);
+    await click('.heading button');
+    await click('dialog footer button:last-child');
+    await see('State cancelled');
+    await press('4');
+    await see(/^(?!.*\$(resume|calls|running)).*scripts.byState/);
+    expect(page.console).toEqual([]);
   });
 
   it('shows and changes a part that its node does not host', async (context) => {

@@ -13,6 +13,7 @@ import {
   runAction,
   type TableRecord,
 } from 'decoraft/internal/dashboard';
+import { getRootGroup } from 'decoraft/internal/protocol';
 import { EXIT, type ExitCode, UsageError } from '../command.js';
 import { alignPairs, formatCount, formatNumber, formatTable } from '../output.js';
 import { defineClusterCommand, type Invocation, withCluster } from './cluster-command.js';
@@ -181,7 +182,7 @@ async function open(
       `${subject} has no action ${actionName} now; its actions: ${offered}`,
     );
   }
-  const result = await runAction(cluster.group(group), action, timeoutMs);
+  const result = await runAction(cluster.group(getRootGroup(group)), action, timeoutMs);
   const outcome = result === 0 || result === false ? 'nothing to change' : 'done';
   const count = action.repeats && result !== 0 ? ` (${formatNumber(Number(result))})` : '';
   report({ action: actionName, path, result }, [`${subject}: ${action.title}: ${outcome}${count}.`]);
@@ -256,7 +257,7 @@ function formatTotals({ series, stepMs }: NonNullable<PageRecord['chart']>): str
 }
 
 function formatRows({ columns, empty, next, rows }: TableRecord, nowMs: number): readonly string[] {
-  if (rows.length === 0) return [empty];
+  if (rows.length === 0 && next === undefined) return [empty];
   const lines = formatTable(
     columns.map(({ title, type }) => ({
       title: title.toUpperCase(),

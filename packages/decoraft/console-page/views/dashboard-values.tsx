@@ -1,6 +1,7 @@
-/** Shows the values of dashboards: cells, facts and charts. */
+/** Shows the values of dashboards: cells, facts, charts and timelines. */
 import {
   type Cell,
+  type DashboardBar,
   type DashboardChart,
   type DashboardField,
   type FactRecord,
@@ -115,6 +116,33 @@ export function Chart({ chart: { series, startMs, stepMs, title } }: { chart: Da
         {[0, Math.floor(bars.length / 2), bars.length - 1].map((at) => (
           <span>{getTime(at)}</span>
         ))}
+      </footer>
+    </section>
+  );
+}
+
+export function Timeline({ bars }: { bars: readonly DashboardBar[] }) {
+  const fromMs = Math.min(...bars.map(({ offsetMs }) => offsetMs));
+  const spanMs = Math.max(1, ...bars.map(({ durationMs, offsetMs }) => offsetMs + durationMs - fromMs));
+  const toPercent = (ms: number): string => `${(100 * ms) / spanMs}%`;
+  return (
+    <section class="card panel timeline">
+      <h2>Timeline</h2>
+      {bars.map(({ durationMs, offsetMs, title, tone = 'plain' }) => (
+        <>
+          <span title={title}>{title}</span>
+          <div>
+            <div
+              class={tone}
+              style={{ marginLeft: toPercent(offsetMs - fromMs), width: toPercent(durationMs) }}
+            />
+          </div>
+          <small class="muted">{formatDuration(durationMs)}</small>
+        </>
+      ))}
+      <footer class="muted">
+        <small>{formatDuration(fromMs)}</small>
+        <small>{formatDuration(fromMs + spanMs)}</small>
       </footer>
     </section>
   );

@@ -13,7 +13,7 @@ import { Badge, type Column, Dialog, formatNumber, Placeholder, Table } from '..
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { type Loaded, settle, usePoll } from '../hooks.js';
 import { toDashboardLink } from '../links.js';
-import { Chart, Facts, Value } from './dashboard-values.js';
+import { Chart, Facts, Timeline, Value } from './dashboard-values.js';
 import { listProblems, Problems } from './overview.js';
 
 interface Props extends ViewProps {
@@ -172,6 +172,7 @@ export function Dashboard(props: Props) {
         <section inert={isLoading}>
           <Facts facts={page.facts} nowMs={page.nowMs} />
           {page.chart && <Chart chart={page.chart} />}
+          {page.timeline.length > 0 && <Timeline bars={page.timeline} />}
           {page.tabs.length > 0 && (
             <div class="tabs">
               {page.tabs.map(({ count, isCurrent, path: target, title, tone }) => (

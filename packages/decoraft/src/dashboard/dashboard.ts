@@ -1,6 +1,6 @@
 import { DecoraftError } from '../base/index.js';
 import type { StateMachine } from '../state-machine/index.js';
-import type { DashboardChart, DashboardField, DashboardTab } from './records.js';
+import type { DashboardBar, DashboardChart, DashboardField, DashboardTab } from './records.js';
 
 type Method = (...args: never[]) => unknown;
 
@@ -52,12 +52,16 @@ export interface DashboardPage<Machine> {
   /** Single values. A fact without a value is omitted. */
   readonly facts?: readonly (DashboardField & { readonly value: unknown })[];
   readonly chart?: DashboardChart;
+  /** Up to 50 bars, one below the other. Only the console shows them. */
+  readonly timeline?: readonly DashboardBar[];
   readonly tabs?: readonly DashboardTab[];
   readonly table?: {
     readonly columns: Readonly<Record<string, DashboardField>>;
     /** Rows beyond the request's `limit`, or beyond 512 KiB, move to the next request. */
     readonly rows: readonly DashboardRow<Machine>[];
     readonly hasMore?: boolean;
+    /** Instead of `hasMore`: a cursor that is `after` of the next request. All rows must then fit. */
+    readonly next?: string | undefined;
     /** Whether the page applies the request's `search`. */
     readonly isSearchable?: boolean;
     /** Shown instead of an empty table. */

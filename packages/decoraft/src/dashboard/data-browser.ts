@@ -2,7 +2,6 @@
 import type { OrderedKey } from '../base/index.js';
 import { machineId } from '../protocol/index.js';
 import type { InspectedTable, Replica, StateInspector } from '../state-machine/index.js';
-import type { SplitState } from '../state-machine/features/split/index.js';
 import type { AnyMachine, Dashboard, DashboardPage, DashboardRequest, DashboardRow } from './dashboard.js';
 import { DATA_BROWSER } from './records.js';
 
@@ -39,10 +38,9 @@ export function createDataBrowser({ machines, split }: Replica): Dashboard<AnyMa
     const inspector = machines.inspect(machineId(name));
     if (inspector?.name !== name) return undefined;
     const key = inspector.entities && path.shift();
-    if (inspector.entities && key === undefined)
-      return listEntities(inspector.entities, split.state, request);
-    const other = key && (split.isImporting ? split.state.parent : split.findRoute(key));
-    if (other) return { facts: [{ title: 'Not in this group', value: `Continue in the group ${other}` }] };
+    if (inspector.entities && key === undefined) return listEntities(inspector.entities, split, request);
+    const redirect = key && redirectToPart(split, key);
+    if (redirect) return redirect;
     let found: Entry | undefined = [name, reader.readState(inspector, key)];
     if (found[1] === undefined) return undefined;
     for (const segment of path) found &&= reader.findEntry(found[1], segment);
@@ -50,6 +48,18 @@ export function createDataBrowser({ machines, split }: Replica): Dashboard<AnyMa
     return found && showValue(reader, found[1], request);
   };
   return { title: DATA_BROWSER.title, page: async (_queries, request) => readPage(request) };
+}
+
+/** Returns the page of an entity that another part of a split group holds. */
+export function redirectToPart(split: Replica['split'], key: string): Page | undefined {
+  const other = split.isImporting ? split.state.parent : split.findRoute(key);
+  if (!other) return undefined;
+  return { facts: [{ title: 'Not in this group', value: `Continue in the group ${other}` }] };
+}
+
+/** Names the parent and the children of a split group. */
+export function describeOtherParts({ state: { children, parent } }: Replica['split']): string | undefined {
+  return [parent, ...children.map(({ group }) => group)].filter(Boolean).join(', ') || undefined;
 }
 
 function listMachines(
@@ -83,7 +93,7 @@ function listMachines(
 
 function listEntities(
   { count, getBytes, listKeys }: NonNullable<StateInspector['entities']>,
-  { children, parent }: SplitState,
+  split: Replica['split'],
   { after = '', limit, path, search }: DashboardRequest,
 ): Page {
   const keys = listKeys(search, after);
@@ -91,11 +101,10 @@ function listEntities(
     .slice(0, limit)
     .map((key) => ({ key, path: [...path, key], values: { key, size: formatBytes(getBytes(key)) } }));
   const columns = { key: { title: 'Key' }, size: { title: 'Size' } };
-  const others = [parent, ...children.map(({ group }) => group)].filter(Boolean).join(', ');
   return {
     facts: [
       { title: 'Entities', type: 'count', value: count },
-      ...(others ? [{ title: 'Further entities in', value: others }] : []),
+      { title: 'Further entities in', value: describeOtherParts(split) },
     ],
     table: { columns, rows, hasMore: keys.length > limit, isSearchable: true, empty: 'No entity exists.' },
   };

@@ -6,7 +6,8 @@
  *
  * - `dashboard.ts`: the definition that users write. `records.ts`: the data that a node sends.
  * - `machine-dashboard.ts` runs a definition. `pages.ts` and `survey.ts` bound its results.
- * - `data-browser.ts`: a dashboard that shows the fields of all machines.
+ * - `data-browser.ts`: a dashboard that shows the fields of all machines. `workflow-dashboard.ts`: that of
+ *   every workflow.
  * - `dashboards.service.ts` serves them. `presentation.ts` is shared by the console and the command line.
  *
  * This file loads no server code; `server.ts` does.

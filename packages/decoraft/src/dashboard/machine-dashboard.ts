@@ -8,6 +8,7 @@ import { createDataBrowser } from './data-browser.js';
 import { type DashboardOwner, MAX_ROWS, shorten, toPageRecord } from './pages.js';
 import { DATA_BROWSER, type PageRecord, type PageSelection } from './records.js';
 import { Survey } from './survey.js';
+import { WorkflowDashboard } from './workflow-dashboard.js';
 
 const PAGE_TIMEOUT_MS = 5_000;
 const CATCH_UP_TIMEOUT_MS = 750;
@@ -40,13 +41,18 @@ const instances = new WeakMap<RegisteredMachine, MachineDashboard>();
  */
 export function listDashboards(group: DashboardGroup): readonly MachineDashboard[] {
   return [...group.replica.machines.registered()].flatMap((machine) => {
-    const definition = findDashboard(machine.instance);
-    // The queries of a dashboard have no key.
-    if (machine.entityOptions || (!definition?.page && !definition?.survey)) return [];
+    const definition = findDefinition(group.replica, machine);
+    if (!definition?.page && !definition?.survey) return [];
     const dashboard = instances.get(machine) ?? new MachineDashboard(group, machine, definition);
     instances.set(machine, dashboard);
     return dashboard;
   });
+}
+
+function findDefinition(replica: Replica, machine: RegisteredMachine): Dashboard<AnyMachine> | undefined {
+  if (replica.workflows.machines.has(machine.id)) return new WorkflowDashboard(replica, machine);
+  // The queries of a dashboard have no key.
+  return machine.entityOptions ? undefined : findDashboard(machine.instance);
 }
 
 /** Returns the data browser of a group, which belongs to no machine. */
@@ -108,6 +114,7 @@ export class MachineDashboard {
     const survey = new Survey(this.definition);
     const startedMs = this.#clock.monotonicMs();
     const addAll = async ({ nextTurn, queries }: Reading): Promise<void> => {
+      await nextTurn();
       const nowMs = this.#getNode().logClock.now();
       for await (const subject of this.definition.survey?.(queries, nowMs) ?? []) {
         survey.add(subject);

@@ -1,6 +1,6 @@
 /** Converts the page that a dashboard returns to a record of bounded size. */
 import { DecoraftError, toWellFormed } from '../base/index.js';
-import { type SessionId, toJson } from '../protocol/index.js';
+import { type SessionId, takesEntityKey, toJson } from '../protocol/index.js';
 import { encodeValue } from '../rpc/index.js';
 import type { RegisteredMachine, Replica } from '../state-machine/index.js';
 import type { AnyMachine, DashboardAction, DashboardPage } from './dashboard.js';
@@ -24,13 +24,14 @@ interface Source {
 
 /** @throws DecoraftError `InvalidArgument` if an action names no command of the machine. */
 export function toPageRecord(page: Page, source: Source): Omit<PageRecord, 'isStale' | 'nowMs'> {
-  const { actions = [], chart, facts = [], table, tabs = [] } = page;
+  const { actions = [], chart, facts = [], table, tabs = [], timeline = [] } = page;
   return {
     actions: actions.map((action) => toActionRecord(action, source)),
     facts: facts
       .filter(({ value }) => value !== undefined)
       .map((fact) => ({ ...fact, value: toCell(source, fact, fact.value, MAX_FACT_LENGTH, 2) })),
     chart,
+    timeline: timeline.slice(0, MAX_ROWS),
     tabs,
     table: table && toTableRecord(table, source),
   };
@@ -56,7 +57,7 @@ function toTableRecord(table: NonNullable<Page['table']>, source: Source): Table
     if (rows.length > 0 && bytes > MAX_TABLE_BYTES) break;
     rows.push(row);
   }
-  const next = hasMore || rows.length < table.rows.length ? rows.at(-1)?.key : undefined;
+  const next = hasMore || rows.length < table.rows.length ? rows.at(-1)?.key : table.next;
   return { columns, rows, next, isSearchable, empty };
 }
 
@@ -70,7 +71,8 @@ function toActionRecord(action: DashboardAction<AnyMachine>, { machine }: Source
     const message = `the action ${name} calls ${machine.name}.${method}, which is not a @cmd; correct the dashboard`;
     throw new DecoraftError('InvalidArgument', message);
   }
-  const call = { machine: machine.name, operation: operation.id, name: method, args: encodeValue(args) };
+  const key = takesEntityKey(operation) ? (args[0] as string) : undefined;
+  const call = { machine: machine.name, operation: operation.id, name: method, args: encodeValue(args), key };
   return { name, title, warning: warning && shorten(warning, MAX_FACT_LENGTH), repeats, call };
 }
 

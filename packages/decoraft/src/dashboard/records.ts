@@ -32,6 +32,15 @@ export interface DashboardChart {
   }[];
 }
 
+/** A bar on a timeline. */
+export interface DashboardBar {
+  readonly title: string;
+  /** The time from the origin of the timeline to the start of the bar. */
+  readonly offsetMs: number;
+  readonly durationMs: number;
+  readonly tone?: DashboardTone | undefined;
+}
+
 /** A link to a page with another table. */
 export interface DashboardTab {
   readonly title: string;
@@ -91,6 +100,7 @@ export interface ActionRecord {
     readonly operation: number;
     readonly name: string;
     readonly args: Uint8Array;
+    readonly key: string | undefined;
   };
 }
 
@@ -124,6 +134,7 @@ export interface PageRecord {
   readonly actions: readonly ActionRecord[];
   readonly facts: readonly FactRecord[];
   readonly chart: DashboardChart | undefined;
+  readonly timeline: readonly DashboardBar[];
   readonly tabs: readonly DashboardTab[];
   readonly table: TableRecord | undefined;
 }

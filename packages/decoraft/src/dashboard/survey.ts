@@ -3,7 +3,7 @@ import type { AnyMachine, Dashboard, DashboardMetric, DashboardSubject } from '.
 import { shorten } from './pages.js';
 import type { FactRecord, ProblemRecord } from './records.js';
 
-const MAX_PROBLEMS = 20;
+export const MAX_PROBLEMS = 20;
 const MAX_MESSAGE_LENGTH = 300;
 /** A problem with a longer path links to the first page. */
 const MAX_PATH_LENGTH = 4_096;

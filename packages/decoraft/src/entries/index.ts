@@ -32,6 +32,7 @@ export {
   createDashboard,
   type Dashboard,
   type DashboardAction,
+  type DashboardBar,
   type DashboardChart,
   type DashboardField,
   type DashboardMetric,

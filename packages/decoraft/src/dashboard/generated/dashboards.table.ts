@@ -7,8 +7,9 @@ service Dashboards
 rpc list(): DashboardRecord[]
 rpc page(group: string, machine: string, selection: PageSelection): PageRecord
 type ActionRecord = { name: string; title: string; warning: string | undefined; repeats: boolean;
-  call: { machine: string; operation: number; name: string; args: Uint8Array } }
+  call: { machine: string; operation: number; name: string; args: Uint8Array; key: string | undefined } }
 type Cell = string | number | undefined
+type DashboardBar = { title: string; offsetMs: number; durationMs: number; tone?: DashboardTone | undefined }
 type DashboardChart = { title: string; startMs: number; stepMs: number; series: { title: string;
   tone: DashboardTone; values: number[] }[] }
 type DashboardRecord = { group: string; machine: string; title: string; description: string;
@@ -20,7 +21,8 @@ type FactRecord = { title: string; type?: "text" | "state" | "count" | "time" | 
   "error" | "data" | "session"; tone?: DashboardTone | undefined; tones?: Record<string, DashboardTone>;
   value: Cell }
 type PageRecord = { nowMs: number; isStale: boolean; actions: ActionRecord[]; facts: FactRecord[];
-  chart: DashboardChart | undefined; tabs: DashboardTab[]; table: TableRecord | undefined }
+  chart: DashboardChart | undefined; timeline: DashboardBar[]; tabs: DashboardTab[]; table: TableRecord |
+  undefined }
 type PageSelection = { path: string[]; after?: string | undefined; search?: string | undefined }
 type ProblemRecord = { tone: "bad" | "warn"; subject: string; message: string; path: string[] }
 type RowRecord = { key: string; values: Record<string, Cell>; path: string[] | undefined;

@@ -1,0 +1,108 @@
+import type { PageRecord } from 'decoraft/internal/dashboard';
+import { entities } from 'decoraft/server';
+import { expect, it, vi } from 'vitest';
+import { WorkflowDashboard } from '../../packages/decoraft/dist/dashboard/workflow-dashboard.js';
+import { collect } from '../split/support.js';
+import { Gateway, Script } from '../workflows/generated/operations.js';
+import { ScriptClient } from '../workflows/generated/script.client.js';
+import { startDashboards } from './support.js';
+
+async function start() {
+  const gateway = new Gateway();
+  const dashboards = await startDashboards(() => ({ scripts: entities(Script) }));
+  dashboards.world.assembled('a').server.register('gateway', gateway);
+  return { ...dashboards, gateway, scripts: ScriptClient.entities(dashboards.cluster, 'scripts') };
+}
+
+const getFacts = ({ facts }: PageRecord) =>
+  Object.fromEntries(facts.map(({ title, value }) => [title, value]));
+
+it('lists runs by state, the newest first, and finds them by their ID', async () => {
+  const { act, allRows, page, problems, scripts, world } = await start();
+  expect(await problems()).toEqual([]);
+  const ids = Array.from({ length: 60 }, (_, at) => `run-${at}`);
+  for (const id of ids) {
+    await world.during(scripts.get(id).start(['sleep', 1e9]));
+    await world.pass(1);
+  }
+  await world.during(
+    Promise.all([
+      scripts.get('x1').start(['loop', 60]),
+      scripts.get('x2').start(['throw', 'oh']),
+      scripts.get('x3').note('early'),
+    ]),
+  );
+  expect((await allRows('scripts')).map(({ id }) => id)).toEqual(ids.toReversed());
+  await act('scripts', ['runs', 'run-7'], 'cancel');
+  expect(await allRows('scripts', ['cancelled'])).toMatchObject([{ id: 'run-7' }]);
+  expect(await allRows('scripts', ['completed'])).toMatchObject([{ id: 'x1', result: '[60]' }]);
+  expect(await allRows('scripts', ['failed'])).toMatchObject([{ error: 'scripts.run: oh' }]);
+  expect(await allRows('scripts', ['runs', 'x1'])).toHaveLength(60);
+  expect((await page('scripts', [], { search: 'x' })).table?.rows).toMatchObject([
+    { key: 'x1' },
+    { key: 'x2' },
+  ]);
+  for (const path of [['toString'], ['runs', 'x3'], ['runs', 'x1', 'length'], ['failed', 'x2']])
+    await expect(page('scripts', path)).rejects.toMatchObject({ code: 'NotFound' });
+});
+
+it('a stuck run is a problem until an operator retries or fails its step', async () => {
+  const { act, allRows, gateway, page, problems, scripts, world } = await start();
+  await world.during(
+    scripts.get('1').start(
+      ['sleep', 5_000],
+      [
+        'all',
+        [
+          ['receive', Infinity],
+          ['charge', 'down'],
+        ],
+      ],
+    ),
+  );
+  await world.pass(200_000);
+  expect(await problems()).toEqual([
+    expect.stringMatching(/^bad 1: Stuck at gateway.charge for 3 min: .*ECONNRESET/),
+  ]);
+  expect(await allRows('scripts', ['stuck'])).toMatchObject([{ id: '1', state: 'stuck' }]);
+  const { timeline } = await page('scripts', ['runs', '1']);
+  expect(timeline).toMatchObject([
+    { title: '0. sleep', offsetMs: 0, tone: 'good' },
+    { title: '1. note', offsetMs: timeline[0]!.durationMs },
+    { title: '2. gateway.charge', offsetMs: timeline[0]!.durationMs, tone: 'bad' },
+  ]);
+  expect(getFacts(await page('scripts', ['runs', '1', '2']))).toMatchObject({
+    'Failed attempts': gateway.attempts.length,
+    'Idempotency key': gateway.attempts[0]!.key,
+  });
+
+  gateway.isRepaired = true;
+  await act('scripts', ['runs', '1', '2'], 'retry');
+  await world.pass(100);
+  expect(await problems()).toEqual([]);
+  await act('scripts', ['runs', '1', '1'], 'fail');
+  expect(await allRows('scripts', ['runs', '1'])).toMatchObject([
+    { state: 'completed' },
+    { state: 'failed', error: expect.stringMatching(/^Indeterminate/) },
+    { state: 'completed', result: '"1 from down"' },
+  ]);
+});
+
+it('counts up to 1,000 stuck runs, and reads only those that it shows', async () => {
+  const { scripts, world } = await start();
+  await world.during(
+    Promise.all(Array.from({ length: 1_001 }, (_, at) => scripts.get(`${at}`).start(['charge', 'silent']))),
+  );
+  const { replica } = world.node('a');
+  const dashboard = new WorkflowDashboard(
+    replica,
+    [...replica.machines.registered()].find(({ name }) => name === 'scripts')!,
+  );
+  const reads = vi.spyOn(replica.workflows, 'findJournal');
+  expect(await collect(dashboard.survey({}, 1e15))).toHaveLength(1_000);
+  const page = await dashboard.page(
+    {},
+    { path: ['stuck'], after: undefined, search: '', limit: 50, nowMs: 1e15 },
+  );
+  expect([page?.facts?.[0]?.value, reads.mock.calls.length]).toEqual(['1,000 or more', 20 + 50]);
+});
