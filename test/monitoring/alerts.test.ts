@@ -6,7 +6,7 @@ import { CronJobs, Queues, ReplicatedMap } from '@decoraft/collections';
 import { Queue, ReplicatedMapClient } from '@decoraft/collections/client';
 import { NamedSubscription } from 'decoraft/client';
 import { VirtualClock } from 'decoraft/internal/base';
-import { addMonitor, createSecret, RpcServer, takeBackup } from 'decoraft/server';
+import { addMonitor, createSecret, entities, RpcServer, takeBackup } from 'decoraft/server';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -20,6 +20,8 @@ import { failItem, runJob, SCHEDULE } from '../dashboards/support.js';
 import { BoxClient } from '../messages/generated/box.client.js';
 import { Box } from '../messages/generated/operations.js';
 import { PAGES } from '../support/documentation.js';
+import { Script } from '../workflows/generated/operations.js';
+import { ScriptClient } from '../workflows/generated/script.client.js';
 import { IDS, type MonitoredCluster, startMonitored } from './monitored-cluster.js';
 import { createDirectory, parseMetrics, runPromtool } from './promtool.js';
 
@@ -368,6 +370,18 @@ it('a timer that fails and one that waits fire their alerts', async (context) =>
     'DecoraftDeadLetters',
     'DecoraftMessagesWaiting',
   ]);
+});
+
+it('a run whose service is missing fires its alert', async (context) => {
+  const world = await startMonitored({ tickMs: 1_000 }, { machines: () => ({ scripts: entities(Script) }) });
+  const { cluster } = world;
+  await cluster.during(
+    ScriptClient.entities(await cluster.connect(), 'scripts')
+      .get('1')
+      .start(['charge', 'visa']),
+  );
+  await cluster.pass(120_000);
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftWorkflowStuck']);
 });
 
 it('a dashboard that throws fires its alert', async (context) => {

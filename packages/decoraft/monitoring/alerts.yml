@@ -230,6 +230,15 @@ groups:
           summary: '{{ $value }} messages or timers of group {{ $labels.group }} wait.'
           description: 'Run `decoraft messages` to see what they wait for. They run by themselves when the cause is gone.'
 
+      - alert: DecoraftWorkflowStuck
+        expr: max without (instance, pod) ((decoraft_workflow_stuck_runs > 0) and on (job, instance, group) decoraft_is_leader == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Workflow {{ $labels.machine }} has {{ $value }} stuck runs.'
+          description: 'Run `decoraft dashboard MACHINE`, or open the console, to see their steps and last failures. Repair the service, and the runs continue by themselves.'
+
       - alert: DecoraftDashboardFailing
         expr: max without (instance, pod) ((decoraft_dashboard_up == 0) and on (job, instance, group) decoraft_is_leader == 1)
         for: 10m
