@@ -232,8 +232,10 @@ describe('placed groups', () => {
     );
   });
 
-  it('start while one of three nodes has never run', async () => {
-    await createCluster('ab');
+  it('start while one of three nodes has never taken part', async () => {
+    await createCluster('cab');
+    expect(cluster.node('c').status).toBeUndefined();
+    await cluster.stopNode('c');
     expect(await addThrough('a')).toBe(1);
   });
 

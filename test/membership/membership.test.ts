@@ -102,12 +102,13 @@ describe('a joining node', () => {
 describe('a node with an empty disk', () => {
   const isIn = (id: string): boolean => cluster.node(id).status !== undefined;
 
-  it('waits for a majority to bootstrap, and is registered first if it comes later', async () => {
+  it('waits for all peers to bootstrap, and is registered first if it misses the election', async () => {
     cluster = new VirtualCluster();
-    await cluster.startNode('a');
+    for (const id of 'ac') await cluster.startNode(id);
     await cluster.pass(5_000);
-    expect(isIn('a')).toBe(false);
     await cluster.startNode('b');
+    expect(['a', 'b', 'c'].filter(isIn)).toEqual(['b']);
+    await cluster.stopNode('c');
     const leader = await cluster.leader();
     await cluster.startNode('c');
     await untilRoles('c', voters('a', 'b', 'c'));

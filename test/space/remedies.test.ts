@@ -13,7 +13,9 @@ async function fill() {
   );
   onTestFinished(() => world.close());
   const seats = SeatClient.entities(await world.connect(), 'seats');
-  for (const key of 'abcdefghijklm') await world.during(seats.get(key).note('x'.repeat(10_000)));
+  // One batch, so that the group cannot become full before the last note.
+  const notes = Array.from('abcdefghijklm', (key) => seats.get(key).note('x'.repeat(10_000)));
+  await world.during(Promise.all(notes));
   await world.pass(2_000);
   await expect(world.during(seats.get('a').note('more'))).rejects.toMatchObject({ code: 'NoSpace' });
   return { world, seats };

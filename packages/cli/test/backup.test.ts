@@ -184,6 +184,16 @@ describe('decoraft backup', () => {
 });
 
 describe('decoraft restore', () => {
+  test('gives one cluster, also if the empty nodes start before the restored node', async () => {
+    const workspace = new Workspace();
+    const { address } = await startFilledNode(workspace);
+    await workspace.run('backup', '--addresses', address, '--to', 'backup');
+    const peers = { r: await findFreeAddress(), b: await findFreeAddress(), c: await findFreeAddress() };
+    await restore(workspace, peers.r, 'r');
+    for (const id of 'bcr') await startTextNode({ id, dataDir: workspace.path(id), peers });
+    expect(await (await connectTexts(peers.b)).get('key-17')).toBe(createText(17));
+  });
+
   test('creates a new cluster with all data, which other nodes can join', { tags: 'slow' }, async () => {
     const workspace = new Workspace();
     const { address } = await startFilledNode(workspace);

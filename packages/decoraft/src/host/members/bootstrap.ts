@@ -51,22 +51,16 @@ import type { MembershipChanger } from './membership-changer.js';
  *    before they vote, so an earlier disk of this node could have been one of at most n − (n − q + 1) = q − 1 voters,
  *    which cannot elect a leader. This is how a list of even size recovers from a power failure during its bootstrap.
  * 4. *A majority of the list, including this node, is fresh, and no node that answers has left the first term:*
- *    admitted. This is how a cluster starts while some nodes are missing. The limits of this rule are described
- *    below.
+ *    admitted. This is how a cluster starts. The limits of this rule are described below.
  * 5. *Another node was admitted by rule 4 because it counted on this very disk:* admitted. Rule 4 then held for this
  *    node at that time too, and it has done nothing since.
  *
  * This always terminates when all nodes of the list run. Without a majority of nodes with a log, no node gets beyond
- * the pre-vote (thesis §9.6), and rule 3 or 4 holds. With one, there is a leader, and rule 2 holds. With only a
- * majority of the list, rules 4 and 5 suffice, unless a process dies between its own bootstrap and that of the
- * others: the disks it counted on are not stored. The cluster then starts when another node of the list has joined.
+ * the pre-vote (thesis §9.6), and rule 3 or 4 holds. With one, there is a leader, and rule 2 holds.
  *
- * Remaining risk: nodes that have never run are fresh, and so are nodes that lost their disks. If these together are
- * a majority of the list and no other node answers, rule 4 lets them create the cluster a second time. This cannot be
- * distinguished from a first time. Example with three nodes: c has never run, b loses its disk, and b and c start
- * while a, which has all the data, is down. Once every node of the list has run, this requires the loss of a majority
- * of the disks. A list given as text avoids the risk: all its nodes must respond before a cluster is created. For DNS
- * names, see docs/operations/deploy.md.
+ * Rule 4 is not a proof: nodes that lost their disks are fresh too, and a silent node may have all the data, as after
+ * a restore. So `ClusterBootstrap` also requires an answer from every node of the list, or from one whose log has
+ * begun. For DNS names, see docs/operations/deploy.md.
  *
  * Rule 3 proves that no leader has been elected, but not that no candidate is still counting votes. With five or more
  * initial members, a node that loses its disk and restarts within one candidacy of the first election can vote twice.

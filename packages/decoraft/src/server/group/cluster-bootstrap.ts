@@ -182,7 +182,7 @@ export class ClusterBootstrap implements BootstrappingNode {
   }
 
   async #tryAsFounder({ found }: Survey): Promise<StartupContext | undefined> {
-    const { id, joiner, log, peers } = this.#options;
+    const { id, joiner, log } = this.#options;
     const { cluster, disk } = this;
     const founders = this.#founders;
     if (!founders || cluster === 0) return undefined;
@@ -204,11 +204,9 @@ export class ClusterBootstrap implements BootstrappingNode {
     if (decision.kind !== 'admitted') return undefined;
     const agreeing = responses.filter(({ answer }) => answer.kind !== 'foreign');
     const hasAll = founders.every((one) => one.id === id || agreeing.some(({ from }) => from === one.id));
-    // Rule 4 counts on the silence of the others, which proves nothing once the cluster has been seen.
-    const allowsMissing = isNew
-      ? peers.allowsMissing && foreignNodes.length === 0
-      : agreeing.some(({ answer }) => answer.kind !== 'fresh');
-    if (!hasAll && !allowsMissing) return undefined;
+    // A silent node may have a cluster on its disk, such as a restored one. Only a member can rule that out.
+    const isConfirmed = !isNew && agreeing.some(({ answer }) => answer.kind !== 'fresh');
+    if (!hasAll && !isConfirmed) return undefined;
     this.countedOn = decision.countedOn;
     await bootstrapLog(log, founders, decision.promise && { promise: decision.promise });
     return createStartupContext(deriveClusterId(founders), founders);

@@ -5,32 +5,25 @@ import { checkNodeName, type MemberAddress } from '../../protocol/index.js';
 import { formatAddress, parseAddress } from '../../rpc/index.js';
 
 /**
- * The nodes of a cluster:
+ * The nodes of a cluster. A new cluster is created once all of them run.
  *
- * - `'a=db-0:2100,b=db-1:2100,c=db-2:2100'`: a list. A new cluster is created once all of them run.
- * - `'db:2100?expect=3'`: a DNS name with one address for each node. A new cluster is created once all of
- *   them run, and at least `expect`.
- * - `{ a: 'db-0:2100', … }`: a list of which a majority suffices to create the cluster.
+ * - `{ a: 'db-0:2100', … }` or `'a=db-0:2100,b=db-1:2100,c=db-2:2100'`: a list.
+ * - `'db:2100?expect=3'`: a DNS name with one address for each node, and at least `expect` addresses.
  */
 export type Peers = string | Readonly<Record<string, string>>;
 
 /** Returns the IP addresses of a host name. Rejects if there are none. */
 export type ResolveHost = (host: string) => Promise<readonly string[]>;
 
-export type ParsedPeers = ConfiguredPeers & {
-  /** Whether a majority may create the cluster. */
-  readonly allowsMissing: boolean;
-} & ({ readonly list: readonly MemberAddress[] } | { readonly list: undefined; readonly port: number });
+export type ParsedPeers = ConfiguredPeers &
+  ({ readonly list: readonly MemberAddress[] } | { readonly list: undefined; readonly port: number });
 
 const FORMS = "a list like 'a=db-0:2100,b=db-1:2100,c=db-2:2100' or a DNS name like 'db:2100?expect=3'";
 
 /** @throws DecoraftError `InvalidArgument` */
 export function parsePeers(peers: Peers, resolveHost: ResolveHost = resolveWithSystem): ParsedPeers {
   if (typeof peers === 'object' && peers !== null && !Array.isArray(peers)) {
-    return createList(
-      Object.entries(peers).map(([id, address]) => ({ id, address })),
-      true,
-    );
+    return createList(Object.entries(peers).map(([id, address]) => ({ id, address })));
   }
   const invalid = new DecoraftError(
     'InvalidArgument',
@@ -41,7 +34,7 @@ export function parsePeers(peers: Peers, resolveHost: ResolveHost = resolveWithS
   if (name !== undefined) {
     const { host, port } = splitAddress(name, 'peers');
     const resolve = async () => (await resolveHost(host)).map((ip) => formatAddress({ host: ip, port }));
-    return { list: undefined, port, expect: Number(expect), allowsMissing: false, resolve };
+    return { list: undefined, port, expect: Number(expect), resolve };
   }
   const list = peers.split(',').map((item) => {
     const [, id, address] = /^([^=?\s]+)=(\S+)$/.exec(item.trim()) ?? [];
@@ -49,10 +42,10 @@ export function parsePeers(peers: Peers, resolveHost: ResolveHost = resolveWithS
     splitAddress(address, `peer ${id}`);
     return { id, address };
   });
-  return createList(list, false);
+  return createList(list);
 }
 
-function createList(list: readonly MemberAddress[], allowsMissing: boolean): ParsedPeers {
+function createList(list: readonly MemberAddress[]): ParsedPeers {
   for (const peer of list) {
     const { address, id } = peer;
     checkNodeName(id);
@@ -67,7 +60,6 @@ function createList(list: readonly MemberAddress[], allowsMissing: boolean): Par
   return {
     list,
     expect: list.length,
-    allowsMissing,
     resolve: async () => list.map(({ address }) => address),
   };
 }
