@@ -13,6 +13,7 @@ const OPTIONS = is.options<SimulationOptions>(
   {
     machines: MACHINES,
     workload: is.callback,
+    services: is.recordOf(is.callback, 'an object of functions that create services'),
     membership: is.boolean,
     placed: is.boolean,
     splits: is.integer(0, 7),

@@ -7,7 +7,7 @@ import { millisecondsBetween, type Randomness } from './scheduler.js';
 import { type Death, type LifePhase, type NodeOptions, SimulatedNode } from './simulated-node.js';
 import type { World } from './world.js';
 
-export interface ClusterOptions extends Pick<NodeOptions, 'description' | 'placement'> {
+export interface ClusterOptions extends Pick<NodeOptions, 'description' | 'placement' | 'services'> {
   readonly world: World;
   readonly randomness: Randomness;
   readonly machines: Machines;

@@ -2,7 +2,7 @@ import type { Principal, Random } from '../base/index.js';
 import type { Cluster, ConnectOptions } from '../client/index.js';
 import type { HostSettings } from '../host/index.js';
 import type { Message } from '../raft/index.js';
-import type { RpcLimits } from '../rpc/index.js';
+import type { RpcLimits, Service } from '../rpc/index.js';
 import type { SecurityOptions } from '../rpc/server/index.js';
 import type { RaftService } from '../server/index.js';
 import type { StateMachine } from '../state-machine/index.js';
@@ -98,6 +98,11 @@ export type AccessOptions = Pick<SecurityOptions, 'authorize' | 'defaultRoles' |
 export interface SimulationOptions {
   readonly machines: Machines;
   readonly workload: Workload;
+  /**
+   * Factories for the services that workflows and clients call, by name. Called whenever a node's process
+   * starts. A service must do no real I/O: pass it a fake, which may wait with the global `setTimeout`.
+   */
+  readonly services?: Readonly<Record<string, () => Service>>;
   /** Adds membership to all nodes, like the same option of `startNode`; false by default. */
   readonly membership?: boolean;
   /**

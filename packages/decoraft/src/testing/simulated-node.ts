@@ -11,7 +11,7 @@ import {
 import { type HostSettings, REPAIR_MESSAGES } from '../host/index.js';
 import type { HttpApi } from '../http/index.js';
 import { DEFAULT_GROUP } from '../protocol/index.js';
-import { defaultLimits, type RpcLimits } from '../rpc/index.js';
+import { defaultLimits, type RpcLimits, type Service } from '../rpc/index.js';
 import type { SecurityOptions } from '../rpc/server/index.js';
 import {
   assembleNode,
@@ -25,7 +25,7 @@ import { durableReplicaStore, durableStorage } from '../storage/index.js';
 import { createNondeterminismError } from './built-in-checks.js';
 import { PROBE, ProgressProbe } from './client-monitor.js';
 import { NodeDisk } from './node-disk.js';
-import type { AccessOptions, Machines } from './options.js';
+import type { AccessOptions, Machines, SimulationOptions } from './options.js';
 import { integerBetween, MachineClock, type Randomness } from './scheduler.js';
 import type { SimulatedProcess } from './simulated-process.js';
 import type { World } from './world.js';
@@ -63,6 +63,7 @@ export interface NodeOptions {
   readonly join?: JoinOptions & { readonly seeds: readonly string[] };
   /** Returns the machines that the cluster is meant to run. */
   readonly getBuild: () => Machines;
+  readonly services?: SimulationOptions['services'];
   readonly membership: boolean;
   readonly placement?: Placement | undefined;
   readonly description?: Pick<NodeDescription, 'backup' | 'groupLimits'> | undefined;
@@ -234,6 +235,11 @@ export class SimulatedNode {
     );
   }
 
+  #createServices(): Record<string, Service> {
+    const { services = {} } = this.#options;
+    return Object.fromEntries(Object.entries(services).map(([name, create]) => [name, create()]));
+  }
+
   /** Ends the process without any cleanup. */
   kill(death: Death): void {
     const life = this.#life;
@@ -344,6 +350,7 @@ export class SimulatedNode {
           id,
           peers,
           machines: { ...machines, [PROBE]: new ProgressProbe() },
+          services: this.#createServices(),
           membership,
           // The real heap must not influence a run.
           settings: { ...settings, maxHeapFraction: 1 },

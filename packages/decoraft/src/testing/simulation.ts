@@ -93,6 +93,7 @@ export class Simulation {
       world,
       randomness,
       machines,
+      services: options.services,
       access: principals.length > 0 ? (options.access ?? {}) : undefined,
       membership,
       placement: hasPlacement
