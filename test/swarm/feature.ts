@@ -37,7 +37,7 @@ export interface Run {
 /** The share of a feature in one run. Every function throws to report a violation. */
 export interface Part
   extends
-    Partial<Pick<SimulationOptions, 'checks' | 'machines' | 'settings'>>,
+    Partial<Pick<SimulationOptions, 'checks' | 'machines' | 'services' | 'settings'>>,
     Pick<Extension, 'description'> {
   readonly security?: Pick<SimulationOptions, 'access' | 'principals'>;
   /** Called once for each client. */

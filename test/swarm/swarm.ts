@@ -148,6 +148,7 @@ export class Swarm {
       ...merge(parts.map(({ security }) => security)),
       thinkMs,
       machines: merge(parts.map(({ machines }) => machines)),
+      services: merge(parts.map(({ services }) => services)),
       settings: merge([conditions.settings, ...parts.map(({ settings }) => settings)]),
       checks: [...raftChecks, ...parts.flatMap(({ checks = [] }) => checks)],
       workload: async (context) => {

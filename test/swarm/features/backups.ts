@@ -100,6 +100,7 @@ async function audit(files: Files, ended: EndedRun): Promise<void> {
     ...shared,
     nodes: 1,
     machines: ended.stage.cluster.build,
+    services: ended.options.services,
     placement: placed || splits ? { root } : undefined,
     membership: false,
     access: undefined,

@@ -22,6 +22,7 @@ import { singleMachine } from './single-machine.js';
 import { tables } from './tables.js';
 import { timers } from './timers.js';
 import { upgrades } from './upgrades.js';
+import { workflows } from './workflows.js';
 
 export const FEATURES: readonly Feature[] = [
   singleMachine,
@@ -36,6 +37,7 @@ export const FEATURES: readonly Feature[] = [
   namedSubscriptions,
   liveQueries,
   indexes,
+  workflows,
   sessions,
   idempotencyKeys,
   oddValues,

@@ -2,6 +2,7 @@ import { machineId } from 'decoraft/internal/protocol';
 import { choose, type SimulatedNode, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { Inverted } from '../../indexes/scores.js';
+import { PoliteBooking } from '../bookings/polite-booking.js';
 import { call, check, type Feature, listReplicas, sum } from '../feature.js';
 import { type Behaviour, createReleases, Totals } from '../wallets/releases.js';
 import { BANK, KEYS, Wallet } from '../wallets/wallet.js';
@@ -33,6 +34,7 @@ export const upgrades: Feature = {
         ...cluster.build,
         ...changes,
         ...(has('indexes') && { scores: () => entities(Inverted) }),
+        ...(has('workflows') && { bookings: () => entities(PoliteBooking) }),
       };
     };
     return {
