@@ -64,6 +64,11 @@ export const FOCUS = {
   full: 'full-nodes splits firstSplitMs=3500',
   releases: 'upgrades history=2,3 upgradeAtMs=500 restartShare=0.4 nodes=3',
   restores: 'messages splits maxSplits=1 backups backupEveryMs=200 clients=3 durationMs=3000',
+  bookings: 'workflows kill transfer=4 nodes=3 faultEveryMs=700',
+  // Runs are in flight while their code changes.
+  pins: 'workflows upgrades history=1 upgradeAtMs=1500 restartShare=1 nodes=3 durationMs=4000',
+  // Steps and their replies cross groups.
+  replies: 'workflows splits maxSplits=1 clients=3 durationMs=3000',
 } as const;
 
 export type Focus = keyof typeof FOCUS;

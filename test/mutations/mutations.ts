@@ -14,6 +14,7 @@ import { SPLITS } from './list/splits.js';
 import { STORAGE } from './list/storage.js';
 import { TABLES } from './list/tables.js';
 import { USERS } from './list/users.js';
+import { WORKFLOWS } from './list/workflows.js';
 import type { Mutation } from './mutation.js';
 
 /** All mutations, in the order of the checklist. A mutation that survives stays here, and gets a test. */
@@ -27,6 +28,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...ACCEPTED_WORK,
   ...USERS,
   ...INDEXES,
+  ...WORKFLOWS,
   ...SNAPSHOTS,
   ...READS,
   ...CLIENTS,

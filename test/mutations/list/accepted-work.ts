@@ -9,8 +9,8 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'a passing condition fails a message or timer for good',
     focus: 'busy',
     file: `${MACHINE}/replica/calls/run-command.ts`,
-    find: 'return { error, isPassing };',
-    replace: 'return { error, isPassing: false };',
+    find: 'return { error, isPassing, thrown };',
+    replace: 'return { error, isPassing: false, thrown };',
   },
   {
     name: 'a message whose receiver throws is dropped',
