@@ -32,6 +32,7 @@ const scripts = {
   release: ['node scripts/release.mjs'],
   'release:test': ['node --import tsx --test-reporter=spec test/release/main.mjs'],
   drill: [`${ISOLATED} test/drill/main.ts`],
+  'drill:checkouts': ['npx tsx --tsconfig test/tsconfig.json test/drill/checkouts.ts'],
   'drill:disk': ['npx tsx --tsconfig test/tsconfig.json test/drill/disk.ts'],
   'drill:grow': [`${ISOLATED} test/drill/grow.ts`],
   'drill:transfers': ['npx tsx --tsconfig test/tsconfig.json test/drill/transfers.ts'],
