@@ -143,6 +143,15 @@ export const SPLITS: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'a child removes an ended session before its entities have arrived',
+    test: 'test/split/attacks.test.ts',
+    title: 'calls sessionEnded of a moved entity',
+    file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
+    find: 'if (this.features.ownership.isImporting) return;',
+    replace:
+      'if (this.features.ownership.isImporting) return this.sessions.restore([...this.sessions.alive()]);',
+  },
+  {
     name: 'a child expires the sessions that send it no heartbeats',
     test: 'test/split/scenarios.slow.test.ts',
     title: 'stays alive in a child that the client has never called',

@@ -193,8 +193,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    * releases what it holds. Infinity if there is none.
    */
   get nextDueMs(): number {
-    if (this.sessions.firstEnded) return 0;
     if (this.features.ownership.isImporting) return Infinity;
+    if (this.sessions.firstEnded) return 0;
     let dueMs = this.timers.nextDueMs;
     for (const { nextDueMs = Infinity } of this.features.all) dueMs = Math.min(dueMs, nextDueMs);
     return dueMs;
@@ -511,11 +511,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   /** Does the work that is due before the entry's proposal. */
   *#runDue(limit: number, isIdle: boolean): Steps {
-    if (!this.features.ownership.isImporting) {
-      yield* this.commands.fireTimers(limit);
-      for (const feature of this.features.all) {
-        if ((feature.nextDueMs ?? Infinity) <= this.#time) yield* feature.runDue?.(limit, isIdle) ?? [];
-      }
+    yield* this.commands.fireTimers(limit);
+    for (const feature of this.features.all) {
+      if ((feature.nextDueMs ?? Infinity) <= this.#time) yield* feature.runDue?.(limit, isIdle) ?? [];
     }
     yield* this.#releaseSessions(limit);
   }
@@ -645,13 +643,14 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   /** Releases what ended sessions hold: first their subscriptions, then whatever machines hold for them. */
   *#releaseSessions(limit: number): Steps {
+    // After a restore, entities may still arrive that hold something for an ended session.
+    if (this.features.ownership.isImporting) return;
     let left = limit;
     for (let session = this.sessions.firstEnded; session && left > 0; session = this.sessions.firstEnded) {
       left -= this.subscriptions.removeSession(session.id, left);
       if (left === 0) return;
       this.effects.addNotices([{ kind: 'session-over', session: session.id }]);
-      // The group that this one imports from has called the machines, and sends their changes.
-      if (!this.features.ownership.isImporting && !(yield* this.commands.endSession(session, left))) return;
+      if (!(yield* this.commands.endSession(session, left))) return;
       this.sessions.removeEnded(session.id);
       for (const feature of this.features.all) feature.sessionRemoved?.(session.id);
       left -= WORK_PER_SESSION;
