@@ -5,6 +5,9 @@ import { createToken, type TokenOptions } from 'decoraft/server';
 const TOKEN_PATH = '/@decoraft/token/';
 const TOKEN_TTL_MS = 24 * 3_600_000;
 
+/** An ID alone has no roles. */
+export type DevUser = string | Pick<TokenOptions, 'id' | 'roles'>;
+
 /** The parts of a request of Vite's server that a login reads. */
 interface DevRequest extends Pick<Parameters<typeof isLocalRequest>[0], 'headers'> {
   readonly url?: string | undefined;
@@ -23,14 +26,15 @@ export type Middleware = (
 ) => void;
 
 /** Serves the tokens of `users`, but not through `vite --host` or a tunnel: no password protects them. */
-export function serveTokens(users: readonly string[], secret: TokenOptions['secret']): Middleware {
+export function serveTokens(users: readonly DevUser[], secret: TokenOptions['secret']): Middleware {
+  const principals = users.map((user) => (typeof user === 'string' ? { id: user } : user));
   return ({ headers, socket: { remoteAddress, remotePort }, url }, response, next) => {
     if (!url?.startsWith(TOKEN_PATH)) return next();
-    const id = users.find((user) => url === TOKEN_PATH + encodeURIComponent(user));
-    if (id === undefined || !isLocalRequest({ headers, remoteAddress: `[${remoteAddress}]:${remotePort}` }))
+    const user = principals.find(({ id }) => url === TOKEN_PATH + encodeURIComponent(id));
+    if (!user || !isLocalRequest({ headers, remoteAddress: `[${remoteAddress}]:${remotePort}` }))
       response
         .writeHead(403)
         .end('Only the `users` in the Vite configuration get tokens, and only on this computer.');
-    else createToken({ secret, id, ttlMs: TOKEN_TTL_MS }).then((token) => response.end(token), next);
+    else createToken({ ...user, secret, ttlMs: TOKEN_TTL_MS }).then((token) => response.end(token), next);
   };
 }

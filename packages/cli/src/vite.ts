@@ -20,7 +20,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { readEnvFile } from './credentials.js';
 import { describeProblem } from './report.js';
-import { type Middleware, serveTokens } from './vite-login.js';
+import { type DevUser, type Middleware, serveTokens } from './vite-login.js';
 import { DevNodes, type ModuleServer } from './vite-nodes.js';
 
 /** The parts of vite that the plugin uses. Declared here so that `@decoraft/cli` does not depend on vite. */
@@ -124,11 +124,11 @@ export interface DecoraftOptions extends Omit<GenerateOptions, 'cwd'> {
    */
   readonly nodes?: string;
   /**
-   * IDs to sign in with during development. The dev server responds to `/@decoraft/token/ID` with a token
-   * without roles, valid for a day, but only to its own computer. Without `DECORAFT_SECRET`, the nodes then
-   * get a new secret at each start of the dev server.
+   * Users to sign in with during development: IDs, or `{ id, roles }`. The dev server responds to
+   * `/@decoraft/token/ID` with a token, valid for a day, but only to its own computer. Without
+   * `DECORAFT_SECRET`, the nodes then get a new secret at each start of the dev server.
    */
-  readonly users?: readonly string[];
+  readonly users?: readonly DevUser[];
 }
 
 /** Editors write a file in several steps; changes within this time count as one. */
@@ -180,7 +180,7 @@ class Run {
   #error: ViteError | undefined;
   #timer: Timer | undefined;
   readonly #nodesPath: string | undefined;
-  readonly #users: readonly string[] | undefined;
+  readonly #users: readonly DevUser[] | undefined;
   #nodes: DevNodes | undefined;
   #areNodesOutdated = true;
   #generated = '';

@@ -175,7 +175,9 @@ async function startReactProject() {
     root: workspace.root,
     configFile: false,
     customLogger: logger,
-    plugins: [decoraft({ nodes: 'src/dev-nodes.ts', users: ['ada', 'grace'] })],
+    plugins: [
+      decoraft({ nodes: 'src/dev-nodes.ts', users: ['ada', 'grace', { id: 'sam', roles: ['backend'] }] }),
+    ],
     server: { port: 0, host: '127.0.0.1' },
     optimizeDeps: { noDiscovery: true },
   });
@@ -201,6 +203,8 @@ test('the project of init --react keeps two users and a stranger apart, with the
   await expect(grace.list('ada')).rejects.toMatchObject({ code: 'PermissionDenied' });
   await expect(grace.add('spam', 'ada')).rejects.toMatchObject({ code: 'PermissionDenied' });
   await expect(grace.add('x'.repeat(201), 'grace')).rejects.toThrow('200 characters');
+  await using backend = await signIn(await (await fetchToken('sam')).text());
+  expect(await new TodosClient(backend, 'todos', { timeoutMs: 90_000 }).list('grace')).toEqual([]);
   await ada.add('mine');
   expect(await ada.list('ada')).toMatchObject([{ title: 'mine' }]);
 });
