@@ -15,4 +15,10 @@ export {
   onAbort,
   toLogValue,
 } from '../base/index.js';
-export { type Consistency, isRejected, type RunStatus, type SessionId } from '../protocol/index.js';
+export {
+  type Consistency,
+  fromRunError,
+  isRejected,
+  type RunStatus,
+  type SessionId,
+} from '../protocol/index.js';

@@ -55,6 +55,7 @@ export function isEngineIndex({ name }: { readonly name: string }): boolean {
   return name === '$calls' || name === '$running';
 }
 
+/** Converts the `error` of a {@link RunStatus} to the error that `result()` throws, for `plainMessage` and guards. */
 export function fromRunError({ code, data, message }: RunError): DecoraftError {
   return new DecoraftError(code as StableError['code'], message, { data });
 }
