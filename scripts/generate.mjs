@@ -10,7 +10,9 @@ const cli = fileURLToPath(new URL('packages/cli/dist/main.js', root));
 const sourcesByDirectory = {
   // Not the root: the generator would delete codegen's expected files, whose sources it cannot find.
   packages: ['*/src'],
-  test: ['.', '../bench/rpc', '../bench/state', '../examples/*/src'],
+  test: ['.', '../bench/rpc', '../bench/state', '../examples/!(shop)/src'],
+  // Has its own lock, which its dev server writes.
+  'examples/shop': ['src'],
 };
 
 for (const [directory, sources] of Object.entries(sourcesByDirectory)) {
