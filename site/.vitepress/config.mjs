@@ -23,6 +23,7 @@ const FIRST_PAGES = [
   'install',
   'nightly-job',
   'three-nodes',
+  'shop',
   'model-your-data',
   'indexes',
   'collections',

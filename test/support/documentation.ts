@@ -22,6 +22,12 @@ export function documentedFiles(): ReadonlyMap<string, string> {
   return new Map(blocks.map(([, name = '', text = '']) => [name, text]));
 }
 
+/** The files that a tutorial tells its reader to save, by path: code blocks after `<!-- save: path -->`. */
+export function savedFiles(page: string): ReadonlyMap<string, string> {
+  const blocks = PAGES.get(page)!.matchAll(/<!-- save: (\S+) -->\n+```ts\n([\s\S]*?)```/g);
+  return new Map(Array.from(blocks, ([, path = '', text = '']) => [path, text]));
+}
+
 /** Links from all pages to files in this repository. `path` is relative to its root. */
 export function documentedLinks(): readonly { page: string; path: string; anchor: string | undefined }[] {
   return [...PAGES].flatMap(([page, text]) =>

@@ -6,7 +6,7 @@ import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
-import { documentedFiles, documentedLinks, PAGES } from '../support/documentation.js';
+import { documentedFiles, documentedLinks, PAGES, savedFiles } from '../support/documentation.js';
 
 const inRepository = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
 
@@ -84,6 +84,10 @@ describe('the documentation', () => {
     expect(documentedFiles().get(name)).toBe(
       readFileSync(inRepository(`examples/${example}/src/${name}`), 'utf8'),
     );
+  });
+
+  it.each([...savedFiles('docs/guide/shop.md')])('shows the current shop example: %s', (path, text) => {
+    expect(text).toBe(readFileSync(inRepository(`examples/shop/${path}`), 'utf8'));
   });
 
   it.each([
