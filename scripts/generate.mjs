@@ -11,7 +11,7 @@ const sourcesByDirectory = {
   // Not the root: the generator would delete codegen's expected files, whose sources it cannot find.
   packages: ['*/src'],
   test: ['.', '../bench/rpc', '../bench/state', '../examples/!(shop)/src'],
-  // Has its own lock, which its dev server writes.
+  // A separate project, because its dev server writes a lock there.
   'examples/shop': ['src'],
 };
 

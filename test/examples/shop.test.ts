@@ -143,6 +143,14 @@ it('a lobby takes authors from tokens, and limits their texts', () => {
   expect(lobby.latest()).toEqual([{ key: 0, value: { author: 'eve', text: 'I am Ada' } }]);
 });
 
+it('a lobby is removed when its last visitor leaves, unless it has messages', () => {
+  const lobbies = testMachine(entities(Lobby));
+  for (const show of ['quorum', 'heartbeats']) lobbies.get(show).join();
+  lobbies.get('quorum').say('Hello');
+  lobbies.$endSession(lobbies.$session);
+  expect([lobbies.keys(), lobbies.get('quorum').online()]).toEqual([['quorum'], []]);
+});
+
 /** Ada holds `SEATS`. The provider responds with `status`, and records the requests by idempotency key. */
 function createShop(status = 204) {
   const provider = { status, requests: new Map<string | undefined, unknown>() };

@@ -6,8 +6,8 @@ import { createSecret, createToken, entities, type NodeOptions, startNode } from
 import { get, type IncomingMessage } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, expect, it } from 'vitest';
-import { BoardClient } from '../../examples/board/src/generated/board.client.js';
-import { Board } from '../../examples/board/src/generated/operations.js';
+import { BoardClient } from './generated/board.client.js';
+import { Board } from './generated/operations.js';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
 import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
 import { freePeers, until } from '../support/node-process.js';

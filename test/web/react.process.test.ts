@@ -9,7 +9,6 @@ import { prerenderToNodeStream } from 'react-dom/static';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
-import { useSecret } from '../examples/users.js';
 import { freePeers } from '../support/node-process.js';
 import { Script } from '../workflows/generated/operations.js';
 import { ScriptClient } from '../workflows/generated/script.client.js';
@@ -17,7 +16,6 @@ import { bundle } from './bundle.js';
 import { chromiumFor, Page } from './chromium.js';
 import { closeAll, later } from '../support/later.js';
 import { PageServer } from './page-server.js';
-import { ProcessCluster } from '../support/process-cluster.js';
 
 afterEach(closeAll);
 
@@ -39,8 +37,8 @@ async function start(origins: string[] = []) {
   return { node, cluster, counter: new CounterClient(cluster, 'counter', { timeoutMs: 60_000 }) };
 }
 
-const getTexts = (selector: string, parent = 'document'): string =>
-  `[...${parent}.querySelectorAll('${selector}')].map((each) => each.textContent)`;
+const getTexts = (selector: string): string =>
+  `[...document.querySelectorAll('${selector}')].map((each) => each.textContent)`;
 
 it.for([
   ['18', './react/node_modules'],
@@ -181,67 +179,4 @@ it('a streaming server render waits for a live value instead of using a cached o
     createElement(() => createElement('p', {}, useSuspenseLive(counter.current))),
   );
   expect(await text(prelude)).toBe('<p>7</p>');
-});
-
-it("two pages of the board show each other's changes while the leader is killed", async (context) => {
-  const chromium = chromiumFor(context);
-  const sign = useSecret();
-  const tokens = JSON.stringify({ ada: await sign('ada'), grace: await sign('grace') });
-  const login = `globalThis.fetch = async (path) => new Response(${tokens}[path.split('/').pop()]);`;
-  let { code } = await bundle('examples/board/src/main.tsx');
-  const server = later(
-    await PageServer.start(() => `document.body.innerHTML = '<div id="root"></div>';${login}${code}`),
-  );
-  const cluster = later(
-    await ProcessCluster.start({
-      program: [toPath('./board-node.mjs')],
-      more: { origins: [server.origin] },
-    }),
-  );
-  code = code.replaceAll(/127\.0\.0\.1:214(\d)/g, (_, at: string) => cluster.addresses[Number(at)]!);
-  const ada = later(await Page.open(chromium, `${server.origin}?user=ada`));
-  await expect.poll(() => ada.evaluate(getTexts('header li'))).toEqual(['ada']);
-  await ada.evaluate("document.forms[3].guests.value = 'grace'; document.forms[3].requestSubmit()");
-  await expect.poll(() => ada.evaluate('document.forms[3].guests.defaultValue')).toBe('grace');
-  const grace = later(await Page.open(chromium, `${server.origin}?user=grace&board=ada`));
-  const expectBoth = async (expression: string, expected: unknown): Promise<void> => {
-    for (const page of [ada, grace]) await expect.poll(() => page.evaluate(expression)).toEqual(expected);
-  };
-  const columns = `[...document.querySelectorAll('section')].map((column) => ${getTexts('span', 'column')}.join(' '))`;
-  const add = (page: Page, column: number, title: string) =>
-    page.evaluate(
-      `{ const form = document.forms[${column}]; form.elements.title.value = '${title}'; form.requestSubmit(); }`,
-    );
-  const drag = (page: Page, from: string, to: string) =>
-    page.evaluate(`{
-      const options = { bubbles: true, dataTransfer: new DataTransfer() };
-      document.querySelector('${from}').dispatchEvent(new DragEvent('dragstart', options));
-      document.querySelector('${to}').dispatchEvent(new DragEvent('drop', options));
-    }`);
-  await expectBoth(`${getTexts('header li')}.sort()`, ['ada', 'grace']);
-  await expectBoth('globalThis.isFirstLoad = true', true);
-
-  const leader = await cluster.leader();
-  for (const number of [1, 2, 3, 4]) {
-    await Promise.all([
-      add(ada, 0, `a${number}`),
-      add(grace, 1, `g${number}`),
-      number === 2 && leader.kill(),
-    ]);
-  }
-  await expectBoth(columns, ['a1 a2 a3 a4', 'g1 g2 g3 g4', '']);
-  await drag(grace, 'section li', 'section:last-child');
-  await expectBoth(columns, ['a2 a3 a4', 'g1 g2 g3 g4', 'a1']);
-
-  await cluster.killAll();
-  await expectBoth(getTexts('[role=status]'), ['Offline']);
-  await drag(ada, 'section li', 'section:last-child li');
-  const moved = ['a3 a4', 'g1 g2 g3 g4', 'a2 a1'];
-  await expect.poll(() => ada.evaluate(columns)).toEqual(moved);
-  cluster.startAll();
-  await expectBoth(columns, moved);
-  await expectBoth(`[isFirstLoad, ...${getTexts('[role]')}]`, [true, 'Live']);
-
-  await grace.evaluate("dispatchEvent(new Event('pagehide'))");
-  await expect.poll(() => ada.evaluate(getTexts('header li'))).toEqual(['ada']);
 });

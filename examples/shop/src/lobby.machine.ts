@@ -30,5 +30,6 @@ export class Lobby extends StateMachine {
 
   override sessionEnded(session: SessionId): void {
     this.visitors.delete(session);
+    if (this.visitors.size === 0 && this.messages.size === 0) this.destroy();
   }
 }

@@ -1,11 +1,10 @@
-/** Serves the machines of all examples, some collections, and the classes of the HTTP tests. */
+/** Serves machines of all examples, some collections, and the classes of the HTTP tests. */
 import { Counter as SharedCounter, Queues, ReplicatedMap, ReplicatedSet, Value } from '@decoraft/collections';
 import { entities, startNode } from 'decoraft/server';
-import { Board } from '../../../examples/board/src/generated/operations.js';
-import { ChatRoom } from '../../../examples/chat/src/generated/operations.js';
 import { Counter } from '../../../examples/counter/src/generated/operations.js';
 import { KeyValue } from '../../../examples/key-value/src/generated/operations.js';
 import { Leases } from '../../../examples/lease/src/generated/operations.js';
+import { Cart, Lobby, Show } from '../../../examples/shop/src/generated/operations.js';
 import { Results } from '../../../examples/task-queue/src/generated/operations.js';
 import { Clerk, Shop } from '../../http/generated/operations.js';
 
@@ -13,8 +12,9 @@ await startNode({
   http: true,
   dataDir: ':memory:',
   machines: {
-    boards: entities(Board),
-    rooms: entities(ChatRoom),
+    shows: entities(Show),
+    carts: entities(Cart),
+    lobbies: entities(Lobby),
     visits: new Counter(),
     users: new KeyValue(),
     leases: new Leases(),

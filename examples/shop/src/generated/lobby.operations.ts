@@ -12,7 +12,7 @@ export const Lobby: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '5d4944c8eb82',
+    id: '66c8025c3782',
     release: 1,
     fingerprint: {
       access: 'a0299de8af90',
@@ -20,12 +20,12 @@ export const Lobby: typeof Source = defineOperations(Source, TABLE, {
       'command say': 'e57c01044707',
       'field messages': '02d9d3d3dac6',
       'field visitors': '8dd1c3c9f35b',
-      hooks: '368cf79939f9',
+      hooks: 'fe278a1f2530',
     },
   },
   sources: {
     '../catalog.ts': 'fd1f7adc',
-    '../lobby.machine.ts': '1800c7c8',
+    '../lobby.machine.ts': 'd28ea7cc',
   },
 });
 export type Lobby = Source;
