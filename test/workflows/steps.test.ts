@@ -113,10 +113,12 @@ describe('a service step', () => {
   it.each([
     ['retry', ['1 from down']],
     ['fail', 'Indeterminate'],
+    ['complete', ['by hand']],
+    ['reject', 'CommandRejected'],
   ] as const)('lets an operator %s it', async (action, result) => {
     const { gateway, run, test } = await start(['try', [['charge', 'down']]]);
     gateway.isRepaired = true;
-    run.resolveStep(0, action);
+    run.resolveStep(0, action, 'by hand');
     await test.$advanceAsync();
     expect(run.status()).toMatchObject(completed(result));
   });

@@ -6,7 +6,7 @@ import { TABLE } from './booking.table.js';
 
 export const Booking: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'aa7ba96079aa',
+    id: '87634db469aa',
     release: 1,
     fingerprint: {
       'command $resume': '33ea8a78f520',

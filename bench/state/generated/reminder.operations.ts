@@ -6,7 +6,7 @@ import { TABLE } from './reminder.table.js';
 
 export const Reminder: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '9309130597d4',
+    id: '4b4867edaf19',
     release: 1,
     fingerprint: {
       'command $resume': '33ea8a78f520',

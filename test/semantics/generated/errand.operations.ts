@@ -6,7 +6,7 @@ import { TABLE } from './errand.table.js';
 
 export const Errand: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'a286969fe402',
+    id: '4fb194625025',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',

@@ -6,7 +6,7 @@ import { TABLE } from './purchase.table.js';
 
 export const Purchase: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '4e73685ffb41',
+    id: 'a34e7a62c35a',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',

@@ -6,7 +6,7 @@ import { TABLE } from './script.table.js';
 
 export const Script: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'f3fd4e275bc7',
+    id: '57cc24eeb1ee',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',

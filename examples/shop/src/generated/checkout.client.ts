@@ -43,13 +43,20 @@ export class CheckoutClient extends WorkflowClient {
   }
 
   /**
-   * For operators: repeats a failed service call now, or makes any pending step throw `Indeterminate`.
+   * For operators: decides on a pending step.
    *
    * @param step Its number, from 0, as the console shows it.
+   * @param action `fail` makes any step throw `Indeterminate`. The others are for a service call: `retry` ends its pause,
+   *   and `complete` and `reject` record what you have found in the outside system.
+   * @param outcome For `complete`, the result, whose type is not checked. For `reject`, the `code` of the error.
    * @see {@link Checkout.resolveStep}
    */
-  resolveStep(step: number, action: 'retry' | 'fail'): Promise<void> {
-    return this.command('resolveStep', [step, action]);
+  resolveStep(
+    step: number,
+    action: 'retry' | 'fail' | 'complete' | 'reject',
+    outcome?: unknown,
+  ): Promise<void> {
+    return this.command('resolveStep', [step, action, outcome]);
   }
 
   /** The queries as live queries: the current value, then each change. */

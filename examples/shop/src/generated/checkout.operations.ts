@@ -6,7 +6,7 @@ import { TABLE } from './checkout.table.js';
 
 export const Checkout: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'b27b72f925c2',
+    id: '62c23d016570',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',

@@ -7,7 +7,7 @@ machine Checkout
 cmd start(showId: string, seats: string[], card: string): void
 qry status(): RunStatus<string> | undefined
 cmd cancel(): boolean
-cmd resolveStep(step: number, action: "retry" | "fail"): void
+cmd resolveStep(step: number, action: "retry" | "fail" | "complete" | "reject", outcome?: unknown): void
 qry byState($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
   min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
   number | boolean)[]; after?: string; reverse?: boolean; allowIncomplete?: boolean;

@@ -6,7 +6,7 @@ import { TABLE } from './booking.table.js';
 
 export const Booking: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'd8ddad69b251',
+    id: 'b7d9eb678969',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',

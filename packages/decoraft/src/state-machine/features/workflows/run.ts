@@ -1,5 +1,5 @@
 import { ANONYMOUS, bytesToKey, DecoraftError, keyToBytes } from '../../../base/index.js';
-import { canonicalKey, RESUME, type StableError, type TimerId } from '../../../protocol/index.js';
+import { canonicalKey, RESUME, type TimerId } from '../../../protocol/index.js';
 import { RunningCommand } from '../../replica/calls/running-command.js';
 import type { RequestedTimer, Running } from '../../api/machine.js';
 import { encode, endStep, Execution } from './execution.js';
@@ -123,11 +123,16 @@ export class Run {
     return journal !== undefined;
   }
 
-  resolveStep(number: number, action: 'retry' | 'fail'): void {
+  resolveStep(number: number, action: 'retry' | 'fail' | 'complete' | 'reject', outcome: unknown): void {
     const step = this.#findPending(number);
     if (!step) throw new DecoraftError('NotFound', `the run has no pending step ${number}`);
-    if (action === 'fail') this.#abandon(number, `an operator has ended the step ${step.name}`);
-    else if (step.call) step.dueMs = this.#nowMs;
+    const message = `an operator has ended the step ${step.name}`;
+    if (action === 'fail') this.#abandon(number, message);
+    else if (!step.call)
+      throw new DecoraftError('InvalidArgument', `${step.name} is not a service call; it can only fail`);
+    else if (action === 'retry') step.dueMs = this.#nowMs;
+    else if (action === 'complete') this.#end(number, 'value', outcome);
+    else this.#end(number, 'error', { code: 'CommandRejected', message, data: { code: outcome, message } });
     this.wake();
   }
 
@@ -168,8 +173,16 @@ export class Run {
   }
 
   #abandon(number: number, reason: string): void {
-    const error: StableError = { code: 'Indeterminate', message: `${reason}; it may have had its effect` };
-    endStep(this.#record.journal!, number, { error: encode(this.#command, error, 'the error') }, this.#nowMs);
+    this.#end(number, 'error', { code: 'Indeterminate', message: `${reason}; it may have had its effect` });
+  }
+
+  #end(number: number, kind: 'value' | 'error', outcome: unknown): void {
+    endStep(
+      this.#record.journal!,
+      number,
+      { [kind]: encode(this.#command, outcome, `the ${kind}`) },
+      this.#nowMs,
+    );
   }
 
   /** @param isAccepted False at the start, which the limits for new work may refuse. */

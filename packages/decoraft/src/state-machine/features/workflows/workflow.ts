@@ -155,12 +155,19 @@ export abstract class Workflow extends StateMachine {
   }
 
   /**
-   * For operators: repeats a failed service call now, or makes any pending step throw `Indeterminate`.
+   * For operators: decides on a pending step.
    *
    * @param step Its number, from 0, as the console shows it.
+   * @param action `fail` makes any step throw `Indeterminate`. The others are for a service call: `retry` ends its pause,
+   *   and `complete` and `reject` record what you have found in the outside system.
+   * @param outcome For `complete`, the result, whose type is not checked. For `reject`, the `code` of the error.
    */
-  @cmd({ roles: [] }) resolveStep(step: number, action: 'retry' | 'fail'): void {
-    openRun(this).resolveStep(step, action);
+  @cmd({ roles: [] }) resolveStep(
+    step: number,
+    action: 'retry' | 'fail' | 'complete' | 'reject',
+    outcome?: unknown,
+  ): void {
+    openRun(this).resolveStep(step, action, outcome);
   }
 
   /** Lists runs by their state, then by the time of their start. Needs the secret, or the role `backend`. */
