@@ -29,8 +29,8 @@ export const WORKFLOWS: readonly Mutation[] = [
   {
     name: 'workflows: a run continues on the newest release',
     focus: 'pins',
-    file: `${RUNS}/pinned-code.ts`,
-    find: 'machine.findCode(PART, code, release)',
+    file: `${SOURCES}/state-machine/replica/machines/pinned-code.ts`,
+    find: 'machine.findCode(part, code, release)',
     replace: 'machine.active.instance.constructor',
   },
   {
