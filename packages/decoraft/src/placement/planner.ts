@@ -134,15 +134,22 @@ class Draft {
     }));
   }
 
-  /** Uses nodes that are down if too few are up: the group starts when a majority of its founders runs. */
+  /**
+   * Uses nodes that are down if too few are up: the group starts when a majority of its founders runs. Draining nodes
+   * come last, but a group with fewer replicas would not survive the loss of one.
+   */
   placeNew(group: GroupPlacement): void {
-    const usable = [...this.#hosts.values()].filter(isUsable);
+    const living = [...this.#hosts.values()].filter(({ state }) => state !== 'dead');
     const hosts: Host[] = [];
-    while (hosts.length < Math.min(this.#input.replicas, usable.length)) {
-      const others = usable.filter((host) => !hosts.includes(host));
-      hosts.push(
-        findCheapest(others, (host) => [isOpen(host) ? 0 : 1, countNeighbours(host, hosts), host.replicas])!,
-      );
+    const getCosts = (host: Host) => [
+      isUsable(host) ? 0 : 1,
+      isOpen(host) ? 0 : 1,
+      countNeighbours(host, hosts),
+      host.replicas,
+    ];
+    while (hosts.length < Math.min(this.#input.replicas, living.length)) {
+      const others = living.filter((host) => !hosts.includes(host));
+      hosts.push(findCheapest(others, getCosts)!);
     }
     if (hosts.length > 0) this.#set(group, hosts);
   }

@@ -73,6 +73,15 @@ const anyNodes = fc.tuple(
 );
 
 describe('the planner', () => {
+  it.each([
+    ['bcd', 'bcd'],
+    ['bc', 'bca'],
+  ])('places a new group on a draining node only if it would lack a replica: %s', (others, expected) => {
+    const nodes = [createNode('a', { isDraining: true }), ...createNodes(others)];
+    const [assignment] = plan({ nodes, groups: createGroups(1), replicas: 3 });
+    expect(assignment?.nodes.join('')).toBe(expected);
+  });
+
   it(
     'ends from any state, one node of a group at a time, and only fills nodes that are up',
     { tags: 'sampled' },
