@@ -208,11 +208,8 @@ export class ServiceCaller {
       } catch (thrown) {
         // The leader of the run's new group repeats the call.
         if (signal.aborted || hasCode(thrown, 'Moved')) return;
-        logger.log(
-          'warn',
-          `a run cannot continue after a service step; retrying: ${getErrorMessage(thrown)}`,
-          { run: id },
-        );
+        const message = `a run cannot continue after a service step; retrying: ${getErrorMessage(thrown)}`;
+        if (!hasCode(thrown, 'NotLeader')) logger.log('warn', message, { run: id });
         await this.#getLane(service).pause(sleep(clock, REPLY_RETRY_MS, signal));
       }
     }
