@@ -99,6 +99,7 @@ const PACKAGES: Readonly<Record<string, string>> = {
 
 /** Entry points of layers in addition to `index.ts`. Most keep server code out of browsers. */
 const FURTHER_ENTRIES = new Set([
+  'client/workflow-client.ts',
   'dashboard/server.ts',
   'membership/server/index.ts',
   'rpc/server/index.ts',

@@ -78,4 +78,4 @@ export type {
   SubscriptionStatus,
   Unsubscribe,
 } from './events/subscription.js';
-export { awaitRun, WorkflowClient } from './workflow-client.js';
+export { WorkflowClient } from './workflow-client.js';
