@@ -25,6 +25,7 @@ const FIRST_PAGES = [
   'three-nodes',
   'shop',
   'model-your-data',
+  'workflows',
   'indexes',
   'collections',
   'clients',
