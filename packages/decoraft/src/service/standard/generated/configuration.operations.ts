@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from '../../../state-machine/index.js';
 import { Configuration as Source } from '../configuration.machine.js';
+import { default as release1 } from '../releases/configuration/0001-82b4c92d0f71.release.js';
 import { TABLE } from './configuration.table.js';
 
 export const Configuration: typeof Source = defineOperations(Source, TABLE, {
@@ -13,6 +14,7 @@ export const Configuration: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   takesArguments: true,
+  releases: [release1],
   sources: {
     '../configuration.machine.ts': '24be2a29',
   },
