@@ -18,7 +18,7 @@ import { freePeers } from '../support/node-process.js';
 import { Tally } from './generated/operations.js';
 import { until } from './observe.mjs';
 
-const CLI = fileURLToPath(new URL('../../packages/cli/dist/main.js', import.meta.url));
+export const CLI = fileURLToPath(new URL('../../packages/cli/dist/main.js', import.meta.url));
 const PROGRAMS = fileURLToPath(new URL('node_modules/.programs', import.meta.url));
 
 /** Takes Redis and etcd from `PATH`, or installs them from conda-forge. */

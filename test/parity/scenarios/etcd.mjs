@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { LeaderElection, ReplicatedMapClient } from '@decoraft/collections/client';
 import { TallyClient } from '../generated/tally.client.js';
 import { collect, createRecorder, sleep, until } from '../observe.mjs';
+import { CLI } from '../world.mjs';
 
 export const pages = ['docs/coming-from/etcd.md'];
 
@@ -158,9 +159,10 @@ export const scenarios = [
     async ours({ world }) {
       await world.decoraft('backup', '--to', 'backup');
       const members = await world.decoraft('members');
+      const verified = await world.run(process.execPath, CLI, 'backups', 'backup', '--verify');
       return {
         isListed: members.includes(await world.getAddress('node')),
-        isSaved: (await world.decoraft('backups', 'backup', '--verify')).includes('Verified main'),
+        isSaved: verified.includes('Verified main'),
       };
     },
     both: { isListed: true, isSaved: true },

@@ -19,7 +19,10 @@ void test('the page prints what its comments say', async () => {
 
 void test('generator and node refuse a new property of stored records, until both are reset', async (t) => {
   const before = reader.read(MACHINE);
-  t.after(() => reader.save(MACHINE, before));
+  t.after(async () => {
+    reader.save(MACHINE, before);
+    await reader.run('npx decoraft generate --reset-lock');
+  });
   // Only the field changes: the commands in the log stay valid.
   reader.save(
     MACHINE,
@@ -36,7 +39,7 @@ void test('generator and node refuse a new property of stored records, until bot
   await reader.run('npx decoraft generate --reset-lock');
   const node = await reader.attempt('npx tsx src/main.ts');
   assert.equal(node.code, 1);
-  assert.match(node.output, /users\[value]\.visits: absent[^]*migrate\([^]*delete data\/signup/);
+  assert.match(node.output, /users\[value]\.visits: absent[^]*release --from[^]*delete data\/signup/);
   await reader.run('rm -r data/signup && npx tsx src/main.ts');
 });
 
