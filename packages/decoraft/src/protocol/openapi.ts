@@ -154,12 +154,15 @@ const PROBLEM: Json = {
   },
 };
 
+/** The key of an entity, or its start. Not all validators support `\p{Cc}`. */
+const KEY_TEXT = { type: 'string', maxLength: 256, pattern: '^[^\\x00-\\x1f\\x7f-\\x9f]*$' };
+
 const ENTITY = {
   name: 'entity',
   in: 'path',
   required: true,
   description: 'The key of the entity.',
-  schema: { ...STRING, minLength: 1, maxLength: 256 },
+  schema: { ...KEY_TEXT, minLength: 1 },
 };
 
 const HEADERS: Partial<Record<ApiOperation['kind'], Json>> = {
@@ -217,10 +220,12 @@ class TargetDescriber {
     );
     for (const [component, schema] of this.#objects) this.#schemas.set(component, this.#describe(schema));
     if (kind !== 'entities') return paths;
-    return [[base, this.#describePath({ ...LIST_ENTITIES, name: 'listEntities' }, [])], ...paths];
+    const range = LIST_KEYS.parameters.map((each) => ({ name: each.name, in: 'query', schema: KEY_TEXT }));
+    const list = this.#describePath({ ...LIST_ENTITIES, name: 'listEntities', parameters: [] }, range);
+    return [[base, list], ...paths];
   }
 
-  #describePath(operation: ApiOperation, inPath: readonly Json[]): Json {
+  #describePath(operation: ApiOperation, given: readonly Json[]): Json {
     const { name, types } = this.#target;
     const args = listArguments(operation);
     const header = HEADERS[operation.kind];
@@ -230,7 +235,7 @@ class TargetDescriber {
         operationId: `${name}_${operation.name}${at > 0 ? '_post' : ''}`,
         tags: [name],
         description: operation.description,
-        parameters: [...inPath, ...inQuery, ...(header ? [header] : [])],
+        parameters: [...given, ...inQuery, ...(header ? [header] : [])],
         ...(method === 'POST' && args.length > 0 && { requestBody: this.#describeBody(args) }),
         responses: this.#describeResponses(operation),
       };
