@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { machine, Workspace } from './command.js';
 
@@ -288,6 +289,7 @@ describe('invalid arguments', () => {
   test('--version prints the version of the package', async () => {
     const { code, output } = await new Workspace().run('--version');
     expect(code).toBe(0);
-    expect(output).toMatch(/^\d+\.\d+\.\d+\n$/);
+    const manifest = readFileSync(new URL('../package.json', import.meta.url), 'utf8');
+    expect(output).toBe(`${(JSON.parse(manifest) as { version: string }).version}\n`);
   });
 });

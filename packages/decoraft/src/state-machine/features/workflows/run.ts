@@ -13,6 +13,7 @@ import {
   RUN_PART,
   type Step,
 } from './journal.js';
+
 /** The limits of the signals that a run keeps until its workflow receives them. */
 const [MAX_SIGNALS, MAX_SIGNAL_BYTES] = [100, 2 ** 20];
 
