@@ -180,7 +180,9 @@ class Draft {
       receiver === undefined
         ? undefined
         : this.#findReceiver(group, dead ?? this.#getHost(receiver), group.leaving);
-    if (dead) this.#replace(group, dead, outsider);
+    // Without another receiver, a leaving node stays, even if it is draining.
+    const origin = group.leaving.map((id) => this.#getHost(id)).find(({ state }) => state === 'up');
+    if (dead) this.#replace(group, dead, outsider ?? this.#findReceiver(group, dead) ?? origin);
     else if (receiver !== undefined && outsider && weakened?.has(group.name))
       this.#replace(group, this.#getHost(receiver), outsider);
   }

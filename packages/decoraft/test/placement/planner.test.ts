@@ -153,6 +153,18 @@ describe('the planner', () => {
     expect(converge(createNodes('abcdef'), groups).moves).toBe(50);
   });
 
+  it('cancels the move from a draining node if its only receiver dies', () => {
+    const group = reassign(createGroup('g', ['a', 'b', 'c']), ['a', 'b', 'd']);
+    const nodes = [
+      ...createNodes('ab'),
+      createNode('c', { isDraining: true }),
+      createNode('d', { state: 'dead' }),
+    ];
+    expect(plan({ nodes, groups: [group], replicas: 3 })).toEqual([
+      { name: 'g', revision: 1, nodes: ['a', 'b', 'c'] },
+    ]);
+  });
+
   it('chooses another node if the receiver of a move dies', () => {
     const group = reassign(createGroup('g', ['a', 'b', 'c']), ['a', 'b', 'd']);
     const nodes = [...createNodes('abc'), createNode('d', { state: 'dead' })];
