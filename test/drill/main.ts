@@ -36,11 +36,12 @@ async function run(command: string, cwd = directory): Promise<void> {
 async function build(): Promise<void> {
   symlinkSync(join(root, 'node_modules'), join(directory, 'node_modules'));
   await run(`npx decoraft init ${first} --name shop --docker --kubernetes --systemd`);
+  await run('npx decoraft release', first);
   cpSync(first, second, { recursive: true });
   const machine = join(second, 'src/key-value.machine.ts');
   const query = '@qry size(): number { return this.items.size; }';
   writeFileSync(machine, readFileSync(machine, 'utf8').replace('@qry', `${query}\n@qry`));
-  await run('npx decoraft generate', second);
+  await run('npx decoraft release', second);
   for (const image of [first, second])
     for (const step of readReplicaSnapshot(image).buildSteps) await run(step, image);
 }
