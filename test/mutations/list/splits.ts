@@ -135,8 +135,8 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'pending messages stay in the parent at the hand-over',
-    test: 'test/split/scenarios.slow.test.ts',
-    title: 'if their sender moves while many of them are pending',
+    test: 'test/split/attacks.test.ts',
+    title: 'moves a pending message with the hand-over',
     point: 'C39',
     file: 'packages/decoraft/src/state-machine/features/split/split.ts',
     find: '    this.#messages.sendPending(child);\n',
