@@ -1,4 +1,5 @@
 /** Helpers of the scenarios. */
+import { fileURLToPath } from 'node:url';
 import { until as poll } from '../support/node-process.js';
 
 export { setTimeout as sleep } from 'node:timers/promises';
@@ -48,3 +49,6 @@ export function createRecorder(map = (value) => value) {
   const first = async (count) => (await until(() => values.length >= count)) && values.slice(0, count);
   return Object.assign((value) => void values.push(map(value)), { values, first });
 }
+
+/** Here, because scenarios must load without the packages that `world.mjs` imports. */
+export const CLI = fileURLToPath(new URL('../../packages/cli/dist/main.js', import.meta.url));

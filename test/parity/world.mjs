@@ -16,9 +16,8 @@ import { Wire } from '../blackbox/network/wire.js';
 import { rewired } from '../blackbox/processes/rewired-dialer.js';
 import { freePeers } from '../support/node-process.js';
 import { Tally } from './generated/operations.js';
-import { until } from './observe.mjs';
+import { CLI, until } from './observe.mjs';
 
-export const CLI = fileURLToPath(new URL('../../packages/cli/dist/main.js', import.meta.url));
 const PROGRAMS = fileURLToPath(new URL('node_modules/.programs', import.meta.url));
 
 /** Takes Redis and etcd from `PATH`, or installs them from conda-forge. */

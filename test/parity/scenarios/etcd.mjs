@@ -2,9 +2,7 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { LeaderElection, ReplicatedMapClient } from '@decoraft/collections/client';
 import { TallyClient } from '../generated/tally.client.js';
-import { collect, createRecorder, sleep, until } from '../observe.mjs';
-import { CLI } from '../world.mjs';
-
+import { CLI, collect, createRecorder, sleep, until } from '../observe.mjs';
 export const pages = ['docs/coming-from/etcd.md'];
 
 export const setUp = {
