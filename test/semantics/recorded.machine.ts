@@ -138,7 +138,7 @@ export class Courier extends RpcService {
   }
 }
 
-/** Has every kind of step. Its keys are those of purses. */
+/** Uses every kind of step. The ID of a run is the key of a purse. */
 export class Errand extends Workflow {
   static override readonly access = 'everybody';
   static override readonly roles = ['writer'];

@@ -177,13 +177,12 @@ export function findResultLosses(
       { operation: was, types: older.types },
       { operation: own, types: now.types },
     ];
-    const [difference] =
-      isWorkflow(older) && was.name === 'status'
-        ? findResultDifferences(before, after)
-        : isNeeded && was.result.kind !== 'void'
-          ? findResultDifferences(after, before, { older: 'now', newer: 'before' })
-          : [];
-    return difference ? [{ ...loss, detail: describeDifference(difference) }] : [];
+    const reportFirst = ([difference]: ReturnType<typeof findResultDifferences>): Loss[] =>
+      difference ? [{ ...loss, detail: describeDifference(difference) }] : [];
+    // New clients read the results of old runs, and old runs read the results of new commands.
+    if (isWorkflow(older) && was.name === 'status') return reportFirst(findResultDifferences(before, after));
+    if (!isNeeded || was.result.kind === 'void') return [];
+    return reportFirst(findResultDifferences(after, before, { older: 'now', newer: 'before' }));
   });
 }
 

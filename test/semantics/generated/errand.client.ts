@@ -6,7 +6,7 @@ import type { Errand } from '../recorded.machine.js';
 import { TABLE } from './errand.table.js';
 
 /**
- * Has every kind of step. Its keys are those of purses.
+ * Uses every kind of step. The ID of a run is the key of a purse.
  * @see {@link Errand}
  */
 export class ErrandClient extends WorkflowClient {

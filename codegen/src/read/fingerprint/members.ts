@@ -18,8 +18,8 @@ export class Members {
   readonly all: readonly ts.ClassElement[];
   /** The first name of each operation, by its name. */
   readonly firstNames: ReadonlyMap<string, string>;
-
   readonly isWorkflow: boolean;
+
   constructor(
     classes: readonly ts.ClassLikeDeclaration[],
     { members, name = '' }: Pick<MachineModel, 'members' | 'name'>,

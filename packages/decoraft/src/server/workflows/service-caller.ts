@@ -17,6 +17,7 @@ import type { RpcServer } from '../../rpc/server/index.js';
 import { isFinalError } from '../../service/index.js';
 import {
   checkReplySize,
+  getUser,
   isReady,
   type Replica,
   type ReplyKind,
@@ -117,7 +118,7 @@ export class ServiceCaller {
     const journal = this.#options.workflows.findJournal(machine, id);
     if (!journal?.readyCall) return;
     const { principal, steps, uuid } = journal;
-    const user = principal?.quotas && principal.id;
+    const user = getUser(principal);
     for (const [number, step] of steps.entries()) {
       if (
         !isReady(step) ||

@@ -129,6 +129,7 @@ export let setRunning: (machine: StateMachine, running: Running | undefined) => 
 
 /** @throws DecoraftError `InvalidArgument` outside of a command. Its message names `member`. */
 export let getRunning: (machine: StateMachine, member: string) => Running;
+
 /**
  * Base class of replicated state machines. The fields are the state; `@cmd` methods change it, `@qry` methods
  * read it, and `@sub` fields are events.

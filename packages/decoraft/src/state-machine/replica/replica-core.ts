@@ -128,8 +128,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly commands: CommandRunner;
   readonly queries: QueryRunner;
   readonly upgrades: Upgrades;
-
   readonly pins: PinnedCode;
+
   // Observers of its changes on this node.
   readonly views = new MachineViews((name, bytes) => this.options.onLargeMachine?.(name, bytes));
   readonly live = new LiveResults();

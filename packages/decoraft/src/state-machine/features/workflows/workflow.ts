@@ -99,7 +99,7 @@ function createSignalDecorator(options: CommandOptions = {}) {
  * ```
  */
 export abstract class Workflow extends StateMachine {
-  /** How long a finished run keeps its ID, its result and its steps. 7 days by default. */
+  /** How long a finished run keeps its ID, its result and its steps. At least 60,000; 7 days by default. */
   static readonly retentionMs: number = 7 * 86_400_000;
 
   /** A rule for `access`: every user may start a run under a free ID, and only that user may use it. */
