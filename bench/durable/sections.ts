@@ -17,7 +17,7 @@ import {
 /** The results of one round, by step. */
 export type Figures = Record<string, Sample>;
 type GetMedian = (system: System, step: string, figure: keyof Sample) => number;
-type Steps = Record<string, Load & { readonly warmUpMs: number }>;
+type Loads = Record<string, Load & { readonly warmUpMs: number }>;
 
 export interface Section {
   readonly title: string;
@@ -35,12 +35,12 @@ const COMMANDS = {
   full: { connections: 1, callers: 512, warmUpMs: 1_500, durationMs: 1_500 },
   many: { connections: 1, callers: 64, warmUpMs: 0, durationMs: 750 },
   few: { connections: 1, callers: 8, warmUpMs: 0, durationMs: 750 },
-} satisfies Steps;
+} satisfies Loads;
 
 const commands: Section = {
   title: 'Durable commands',
   systems: [decoraft, etcd, skeleton],
-  measure: (system, scale) => runSteps(system, COMMANDS, scale),
+  measure: (system, scale) => runLoads(system, COMMANDS, scale),
   tabulate: (get) => ({
     commands: Object.entries({
       fresh: 'one caller, fresh processes',
@@ -85,7 +85,7 @@ const failOver: Section = {
   }),
 };
 
-const ENTITIES: Steps = {
+const ENTITIES: Loads = {
   '64 connections, one call each': { connections: 64, callers: 64, warmUpMs: 2_500, durationMs: 1_500 },
   'one caller': { connections: 1, callers: 1, warmUpMs: 0, durationMs: 1_000 },
 };
@@ -93,7 +93,7 @@ const ENTITIES: Steps = {
 const entities: Section = {
   title: 'Entities over HTTP',
   systems: [decoraftEntities, restate, workerd],
-  measure: (system, scale) => runSteps(system, ENTITIES, scale),
+  measure: (system, scale) => runLoads(system, ENTITIES, scale),
   tabulate: (get) => ({
     counters: Object.keys(ENTITIES).map((step) => ({
       'Per second': step,
@@ -102,7 +102,7 @@ const entities: Section = {
   }),
 };
 
-const CHECKOUTS: Steps = {
+const CHECKOUTS: Loads = {
   '64 buyers': { connections: 64, callers: 64, warmUpMs: 5_000, durationMs: 3_000 },
   'one buyer': { connections: 1, callers: 1, warmUpMs: 0, durationMs: 2_000 },
 };
@@ -110,7 +110,7 @@ const CHECKOUTS: Steps = {
 const workflows: Section = {
   title: 'Workflows over HTTP',
   systems: [decoraftWorkflows, restateWorkflows],
-  measure: (system, scale) => runSteps(system, CHECKOUTS, scale),
+  measure: (system, scale) => runLoads(system, CHECKOUTS, scale),
   tabulate: (get) => ({
     checkouts: Object.keys(CHECKOUTS).map((step) => ({
       'Per second': step,
@@ -122,7 +122,7 @@ const workflows: Section = {
 
 export const SECTIONS: Record<string, Section> = { commands, 'fail-over': failOver, entities, workflows };
 
-async function runSteps(system: System, steps: Steps, scale: number): Promise<Figures> {
+async function runLoads(system: System, steps: Loads, scale: number): Promise<Figures> {
   await using rig = new Rig();
   const run = rig.startClient((await system.start(rig)).client);
   const figures: Figures = {};

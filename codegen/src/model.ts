@@ -333,7 +333,7 @@ export interface ReachedModel {
   readonly position: Position;
   readonly entry: EntryModel;
   /** Calls and constants on the way from the entry; empty if the entry contains the expression. */
-  readonly path: readonly StepModel[];
+  readonly path: readonly HopModel[];
 }
 
 /** Code of a machine that Decoraft runs. */
@@ -342,7 +342,7 @@ export interface EntryModel {
   readonly name: string;
 }
 
-export interface StepModel {
+export interface HopModel {
   /** `stamp()`, `new Clock()`, `LIMITS`. */
   readonly name: string;
   /** Position of its declaration. */

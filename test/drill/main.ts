@@ -146,10 +146,10 @@ class Deployment {
   }
 }
 
-type Steps = Readonly<Record<string, (nodes: Deployment) => Promise<void>>>;
+type Exercises = Readonly<Record<string, (nodes: Deployment) => Promise<void>>>;
 
 /** No call may fail. */
-const PLANNED: Steps = {
+const PLANNED: Exercises = {
   async 'roll out a new version'(nodes) {
     await nodes.roll(second);
     const { cluster, store } = await nodes.connect();
@@ -189,7 +189,7 @@ const PLANNED: Steps = {
 };
 
 /** Calls may fail, but no acknowledged write may be lost. */
-const UNPLANNED: Steps = {
+const UNPLANNED: Exercises = {
   async 'lose the leader and its disk'(nodes) {
     const leader = await nodes.findLeader();
     await nodes.kill(leader);

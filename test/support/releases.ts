@@ -35,7 +35,7 @@ export function defineMigration(
 export function listVersions({ machines }: Replica): readonly MachineDefinition[] {
   return [...machines.runnable()]
     .flatMap((newest) => {
-      const steps = newest.table.code ? machines.find(newest.id)!.getSteps({ version: 1 }, newest) : [];
+      const steps = newest.table.code ? machines.find(newest.id)!.getMigrations({ version: 1 }, newest) : [];
       return [...steps.map(({ before }) => before), newest];
     })
     .map(({ id, name, table, version }) => ({

@@ -37,13 +37,13 @@ export interface Loss {
   readonly table?: 'values' | 'whole';
 }
 
-type Step = Pick<Migration, 'dropped' | 'renamed'>;
+type FieldChanges = Pick<Migration, 'dropped' | 'renamed'>;
 
 /** Returns the stored values that would not arrive in `now` without a `migrate()`. */
 export function findStateLosses(
   older: LockedClass,
   now: LockedClass,
-  steps: readonly Step[] = [],
+  migrations: readonly FieldChanges[] = [],
 ): readonly Loss[] {
   if (hasOwnSnapshot(older) !== hasOwnSnapshot(now))
     return [
@@ -53,7 +53,7 @@ export function findStateLosses(
         detail: `${OWN_SNAPSHOT} was ${hasOwnSnapshot(now) ? 'added' : 'removed'}`,
       },
     ];
-  const schemas = steps.reduce(
+  const schemas = migrations.reduce(
     carryFields<Schema>,
     Object.fromEntries(older.fields.map(({ name, schema }) => [name, schema])),
   );
@@ -78,15 +78,15 @@ export function findStateLosses(
   ];
 }
 
-/** Returns {@link Loss.table} for each table of `older`, by its name after the steps. */
+/** Returns {@link Loss.table} for each table of `older`, by its name after the migrations. */
 export function classifyTables(
   older: LockedClass,
   now: LockedClass,
-  steps: readonly Step[] = [],
+  migrations: readonly FieldChanges[] = [],
 ): ReadonlyMap<string, NonNullable<Loss['table']>> {
   const [before, after] = [withTableKeys(older), withTableKeys(now)];
-  const lost = findStateLosses(before, after, steps).map(({ name }) => name);
-  const names = steps.reduce(
+  const lost = findStateLosses(before, after, migrations).map(({ name }) => name);
+  const names = migrations.reduce(
     carryFields<true>,
     Object.fromEntries(before.fields.map(({ name }) => [name, true as const])),
   );

@@ -12,10 +12,10 @@ export const PLACEMENT: readonly Mutation[] = [
   },
   {
     name: 'a voter loses its vote before its successor has caught up',
-    test: 'packages/decoraft/test/placement/steps.test.ts',
+    test: 'packages/decoraft/test/placement/member-change.test.ts',
     point: 'C26',
     focus: 'moves',
-    file: 'packages/decoraft/src/placement/steps.ts',
+    file: 'packages/decoraft/src/placement/member-change.ts',
     find: "  if (!incoming && !isComplete) return { kind: 'wait' };\n",
     replace: '',
   },

@@ -5,7 +5,7 @@ import type {
   EffectModel,
   EntryModel,
   ImpurityModel,
-  StepModel,
+  HopModel,
 } from '../../model.js';
 import { type ClassChain, getMemberName, type PublicMember } from '../class-chain.js';
 import { type LocateNode, locateNodeFrom } from '../positions.js';
@@ -22,7 +22,7 @@ import {
   findMemberCode,
   type Found,
   getConstructionCode,
-  type Step,
+  type Hop,
   type TraversalOptions,
   type VisitedCode,
 } from './traversal.js';
@@ -185,11 +185,11 @@ export class PurityReader {
       text: getText(node),
       position: this.#locate(node),
       entry: visited.entry.model,
-      path: visited.path.map((step) => this.#createStep(step)),
+      path: visited.path.map((hop) => this.#createHop(hop)),
     };
   }
 
-  #createStep({ declaration, name }: Step): StepModel {
+  #createHop({ declaration, name }: Hop): HopModel {
     const named = (declaration as { readonly name?: ts.Node }).name;
     return { name, position: this.#locate(named ?? declaration) };
   }

@@ -21,13 +21,13 @@ import {
 } from './syntax.js';
 
 /** A property by its name, or every element and property except those listed. */
-type Step = string | readonly string[];
+type PathSegment = string | readonly string[];
 /** Leads from a value to an object of a constant. Empty for that object itself. */
-type Path = readonly Step[];
+type Path = readonly PathSegment[];
 /** The calls that the search has entered, innermost last. Without any, a function returns to all callers. */
 type Calls = readonly ts.CallExpression[];
 
-const ANY: Step = [];
+const ANY: PathSegment = [];
 /** Ends recursive types and functions. */
 const MAX_DEPTH = 6;
 
@@ -266,8 +266,8 @@ export function isCopiedRepeatedly(use: ts.Node, stored: readonly ts.Node[]): bo
 }
 
 /** Returns the path from a property, or from any part without `name`; `undefined` if that part is not shared. */
-function enter([step = ANY, ...rest]: Path, name?: string): Path | undefined {
-  return name === undefined || (typeof step === 'string' ? step === name : !step.includes(name))
+function enter([segment = ANY, ...rest]: Path, name?: string): Path | undefined {
+  return name === undefined || (typeof segment === 'string' ? segment === name : !segment.includes(name))
     ? rest
     : undefined;
 }
@@ -283,9 +283,9 @@ function toLiteralPath(property: ts.ObjectLiteralElementLike, path: Path): Path 
   const replaced = property.parent.properties.flatMap((other) =>
     other.pos > property.pos ? (getKey(other) ?? []) : [],
   );
-  const [step = ANY, ...rest] = path;
-  if (typeof step !== 'string') return [[...new Set([...step, ...replaced])], ...rest];
-  return replaced.includes(step) ? undefined : path;
+  const [segment = ANY, ...rest] = path;
+  if (typeof segment !== 'string') return [[...new Set([...segment, ...replaced])], ...rest];
+  return replaced.includes(segment) ? undefined : path;
 }
 
 function getKey({ name }: ts.ObjectLiteralElementLike): string | undefined {

@@ -28,10 +28,11 @@ export interface VisitedCode {
   /** The class of `this`; empty in plain functions. */
   readonly thisClasses: Classes;
   /** The calls and constants that lead here from the entry. */
-  readonly path: readonly Step[];
+  readonly path: readonly Hop[];
 }
 
-export interface Step {
+/** One call or constant on the way from an entry to the code that it reaches. */
+export interface Hop {
   readonly name: string;
   readonly declaration: ts.Node;
 }
@@ -174,15 +175,15 @@ export class CallGraphTraversal {
 
   #followClass(visited: VisitedCode, target: ts.ClassLikeDeclaration): void {
     const thisClasses = getClassChain(target, this.#options.symbols);
-    const step = { name: `new ${target.name?.text ?? 'class'}()`, declaration: target };
+    const hop = { name: `new ${target.name?.text ?? 'class'}()`, declaration: target };
     for (const code of getConstructionCode(thisClasses))
-      this.#enqueue({ ...visited, code, thisClasses, path: [...visited.path, step] });
+      this.#enqueue({ ...visited, code, thisClasses, path: [...visited.path, hop] });
   }
 
   #followVariable(visited: VisitedCode, reference: VariableReference): void {
     const { node, target } = reference;
-    const step = { name: target.name.getText(), declaration: target };
-    const visitedInside = { ...visited, thisClasses: [], path: [...visited.path, step] };
+    const hop = { name: target.name.getText(), declaration: target };
+    const visitedInside = { ...visited, thisClasses: [], path: [...visited.path, hop] };
     const faults = this.#options.getFaults(reference);
     for (const fault of faults) {
       this.#report(fault === node ? visited : { ...visitedInside, code: fault }, {

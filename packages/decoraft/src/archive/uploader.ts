@@ -28,7 +28,7 @@ export class UploadLimits {
   readonly uploaders = new Set<Uploader>();
 }
 
-type Step = 'upload' | 'verification' | 'retention';
+type UploaderTask = 'upload' | 'verification' | 'retention';
 
 export interface UploaderOptions {
   readonly archive: Archive;
@@ -44,8 +44,8 @@ export interface UploaderOptions {
   readonly onComplete: (atMs: number) => void;
   /** An object that the newest state needs is missing or unreadable. A new snapshot follows. */
   readonly onLost: (error: DecoraftError) => void;
-  /** A step has failed, and will be repeated. */
-  readonly onError: (step: Step, error: DecoraftError) => void;
+  /** A task has failed, and will be repeated. */
+  readonly onError: (task: UploaderTask, error: DecoraftError) => void;
 }
 
 /** Consecutive entries in the archive, to which this node appends. */
@@ -96,7 +96,7 @@ export class Uploader {
   /** A retry uploads the stored snapshot again, unless it is older than this index. */
   #snapshotIndex: number | undefined;
   #snapshotting: Promise<void> | undefined;
-  readonly #maintaining = new Set<Step>();
+  readonly #maintaining = new Set<UploaderTask>();
   /** Set after a loss, until a snapshot of at least this index has arrived. */
   #lostIndex: number | undefined;
 
@@ -147,12 +147,12 @@ export class Uploader {
   }
 
   /** Reports a failure, and returns whether the work has succeeded. */
-  async #attempt(step: Step, limit: Semaphore, work: () => Promise<void>): Promise<boolean> {
+  async #attempt(task: UploaderTask, limit: Semaphore, work: () => Promise<void>): Promise<boolean> {
     try {
       await this.#inTurn(limit, work);
       return true;
     } catch (thrown) {
-      if (!this.#stopping.signal.aborted) this.#options.onError(step, DecoraftError.from(thrown));
+      if (!this.#stopping.signal.aborted) this.#options.onError(task, DecoraftError.from(thrown));
       return false;
     }
   }
@@ -247,11 +247,11 @@ export class Uploader {
     this.#options.onLost(DecoraftError.from(thrown));
   }
 
-  async #maintain(step: Step, work: () => Promise<void>): Promise<void> {
-    if (this.#maintaining.has(step)) return;
-    this.#maintaining.add(step);
-    await this.#attempt(step, this.#options.limits.maintenance, work);
-    this.#maintaining.delete(step);
+  async #maintain(task: UploaderTask, work: () => Promise<void>): Promise<void> {
+    if (this.#maintaining.has(task)) return;
+    this.#maintaining.add(task);
+    await this.#attempt(task, this.#options.limits.maintenance, work);
+    this.#maintaining.delete(task);
   }
 
   async #findEnd(): Promise<HistoryEnd> {

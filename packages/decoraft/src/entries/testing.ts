@@ -41,7 +41,7 @@ export {
   SimulationFailed,
   type SimulationOptions,
   type SimulationReport,
-  type Step,
+  type Transition,
   type TestEntities,
   type TestMachine,
   testMachine,

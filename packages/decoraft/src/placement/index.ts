@@ -6,7 +6,7 @@
  *
  * - `records.ts`, `placement-table.machine.ts`: the table in the group `main`.
  * - `planner.ts`: the leader of `main` chooses the nodes of each group, and its own voters.
- * - `steps.ts`: the leader of each group changes its members to those nodes.
+ * - `member-change.ts`: the leader of each group changes its members to those nodes.
  * - `splits.ts`: the groups that a split adds to the table. `state-machine/features/split/` moves their entities.
  * - `placement.service.ts`: the methods for operators and for other nodes.
  *
@@ -22,5 +22,10 @@ export { PlacementTable, reassign } from './placement-table.machine.js';
 export { type PlacementHost, PlacementService } from './placement.service.js';
 export { chooseVoters, MAX_JOINING, plan, type PlannedNode } from './planner.js';
 export * from './records.js';
-export { findNextStep, type Step, type StepInput, type StepMember } from './steps.js';
+export {
+  findNextChange,
+  type MemberChange,
+  type MemberChangeInput,
+  type MemberState,
+} from './member-change.js';
 export { chooseParent, describeShare, getSlots, INDEX_JUMP, listParts } from './splits.js';

@@ -1,6 +1,6 @@
 /**
  * Decides where groups should run. Pure. It balances counts, not load, and only acts on a difference of two
- * or more, so every move is an improvement and the moves end. No decision can lose data: `steps.ts` carries
+ * or more, so every move is an improvement and the moves end. No decision can lose data: `member-change.ts` carries
  * them out, with what the leader of the group knows at that moment.
  */
 import { type Assignment, type GroupPlacement, isMoving, type NodeLabel } from './records.js';

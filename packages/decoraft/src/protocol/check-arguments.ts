@@ -80,7 +80,7 @@ function createMismatchError(where: string, outermost: Mismatch, name = ''): Dec
     mismatch = next;
     if (!next.part) continue;
     const { step } = next.part;
-    path += describeStep(next.schema, step);
+    path += describeSegment(next.schema, step);
     if (typeof step === 'string') keys.push(toWellFormed(step.slice(0, MAX_DESCRIPTION_LENGTH)));
     else keys.push(next.schema.kind === 'map' ? step >> 1 : step);
   }
@@ -137,7 +137,7 @@ function getOwnValue(value: Readonly<Record<string, unknown>>, name: string): un
 /** Longer descriptions and keys are not readable at a glance. */
 const MAX_DESCRIPTION_LENGTH = 160;
 
-function describeStep(schema: Schema, step: string | number): string {
+function describeSegment(schema: Schema, step: string | number): string {
   const { kind } = schema;
   if (typeof step === 'string')
     return kind === 'object' && schema.properties.some(({ name }) => name === step)

@@ -68,7 +68,7 @@ export {
   type RegisterOutput,
   type SequentialMachine,
   sequentialModel,
-  type Step,
+  type Transition,
 } from './checkers/models.js';
 export { RaftInvariants } from './checkers/raft-invariants.js';
 export type { NodeObservation } from './checkers/raft-observation.js';

@@ -188,7 +188,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   registerServices(server, node.services ?? {}, started.promise);
   const placement =
     placing && new NodePlacement({ placement: placing, declarations, main: raft, groups, server, ports });
-  const listStaying = () => [...groups.all.values()].filter((group) => !placement?.isPassing(group));
+  const listStaying = () => [...groups.all.values()].filter((group) => !placement?.isInTransit(group));
   const listServed = (): readonly ServedGroup[] => [raft, ...(placement?.listServed() ?? [])];
   const usePlacement = (): NodePlacement => {
     if (placement) return placement;

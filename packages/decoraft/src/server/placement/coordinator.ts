@@ -11,7 +11,7 @@ import {
 import type { GroupMember } from '../../protocol/index.js';
 import type { ClusterView, TableCopy } from './cluster-view.js';
 import type { Declarations } from './declarations.js';
-import { findReadyMembers, guessStep, takeStep } from './take-step.js';
+import { findReadyMembers, guessNextChange, makeNextChange } from './change-members.js';
 
 /** The interval and the timeout of the calls that find the nodes that are up. */
 const POLL_MS = 1_000;
@@ -174,8 +174,8 @@ export class Coordinator {
       target: chooseVoters(nodes, [main.id, ...others.map(({ id }) => id)]),
       keepsLearners: true,
     };
-    const { kind } = guessStep(node, this.#ports, goal);
+    const { kind } = guessNextChange(node, this.#ports, goal);
     if (kind !== 'done' && kind !== 'wait')
-      await takeStep(node, goal, await findReadyMembers(node, this.#ports));
+      await makeNextChange(node, goal, await findReadyMembers(node, this.#ports));
   }
 }

@@ -55,10 +55,10 @@ export class Courier implements Duty {
     this.#deliverAll();
     const node = this.#leader;
     if (!node || this.#isFollowingTable) return;
-    const step = this.#findStep(node);
-    if (!step) return;
+    const task = this.#findTask(node);
+    if (!task) return;
     this.#isFollowingTable = true;
-    void step()
+    void task()
       .catch((thrown: unknown) => this.#log('could not follow a split in the table', thrown))
       .finally(() => (this.#isFollowingTable = false));
   }
@@ -69,7 +69,7 @@ export class Courier implements Duty {
   }
 
   /** Starts a split that the table lists, or reports that this group has received its slots. */
-  #findStep(node: RaftNode): (() => Promise<unknown>) | undefined {
+  #findTask(node: RaftNode): (() => Promise<unknown>) | undefined {
     const { group } = this.#group;
     const { machines, split } = node.replica;
     const { unfinishedSplits } = this.#view.table;

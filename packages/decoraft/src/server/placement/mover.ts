@@ -4,10 +4,10 @@ import { type GroupPlacement, isMoving } from '../../placement/index.js';
 import { getNodeName } from '../../protocol/index.js';
 import type { GroupStatus } from '../group/group-status.js';
 import type { ClusterView } from './cluster-view.js';
-import { findReadyMembers, type Goal, guessStep, takeStep } from './take-step.js';
+import { findReadyMembers, type Goal, guessNextChange, makeNextChange } from './change-members.js';
 
 /** The number of groups that one node changes at the same time. */
-const MAX_STEPS = 16;
+const MAX_CHANGES = 16;
 /** While more groups need a leader, those that have one keep it: a transfer is another election. */
 const MAX_LEADERLESS = 32;
 
@@ -16,7 +16,7 @@ const toGoal = ({ nodes }: GroupPlacement): Goal => ({ target: nodes, preferred:
 /** Takes the groups that this node leads to their nodes in the table. */
 export class Mover {
   readonly #view: ClusterView;
-  readonly #steps = new Semaphore(MAX_STEPS);
+  readonly #changes = new Semaphore(MAX_CHANGES);
   readonly #busy = new Set<GroupStatus>();
   /**
    * The applied index and the revision at which each group was in its place. Spares idle groups the check.
@@ -40,7 +40,7 @@ export class Mover {
     const hasLeftMain = this.#view.main.groupStatus.outOfService !== undefined;
     if (!hasLeftMain && !this.#hasWork(group, node)) return;
     this.#busy.add(group);
-    void this.#steps
+    void this.#changes
       .run(() => (hasLeftMain ? this.#handOver(group, node) : this.#move(group, node)))
       .catch((thrown: unknown) =>
         group.ports.logger.log('debug', 'could not move the group; retrying', {
@@ -56,7 +56,7 @@ export class Mover {
     if (!entry?.nodes.length || !main.isServing) return false;
     const [index, revision] = this.#checked.get(node) ?? [];
     if (index === node.replica.appliedIndex && revision === entry.revision) return false;
-    const { kind } = guessStep(node, group.ports, toGoal(entry));
+    const { kind } = guessNextChange(node, group.ports, toGoal(entry));
     if (kind === 'done' && !isMoving(entry) && entry.nodes[0] === main.id)
       this.#checked.set(node, [node.replica.appliedIndex, entry.revision]);
     if (kind === 'transfer') return isMoving(entry) || this.#leaderless <= MAX_LEADERLESS;
@@ -77,15 +77,15 @@ export class Mover {
   async #move(group: GroupStatus, node: RaftNode): Promise<void> {
     const view = this.#view;
     while (!view.closed.aborted && this.#hasWork(group, node)) {
-      // With an outdated table, a step would still be safe, but the next leader would undo it.
+      // With an outdated table, a change would still be safe, but the next leader would undo it.
       const [ready] = await Promise.all([findReadyMembers(node, group.ports), view.catchUp()]);
       const entry = view.table.groups.get(group.group);
       if (!entry?.nodes.length) return;
-      const step = await takeStep(node, toGoal(entry), ready);
-      if (step.kind === 'done' && isMoving(entry))
+      const change = await makeNextChange(node, toGoal(entry), ready);
+      if (change.kind === 'done' && isMoving(entry))
         await (await view.connectToTable()).settle(entry.name, entry.revision);
-      if (step.kind === 'done' || step.kind === 'wait') return;
-      group.ports.logger.log('debug', 'took a step of a move', { ...step });
+      if (change.kind === 'done' || change.kind === 'wait') return;
+      group.ports.logger.log('debug', 'changed the members for a move', { ...change });
     }
   }
 }

@@ -122,8 +122,8 @@ export class NodePlacement implements PlacementHost {
   }
 
   /** Whether a replica is on its way to or from this node, and so says nothing about its health. */
-  isPassing({ group }: RaftService): boolean {
-    return this.#replicas.isPassing(group);
+  isInTransit({ group }: RaftService): boolean {
+    return this.#replicas.isInTransit(group);
   }
 
   /** Returns the reasons to be unready that no running group shows. */

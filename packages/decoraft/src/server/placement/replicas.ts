@@ -91,7 +91,7 @@ export class Replicas {
    * Whether a replica is on its way to or from this node, so that no group depends on it. A replica that must
    * regain its vote, after a restart or the loss of the disk, is not.
    */
-  isPassing(name: string): boolean {
+  isInTransit(name: string): boolean {
     const { main, table } = this.#options.view;
     const [replica, entry] = [this.running.get(name), table.groups.get(name)];
     if (!replica || !entry) return false;

@@ -23,7 +23,7 @@ import {
   type ReplyKind,
   type ServiceCall,
 } from '../../state-machine/index.js';
-import { Lane } from './lane.js';
+import { CallSlots } from './call-slots.js';
 
 /** The calls of one service that a group has in flight. */
 const MAX_CALLS = 256;
@@ -59,7 +59,7 @@ interface Attempt {
 export class ServiceCaller {
   readonly #options: ServiceCallerOptions;
   readonly #stopped = new AbortController();
-  readonly #lanes = new Map<string, Lane>();
+  readonly #slots = new Map<string, CallSlots>();
   /** The idempotency keys of the attempts whose outcomes have not been applied yet. */
   readonly #inFlight = new Set<string>();
   readonly #changed = new Map<MachineId, Set<string>>();
@@ -77,7 +77,7 @@ export class ServiceCaller {
 
   /** Must be called regularly, so that a few free places do not stay unused. */
   maintain(): void {
-    for (const lane of this.#lanes.values()) this.#needsScan ||= lane.hasBacklog;
+    for (const slots of this.#slots.values()) this.#needsScan ||= slots.hasBacklog;
     this.#options.onWork();
   }
 
@@ -98,13 +98,13 @@ export class ServiceCaller {
 
   #scan(): void {
     const { workflows } = this.#options;
-    for (const lane of this.#lanes.values()) lane.beginScan();
+    for (const slots of this.#slots.values()) slots.beginScan();
     for (const machine of this.#changed.keys()) {
       for (const service of workflows.listServices(machine)) {
-        const lane = this.#getLane(service);
-        for (const { id, user } of lane.admitsAny() ? workflows.listCallers(machine, service) : []) {
-          if (lane.admits(user)) this.#visit(machine, id);
-          else if (!lane.admitsAny()) break;
+        const slots = this.#getSlots(service);
+        for (const { id, user } of slots.admitsAny() ? workflows.listCallers(machine, service) : []) {
+          if (slots.admits(user)) this.#visit(machine, id);
+          else if (!slots.admitsAny()) break;
         }
       }
     }
@@ -123,7 +123,7 @@ export class ServiceCaller {
       if (
         !isReady(step) ||
         this.#inFlight.has(step.call.idempotencyKey) ||
-        !this.#getLane(step.call.service).admits(user)
+        !this.#getSlots(step.call.service).admits(user)
       )
         continue;
       void this.#perform({
@@ -138,25 +138,25 @@ export class ServiceCaller {
     }
   }
 
-  #getLane(service: string): Lane {
-    if (!this.#lanes.has(service))
-      this.#lanes.set(
+  #getSlots(service: string): CallSlots {
+    if (!this.#slots.has(service))
+      this.#slots.set(
         service,
-        new Lane(Math.min(MAX_CALLS, this.#options.server.getMaxConcurrentCalls(service))),
+        new CallSlots(Math.min(MAX_CALLS, this.#options.server.getMaxConcurrentCalls(service))),
       );
-    return this.#lanes.get(service)!;
+    return this.#slots.get(service)!;
   }
 
   /** Never rejects. */
   async #perform(attempt: Attempt): Promise<void> {
     const { call, id, machine, user } = attempt;
-    const lane = this.#getLane(call.service);
+    const slots = this.#getSlots(call.service);
     this.#inFlight.add(call.idempotencyKey);
-    lane.take(user);
+    slots.take(user);
     await this.#reply(attempt, await this.#call(attempt));
-    lane.release(user);
+    slots.release(user);
     this.#inFlight.delete(call.idempotencyKey);
-    this.#needsScan ||= lane.needsScan;
+    this.#needsScan ||= slots.needsScan;
     this.noteChange(machine, id);
   }
 
@@ -202,7 +202,7 @@ export class ServiceCaller {
     };
     // Unlike a message, this entry waits for no turn of its user. Only one delay: a busy user is never free of debt.
     const delayMs = principal && server.getAccount(principal)?.getDelayMs();
-    if (delayMs) await this.#getLane(service).pause(sleep(clock, delayMs, signal));
+    if (delayMs) await this.#getSlots(service).pause(sleep(clock, delayMs, signal));
     while (!signal.aborted) {
       try {
         return await propose({ kind: 'service-reply', call }, principal);
@@ -211,7 +211,7 @@ export class ServiceCaller {
         if (signal.aborted || hasCode(thrown, 'Moved')) return;
         const message = `a run cannot continue after a service step; retrying: ${getErrorMessage(thrown)}`;
         if (!hasCode(thrown, 'NotLeader')) logger.log('warn', message, { run: id });
-        await this.#getLane(service).pause(sleep(clock, REPLY_RETRY_MS, signal));
+        await this.#getSlots(service).pause(sleep(clock, REPLY_RETRY_MS, signal));
       }
     }
   }

@@ -1,19 +1,19 @@
 /** Synchronous work that may be interrupted wherever it yields. The pauses must not change its result. */
-export type Steps<T = void> = Generator<void, T, void>;
+export type PausableWork<T = void> = Generator<void, T, void>;
 
-/** Runs {@link Steps} in any number of turns, and keeps their result. */
+/** Runs {@link PausableWork} in any number of turns, and keeps its result. */
 export class Pausable<T> {
-  readonly #steps: Steps<T>;
+  readonly #work: PausableWork<T>;
   #last: IteratorResult<void, T> | undefined;
 
-  constructor(steps: Steps<T>) {
-    this.#steps = steps;
+  constructor(work: PausableWork<T>) {
+    this.#work = work;
   }
 
-  /** Does at least one of the remaining steps. Returns `undefined` after a pause. */
+  /** Continues the work at least until its next `yield`. Returns `undefined` after a pause. */
   resume(shouldPause: () => boolean): T | undefined {
     while (!this.#last?.done) {
-      this.#last = this.#steps.next();
+      this.#last = this.#work.next();
       if (!this.#last.done && shouldPause()) return undefined;
     }
     return this.#last.value;

@@ -48,7 +48,7 @@ import type { RegisteredMachine } from './machines/registration.js';
 import { Semantics } from './machines/semantics.js';
 import { Upgrades } from './machines/upgrades.js';
 import type { Project } from './machines/versioned-machine.js';
-import { Pausable, type Steps } from './pausable.js';
+import { Pausable, type PausableWork } from './pausable.js';
 import { type Feature, Features } from './seams.js';
 import { AgreedLimits, Sessions } from './sessions.js';
 import { decodeMachines, viewMachines } from './snapshot/machine-snapshots.js';
@@ -485,7 +485,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       throw new InvariantViolation(`entry ${index} cannot be applied after entry ${this.#applied}`);
   }
 
-  *#run(entry: LogEntry, proposal: Proposal): Steps<Applied> {
+  *#run(entry: LogEntry, proposal: Proposal): PausableWork<Applied> {
     this.effects.reset();
     const { kind } = proposal;
     const limit =
@@ -510,7 +510,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   }
 
   /** Does the work that is due before the entry's proposal. */
-  *#runDue(limit: number, isIdle: boolean): Steps {
+  *#runDue(limit: number, isIdle: boolean): PausableWork {
     yield* this.commands.fireTimers(limit);
     for (const feature of this.features.all) {
       if ((feature.nextDueMs ?? Infinity) <= this.#time) yield* feature.runDue?.(limit, isIdle) ?? [];
@@ -518,7 +518,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     yield* this.#releaseSessions(limit);
   }
 
-  *#runBatch({ calls, origin }: CommandProposal, entry: LogEntry): Steps<Applied> {
+  *#runBatch({ calls, origin }: CommandProposal, entry: LogEntry): PausableWork<Applied> {
     const replies: Reply[] = [];
     for (const call of calls) {
       if (replies.length > 0) yield;
@@ -545,7 +545,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     }
   }
 
-  *#applyProposal(proposal: Exclude<Proposal, CommandProposal>, entry: LogEntry): Steps<Reply> {
+  *#applyProposal(proposal: Exclude<Proposal, CommandProposal>, entry: LogEntry): PausableWork<Reply> {
     try {
       this.#assertOwnSession(getSession(proposal));
       return yield* this.#execute(proposal, entry);
@@ -569,7 +569,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     return { index, term, outcome: toErrorOutcome(this.codec, thrown) };
   }
 
-  *#execute(proposal: Exclude<Proposal, CommandProposal>, entry: LogEntry): Steps<Reply> {
+  *#execute(proposal: Exclude<Proposal, CommandProposal>, entry: LogEntry): PausableWork<Reply> {
     const { index, term } = entry;
     const reply = (outcome: Outcome): Reply => ({ index, term, outcome });
     switch (proposal.kind) {
@@ -635,14 +635,14 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     }
   }
 
-  *#endSessions(sessions: readonly SessionId[]): Steps<Outcome> {
+  *#endSessions(sessions: readonly SessionId[]): PausableWork<Outcome> {
     for (const session of sessions) this.sessions.end(session);
     yield* this.#releaseSessions(WORK_PER_ENTRY);
     return EMPTY_OUTCOME;
   }
 
   /** Releases what ended sessions hold: first their subscriptions, then whatever machines hold for them. */
-  *#releaseSessions(limit: number): Steps {
+  *#releaseSessions(limit: number): PausableWork {
     // After a restore, entities may still arrive that hold something for an ended session.
     if (this.features.ownership.isImporting) return;
     let left = limit;

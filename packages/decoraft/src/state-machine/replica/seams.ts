@@ -21,7 +21,7 @@ import type { EventSink } from './events/event-sink.js';
 import type { Instances } from './machines/instances.js';
 import type { ActivatedOperations } from './machines/machine-versions.js';
 import type { RegisteredMachine } from './machines/registration.js';
-import type { Steps } from './pausable.js';
+import type { PausableWork } from './pausable.js';
 import type { Session } from './sessions.js';
 import type { Section } from './snapshot/sections.js';
 import type { Tables } from './tables.js';
@@ -54,9 +54,9 @@ export interface Feature {
    * @param limit How many items to handle.
    * @param isIdle Whether the entry only advances the time, so that slow steps delay no command.
    */
-  runDue?(limit: number, isIdle: boolean): Steps | void;
+  runDue?(limit: number, isIdle: boolean): PausableWork | void;
   /** Like {@link runDue}, after the proposal. */
-  runLast?(limit: number): Steps;
+  runLast?(limit: number): PausableWork;
   /** Called at registration. Returns `undefined` unless the feature holds the state of this machine. */
   host?(machine: VersionedMachine): Instances | undefined;
   /** Called when the group has replaced the activated table of a machine. */

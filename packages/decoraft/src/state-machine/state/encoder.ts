@@ -14,7 +14,7 @@ import {
   IS_ARRAY,
   NO_PROTOTYPE,
   pathTo,
-  type Step,
+  type PathSegment,
   TAG,
   writeText,
 } from './format.js';
@@ -23,7 +23,7 @@ import type { Collection } from './object-graph.js';
 /** The place of a typed array or buffer in a state. */
 interface BufferPlace {
   readonly owner: Container | undefined;
-  readonly step: Step;
+  readonly segment: PathSegment;
 }
 
 /** The range of bytes that one view shows. */
@@ -222,7 +222,7 @@ export class StateEncoder {
     return this.#writer.length >= this.#limit;
   }
 
-  #value(value: unknown, owner: Container | undefined, step: Step): void {
+  #value(value: unknown, owner: Container | undefined, segment: PathSegment): void {
     const writer = this.#writer;
     switch (typeof value) {
       case 'undefined':
@@ -237,13 +237,13 @@ export class StateEncoder {
       case 'string':
         return writeText(writer, value);
       case 'object':
-        return value === null ? void writer.u8(TAG.null) : this.#object(value, owner, step);
+        return value === null ? void writer.u8(TAG.null) : this.#object(value, owner, segment);
       default:
-        return this.#reject(owner, step, `holds a ${typeof value}, which cannot be stored`);
+        return this.#reject(owner, segment, `holds a ${typeof value}, which cannot be stored`);
     }
   }
 
-  #object(value: object, owner: Container | undefined, step: Step): void {
+  #object(value: object, owner: Container | undefined, segment: PathSegment): void {
     const number = this.#numbers.get(value);
     if (number !== undefined) return void this.#writer.u8(TAG.reference).u32(number);
     this.#numbers.add(value);
@@ -253,14 +253,14 @@ export class StateEncoder {
       case Set.prototype:
         return this.#container(TAG.set, value);
       case Date.prototype:
-        this.#rejectProperties(value, owner, step);
+        this.#rejectProperties(value, owner, segment);
         return void this.#writer.u8(TAG.date).f64(this.#images.getObject(value as Date).getTime());
       case Object.prototype:
       case Array.prototype:
       case null:
         return this.#plain(value, this.#images.getObject(value));
       default:
-        if (!hasDataPrototype(value)) return this.#memory(value, owner, step);
+        if (!hasDataPrototype(value)) return this.#memory(value, owner, segment);
         return this.#irregularContainer(value, this.#images.getObject(value));
     }
   }
@@ -387,23 +387,23 @@ export class StateEncoder {
     writeText(this.#writer, key);
   }
 
-  #memory(value: object, owner: Container | undefined, step: Step): void {
+  #memory(value: object, owner: Container | undefined, segment: PathSegment): void {
     const code = MEMORY_CLASSES.indexOf(getMemoryClass(value)!);
     if (code === -1) {
       this.#reject(
         owner,
-        step,
+        segment,
         `holds an instance of ${getClassName(value)}, which cannot be stored: use plain data`,
       );
     }
     const memory = this.#images.getMemory(value);
     const { buffer, bytes } = memory;
     if (!(buffer instanceof ArrayBuffer) || ('resizable' in buffer && buffer.resizable === true)) {
-      this.#reject(owner, step, 'holds shared or resizable memory, which cannot be stored');
+      this.#reject(owner, segment, 'holds shared or resizable memory, which cannot be stored');
     }
     if (bytes.length > MAX_BYTES)
-      this.#reject(owner, step, 'holds 4 GiB of memory or more, which is above the limit');
-    this.#memories.note(memory, { owner, step });
+      this.#reject(owner, segment, 'holds 4 GiB of memory or more, which is above the limit');
+    this.#memories.note(memory, { owner, segment });
     this.#writer
       .u8(TAG.memory)
       .u8(code)
@@ -416,21 +416,21 @@ export class StateEncoder {
   #rejectSharedMemory(): void {
     const overlap = this.#memories.findOverlap();
     if (overlap)
-      this.#reject(overlap.owner, overlap.step, 'shares memory with another part of the state: copy it');
+      this.#reject(overlap.owner, overlap.segment, 'shares memory with another part of the state: copy it');
   }
 
-  #rejectProperties(value: object, owner: Container | undefined, step: Step): void {
+  #rejectProperties(value: object, owner: Container | undefined, segment: PathSegment): void {
     const [key] = Object.keys(value);
     if (key === undefined) return;
     this.#reject(
       owner,
-      step,
+      segment,
       `belongs to a ${getClassName(value)} with an extra property ${key}, which cannot be stored`,
     );
   }
 
-  #reject(owner: Container | undefined, step: Step, what: string): never {
-    const path = pathTo(this.#root, owner, step);
+  #reject(owner: Container | undefined, segment: PathSegment, what: string): never {
+    const path = pathTo(this.#root, owner, segment);
     throw new DecoraftError('InvalidArgument', `${this.#where}${path} ${what}`);
   }
 }

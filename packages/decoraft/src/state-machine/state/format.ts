@@ -86,7 +86,7 @@ export function readText(reader: ByteReader, tag: number): string {
 /**
  * The place of a value in its container: a property name or a position. In a Map, keys and values alternate.
  */
-export type Step = string | number;
+export type PathSegment = string | number;
 
 /** A plain object, an array, a Map or a Set. */
 export type Container = object;
@@ -94,22 +94,22 @@ export type Container = object;
 const MAX_KEY_TEXT_LENGTH = 60;
 
 /**
- * Returns the path from `root` to the value at `step` in `owner` as a JavaScript expression:
+ * Returns the path from `root` to the value at `segment` in `owner` as a JavaScript expression:
  * `.cache.get("a")[2]`. Searches the whole state, which is acceptable for error messages.
  */
-export function pathTo(root: unknown, owner: Container | undefined, step: Step): string {
+export function pathTo(root: unknown, owner: Container | undefined, segment: PathSegment): string {
   if (owner === undefined) return '';
   const parents = parentsUntil(root, owner);
-  let path = describeStep(owner, step);
+  let path = describeSegment(owner, segment);
   for (let at = parents.get(owner); at; at = parents.get(at.owner)) {
-    path = describeStep(at.owner, at.step) + path;
+    path = describeSegment(at.owner, at.segment) + path;
   }
   return path;
 }
 
 interface ParentLink {
   readonly owner: Container;
-  readonly step: Step;
+  readonly segment: PathSegment;
 }
 
 /** Finds the parent of each container up to `target`. */
@@ -119,17 +119,17 @@ function parentsUntil(root: unknown, target: Container): ReadonlyMap<Container, 
   const seen = new Set<Container>(queue);
   for (const owner of queue) {
     if (owner === target) break;
-    for (const [step, child] of getChildren(owner)) {
+    for (const [segment, child] of getChildren(owner)) {
       if (typeof child !== 'object' || child === null || seen.has(child)) continue;
       seen.add(child);
-      parents.set(child, { owner, step });
+      parents.set(child, { owner, segment });
       queue.push(child);
     }
   }
   return parents;
 }
 
-function* getChildren(owner: Container): Iterable<readonly [Step, unknown]> {
+function* getChildren(owner: Container): Iterable<readonly [PathSegment, unknown]> {
   if (owner instanceof Map) {
     let position = 0;
     for (const pair of owner as Map<unknown, unknown>) for (const part of pair) yield [position++, part];
@@ -145,15 +145,15 @@ function* getChildren(owner: Container): Iterable<readonly [Step, unknown]> {
   }
 }
 
-/** Formats one step of a path, see {@link pathTo}. */
-export function describeStep(owner: Container, step: Step): string {
-  if (owner instanceof Map) return describeMapStep(owner as Map<unknown, unknown>, Number(step));
-  if (owner instanceof Set) return ` (element ${step})`;
-  if (typeof step === 'number') return `[${step}]`;
-  return IDENTIFIER.test(step) ? `.${step}` : `[${quote(step)}]`;
+/** Formats one segment of a path, see {@link pathTo}. */
+export function describeSegment(owner: Container, segment: PathSegment): string {
+  if (owner instanceof Map) return describeMapSegment(owner as Map<unknown, unknown>, Number(segment));
+  if (owner instanceof Set) return ` (element ${segment})`;
+  if (typeof segment === 'number') return `[${segment}]`;
+  return IDENTIFIER.test(segment) ? `.${segment}` : `[${quote(segment)}]`;
 }
 
-function describeMapStep(map: ReadonlyMap<unknown, unknown>, position: number): string {
+function describeMapSegment(map: ReadonlyMap<unknown, unknown>, position: number): string {
   const pair = position >> 1;
   if (position % 2 === 0) return ` (key ${pair})`;
   const key = [...map.keys()][pair];

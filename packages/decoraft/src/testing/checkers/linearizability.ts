@@ -1,6 +1,6 @@
 import { assertInvariant } from '../../base/index.js';
 import { describeOperation, InvariantViolated, type Operation, showValue } from './history.js';
-import type { Model, Observed, Step } from './models.js';
+import type { Model, Observed, Transition } from './models.js';
 
 /** Marks the end of a list. */
 const END = -1;
@@ -345,7 +345,7 @@ function tryStep<State, Input, Output>(
   model: Model<State, Input, Output>,
   state: State,
   { input, outcome }: Operation<Input, Output>,
-): Step<State> {
+): Transition<State> {
   if (outcome.kind === 'returned') return model.step(state, input, { kind: 'known', output: outcome.output });
   const step = model.step(state, input, UNKNOWN);
   // An operation that changes nothing and returned no result need not be placed.

@@ -6,7 +6,7 @@ export type Observed<Output> =
   | { readonly kind: 'known'; readonly output: Output }
   | { readonly kind: 'unknown' };
 
-export type Step<State> = { readonly ok: true; readonly state: State } | { readonly ok: false };
+export type Transition<State> = { readonly ok: true; readonly state: State } | { readonly ok: false };
 
 /** The sequential behaviour of a machine. States are immutable values: `step` returns a new one. */
 export interface Model<State, Input, Output> {
@@ -16,7 +16,7 @@ export interface Model<State, Input, Output> {
    * Returns the state after `input`, or `ok: false` if the observed result is impossible. Without an
    * observation, every result is possible.
    */
-  step(state: State, input: Input, observed: Observed<Output>): Step<State>;
+  step(state: State, input: Input, observed: Observed<Output>): Transition<State>;
   /** Equal for equal states, different for different states. */
   key(state: State): string | number;
   /**

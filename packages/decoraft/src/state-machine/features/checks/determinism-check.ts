@@ -18,7 +18,7 @@ import type { CommandExecution, CommandRun } from '../../replica/calls/running-c
 import { memoizeOutcome } from '../../replica/calls/transaction.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { CommandVerifier } from '../../replica/seams.js';
-import { describeStep, type Step } from '../../state/format.js';
+import { describeSegment, type PathSegment } from '../../state/format.js';
 import { adoptState, isState, openMachineState, resetMachineState } from '../../state/machine-state.js';
 import { getClassSources, hasPrivateState } from '../../state/private-fields.js';
 import { getTable, hideTables } from '../../state/table-fields.js';
@@ -214,17 +214,17 @@ function compareAt(
   if (first instanceof Date)
     return Object.is(first.getTime(), (second as Date).getTime()) ? undefined : differ();
   const [ours, theirs] = [getParts(first), getParts(second)];
-  for (const [at, [step, part]] of ours.entries()) {
+  for (const [at, [segment, part]] of ours.entries()) {
     const other = theirs[at];
-    if (other?.[0] !== step) return differ();
-    const found = compareAt(part, other[1], path + describeStep(first, step), known);
+    if (other?.[0] !== segment) return differ();
+    const found = compareAt(part, other[1], path + describeSegment(first, segment), known);
     if (found) return found;
   }
   return ours.length === theirs.length ? undefined : differ();
 }
 
 /** The elements or properties of an object with their keys. Keys and values of a Map alternate. */
-function getParts(value: object): readonly (readonly [Step, unknown])[] {
+function getParts(value: object): readonly (readonly [PathSegment, unknown])[] {
   if (value instanceof Map) return [...(value as Map<unknown, unknown>)].flat().map((part, at) => [at, part]);
   if (value instanceof Set) return [...(value as Set<unknown>)].map((part, at) => [at, part]);
   if (value instanceof ArrayBuffer) return getParts(new Uint8Array(value));

@@ -24,7 +24,7 @@ import type { MachineRows } from '../../../rows/index.js';
 import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { Steps } from '../../replica/pausable.js';
+import type { PausableWork } from '../../replica/pausable.js';
 import type { Ownership } from '../../replica/seams.js';
 import type { Tables } from '../../replica/tables.js';
 import type { Timer } from '../../replica/timers.js';
@@ -382,7 +382,7 @@ export class EntityStore {
   }
 
   /** Does the next step of a migration, if it is due. An entity whose migration throws keeps its fields. */
-  *migrateSome(timeMs: number): Steps {
+  *migrateSome(timeMs: number): PausableWork {
     if (!this.#migration || this.#migration.dueMs > timeMs) return;
     const { after, isRetry } = this.#migration;
     const { intervalMs, keysPerStep } = isRetry || this.indexer.isBuilding ? FAST_SWEEP : SLOW_SWEEP;
@@ -406,7 +406,7 @@ export class EntityStore {
   /** See `Instances.decode`. Throws `SchemaMismatch` unless this build can wake all entities. */
   decode(stored: MachineDecoder | undefined, active: RegisteredMachine): () => void {
     const { counts, migration, timerCount } = stored ? decodeEntitiesHead(stored, active.name) : NO_ENTITIES;
-    this.#options.machine.getSteps({ version: Math.min(...counts.keys()) }, active);
+    this.#options.machine.getMigrations({ version: Math.min(...counts.keys()) }, active);
     return () => {
       this.#cache.clear();
       this.#rows.restored(timerCount);

@@ -128,7 +128,7 @@ export class Entity implements TimerStore {
     return this.#create(
       active,
       { deletedFields: header.deletedFields, state },
-      machine.getSteps(header, active),
+      machine.getMigrations(header, active),
     );
   }
 

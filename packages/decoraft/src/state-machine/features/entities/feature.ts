@@ -2,7 +2,7 @@ import { type DecoraftError, getErrorMessageWithoutCode } from '../../../base/in
 import type { MachineId } from '../../../protocol/index.js';
 import type { Instances } from '../../replica/machines/instances.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { Steps } from '../../replica/pausable.js';
+import type { PausableWork } from '../../replica/pausable.js';
 import type { CoreOptions, ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature } from '../../replica/seams.js';
 import { EntityMemory } from './entity-cache.js';
@@ -71,7 +71,7 @@ export class EntityStores implements Feature {
     return dueMs;
   }
 
-  *runDue(limit: number, isIdle: boolean): Steps {
+  *runDue(limit: number, isIdle: boolean): PausableWork {
     const { features, time } = this.#core;
     for (const [machine, store] of this.stores) {
       if (!features.delivery.takesTimers(machine)) continue;

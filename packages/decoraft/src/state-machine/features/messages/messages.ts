@@ -33,7 +33,7 @@ import type {
   Message,
   NewMessage,
 } from '../../replica/delivery.js';
-import type { Steps } from '../../replica/pausable.js';
+import type { PausableWork } from '../../replica/pausable.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntryHandlers, Feature } from '../../replica/seams.js';
 import type { Section } from '../../replica/snapshot/sections.js';
@@ -215,14 +215,14 @@ export class Messages implements Feature, Delivery {
       if (this.findTimer(owner, each)) mailboxes.remove(...timers.get(each)!);
   }
 
-  *runLast(limit: number): Steps {
+  *runLast(limit: number): PausableWork {
     const { count, index } = this.#added;
     const added = index === this.#core.visibleIndex ? count : 0;
     if (this.state.retryMs <= this.#core.time) yield* this.#retryWaiting(limit);
     yield* this.#runReady(Math.min(limit + RUNS_PER_ADDED * added, MAX_RUNS));
   }
 
-  *#runReady(limit: number): Steps {
+  *#runReady(limit: number): PausableWork {
     const { lastId, mailboxes } = this.state;
     let [left, skipped] = [limit, 0];
     for (; left > 0 && skipped < mailboxes.ready.size; left--) {
@@ -237,7 +237,7 @@ export class Messages implements Feature, Delivery {
     this.#isBehind = left === 0;
   }
 
-  *#retryWaiting(limit: number): Steps {
+  *#retryWaiting(limit: number): PausableWork {
     const { waiting } = this.state.mailboxes;
     let futile = 0;
     for (let left = limit; futile < Math.min(waiting.size, MAX_FUTILE_RETRIES);) {

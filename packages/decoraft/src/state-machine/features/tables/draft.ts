@@ -71,9 +71,9 @@ export class Draft {
     return `${index} ${this.machine.table.code?.fingerprint[toTableIndexPart(table, index)] ?? ''}`;
   }
 
-  getSteps(version: number): readonly MigrationStep[] {
+  getMigrations(version: number): readonly MigrationStep[] {
     const { machine, summary } = this.store;
-    return machine.getSteps(getStart(summary, version), machine.active);
+    return machine.getMigrations(getStart(summary, version), machine.active);
   }
 
   save(): void {
@@ -85,7 +85,7 @@ export class Draft {
   /** Renames and drops tables, and finds those whose rows must be written again. */
   #upgrade(): void {
     const [directory, { tables, version }] = [this.#directory, this.machine];
-    const steps = directory.heads.size > 0 ? this.getSteps(directory.version) : [];
+    const steps = directory.heads.size > 0 ? this.getMigrations(directory.version) : [];
     for (const step of steps) {
       for (const name of step.dropped ?? []) this.removeHead(name);
       directory.heads = new Map(Object.entries(carryFields(Object.fromEntries(directory.heads), step)));
@@ -100,7 +100,7 @@ export class Draft {
         const built = isConverted ? [] : head.built.filter((index) => declared.includes(index));
         Object.assign(head, { built, declared, rewritten: '', failedBehaviour: 0 });
       }
-      if (listConversions(this.getSteps(head.version), name).length === 0) head.version = version;
+      if (listConversions(this.getMigrations(head.version), name).length === 0) head.version = version;
     }
   }
 

@@ -25,7 +25,7 @@ import { toPrefixRange } from '../../../rows/index.js';
 import { type ActivatedOperations, toActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { Steps } from '../../replica/pausable.js';
+import type { PausableWork } from '../../replica/pausable.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature } from '../../replica/seams.js';
 import type { ReplicaSnapshotHeader } from '../../replica/snapshot/replica-snapshot.js';
@@ -113,7 +113,7 @@ export class TableStores implements Feature, Tables {
     return Infinity;
   }
 
-  *runDue(_limit: number, isIdle: boolean): Steps {
+  *runDue(_limit: number, isIdle: boolean): PausableWork {
     if (!isIdle) return;
     for (const store of this.#stores.filter(({ hasWork }) => hasWork)) {
       store.collectGarbage(DELETED_PER_STEP);
@@ -132,7 +132,7 @@ export class TableStores implements Feature, Tables {
       );
   }
 
-  *#sweepSome(store: TableStore): Steps {
+  *#sweepSome(store: TableStore): PausableWork {
     const { summary } = store;
     for (let left = REWRITTEN_PER_STEP; left > 0 && summary.unswept !== ''; left -= DIRECTORY_ROWS) {
       yield;
@@ -187,7 +187,7 @@ export class TableStores implements Feature, Tables {
       if (version < definition.version)
         machines
           .find(definition.machine)
-          ?.getSteps(getStart(summary, version), machines.select(toActivatedOperations(definition)));
+          ?.getMigrations(getStart(summary, version), machines.select(toActivatedOperations(definition)));
     }
     return () => {
       this.#dueMs = dueMs;

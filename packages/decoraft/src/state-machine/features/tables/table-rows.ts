@@ -191,7 +191,7 @@ export class TableRows implements AnyTable {
 
   #decode(encodedKey: RowKey, row: StoredRow): { key: OrderedKey; value: unknown } {
     const [key] = decodeKey(encodedKey, 0);
-    const steps = this.#draft.getSteps(Math.max(row.version, this.#head!.version));
+    const steps = this.#draft.getMigrations(Math.max(row.version, this.#head!.version));
     const value = listConversions(steps, this.#name).reduce(
       (old, convert) => convert(old, key),
       decodeState(row.value),

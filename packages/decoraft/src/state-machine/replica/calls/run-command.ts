@@ -22,7 +22,7 @@ import type { Execute } from '../machines/instances.js';
 import type { MachineRegistry } from '../machines/machine-registry.js';
 import type { RunnableVersion } from '../machines/machine-versions.js';
 import { copyMachine, type RegisteredMachine } from '../machines/registration.js';
-import type { Steps } from '../pausable.js';
+import type { PausableWork } from '../pausable.js';
 import type { Features } from '../seams.js';
 import type { Session } from '../sessions.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
@@ -150,7 +150,7 @@ export class CommandRunner {
   }
 
   /** Fires due timers, at most `limit` per machine. */
-  *fireTimers(limit: number): Steps {
+  *fireTimers(limit: number): PausableWork {
     const { features, timers } = this.#options;
     const { time } = this.#entry;
     if (timers.nextDueMs > time) return;
@@ -252,7 +252,7 @@ export class CommandRunner {
    * @param limit How many items each machine should release.
    * @returns Whether all machines have released everything. If not, a later entry continues.
    */
-  *endSession(ended: Session, limit: number): Steps<boolean> {
+  *endSession(ended: Session, limit: number): PausableWork<boolean> {
     const { machines } = this.#options;
     for (const machine of machines.active()) {
       if (machine.id <= ended.releasedBy) continue;

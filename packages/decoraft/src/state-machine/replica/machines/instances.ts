@@ -1,7 +1,7 @@
 import type { MachineDecoder } from '../../state/machine-decoder.js';
 import type { BoundOperation, CommandMethod } from '../calls/operation.js';
 import type { CommandExecution, CommandPosition } from '../calls/running-command.js';
-import type { Steps } from '../pausable.js';
+import type { PausableWork } from '../pausable.js';
 import type { Session } from '../sessions.js';
 import type { MachineView } from '../snapshot/replica-view.js';
 import type { ActivatedOperations, RunnableVersion } from './machine-versions.js';
@@ -45,7 +45,7 @@ export interface Instances {
     ended: Session,
     limit: number,
     release: (limit: number, key?: string) => boolean,
-  ): Steps<boolean>;
+  ): PausableWork<boolean>;
 
   /** Returns the current state, for a snapshot. Later commands must not affect it. */
   openView(): MachineView;

@@ -87,7 +87,7 @@ export class VersionedMachine {
       if (!hasBehaviour(getDefinition(type).table, table)) continue;
       const runnable = this.#instantiate(type, table);
       if (findMismatch(runnable, table) !== undefined) continue;
-      const lost = findLostData(table, this.getSteps(runnable.table, this.newest), this.newest);
+      const lost = findLostData(table, this.getMigrations(runnable.table, this.newest), this.newest);
       if (lost !== undefined) throw createMismatch(table, lost);
       return runnable;
     }
@@ -95,12 +95,12 @@ export class VersionedMachine {
   }
 
   /** @throws DecoraftError `SchemaMismatch` if this build lacks the code of a step. */
-  getSteps(start: Start, target: RegisteredMachine): readonly MigrationStep[] {
+  getMigrations(start: Start, target: RegisteredMachine): readonly MigrationStep[] {
     const { version = 1 } = start;
     if (version >= target.version) return [];
     const key = JSON.stringify([version, start.arguments]);
     const known = this.#steps.get(target) ?? new Map<string, readonly MigrationStep[]>();
-    if (!known.has(key)) this.#steps.set(target, known.set(key, this.#loadSteps(start, target)));
+    if (!known.has(key)) this.#steps.set(target, known.set(key, this.#loadMigrations(start, target)));
     return known.get(key)!;
   }
 
@@ -123,7 +123,7 @@ export class VersionedMachine {
     const before = this.#active;
     if (before === runnable) return this.become(runnable, table);
     updatePendingFields(runnable, table);
-    restoreMachineState(runnable, takeState(before, this.getSteps(before.table, runnable), runnable));
+    restoreMachineState(runnable, takeState(before, this.getMigrations(before.table, runnable), runnable));
     callRestoredHook(runnable);
     this.#active = runnable;
     freeState(before);
@@ -166,7 +166,7 @@ export class VersionedMachine {
     return runnable;
   }
 
-  #loadSteps(start: Start, target: RegisteredMachine): readonly MigrationStep[] {
+  #loadMigrations(start: Start, target: RegisteredMachine): readonly MigrationStep[] {
     const { version: first = 1 } = start;
     const load = (id: string | undefined, table: Start = target.table): RegisteredMachine => {
       const type = id === undefined ? undefined : this.#findClass(id);

@@ -57,9 +57,9 @@ function* writeSectionChunks(
   for (const bytes of texts) yield sectionChunk(name, bytes, false);
 }
 
-type Step = { readonly kind: 'chunk'; readonly chunk: Uint8Array } | { readonly kind: 'pause' };
+type ViewOutput = { readonly kind: 'chunk'; readonly chunk: Uint8Array } | { readonly kind: 'pause' };
 
-function* takeFull(chunks: FixedSizeChunker): Iterable<Step> {
+function* takeFull(chunks: FixedSizeChunker): Iterable<ViewOutput> {
   for (let chunk = chunks.full(); chunk; chunk = chunks.full()) yield { kind: 'chunk', chunk };
 }
 
@@ -74,7 +74,7 @@ export class ReplicaView {
   readonly rows: RowView;
   readonly #states: readonly MachineView[];
   readonly #hashes: MachineHash[];
-  readonly #steps: Generator<Step, void>;
+  readonly #outputs: Generator<ViewOutput, void>;
   #isComplete = false;
   #isClosed = false;
   /** Why the view was closed before its end, if that is known. */
@@ -85,7 +85,7 @@ export class ReplicaView {
     this.rows = rows;
     this.#states = states;
     this.#hashes = [...externalHashes];
-    this.#steps = this.#read(head, comparedHead, saved);
+    this.#outputs = this.#read(head, comparedHead, saved);
   }
 
   /**
@@ -100,9 +100,9 @@ export class ReplicaView {
     try {
       for (;;) {
         if (this.#failure) throw this.#failure;
-        const step = this.#steps.next();
-        if (step.done === true) return;
-        if (step.value.kind === 'chunk') yield step.value.chunk;
+        const output = this.#outputs.next();
+        if (output.done === true) return;
+        if (output.value.kind === 'chunk') yield output.value.chunk;
         else await yieldToEventLoop?.();
       }
     } catch (thrown) {
@@ -116,8 +116,8 @@ export class ReplicaView {
   /** Like {@link chunks}, but synchronous. */
   *chunksNow(): Generator<Uint8Array, void> {
     try {
-      for (let step = this.#steps.next(); step.done !== true; step = this.#steps.next()) {
-        if (step.value.kind === 'chunk') yield step.value.chunk;
+      for (let output = this.#outputs.next(); output.done !== true; output = this.#outputs.next()) {
+        if (output.value.kind === 'chunk') yield output.value.chunk;
       }
     } finally {
       this.close();
@@ -152,7 +152,7 @@ export class ReplicaView {
   close(reason?: DecoraftError): void {
     if (this.#isClosed) return;
     [this.#isClosed, this.#failure] = [true, reason];
-    this.#steps.return();
+    this.#outputs.return();
     this.rows.close();
     for (const state of this.#states) state.close();
   }
@@ -169,7 +169,7 @@ export class ReplicaView {
     head: Uint8Array,
     comparedHead: Uint8Array,
     saved: ReplicaViewOptions['saved'],
-  ): Generator<Step, void> {
+  ): Generator<ViewOutput, void> {
     for (const _ of this.rows.saveDeferred()) yield { kind: 'pause' };
     const { totals } = this.rows;
     const chunks = new FixedSizeChunker(CHUNK_BYTES);

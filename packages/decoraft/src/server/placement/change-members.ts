@@ -1,16 +1,16 @@
 import { sleep, unreachable } from '../../base/index.js';
 import type { HostPorts, RaftNode } from '../../host/index.js';
-import { findNextStep, type Step, type StepInput } from '../../placement/index.js';
+import { findNextChange, type MemberChange, type MemberChangeInput } from '../../placement/index.js';
 import { getNodeName } from '../../protocol/index.js';
 
 /** A member that lags by more than this time is not ready. */
 const MAX_LAG_MS = 500;
 
-export type Goal = Omit<StepInput, 'leader' | 'members'>;
+export type Goal = Omit<MemberChangeInput, 'leader' | 'members'>;
 
-/** Returns the step that is due if every connected member is ready. Sends nothing. */
-export function guessStep(node: RaftNode, { channels }: HostPorts, goal: Goal): Step {
-  return findStep(node, goal, (id) => channels.peek(node.members.findAddress(id) ?? '') !== undefined);
+/** Returns the change that is due if every connected member is ready. Sends nothing. */
+export function guessNextChange(node: RaftNode, { channels }: HostPorts, goal: Goal): MemberChange {
+  return findChange(node, goal, (id) => channels.peek(node.members.findAddress(id) ?? '') !== undefined);
 }
 
 /** Returns the members that respond and apply everything that is committed now. */
@@ -34,32 +34,36 @@ export async function findReadyMembers(
 }
 
 /**
- * Decides on one step and proposes it in the same turn. Raft refuses the change if another one is pending, so
+ * Decides on one change and proposes it in the same turn. Raft refuses the change if another one is pending, so
  * it applies to exactly the members that it was decided for.
  *
  * @throws DecoraftError `NotLeader`, `Overloaded`, `Unavailable`
  */
-export async function takeStep(node: RaftNode, goal: Goal, ready: ReadonlySet<string>): Promise<Step> {
-  const step = findStep(node, goal, (id) => ready.has(id));
-  switch (step.kind) {
+export async function makeNextChange(
+  node: RaftNode,
+  goal: Goal,
+  ready: ReadonlySet<string>,
+): Promise<MemberChange> {
+  const change = findChange(node, goal, (id) => ready.has(id));
+  switch (change.kind) {
     case 'change-voters':
-      await node.membership.changeVoters(step);
-      return step;
+      await node.membership.changeVoters(change);
+      return change;
     case 'remove':
-      await node.membership.removeLearner(step.learner);
-      return step;
+      await node.membership.removeLearner(change.learner);
+      return change;
     case 'transfer':
-      await node.leadership.transfer(step.to);
-      return step;
+      await node.leadership.transfer(change.to);
+      return change;
     case 'wait':
     case 'done':
-      return step;
+      return change;
     default:
-      return unreachable(step);
+      return unreachable(change);
   }
 }
 
-function findStep(node: RaftNode, goal: Goal, isReady: (id: string) => boolean): Step {
+function findChange(node: RaftNode, goal: Goal, isReady: (id: string) => boolean): MemberChange {
   const { configuration, progress, role } = node.status();
   if (role !== 'leader' || configuration.votersOutgoing.length > 0) return { kind: 'wait' };
   const members = progress.map(({ id, isLearner }) => ({
@@ -68,5 +72,5 @@ function findStep(node: RaftNode, goal: Goal, isReady: (id: string) => boolean):
     // `MembershipChanger` promotes a learner with this flag, and removes the member that it replaces.
     isReady: id === node.id || (isReady(id) && !(isLearner && node.members.get(id)?.promote)),
   }));
-  return findNextStep({ ...goal, leader: getNodeName(node.id), members });
+  return findNextChange({ ...goal, leader: getNodeName(node.id), members });
 }

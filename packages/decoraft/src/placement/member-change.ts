@@ -4,20 +4,20 @@
  *
  * - Only a learner that has caught up receives a vote.
  * - The number of voters that work never falls, unless all remaining voters work.
- * - The voters that work are a majority after each step.
+ * - The voters that work are a majority after each change.
  * - Only learners are removed, so no vote depends on a replica that is deleted.
  */
 
-export interface StepMember {
+export interface MemberState {
   readonly id: string;
   readonly isVoter: boolean;
   /** Whether it responds and has applied the log. */
   readonly isReady: boolean;
 }
 
-export interface StepInput {
+export interface MemberChangeInput {
   readonly leader: string;
-  readonly members: readonly StepMember[];
+  readonly members: readonly MemberState[];
   /** The nodes that should vote. Missing ones join as learners by themselves. */
   readonly target: readonly string[];
   /** The node that should lead, if it matters. */
@@ -26,7 +26,7 @@ export interface StepInput {
   readonly keepsLearners?: boolean;
 }
 
-export type Step =
+export type MemberChange =
   /** With both, a joint change (§6): the number of voters stays odd. */
   | { readonly kind: 'change-voters'; readonly promote?: string; readonly demote?: string }
   | { readonly kind: 'transfer'; readonly to: string }
@@ -36,7 +36,7 @@ export type Step =
   /** The members are as they should be. */
   | { readonly kind: 'done' };
 
-export function findNextStep(input: StepInput): Step {
+export function findNextChange(input: MemberChangeInput): MemberChange {
   const { keepsLearners = false, leader, members, preferred, target } = input;
   const stray = members.find(({ id, isVoter }) => !isVoter && !target.includes(id));
   if (stray && !keepsLearners) return { kind: 'remove', learner: stray.id };
@@ -47,7 +47,11 @@ export function findNextStep(input: StepInput): Step {
   return successor ? { kind: 'transfer', to: successor.id } : { kind: 'done' };
 }
 
-function changeVoters(input: StepInput, voters: readonly StepMember[], isComplete: boolean): Step {
+function changeVoters(
+  input: MemberChangeInput,
+  voters: readonly MemberState[],
+  isComplete: boolean,
+): MemberChange {
   const { leader, members, target } = input;
   const incoming = members.find(({ id, isReady, isVoter }) => !isVoter && isReady && target.includes(id));
   if (!incoming && !isComplete) return { kind: 'wait' };

@@ -1,12 +1,17 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { scaled } from '../../../../test/support/seeds.js';
-import { findNextStep, type Step, type StepInput, type StepMember } from '../../src/placement/index.js';
+import {
+  findNextChange,
+  type MemberChange,
+  type MemberChangeInput,
+  type MemberState,
+} from '../../src/placement/index.js';
 
 const RUNS = 1_000;
 const IDS = 'abcdefg'.split('');
 
-const anyInput: fc.Arbitrary<StepInput> = fc
+const anyInput: fc.Arbitrary<MemberChangeInput> = fc
   .record({
     others: fc.uniqueArray(
       fc.record({
@@ -23,33 +28,35 @@ const anyInput: fc.Arbitrary<StepInput> = fc
     return { leader: 'a', members, target, preferred: target[0] };
   });
 
-function apply(input: StepInput, step: Step): StepInput {
+function apply(input: MemberChangeInput, change: MemberChange): MemberChangeInput {
   const { members } = input;
-  if (step.kind === 'transfer') return { ...input, leader: step.to };
-  if (step.kind === 'remove') return { ...input, members: members.filter(({ id }) => id !== step.learner) };
-  if (step.kind !== 'change-voters') return input;
-  const change = (member: StepMember) => ({
+  if (change.kind === 'transfer') return { ...input, leader: change.to };
+  if (change.kind === 'remove')
+    return { ...input, members: members.filter(({ id }) => id !== change.learner) };
+  if (change.kind !== 'change-voters') return input;
+  const update = (member: MemberState) => ({
     ...member,
-    isVoter: member.id === step.promote || (member.isVoter && member.id !== step.demote),
+    isVoter: member.id === change.promote || (member.isVoter && member.id !== change.demote),
   });
-  return { ...input, members: members.map(change) };
+  return { ...input, members: members.map(update) };
 }
 
-const listVoters = ({ members }: StepInput) => members.filter(({ isVoter }) => isVoter);
-const countReady = (input: StepInput): number => listVoters(input).filter(({ isReady }) => isReady).length;
-const countFailed = (input: StepInput): number => listVoters(input).length - countReady(input);
+const listVoters = ({ members }: MemberChangeInput) => members.filter(({ isVoter }) => isVoter);
+const countReady = (input: MemberChangeInput): number =>
+  listVoters(input).filter(({ isReady }) => isReady).length;
+const countFailed = (input: MemberChangeInput): number => listVoters(input).length - countReady(input);
 
-describe('the next step of a group', () => {
+describe('the next change of a group', () => {
   it('never endangers a majority, whatever the target is', { tags: 'sampled' }, () => {
     fc.assert(
       fc.property(anyInput, (before) => {
-        const step = findNextStep(before);
-        const after = apply(before, step);
+        const change = findNextChange(before);
+        const after = apply(before, change);
         expect(listVoters(after).filter(({ id, isReady }) => id === after.leader && isReady)).toHaveLength(1);
         expect(countFailed(after)).toBeLessThanOrEqual(countFailed(before));
         expect(countReady(after) >= countReady(before) || countFailed(after) === 0).toBe(true);
         expect(
-          step.kind === 'change-voters'
+          change.kind === 'change-voters'
             ? countReady(after) > countFailed(after)
             : listVoters(after).length === listVoters(before).length,
         ).toBe(true);
@@ -67,13 +74,13 @@ describe('the next step of a group', () => {
         const { members, target } = start;
         const votes = (id: string) => members.some((member) => member.id === id && member.isVoter);
         const others = members.filter(({ id }) => !target.includes(id));
-        let input: StepInput = {
+        let input: MemberChangeInput = {
           ...start,
           members: [...others, ...target.map((id) => ({ id, isVoter: votes(id), isReady: true }))],
         };
         fc.pre(countReady(input) > countFailed(input));
-        for (let count = 0; count < 20; count++) input = apply(input, findNextStep(input));
-        expect(findNextStep(input)).toEqual({ kind: 'done' });
+        for (let count = 0; count < 20; count++) input = apply(input, findNextChange(input));
+        expect(findNextChange(input)).toEqual({ kind: 'done' });
         expect(input.leader).toBe(target[0]);
         expect(input.members).toEqual(target.map((id) => ({ id, isVoter: true, isReady: true })));
       }),

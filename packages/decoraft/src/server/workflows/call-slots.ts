@@ -1,8 +1,8 @@
-/** The part of a lane that one user may fill. */
+/** The part of the slots that one user may fill. */
 const USER_SHARE = 1 / 8;
 
 /** Limits the attempts in flight for one service, so that a service that hangs stops no other. */
-export class Lane {
+export class CallSlots {
   readonly #limit: number;
   /** `undefined` stands for all principals without quotas. */
   readonly #byUser = new Map<string | undefined, number>();
