@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft';
 import { Barriers as Source } from '../barriers.machine.js';
-import { default as release1 } from '../releases/barriers/0001-4bd4cc51c83e.release.js';
 import { TABLE } from './barriers.table.js';
 
 export const Barriers: typeof Source = defineOperations(Source, TABLE, {
@@ -35,7 +34,6 @@ export const Barriers: typeof Source = defineOperations(Source, TABLE, {
       hooks: '6466c558d6ac',
     },
   },
-  releases: [release1],
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/wait-line.ts': 'be049659',

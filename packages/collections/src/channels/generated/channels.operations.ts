@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft';
 import { Channels as Source } from '../channels.machine.js';
-import { default as release1 } from '../releases/channels/0001-256969123fa0.release.js';
 import { TABLE } from './channels.table.js';
 
 export const Channels: typeof Source = defineOperations(Source, TABLE, {
@@ -14,7 +13,6 @@ export const Channels: typeof Source = defineOperations(Source, TABLE, {
       hooks: '4a11b4451426',
     },
   },
-  releases: [release1],
   sources: {
     '../channels.machine.ts': '5a5e5578',
   },

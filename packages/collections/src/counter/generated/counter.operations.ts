@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft';
 import { Counter as Source } from '../counter.machine.js';
-import { default as release1 } from '../releases/counter/0001-a348d5d505f8.release.js';
 import { TABLE } from './counter.table.js';
 
 export const Counter: typeof Source = defineOperations(Source, TABLE, {
@@ -23,7 +22,6 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
       hooks: '4a11b4451426',
     },
   },
-  releases: [release1],
   sources: {
     '../counter.machine.ts': '2cb9bdb0',
   },

@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft';
 import { CronJobs as Source } from '../cron-jobs.machine.js';
-import { default as release1 } from '../releases/cron-jobs/0001-00cc1f1c39a4.release.js';
 import { TABLE } from './cron-jobs.table.js';
 
 export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
@@ -38,7 +37,6 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
       hooks: '1e1f3ec91017',
     },
   },
-  releases: [release1],
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/data.ts': 'f1ca5441',

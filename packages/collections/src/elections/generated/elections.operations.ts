@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft';
 import { Elections as Source } from '../elections.machine.js';
-import { default as release1 } from '../releases/elections/0001-1ee3c019d56d.release.js';
 import { TABLE } from './elections.table.js';
 
 export const Elections: typeof Source = defineOperations(Source, TABLE, {
@@ -32,7 +31,6 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
       hooks: '7ef183c605bb',
     },
   },
-  releases: [release1],
   sources: {
     '../../support/wait-line.ts': 'be049659',
     '../elections.machine.ts': 'aa8630c9',

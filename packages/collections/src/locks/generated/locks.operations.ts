@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft';
 import { Locks as Source } from '../locks.machine.js';
-import { default as release1 } from '../releases/locks/0001-e732c2e5abb6.release.js';
 import { TABLE } from './locks.table.js';
 
 export const Locks: typeof Source = defineOperations(Source, TABLE, {
@@ -35,7 +34,6 @@ export const Locks: typeof Source = defineOperations(Source, TABLE, {
       hooks: '5c6f9a4419a2',
     },
   },
-  releases: [release1],
   sources: {
     '../../support/wait-line.ts': 'be049659',
     '../locks.machine.ts': '9efcd0c2',

@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft';
 import { Queues as Source } from '../queues.machine.js';
-import { default as release1 } from '../releases/queues/0001-376dedf3f5d0.release.js';
 import { TABLE } from './queues.table.js';
 
 export const Queues: typeof Source = defineOperations(Source, TABLE, {
@@ -75,7 +74,6 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'e9a6125981d5',
     },
   },
-  releases: [release1],
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/copy-with.ts': '48ac5481',

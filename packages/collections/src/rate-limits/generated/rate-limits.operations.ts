@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft';
 import { RateLimits as Source } from '../rate-limits.machine.js';
-import { default as release1 } from '../releases/rate-limits/0001-71e5da2ca031.release.js';
 import { TABLE } from './rate-limits.table.js';
 
 export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
@@ -26,7 +25,6 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
       hooks: '59a7cae3ec8b',
     },
   },
-  releases: [release1],
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/entry-ends.ts': 'ac4b205b',

@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from '../../state-machine/index.js';
 import { PlacementTable as Source } from '../placement-table.machine.js';
-import { default as release1 } from '../releases/placement-table/0001-19654f58e471.release.js';
 import { TABLE } from './placement-table.table.js';
 
 export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
@@ -38,7 +37,6 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'd08928d98354',
     },
   },
-  releases: [release1],
   sources: {
     '../placement-table.machine.ts': '41401822',
     '../splits.ts': '6649591b',

@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from '../../../state-machine/index.js';
 import { MemberRegistry as Source } from '../member-registry.machine.js';
-import { default as release1 } from '../releases/member-registry/0001-a47e03ca80d0.release.js';
 import { TABLE } from './member-registry.table.js';
 
 export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
@@ -34,7 +33,6 @@ export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
       hooks: '4a11b4451426',
     },
   },
-  releases: [release1],
   sources: {
     '../member-registry.machine.ts': 'd8a20b9f',
     '../membership-state.ts': 'c881e963',

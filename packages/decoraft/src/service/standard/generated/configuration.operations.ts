@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from '../../../state-machine/index.js';
 import { Configuration as Source } from '../configuration.machine.js';
-import { default as release1 } from '../releases/configuration/0001-82b4c92d0f71.release.js';
 import { TABLE } from './configuration.table.js';
 
 export const Configuration: typeof Source = defineOperations(Source, TABLE, {
@@ -14,7 +13,6 @@ export const Configuration: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   takesArguments: true,
-  releases: [release1],
   sources: {
     '../configuration.machine.ts': '24be2a29',
   },

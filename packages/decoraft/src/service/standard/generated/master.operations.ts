@@ -2,7 +2,6 @@
 /* eslint-disable */
 import { defineOperations } from '../../../state-machine/index.js';
 import { Master as Source } from '../master.machine.js';
-import { default as release1 } from '../releases/master/0001-38badc722398.release.js';
 import { TABLE } from './master.table.js';
 
 export const Master: typeof Source = defineOperations(Source, TABLE, {
@@ -14,7 +13,6 @@ export const Master: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   takesArguments: true,
-  releases: [release1],
   sources: {
     '../master.machine.ts': '92e379c7',
   },
