@@ -111,9 +111,9 @@ describe('a command that throws changes nothing', () => {
     expect(reports).toMatchObject([{ command: 'run', what: 'rollback' }]);
   });
 
-  it('unless its own class, and not just a superclass, is not transactional', () => {
+  it('also in a subclass of a built-in machine that runs without rollback', () => {
     class Direct extends Scripted {
-      static override readonly transactional = false;
+      static readonly $withoutRollback = true;
     }
     const machines = [new Direct(), new (class extends Direct {})()];
     for (const machine of machines) createScripted(machine).run(freezeAndFail);

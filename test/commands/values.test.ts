@@ -75,23 +75,27 @@ class Indexed extends Box {
   }
 }
 
-/** Takes a checkpoint for each command. */
+/** The undo log cannot record the use of a WeakSet, so each command takes a checkpoint. */
 class Hidden extends Box {
-  #runs = 0;
+  private readonly seen = new WeakSet<object>();
+
+  override run(script: number): unknown {
+    this.seen.add(this);
+    return super.run(script);
+  }
 
   override snapshot(): unknown {
     const { map, record, team, value } = this;
-    return [this.#runs, { map, record, team, value }];
+    return { map, record, team, value };
   }
 
-  override restore([runs, fields]: [number, object]): void {
-    this.#runs = runs;
+  override restore(fields: object): void {
     Object.assign(this, fields);
   }
 }
 
 class Direct extends Box {
-  static override readonly transactional = false;
+  static readonly $withoutRollback = true;
 }
 
 const TABLE = `machine Box
@@ -186,7 +190,7 @@ describe.each([
   ['a machine', Box, false],
   ['an entity', Box, true],
   ['a machine with derived fields', Indexed, false],
-  ['a machine with its own snapshot', Hidden, false],
+  ['a machine with its own snapshot and hidden state', Hidden, false],
   ['an entity whose class is not transactional', Direct, true],
 ])('%s', (_, type, hasKeys) => {
   it.each<[string, Script]>([

@@ -1,29 +1,29 @@
 import { cmd, qry, StateMachine } from 'decoraft';
 
-/** Has hidden fields. Each hook throws for a note with its name. */
+/** Has its own snapshot. Each hook throws for a note with its name. */
 export class Seat extends StateMachine {
-  #notes: string[] = [];
+  private notes: string[] = [];
 
   override snapshot(): string[] {
     this.refuse('snapshot');
-    return this.#notes;
+    return this.notes;
   }
 
   override restore(notes: string[]): void {
-    this.#notes = notes;
+    this.notes = notes;
     this.refuse('restore');
   }
 
   override sessionEnded(): void {
-    this.#notes.push(`${this.context.principal?.id} left`);
+    this.notes.push(`${this.context.principal?.id} left`);
   }
 
   @cmd note(text: string): void {
-    this.#notes.push(text);
+    this.notes.push(text);
   }
 
   @cmd clear(): void {
-    this.#notes = [];
+    this.notes = [];
   }
 
   @cmd remove(): void {
@@ -31,10 +31,10 @@ export class Seat extends StateMachine {
   }
 
   @qry read(): string[] {
-    return this.#notes;
+    return this.notes;
   }
 
   protected refuse(hook: string): void {
-    if (this.#notes.includes(hook)) throw new Error(`${hook} refuses`);
+    if (this.notes.includes(hook)) throw new Error(`${hook} refuses`);
   }
 }

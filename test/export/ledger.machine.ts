@@ -37,7 +37,7 @@ export class Ledger extends StateMachine {
 
 /** Cannot roll a command back. */
 export class HastyLedger extends Ledger {
-  static override readonly transactional = false;
+  static readonly $withoutRollback = true;
 }
 
 /** A later build with another event. */

@@ -172,10 +172,7 @@ describe('metrics', () => {
   it('count every run of a frequent command, and time few of them', () => {
     let readings = 0;
     const clock = Object.assign(new VirtualClock(), { monotonicMs: () => ++readings / 1_000 });
-    const meter = new GroupMeters(clock, noopLogger).getCommand(
-      { name: 'machine', isTransactional: true },
-      'method',
-    );
+    const meter = new GroupMeters(clock, noopLogger).getCommand({ name: 'machine' }, 'method');
     for (let run = 0; run < 100_000; run++) {
       meter.started();
       meter.ended(run % 10 === 0);
@@ -185,16 +182,13 @@ describe('metrics', () => {
     expect(readings).toBeLessThan(10_000);
   });
 
-  it.each([
-    [true, /^shop\.sell blocked this node for 60 ms; split it .* transactional = false`$/],
-    [false, /^shop\.sell blocked this node for 60 ms; split it into smaller commands$/],
-  ])('log a slow command once, and no rare pause (transactional: %s)', (isTransactional, message) => {
+  it('log a slow command once, and no rare pause', () => {
     let nowMs = 0;
     const clock = Object.assign(new VirtualClock(), { monotonicMs: () => nowMs });
     const lines: string[] = [];
     const meters = new GroupMeters(clock, { log: (_level, line) => void lines.push(line) });
     const run = (durationMs: number): void => {
-      const meter = meters.getCommand({ name: 'shop', isTransactional }, 'sell');
+      const meter = meters.getCommand({ name: 'shop' }, 'sell');
       meter.started();
       nowMs += durationMs;
       meter.ended(false);
@@ -202,7 +196,7 @@ describe('metrics', () => {
     for (let at = 0; at < 1_000; at++) run(at % 200 === 0 ? 300 : 50);
     expect(lines).toEqual([]);
     for (let at = 0; at < 10; at++) run(60);
-    expect(lines).toEqual([expect.stringMatching(message)]);
+    expect(lines).toEqual(['shop.sell blocked this node for 60 ms; split it into smaller commands']);
   });
 
   it('name a member that has returned with an empty disk by its ID', async () => {

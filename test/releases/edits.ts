@@ -130,11 +130,6 @@ export const EDITS: readonly Edit[] = [
     ['+ FEE', '+ FEE + this.rate'],
   ),
   released(
-    'a class that is no longer transactional',
-    30,
-    add('static override readonly transactional = false;'),
-  ),
-  released(
     'another unit in a field',
     30,
     ['+= amount', '+= 100 * amount'],

@@ -23,7 +23,7 @@ const RULE =
   'A changed hash needs a new version: nodes of two builds would apply one log differently. Undo the ' +
   'change, or raise SEMANTICS_VERSION and run `npm run record:semantics`. Never edit a recording.';
 
-/** The formats are frozen since this version: every later build must run its data. Never raise it. */
+/** Every build must run the data of this version and of all later ones. Never raise it after a publication. */
 const FROZEN_VERSION = 6;
 
 const recordings = Array.from({ length: SEMANTICS_VERSION - FROZEN_VERSION + 1 }, (_, at) =>

@@ -77,5 +77,5 @@ export class Shelf extends StateMachine {
 
 /** Its changes are invisible, and it does not list its `commandsThatAddData`. */
 export class OpaqueShelf extends Shelf {
-  static override readonly transactional = false;
+  static readonly $withoutRollback = true;
 }

@@ -112,7 +112,7 @@ describe.each(Object.entries(KINDS))('in %s', (_kind, create) => {
 
 it('a machine that is not transactional keeps the rows from before an error, like its fields', () => {
   class Unprotected extends Words {
-    static override readonly transactional = false;
+    static readonly $withoutRollback = true;
   }
   const log = new TableLog(() => new (define(Unprotected))());
   expect(() => log.run((self) => [self.add(2), fail()])).toThrow('failed');

@@ -23,10 +23,10 @@ export function checkState(machine: MachineModel): readonly Finding[] {
     position,
     ...(is === 'no-field' ? NOT_A_FIELD : describeDerivedOperation(is)),
   }));
-  // A class with its own snapshot() and restore() may have any fields.
+  // A class with its own snapshot() and restore() may store any values in its visible fields.
   const hasOwnSnapshot = state.hooks.has('snapshot') && state.hooks.has('restore');
   const fields = state.fields
-    .filter(({ isTable }) => isTable || !hasOwnSnapshot)
+    .filter(({ isHidden, isTable }) => isHidden || isTable || !hasOwnSnapshot)
     .flatMap((field) => checkField(name, field, state));
   return [...strayDerived, ...fields, ...checkPair(name, state), ...checkHookForms(name, state)];
 }
@@ -137,20 +137,19 @@ function describeField(
   { fault, isDerived, isHidden, name }: FieldModel,
   { hooks }: StateModel,
 ): Message | undefined {
+  if (isHidden) {
+    return {
+      code: 'state-private',
+      message: 'is private at run time, so neither a snapshot nor a rollback can read it',
+      remedy: `Write \`private ${name.replace('#', '')}\`.`,
+    };
+  }
   if (isDerived) {
     if (hooks.has('restored')) return undefined;
     return {
       code: 'derived-without-restored',
       message: 'is derived, but the class has no restored() to rebuild it',
       remedy: 'Write `override restored(): void { … }` that computes it from the other fields.',
-    };
-  }
-  if (isHidden) {
-    const plain = name.replace('#', '');
-    return {
-      code: 'state-private',
-      message: 'is hidden from snapshots, so its value would be lost',
-      remedy: `Write \`private ${plain}\`. Or decorate it with @derived and rebuild it in restored(), or define snapshot() and restore().`,
     };
   }
   if (!fault) return undefined;

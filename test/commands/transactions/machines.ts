@@ -59,7 +59,7 @@ export class Plain extends StateMachine {
 
 /** The expected behaviour: it needs no rollback, because it throws before its first step. */
 export class Reference extends Plain {
-  static override readonly transactional = false;
+  static readonly $withoutRollback = true;
 
   override run(seed: number, failAt: number): string {
     return super.run(seed, failAt === NEVER ? NEVER : 0);
@@ -128,21 +128,29 @@ class DerivedInstance extends Plain {
 
 /** Its snapshots equal those of the other classes. */
 class OwnSnapshot extends Plain {
-  #count = 0;
+  private ownCount = 0;
 
   override snapshot(): unknown {
     const { isExotic, list, map, optional, record, set } = this;
-    return { count: this.#count, isExotic, list, map, ...('optional' in this && { optional }), record, set };
+    return {
+      count: this.ownCount,
+      isExotic,
+      list,
+      map,
+      ...('optional' in this && { optional }),
+      record,
+      set,
+    };
   }
 
   override restore(state: { count: number }): void {
     delete this.optional;
     Object.assign(this, state);
-    this.#count = state.count;
+    this.ownCount = state.count;
   }
 
   protected override countUp(): number {
-    return ++this.#count;
+    return ++this.ownCount;
   }
 }
 

@@ -6,18 +6,18 @@ import { TABLE } from './seat.table.js';
 
 export const Seat: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '55451217a633',
+    id: '9736734acc6f',
     release: 1,
     fingerprint: {
-      'command clear': '3bca68700250',
-      'command note': 'd158e2dcc4b6',
+      'command clear': '791649f80281',
+      'command note': '3ce26f5dc066',
       'command remove': '3b83aa1afe57',
-      'field #notes': '17b5f9153100',
-      hooks: '18942b1937a9',
+      'field notes': '17b5f9153100',
+      hooks: '02ceb6ac5744',
     },
   },
   sources: {
-    '../seat.machine.ts': 'd6c50616',
+    '../seat.machine.ts': '263c13c8',
   },
 });
 export type Seat = Source;

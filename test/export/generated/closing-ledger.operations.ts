@@ -24,7 +24,7 @@ export const ClosingLedger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../ledger.machine.ts': '79bd0578',
+    '../ledger.machine.ts': '4ae21907',
   },
 });
 export type ClosingLedger = Source;

@@ -11,7 +11,7 @@ export const HastyLedger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'fa80c69abc48',
+    id: '6d81eea051ea',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -19,11 +19,11 @@ export const HastyLedger: typeof Source = defineOperations(Source, TABLE, {
       'command bookLater': '747896fd8c0c',
       'command tag': '9a369d9d6af9',
       'field count': '731e8a229f21',
-      hooks: 'a08e6732b683',
+      hooks: '2a50ab6bd4e5',
     },
   },
   sources: {
-    '../ledger.machine.ts': '79bd0578',
+    '../ledger.machine.ts': '4ae21907',
   },
 });
 export type HastyLedger = Source;

@@ -23,7 +23,7 @@ export const Ledger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../ledger.machine.ts': '79bd0578',
+    '../ledger.machine.ts': '4ae21907',
   },
 });
 export type Ledger = Source;

@@ -20,7 +20,7 @@ export const TextLedger: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../ledger.machine.ts': '79bd0578',
+    '../ledger.machine.ts': '4ae21907',
   },
 });
 export type TextLedger = Source;

@@ -17,7 +17,7 @@ export const OpaqueShelf: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '7f86d9e9a12c',
+    id: '7ec2183425d8',
     release: 1,
     fingerprint: {
       'command append': 'e039f02690d4',
@@ -40,11 +40,11 @@ export const OpaqueShelf: typeof Source = defineOperations(Source, TABLE, {
       'field notes': 'd647d96cba36',
       'field tags': '1820c4e8f66d',
       'field texts': '8dd1c3c9f35b',
-      hooks: '4a11b4451426',
+      hooks: '070aec2b903f',
     },
   },
   sources: {
-    '../shelf.machine.ts': '8abbfa57',
+    '../shelf.machine.ts': 'fb9b5b01',
   },
 });
 export type OpaqueShelf = Source;

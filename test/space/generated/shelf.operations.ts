@@ -44,7 +44,7 @@ export const Shelf: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../shelf.machine.ts': '8abbfa57',
+    '../shelf.machine.ts': 'fb9b5b01',
   },
 });
 export type Shelf = Source;

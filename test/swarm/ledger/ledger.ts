@@ -38,7 +38,7 @@ export interface KeyEvent {
  */
 export class Ledger extends StateMachine {
   /** A rollback would hide a rejected command that runs twice. */
-  static override readonly transactional = false;
+  static readonly $withoutRollback = true;
 
   private values: Record<string, string> = {};
   /** Command numbers of each client, in the order of execution. */

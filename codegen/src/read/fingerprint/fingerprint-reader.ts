@@ -124,7 +124,7 @@ function listParts(
   const initializers = members.all.filter(
     (node) => ts.isPropertyDeclaration(node) && !isStatic(node) && usesThis(node),
   );
-  const transactional = members.find('transactional').filter(({ parent }) => parent === members.classes[0]);
+  const rollback = members.find('$withoutRollback').filter(({ parent }) => parent === members.classes[0]);
   const decorators = members.classes.flatMap((node) => ts.getDecorators(node) ?? []);
   const hooks = [...HOOKS, ''].map((name) => members.find(name));
   const access = listAccessCode(members, graph);
@@ -142,7 +142,7 @@ function listParts(
       .map(({ name }) => [INDEX_PART + name, graph.close(members.find(name), ...waking)] as const),
     ...fields.map((name) => [`field ${name}`, graph.close(members.find(name))] as const),
     ...state.fields.flatMap(({ isTable, name }) => (isTable ? listTableParts(name, members, graph) : [])),
-    ['hooks', graph.close(...hooks, initializers, transactional, decorators, graph.listMixins(), ...access)],
+    ['hooks', graph.close(...hooks, initializers, rollback, decorators, graph.listMixins(), ...access)],
   ]);
 }
 

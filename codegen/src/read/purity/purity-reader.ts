@@ -259,7 +259,8 @@ const isInCallback = (node: ts.Node): boolean => ts.findAncestor(node, ts.isArro
 
 /** Returns the commands and hooks that write to the fields outside of a transaction. */
 function getUncheckedCode(machine: ClassDeclaration, entries: readonly Entry[]): ReadonlySet<ts.Node> {
-  const isDirect = /= false\b/.test(machine.getStaticProperty('transactional')?.getText() ?? '');
+  // Only some of Decoraft's own machines run without rollback.
+  const isDirect = machine.getStaticProperty('$withoutRollback') !== undefined;
   const unchecked = entries.filter(({ model: { name, role } }) =>
     role === 'command' || name === 'sessionEnded' ? isDirect : role === 'hook' && name.startsWith('restore'),
   );

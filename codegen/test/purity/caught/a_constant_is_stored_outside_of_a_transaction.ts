@@ -8,7 +8,7 @@ const DEFAULTS = { title: 'New', members: [] as string[] };
 const TITLES: Record<string, string> = { en: 'New' };
 
 export class Shared2 extends StateMachine {
-  static override readonly transactional = false;
+  static readonly $withoutRollback = true;
   private team = { ...DEFAULTS };
   private teams = new Map<string, typeof DEFAULTS>();
 

@@ -80,7 +80,7 @@ interface NamedBarrier {
  */
 export class Barriers extends StateMachine {
   /** Every command checks its conditions before its first change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly waiters = createWaiters();

@@ -13,7 +13,7 @@ export class Channels extends StateMachine {
   static override readonly roles: readonly string[] = ['backend'];
 
   /** There is nothing to roll back. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
 
   /** Notifies of every message of this channel. */
   @sub onMessage = event<(channel: string) => Data>();

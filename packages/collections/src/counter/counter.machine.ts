@@ -6,7 +6,7 @@ import { cmd, DecoraftError, event, qry, StateMachine, sub } from 'decoraft';
  */
 export class Counter extends StateMachine {
   /** Every command checks its conditions before its first change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = [];
 
   private count = 0;

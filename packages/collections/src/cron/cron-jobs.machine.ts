@@ -118,7 +118,7 @@ export class CronJobs extends StateMachine {
   static override readonly roles: readonly string[] = ['backend'];
 
   /** Every command checks its conditions before its first change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = ['define'];
 
   static readonly dashboard = cronDashboard;
@@ -259,7 +259,7 @@ export class CronJobs extends StateMachine {
     return this.jobs.has(name) ? this.summarize(name) : undefined;
   }
 
-  override shallowCollections(): Iterable<object> {
+  protected $shallowCollections(): Iterable<object> {
     return Array.from(this.jobs.values(), ({ history }) => history);
   }
 

@@ -69,7 +69,7 @@ export interface Campaign {
  */
 export class Elections extends StateMachine {
   /** Every command checks its conditions before its first change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly queues = createPermitQueues();

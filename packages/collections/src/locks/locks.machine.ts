@@ -81,7 +81,7 @@ interface LockRequest {
  */
 export class Locks extends StateMachine {
   /** Every command checks its conditions before its first change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = [];
 
   static readonly dashboard = locksDashboard;

@@ -56,7 +56,7 @@ import {
  */
 export class ReplicatedMap extends StateMachine {
   /** Every command checks its conditions before its first change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = ['set', 'compareAndSet', 'setIfVersion'];
 
   static readonly dashboard = createDashboard<ReplicatedMap>({
@@ -104,7 +104,7 @@ export class ReplicatedMap extends StateMachine {
     for (const [key, { owner }] of this.stored) this.addToOwner(owner, key);
   }
 
-  override shallowCollections(): Iterable<object> {
+  protected $shallowCollections(): Iterable<object> {
     return [this.stored, this.cleared, this.watches];
   }
 

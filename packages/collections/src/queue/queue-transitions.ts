@@ -77,7 +77,7 @@ export abstract class QueueTransitions extends StateMachine {
     this.dueTimes.reset(Array.from(this.tasks, ([id, { dueMs }]) => [toTaskKey(id), dueMs]));
   }
 
-  override *shallowCollections(): Iterable<object> {
+  protected *$shallowCollections(): Iterable<object> {
     yield this.tasks;
     for (const { deduplicationExpiries, inFlight, items, known, ready, results } of this.queues.values()) {
       yield* [deduplicationExpiries.values, inFlight, items, known, ready.values, results];

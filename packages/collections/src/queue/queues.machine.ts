@@ -65,7 +65,7 @@ export class Queues extends QueueTransitions {
   static override readonly roles: readonly string[] = ['backend'];
 
   /** Every command checks its conditions before its first change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = ['enqueue', 'put', 'repeat'];
 
   static readonly dashboard = queuesDashboard;

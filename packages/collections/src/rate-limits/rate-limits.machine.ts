@@ -55,14 +55,14 @@ export class RateLimits extends StateMachine {
   static override readonly roles: readonly string[] = ['backend'];
 
   /** Every command checks its conditions before its first visible change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly usages = new Map<string, Usage>();
   @derived private readonly expiries = new ExpiryIndex();
   @derived private readonly keyCounts = new Map<string, number>();
 
-  override shallowCollections(): Iterable<object> {
+  protected $shallowCollections(): Iterable<object> {
     return [this.usages];
   }
 

@@ -49,7 +49,7 @@ export class ResultStore extends StateMachine {
   static override readonly roles: readonly string[] = ['backend'];
 
   /** Every command checks its conditions before its first change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = ['set', 'claim'];
 
   static readonly dashboard = createDashboard<ResultStore>({
@@ -67,7 +67,7 @@ export class ResultStore extends StateMachine {
   @derived private readonly expiries = new ExpiryIndex();
   @derived private readonly scopes = new ScopeUsages();
 
-  override shallowCollections(): Iterable<object> {
+  protected $shallowCollections(): Iterable<object> {
     return [this.entries];
   }
 

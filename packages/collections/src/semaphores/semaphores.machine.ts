@@ -63,7 +63,7 @@ export interface SemaphoreState {
  */
 export class Semaphores extends StateMachine {
   /** Every command checks its conditions before its first change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly queues = createPermitQueues();

@@ -46,7 +46,7 @@ const MAX_VALUES = 1_000_000;
  */
 export class ReplicatedSet extends StateMachine {
   /** Every command checks its conditions before its first change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = ['add'];
 
   static readonly dashboard = createDashboard<ReplicatedSet>({
@@ -66,7 +66,7 @@ export class ReplicatedSet extends StateMachine {
   /** Notifies of every removed value. */
   @sub onRemoved = event<() => Data>();
 
-  override shallowCollections(): Iterable<object> {
+  protected $shallowCollections(): Iterable<object> {
     return [this.byKey, this.cleared];
   }
 

@@ -18,7 +18,7 @@ export interface VersionedValue {
  */
 export class Value extends StateMachine {
   /** Every command checks its conditions before its first change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = ['set', 'compareAndSet', 'setIfVersion'];
 
   private value: Data | undefined = undefined;

@@ -71,8 +71,7 @@ export class DecoraftError extends Error {
   /**
    * Whether the outcome of the call is unknown. If true, check before you repeat a call that must not run
    * twice. False is certain: the method of the service was not called, or the command was not applied or has
-   * thrown. A command that throws is rolled back, unless its machine declares `transactional = false`.
-   * Queries have no effect, and can always be repeated.
+   * thrown. A command that throws is rolled back. Queries have no effect, and can always be repeated.
    */
   readonly mayHaveHappened: boolean;
 

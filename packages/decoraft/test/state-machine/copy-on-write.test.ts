@@ -92,13 +92,13 @@ describe('a view of a machine', () => {
   }
 
   class Unobserved extends Changing {
-    static override readonly transactional = false;
+    static readonly $withoutRollback = true;
   }
 
   class Shallow extends Changing {
-    static override readonly transactional = false;
+    static readonly $withoutRollback = true;
     records = new Map<number, object>();
-    override shallowCollections(): Iterable<object> {
+    protected $shallowCollections(): Iterable<object> {
       return [this.records];
     }
   }

@@ -102,7 +102,7 @@ class Pure extends StateMachine {
   private names: readonly string[] = [];
   private ringing = 0;
   @derived private lengths = new Map<string, number>();
-  readonly #label: string = 'pure';
+  private readonly label: string = 'pure';
 
   override snapshot(): unknown {
     return { items: this.items, timers: this.timers, names: this.names, ringing: this.ringing };
@@ -125,7 +125,7 @@ class Pure extends StateMachine {
     const [oldest] = this.timers;
     if (oldest !== undefined && this.timers.length > 3) this.cancel(oldest);
     if (key === 'nobody') throw new Error('nobody');
-    return [this.#label, [...this.items.values()]];
+    return [this.label, [...this.items.values()]];
   }
 
   @cmd keep(names: string[]): void {

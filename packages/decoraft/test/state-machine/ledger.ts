@@ -93,25 +93,25 @@ defineOperations(
 
 /** A machine with its own snapshot() and restore(). */
 export class Shelf extends StateMachine {
-  #things: readonly string[] = [];
+  private things: readonly string[] = [];
   count = 0;
 
   override snapshot(): unknown {
-    return { things: this.#things };
+    return { things: this.things };
   }
 
   override restore(state: { readonly things: readonly string[] }): void {
-    this.#things = state.things;
+    this.things = state.things;
   }
 
   override restored(): void {
-    this.count = this.#things.length;
+    this.count = this.things.length;
   }
 
   @cmd put(thing: string): readonly string[] {
-    this.#things = [...this.#things, thing];
-    this.count = this.#things.length;
-    return this.#things;
+    this.things = [...this.things, thing];
+    this.count = this.things.length;
+    return this.things;
   }
 }
 defineOperations(Shelf, createTable('Shelf', { put: ['cmd', text] }));

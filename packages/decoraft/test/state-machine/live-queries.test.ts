@@ -95,7 +95,7 @@ class Program extends StateMachine {
 }
 
 class WithoutRollback extends Program {
-  static override readonly transactional = false;
+  static readonly $withoutRollback = true;
 }
 
 class WithPrivateMethod extends Program {

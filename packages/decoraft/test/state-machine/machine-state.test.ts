@@ -207,18 +207,18 @@ describe('a machine whose state cannot be stored is rejected at registration', (
 
 describe("a machine's own snapshot and restore", () => {
   class Own extends StateMachine {
-    readonly #hidden = new Map<string, unknown>();
+    private readonly hidden = new Map<string, unknown>();
     readonly calls: string[] = [];
     readonly lock = (): void => {};
 
     override snapshot(): unknown {
-      return this.#hidden;
+      return this.hidden;
     }
 
     override restore(state: ReadonlyMap<string, unknown>): void {
       this.calls.push(`restore ${state.size}`);
-      this.#hidden.clear();
-      for (const [key, value] of state) this.#hidden.set(key, value);
+      this.hidden.clear();
+      for (const [key, value] of state) this.hidden.set(key, value);
     }
 
     override restored(): void {
@@ -226,7 +226,7 @@ describe("a machine's own snapshot and restore", () => {
     }
 
     put(key: string, value: unknown): void {
-      this.#hidden.set(key, value);
+      this.hidden.set(key, value);
     }
   }
 

@@ -25,7 +25,7 @@ const USE = 'use() { return this.#hidden; }';
 
 const expectRejected = (machine: MachineClass, field = '#hidden') =>
   expect(() => register(machine)).toThrow(
-    `InvalidArgument: Things.${field} cannot be stored in snapshots: write \`private ${field.slice(1)}\``,
+    `InvalidArgument: Things.${field} cannot be stored in snapshots or rolled back: write \`private ${field.slice(1)}\``,
   );
 
 describe('a field that only its class can access is rejected at registration', () => {
@@ -69,6 +69,17 @@ describe('a field that only its class can access is rejected at registration', (
     expectRejected(evaluateClass(body));
   });
 
+  it('in a class with its own snapshot()', () => {
+    const own = '#hidden = 1; snapshot() { return this.#hidden; } restore(state) { this.#hidden = state; }';
+    expectRejected(evaluateClass(own));
+  });
+
+  it('even if it is derived', () => {
+    class Things extends evaluateClass(`${USE} #hidden = 1; restored() {}`) {}
+    derived(Things.prototype, '#hidden');
+    expectRejected(Things);
+  });
+
   it('in a class that extends a computed expression', () => {
     expectRejected(
       evaluateClass(
@@ -79,7 +90,7 @@ describe('a field that only its class can access is rejected at registration', (
   });
 });
 
-describe('private members that hold no state, or whose state is stored otherwise, are allowed', () => {
+describe('private members that hold no state are allowed', () => {
   it.each<[string, string]>([
     ['methods', '#helper() { return 1; } act() { return this.#helper(); }'],
     ['asynchronous methods and generators', 'async #wait() {} *#list() {} async *#stream() {}'],
@@ -95,16 +106,5 @@ describe('private members that hold no state, or whose state is stored otherwise
     ['methods as compiled by TypeScript', 'constructor() { super(); _Things_instances.add(this); }'],
   ])('%s', (_, body) => {
     expect(() => register(evaluateClass(body))).not.toThrow();
-  });
-
-  it('fields of a class with its own snapshot()', () => {
-    const own = '#hidden = 1; snapshot() { return this.#hidden; } restore(state) { this.#hidden = state; }';
-    expect(() => register(evaluateClass(own))).not.toThrow();
-  });
-
-  it('derived fields', () => {
-    class Things extends evaluateClass(`${USE} #hidden = 1; restored() {}`) {}
-    derived(Things.prototype, '#hidden');
-    expect(() => register(Things)).not.toThrow();
   });
 });

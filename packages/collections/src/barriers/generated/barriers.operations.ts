@@ -20,7 +20,7 @@ export const Barriers: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '4bd4cc51c83e',
+    id: '9ca4a24e1dd2',
     release: 1,
     fingerprint: {
       'command enter': '58f1b6ea1d38',
@@ -31,13 +31,13 @@ export const Barriers: typeof Source = defineOperations(Source, TABLE, {
       'field barriers': '8dd1c3c9f35b',
       'field lastGeneration': '731e8a229f21',
       'field waiters': '401f1a4ea17b',
-      hooks: '6466c558d6ac',
+      hooks: '91429e05ec3e',
     },
   },
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/wait-line.ts': 'be049659',
-    '../barriers.machine.ts': 'dd49caf5',
+    '../barriers.machine.ts': 'd0bd1942',
   },
 });
 export type Barriers = Source;

@@ -6,15 +6,15 @@ import { TABLE } from './channels.table.js';
 
 export const Channels: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '256969123fa0',
+    id: 'e2a33762abed',
     release: 1,
     fingerprint: {
       'command publish': '6a9a6857f64d',
-      hooks: '4a11b4451426',
+      hooks: '070aec2b903f',
     },
   },
   sources: {
-    '../channels.machine.ts': '5a5e5578',
+    '../channels.machine.ts': '3b37d306',
   },
 });
 export type Channels = Source;

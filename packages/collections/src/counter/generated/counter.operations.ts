@@ -11,7 +11,7 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'a348d5d505f8',
+    id: 'eb6189b5a3a8',
     release: 1,
     fingerprint: {
       'command compareAndSet': '6bbdba5c2a85',
@@ -19,11 +19,11 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
       'command increment': '540a3c954c7a',
       'command reset': '981d0ecae67b',
       'field count': '731e8a229f21',
-      hooks: '4a11b4451426',
+      hooks: '070aec2b903f',
     },
   },
   sources: {
-    '../counter.machine.ts': '2cb9bdb0',
+    '../counter.machine.ts': '3b9430bb',
   },
 });
 export type Counter = Source;

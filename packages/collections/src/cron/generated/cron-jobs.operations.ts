@@ -20,7 +20,7 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '00cc1f1c39a4',
+    id: '2f6adbd47aa3',
     release: 1,
     fingerprint: {
       'command advance': '6e6277ac5bcc',
@@ -34,13 +34,13 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
       'field jobs': '8dd1c3c9f35b',
       'field lastToken': '731e8a229f21',
       'field totals': '8dd1c3c9f35b',
-      hooks: '1e1f3ec91017',
+      hooks: '885986c96555',
     },
   },
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/data.ts': 'f1ca5441',
-    '../cron-jobs.machine.ts': 'f2670609',
+    '../cron-jobs.machine.ts': 'f250482f',
   },
 });
 export type CronJobs = Source;

@@ -19,21 +19,21 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '1ee3c019d56d',
+    id: '1fbf3088e7d6',
     release: 1,
     fingerprint: {
-      'command campaign': 'b651acd02bd4',
-      'command proclaim': '963ea797fb4e',
+      'command campaign': 'df6a9f8048b5',
+      'command proclaim': 'bf84b34e23be',
       'command register': '6b61d644a126',
       'command resign': 'a49215013f3f',
       'command unregister': '512db41c105d',
       'field queues': '07aa0ebac1e7',
-      hooks: '7ef183c605bb',
+      hooks: '78095bc10289',
     },
   },
   sources: {
     '../../support/wait-line.ts': 'be049659',
-    '../elections.machine.ts': 'aa8630c9',
+    '../elections.machine.ts': '0cfcca92',
   },
 });
 export type Elections = Source;

@@ -20,7 +20,7 @@ export const Locks: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'e732c2e5abb6',
+    id: '020b46e55c83',
     release: 1,
     fingerprint: {
       'command acquire': '1794798847ca',
@@ -31,12 +31,12 @@ export const Locks: typeof Source = defineOperations(Source, TABLE, {
       'field lines': '8dd1c3c9f35b',
       'field requests': '8dd1c3c9f35b',
       'field waiters': '401f1a4ea17b',
-      hooks: '5c6f9a4419a2',
+      hooks: '69979033150d',
     },
   },
   sources: {
     '../../support/wait-line.ts': 'be049659',
-    '../locks.machine.ts': '9efcd0c2',
+    '../locks.machine.ts': 'daebc853',
   },
 });
 export type Locks = Source;

@@ -24,7 +24,7 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '15809d4044eb',
+    id: '7fbd3879f0a0',
     release: 1,
     fingerprint: {
       'command clear': '026802662564',
@@ -45,7 +45,7 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
       'field stored': '8dd1c3c9f35b',
       'field version': '731e8a229f21',
       'field watches': '8dd1c3c9f35b',
-      hooks: '394dcadc8517',
+      hooks: '46c126f229de',
     },
   },
   sources: {
@@ -54,7 +54,7 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': '2290adbc',
     '../map-index.ts': '5fb654b8',
-    '../replicated-map.machine.ts': 'd2235b1a',
+    '../replicated-map.machine.ts': '8be49239',
   },
 });
 export type ReplicatedMap = Source;

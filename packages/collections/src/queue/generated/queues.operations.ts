@@ -37,7 +37,7 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '376dedf3f5d0',
+    id: '3fad2b48645b',
     release: 1,
     fingerprint: {
       'command acknowledge': 'bde03e8ae225',
@@ -71,7 +71,7 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
       'field taskTimer': '4f23d948787b',
       'field tasks': '8dd1c3c9f35b',
       'field waiters': '401f1a4ea17b',
-      hooks: 'e9a6125981d5',
+      hooks: '1b26653d9403',
     },
   },
   sources: {
@@ -87,8 +87,8 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
     '../queue-index.ts': 'd94a08d5',
     '../queue-items.ts': '1b473462',
     '../queue-state.ts': '702f0795',
-    '../queue-transitions.ts': 'a41900ce',
-    '../queues.machine.ts': '29507a46',
+    '../queue-transitions.ts': 'e09a423c',
+    '../queues.machine.ts': '926053a0',
   },
 });
 export type Queues = Source;

@@ -14,7 +14,7 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '71e5da2ca031',
+    id: '16948c6c7e20',
     release: 1,
     fingerprint: {
       'command block': 'bdebfc6eb38c',
@@ -22,7 +22,7 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
       'command reset': '33134fd1cf2d',
       'command take': 'fae3716495d4',
       'field usages': '8dd1c3c9f35b',
-      hooks: '59a7cae3ec8b',
+      hooks: 'f0ef7796c63e',
     },
   },
   sources: {
@@ -30,7 +30,7 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
     '../../support/entry-ends.ts': 'ac4b205b',
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': '2290adbc',
-    '../rate-limits.machine.ts': 'd3629b81',
+    '../rate-limits.machine.ts': 'a172e8e3',
   },
 });
 export type RateLimits = Source;

@@ -20,7 +20,7 @@ export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'd8821bd1995f',
+    id: '86a8c5c4d21c',
     release: 1,
     fingerprint: {
       'command abandon': 'bace00911757',
@@ -37,7 +37,7 @@ export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
       'field lastToken': '731e8a229f21',
       'field mayEvict': '3b34e40bf88e',
       'field nowMs': '731e8a229f21',
-      hooks: '569f3d78111a',
+      hooks: '315084500c1e',
     },
   },
   sources: {
@@ -47,7 +47,7 @@ export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
     '../../support/entry-ends.ts': 'ac4b205b',
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': '2290adbc',
-    '../result-store.machine.ts': 'c6f0ac32',
+    '../result-store.machine.ts': 'a05c29ca',
     '../store-scopes.ts': 'cc0ad0c7',
   },
 });

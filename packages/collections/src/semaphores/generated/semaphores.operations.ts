@@ -19,23 +19,23 @@ export const Semaphores: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '0f5543fbc43b',
+    id: 'fdca8c328378',
     release: 1,
     fingerprint: {
-      'command acquire': '032e7ed35047',
+      'command acquire': 'a312294460f8',
       'command register': '6b61d644a126',
       'command release': '7aee0d86fc9f',
       'command remove': '59423e9960fa',
       'command setPermits': '4a686c2f24ff',
       'command unregister': '988d38b3aaf2',
       'field queues': '07aa0ebac1e7',
-      hooks: '78dcdece6877',
+      hooks: 'e9d12b8765fc',
     },
   },
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/wait-line.ts': 'be049659',
-    '../semaphores.machine.ts': '93ec4f74',
+    '../semaphores.machine.ts': '7dd101dd',
   },
 });
 export type Semaphores = Source;

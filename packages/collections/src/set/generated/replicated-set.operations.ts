@@ -15,7 +15,7 @@ export const ReplicatedSet: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '08cf62fa8eb5',
+    id: 'c133f0dae839',
     release: 1,
     fingerprint: {
       'command add': 'ab2092ab7c75',
@@ -24,13 +24,13 @@ export const ReplicatedSet: typeof Source = defineOperations(Source, TABLE, {
       'command finishClear': 'c531f4b3d7a4',
       'field byKey': '8dd1c3c9f35b',
       'field cleared': '8dd1c3c9f35b',
-      hooks: 'c02a0de58fd0',
+      hooks: '5c7512e15580',
     },
   },
   sources: {
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': '2290adbc',
-    '../replicated-set.machine.ts': 'a0bb1c7d',
+    '../replicated-set.machine.ts': 'e0cc1c48',
   },
 });
 export type ReplicatedSet = Source;

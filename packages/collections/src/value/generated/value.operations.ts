@@ -15,7 +15,7 @@ export const Value: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '3f1d65e5b096',
+    id: '2a788a963525',
     release: 1,
     fingerprint: {
       'command clear': '93ffb8d42990',
@@ -24,12 +24,12 @@ export const Value: typeof Source = defineOperations(Source, TABLE, {
       'command setIfVersion': 'c3d4f66c9c7b',
       'field value': 'd25968d3a0f7',
       'field version': '731e8a229f21',
-      hooks: '4a11b4451426',
+      hooks: '070aec2b903f',
     },
   },
   sources: {
     '../../support/checks.ts': '8f87f340',
-    '../value.machine.ts': 'cdd908b7',
+    '../value.machine.ts': '2f5fbad5',
   },
 });
 export type Value = Source;

@@ -9,7 +9,7 @@ const SLOW_COMMAND_MS = 50;
 /** A garbage collection can pause any run. A method is slow only if two of this many timed runs are. */
 const SLOW_WINDOW = 100;
 
-type MeteredMachine = { readonly name: string; readonly isTransactional: boolean };
+type MeteredMachine = { readonly name: string };
 
 /** Counts and times the runs of one command or query method. */
 export class CommandMeter implements CommandObserver {
@@ -84,16 +84,11 @@ export class GroupMeters {
     this.#logger = logger;
   }
 
-  getCommand({ isTransactional, name }: MeteredMachine, method: string): CommandMeter {
-    const advice = isTransactional
-      ? ', or check all conditions before the first change and declare ' +
-        '`static override readonly transactional = false`'
-      : '';
+  getCommand({ name }: MeteredMachine, method: string): CommandMeter {
     return this.#getMeter(this.commands, name, method, (durationMs) =>
       this.#logger.log(
         'warn',
-        `${name}.${method} blocked this node for ${Math.ceil(durationMs)} ms; ` +
-          `split it into smaller commands${advice}`,
+        `${name}.${method} blocked this node for ${Math.ceil(durationMs)} ms; split it into smaller commands`,
       ),
     );
   }

@@ -32,7 +32,7 @@ export class MemberRegistry extends StateMachine {
   static override readonly roles = ['admin'];
 
   /** Every command checks its conditions before its first change. */
-  static override readonly transactional: boolean = false;
+  protected static readonly $withoutRollback = true;
   static override readonly commandsThatAddData: readonly string[] = ['createGroup'];
 
   private readonly state = createState();

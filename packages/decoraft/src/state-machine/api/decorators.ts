@@ -156,8 +156,8 @@ export const sub = memberDecorator<FieldTag, SubscriptionOptions>('sub');
  * part of snapshots or state hashes. The class needs `restored()` to recompute it, or its own `restore()`.
  *
  * Before `restored()` runs, a derived field that holds data is reset to its initial value, so a `restored()`
- * that only adds entries is enough. Fields that hold anything else, or whose names start with `#`, are not
- * reset: `restored()` must clear them first.
+ * that only adds entries is enough. Fields that hold anything else are not reset:
+ * `restored()` must clear them first.
  *
  * @example
  * ```ts

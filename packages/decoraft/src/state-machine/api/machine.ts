@@ -137,8 +137,10 @@ export let getRunning: (machine: StateMachine, member: string) => Running;
  * Snapshots contain all own enumerable fields except events and `@derived` fields. They can hold any data:
  * primitives, plain objects, arrays, Map, Set, Date, bigint, ArrayBuffer and typed arrays, including shared
  * references and cycles. Other values (functions, class instances, promises) are rejected by the generator
- * and by the command that stores them. So are fields whose names start with `#`, which snapshots cannot read: use
- * `private` instead, or write your own {@link snapshot}.
+ * and by the command that stores them. So are fields whose names start with `#`, which neither snapshots nor a
+ * rollback can read: write `private` instead.
+ *
+ * Every command is a transaction: if it throws, fields, tables, events, timers and messages are as before.
  */
 export abstract class StateMachine {
   /**
@@ -174,22 +176,10 @@ export abstract class StateMachine {
     | undefined = undefined;
 
   /**
-   * Whether a command that throws is rolled back. Set it to false only if every command checks all conditions
-   * before its first change, as the built-in collections do. Commands then run without any cost for the
-   * rollback; fields and timers that were changed before an error stay changed on every replica, and events
-   * are dropped.
-   *
-   * Stored values are then neither checked nor copied. Entities ignore the setting.
-   *
-   * Not inherited by subclasses.
-   */
-  static readonly transactional: boolean = true;
-
-  /**
    * The commands that a full node refuses with `NoSpace`. By default, the leader finds out whether a call
-   * adds data by running it and rolling it back. That is impossible for a class that is not {@link
-   * transactional} or has `#` fields: without this list, all of its commands are refused. It does not cover
-   * the commands that a subclass adds or overrides.
+   * adds data by running it and rolling it back. That is impossible for a command that the undo log cannot
+   * record, such as one that freezes a part of the state: without this list, the node refuses such a command. The
+   * list does not cover the commands that a subclass adds or overrides.
    */
   static readonly commandsThatAddData: readonly string[] | undefined = undefined;
 
@@ -245,8 +235,7 @@ export abstract class StateMachine {
    * they must depend on the state only. An object referenced by two chunks is duplicated. Chunks of a few
    * hundred entries work well, since each is written in one go.
    *
-   * Without a generator, commands continue too: an object is copied before its first change. For machines
-   * whose changes are invisible, see {@link shallowCollections}.
+   * Without a generator, commands continue too: an object is copied before its first change.
    *
    * @example
    * ```ts
@@ -264,17 +253,6 @@ export abstract class StateMachine {
   snapshot?(): unknown;
 
   /**
-   * Returns the Maps, Sets and arrays of the state whose keys and elements never change in place: commands
-   * only add, replace and remove them. Declare the elements as `readonly`. An element that does change is
-   * stored with its newer value, so that replicas diverge.
-   *
-   * Only needed by a large machine that is not {@link transactional}, or has `#` fields. The changes of its
-   * commands are invisible, so they must wait until a snapshot has encoded the state. With this method, they
-   * only wait for a copy of these collections and of the other objects: about 30 ms per million elements.
-   */
-  shallowCollections?(): Iterable<object>;
-
-  /**
    * Replaces the machine's state by one that {@link snapshot} returned, whatever the current state is. The
    * machine may keep `state`. For a streamed snapshot, `state` is an iterable of the chunks. Must be synchronous.
    */
@@ -282,7 +260,7 @@ export abstract class StateMachine {
 
   /**
    * Called after the whole group was restored from a snapshot, with or without {@link restore}, and to
-   * rebuild hidden state, such as `#` fields: after the constructor, and after a command with a checkpoint.
+   * rebuild hidden state, such as a `WeakMap`: after the constructor, and after a command with a checkpoint.
    * Recompute `@derived` fields here; only those that hold data were reset, so assign or clear the others. Must
    * be synchronous and must not notify events. Other fields are state: do not change them, unless replicas
    * that were not restored hold the same values.

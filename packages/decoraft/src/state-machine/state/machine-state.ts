@@ -186,7 +186,6 @@ export function resetMachineState(machine: NamedMachine, state: Uint8Array): voi
 }
 
 interface AdoptingMachine extends NamedMachine {
-  readonly hasPrivateFields: boolean;
   readonly isTransactional: boolean;
 }
 
@@ -201,7 +200,7 @@ export function adoptState(machine: AdoptingMachine, where: string): void {
   const { instance, name } = machine;
   // Checks the names of the fields.
   const fields = instance.snapshot ? undefined : getFields(machine);
-  if (!machine.hasPrivateFields && tryCopyFields(machine)) return;
+  if (tryCopyFields(machine)) return;
   const given = fields ?? runHook(name, 'snapshot', () => instance.snapshot?.());
   const state = isChunkIterator(given)
     ? Array.from(given as Generator, (chunk) => copyState(chunk, where))

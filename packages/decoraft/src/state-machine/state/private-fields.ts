@@ -11,8 +11,8 @@ const ADDED_BY_HELPER =
 const ADDED_BY_TYPESCRIPT = /\b_\w+?_(\w+)\.set\(this,/g;
 
 /**
- * Returns the names of an instance's `#` fields, which snapshots cannot read. Private methods, accessors and
- * static members are not state and not included.
+ * Returns the names of an instance's `#` fields, which neither snapshots nor a rollback can read. Private
+ * methods, accessors and static members are not state and not included.
  *
  * The generator rejects these fields reliably. This check catches a field that was added without generating
  * again. Reflection cannot find it, so this function searches the source text of the class and its
@@ -25,8 +25,8 @@ export function getPrivateFields(instance: StateMachine): readonly string[] {
   return [...new Set([...sources.flatMap(findNativeFields), ...sources.flatMap(findCompiledFields)])];
 }
 
-/** Whether an instance may have private fields or methods, which only its own constructor can create. */
-export function hasPrivateState(instance: StateMachine): boolean {
+/** Whether an instance may have `#` methods or accessors, which only its own constructor can create. */
+export function hasPrivateMethods(instance: StateMachine): boolean {
   const patterns = [ACCESSED, ADDED_BY_HELPER, ADDED_BY_TYPESCRIPT, /_instances\b/];
   return [...getClassSources(instance)].some((source) =>
     patterns.some((pattern) => source.search(pattern) >= 0),

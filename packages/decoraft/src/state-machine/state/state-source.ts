@@ -41,7 +41,7 @@ export class StateSource implements MachineStateSource {
   readonly #copying: Iterator<void> | undefined;
 
   /**
-   * @param findShallow See `StateMachine.shallowCollections`. If given, nothing may change before {@link
+   * @param findShallow See `findShallowCollections`. If given, nothing may change before {@link
    * settle}.
    */
   constructor(state: unknown, where: string, findShallow?: () => Iterable<object>) {

@@ -17,7 +17,7 @@ export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'a47e03ca80d0',
+    id: '1a528863dab7',
     release: 1,
     fingerprint: {
       'command createGroup': '92da141b76e1',
@@ -30,11 +30,11 @@ export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
       'command markOnline': '8a8481a5944d',
       'field lastIncarnation': '731e8a229f21',
       'field state': 'e8c91039ec2d',
-      hooks: '4a11b4451426',
+      hooks: '070aec2b903f',
     },
   },
   sources: {
-    '../member-registry.machine.ts': 'd8a20b9f',
+    '../member-registry.machine.ts': 'da896253',
     '../membership-state.ts': 'c881e963',
   },
 });

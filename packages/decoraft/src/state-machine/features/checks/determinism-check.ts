@@ -20,7 +20,7 @@ import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { CommandVerifier } from '../../replica/seams.js';
 import { describeSegment, type PathSegment } from '../../state/format.js';
 import { adoptState, isState, openMachineState, resetMachineState } from '../../state/machine-state.js';
-import { getClassSources, hasPrivateState } from '../../state/private-fields.js';
+import { getClassSources, hasPrivateMethods } from '../../state/private-fields.js';
 import { getTable, hideTables } from '../../state/table-fields.js';
 
 /** A request of a command to its timers, as data. */
@@ -262,7 +262,7 @@ function toJson(value: object): string {
  *
  * If the constructor has no parameters, it creates the copy, once. Otherwise the copy only has what
  * `StateMachine` creates and what the state contains. Machines that need more cannot have a copy: those with
- * derived fields that only the constructor can create, or with `#` members.
+ * derived fields that only the constructor can create, or with `#` methods.
  */
 export class ShadowMachine {
   readonly machine: RegisteredMachine;
@@ -288,7 +288,7 @@ export class ShadowMachine {
       const isAlike = Object.getPrototypeOf(second) === type.prototype && second !== instance;
       return isAlike ? new ShadowMachine(first, second, true) : undefined;
     }
-    if (hasPrivateState(instance)) return undefined;
+    if (hasPrivateMethods(instance)) return undefined;
     const copy = Reflect.construct(StateMachine, [], type) as StateMachine;
     for (const [name, value] of Object.entries(instance)) {
       if (isEvent(value)) Object.assign(copy, { [name]: event() });

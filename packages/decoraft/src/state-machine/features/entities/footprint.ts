@@ -7,8 +7,6 @@ const OVERHEAD_BYTES = 1_024;
 export const TIMER_BYTES = 256;
 const SHARE_BYTES = 128;
 const ENTRY_BYTES = 384;
-/** `#` fields are invisible, so they count with a multiple of their encoding. */
-const HIDDEN_FACTOR = 5;
 
 interface Measured {
   readonly header: EntityHeader;
@@ -47,7 +45,7 @@ export class Footprint {
       this.#measuredBytes = OVERHEAD_BYTES + (machine ? measureBytes(machine.instance) : 0);
       for (const { args } of header.timers) this.#measuredBytes += TIMER_BYTES + args.length;
     }
-    const stateBytes = (state?.buffer.byteLength ?? 0) * (machine?.hasPrivateFields ? HIDDEN_FACTOR : 1);
+    const stateBytes = state?.buffer.byteLength ?? 0;
     const meterBytes = header.meter
       ? SHARE_BYTES * (header.meter.shares.length + header.meter.writes.length)
       : 0;

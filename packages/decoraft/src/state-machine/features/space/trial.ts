@@ -65,8 +65,7 @@ function tryOut(
     const isNew = instances.keys?.exists(key) === false;
     // After `exists`, which throws: a command for a moved key must reach the log, whose reply names the child.
     addsData = machine.addsData.get(own.name);
-    if (addsData !== undefined || !machine.isTransactional || machine.hasPrivateFields)
-      return isNew || addsData;
+    if (addsData !== undefined || !machine.isTransactional) return isNew || addsData;
     machine = instances.read(key);
     if (instances.keys && position.principal)
       core.features.guard?.checkCommand(machine, bound.name, position.principal);

@@ -12,7 +12,7 @@ import type { Call, MachineId, Outcome } from '../../../protocol/index.js';
 import { Intervals, type MachineRows } from '../../../rows/index.js';
 import type { QueryCaller } from '../../api/query-context.js';
 import { type AccessObserver, ALL_KEYS, type Properties } from '../../state/object-graph.js';
-import { hasPrivateState } from '../../state/private-fields.js';
+import { hasPrivateMethods } from '../../state/private-fields.js';
 import { UndoLog } from '../../state/undo-log.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 
@@ -37,9 +37,9 @@ export type WatchedRows = Omit<MachineRows, 'defer'>;
 
 /**
  * Declares that the result of the running query only changes when a command calls {@link invalidateKey} with
- * this key. Only needed in a machine that is not `transactional`, or has `#` fields: every command makes all
- * its other live queries run again. Has no effect elsewhere. A query that calls such a query must name keys
- * for all else that it reads.
+ * this key. Internal: only a machine without rollback needs it, because every command makes all its other live
+ * queries run again. Has no effect elsewhere. A query that calls such a query must name keys for all else that it
+ * reads.
  */
 export function dependOnKey(key: string): void {
   keyObserver?.read(KEYS, key);
@@ -63,9 +63,6 @@ function observeKeys<Result>(observer: typeof keyObserver, work: () => Result): 
     keyObserver = undefined;
   }
 }
-
-const usesUndoLog = ({ hasPrivateFields, isTransactional }: RegisteredMachine): boolean =>
-  isTransactional && !hasPrivateFields;
 
 /** The result of a query, until a command may have changed it. Shared by equal calls, unless it has read its caller. */
 export interface WatchedResult {
@@ -98,7 +95,7 @@ export class ReadSet implements AccessObserver {
       this.read(KEYS, machine.key);
       return query(machine);
     }
-    if (!usesUndoLog(machine)) {
+    if (!machine.isTransactional) {
       try {
         return observeKeys(this, () => query(machine));
       } finally {
@@ -145,7 +142,7 @@ export class ReadSet implements AccessObserver {
 
   #observeFields(machine: RegisteredMachine, log: UndoLog): RegisteredMachine {
     const { instance } = machine;
-    if (!acceptsProxy.has(instance)) acceptsProxy.set(instance, !hasPrivateState(instance));
+    if (!acceptsProxy.has(instance)) acceptsProxy.set(instance, !hasPrivateMethods(instance));
     if (!acceptsProxy.get(instance)) {
       this.read(instance, ALL_KEYS);
       return machine;
@@ -252,9 +249,9 @@ class MachineResults {
     // Queries may have assigned fields since the last command.
     this.#compareFields(instance);
     try {
-      return usesUndoLog(machine) ? command(writes) : observeKeys(writes, () => command(writes));
+      return machine.isTransactional ? command(writes) : observeKeys(writes, () => command(writes));
     } finally {
-      if (usesUndoLog(machine) && !writes.isComplete) this.invalidateAll();
+      if (machine.isTransactional && !writes.isComplete) this.invalidateAll();
       this.#compareFields(instance);
       this.#invalidateReaders(WHOLE_MACHINE, ALL_KEYS);
       for (const [target, written] of writes.finish()) this.#invalidateReaders(target, written);

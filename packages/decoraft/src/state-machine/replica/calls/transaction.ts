@@ -39,22 +39,28 @@ export function runTransaction<Result>(
   attempt: () => Result,
   { views, writes }: ChangeObservers = {},
 ): Result {
-  if (!machine.hasPrivateFields) {
-    const log = new UndoLog(machine, writes && views ? combineObservers(writes, views) : (writes ?? views));
-    try {
-      return log.run(attempt);
-    } catch (thrown) {
-      if (!log.isAborted) throw thrown;
-      if (log.fault !== undefined) throw createRefusal(`${machine.name}.${method}`, log.fault);
-    } finally {
-      if (writes) writes.isComplete = !log.isAborted || log.fault !== undefined;
-    }
-    views?.settle();
+  const log = new UndoLog(machine, writes && views ? combineObservers(writes, views) : (writes ?? views));
+  try {
+    return log.run(attempt);
+  } catch (thrown) {
+    if (!log.isAborted) throw thrown;
+    if (log.fault !== undefined) throw createRefusal(`${machine.name}.${method}`, log.fault);
+  } finally {
+    if (writes) writes.isComplete = !log.isAborted || log.fault !== undefined;
   }
+  views?.settle();
+  return runWithCheckpoint(machine, method, attempt);
+}
+
+/** Runs a command again whose changes the undo log could not record. Costs two copies of the state. */
+function runWithCheckpoint<Result>(
+  machine: RegisteredMachine,
+  method: string,
+  attempt: () => Result,
+): Result {
   machine.onGrowth?.(Infinity);
   const checkpoint = new Checkpoint(machine.instance);
-  const restoreHidden =
-    machine.hasPrivateFields || checkpoint.hasOpaqueObjects ? saveHiddenState(machine) : undefined;
+  const restoreHidden = checkpoint.hasOpaqueObjects ? saveHiddenState(machine) : undefined;
   try {
     const result = attempt();
     adoptState(machine, `${machine.name}.${method}`);

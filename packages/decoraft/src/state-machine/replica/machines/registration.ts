@@ -31,6 +31,7 @@ import {
 import { getPrivateFields } from '../../state/private-fields.js';
 import { hideTables, listTables } from '../../state/table-fields.js';
 import { getArguments, getOperations } from './definition.js';
+import { runsWithoutRollback } from './without-rollback.js';
 
 export function indexOperations(table: OperationTable): ReadonlyMap<number, Operation> {
   return new Map(table.operations.map((operation) => [operation.id, operation]));
@@ -65,10 +66,9 @@ export interface RegisteredMachine extends Pick<NamedMachine, 'onGrowth'> {
   readonly tables: readonly string[];
   /** The encoded initial state, used if a snapshot does not contain the machine. */
   readonly initial: Uint8Array;
-  readonly hasPrivateFields: boolean;
   /** Whether a command adds data, by name, as far as `StateMachine.commandsThatAddData` says so. */
   readonly addsData: ReadonlyMap<string, boolean>;
-  /** See `StateMachine.transactional`. */
+  /** False only for some of Decoraft's own machines: see `without-rollback.ts`. */
   readonly isTransactional: boolean;
   /** The declared roles by operation ID. Local to this build, because applying an entry never checks them. */
   readonly roles: ReadonlyMap<number, readonly string[] | undefined>;
@@ -98,7 +98,6 @@ export function copyMachine<Changes extends object>(
     pending: machine.pending,
     tables: machine.tables,
     initial: machine.initial,
-    hasPrivateFields: machine.hasPrivateFields,
     addsData: machine.addsData,
     isTransactional: machine.isTransactional,
     roles: machine.roles,
@@ -138,13 +137,10 @@ export function validateMachine(
   const named = { name, instance, derived, pending: new PendingFields() };
   const initial = encodeMachineState(named);
   // One entity must not be able to store a value that stops the snapshots of all.
-  const isTransactional =
-    entityOptions !== undefined ||
-    Object.getOwnPropertyDescriptor(instance.constructor, 'transactional')?.value !== false;
-  const hasPrivateFields = getPrivateFields(instance).length > 0;
+  const isTransactional = entityOptions !== undefined || !runsWithoutRollback(instance);
   if (entityOptions) checkEntityClass(instance);
   else if (!isReservedMachine(machineId(name)))
-    adoptState({ ...named, hasPrivateFields, isTransactional }, `new ${className}()`);
+    adoptState({ ...named, isTransactional }, `new ${className}()`);
   const stale = table.state && findStaleField(table.state, instance);
   if (stale !== undefined) {
     const message = `does not have its generated type ${table.state?.fields[stale]}; run \`decoraft generate\``;
@@ -168,7 +164,6 @@ export function validateMachine(
     tables,
     initial,
     isTransactional,
-    hasPrivateFields,
     addsData: readCommandsThatAddData(instance, tags),
     roles: new Map(
       table.operations.map((operation) => [operation.id, getOperationRoles(instance, operation)]),
@@ -279,7 +274,7 @@ function isAsync(method: object): boolean {
   return ['AsyncFunction', 'AsyncGeneratorFunction', 'GeneratorFunction'].includes(method.constructor.name);
 }
 
-type Hook = 'snapshot' | 'restore' | 'restored' | 'sessionEnded' | 'migrate' | 'shallowCollections';
+type Hook = 'snapshot' | 'restore' | 'restored' | 'sessionEnded' | 'migrate';
 
 /** The allowed kinds of function for each hook, by constructor name. */
 const HOOK_FUNCTION_KINDS: Readonly<Record<Hook, readonly string[]>> = {
@@ -288,7 +283,6 @@ const HOOK_FUNCTION_KINDS: Readonly<Record<Hook, readonly string[]>> = {
   restored: ['Function'],
   sessionEnded: ['Function'],
   migrate: ['Function'],
-  shallowCollections: ['Function', 'GeneratorFunction'],
 };
 
 const WRONG_KIND_MESSAGE = {
@@ -297,7 +291,6 @@ const WRONG_KIND_MESSAGE = {
   restored: 'is async: it must be synchronous',
   sessionEnded: 'is async: it must be synchronous',
   migrate: 'is async: it must be synchronous',
-  shallowCollections: 'is async: it must be synchronous',
 } as const;
 
 /** When Decoraft calls each hook, for messages. */
@@ -307,7 +300,6 @@ const HOOK_OCCASION = {
   restored: 'after it has restored a snapshot',
   sessionEnded: 'when a session ends',
   migrate: 'when the version changes',
-  shallowCollections: 'when it takes a snapshot',
 } as const;
 
 /** Validates the methods that only Decoraft calls. */
@@ -338,17 +330,15 @@ function checkHooks(className: string, tags: ReadonlyMap<string, MemberTag>, ins
     throw mistake(className, 'restore', 'needs a matching snapshot() method');
 }
 
-/**
- * Rejects fields that snapshots cannot read and derived fields that are never recomputed. A class with its
- * own `snapshot()` is responsible for both.
- */
+/** Rejects `#` fields, and derived fields that are never recomputed. */
 function checkState(className: string, tags: ReadonlyMap<string, MemberTag>, instance: StateMachine): void {
-  if (instance.snapshot) return;
-  const [hidden] = getPrivateFields(instance).filter((field) => tags.get(field)?.kind !== 'derived');
+  const [hidden] = getPrivateFields(instance);
   if (hidden !== undefined) {
-    const remedy = `write \`private ${hidden.slice(1)}\`, or mark it with @derived and recompute it in restored()`;
-    throw mistake(className, hidden, `cannot be stored in snapshots: ${remedy}`);
+    const remedy = `write \`private ${hidden.slice(1)}\``;
+    throw mistake(className, hidden, `cannot be stored in snapshots or rolled back: ${remedy}`);
   }
+  // A class with its own snapshot() may recompute its derived fields in restore().
+  if (instance.snapshot) return;
   const derived = [...tags.values()].find(({ kind }) => kind === 'derived');
   if (!derived || instance.restored) return;
   throw mistake(

@@ -6,6 +6,7 @@ import { openMachineState, type YieldToEventLoop } from '../../state/machine-sta
 import type { AccessObserver } from '../../state/object-graph.js';
 import { type MachineStateSource, PIECE_BYTES } from '../../state/state-source.js';
 import type { RegisteredMachine } from '../machines/registration.js';
+import { findShallowCollections } from '../machines/without-rollback.js';
 import { decodeSections, type Section, type SectionData } from './sections.js';
 import {
   BlockWriter,
@@ -268,11 +269,10 @@ export class MachineViews {
 
   /** @throws DecoraftError See {@link openMachineState}. */
   open(machine: RegisteredMachine): MachineView {
-    const { hasPrivateFields, instance, isTransactional } = machine;
-    const isObserved = isTransactional && !hasPrivateFields;
+    const isObserved = machine.isTransactional;
     const source = openMachineState(
       machine,
-      isObserved ? undefined : instance.shallowCollections?.bind(instance),
+      isObserved ? undefined : findShallowCollections(machine.instance),
     );
     const view: OpenView = {
       machine: machine.id,

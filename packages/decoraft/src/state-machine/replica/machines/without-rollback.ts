@@ -1,0 +1,33 @@
+/**
+ * Machines without rollback: a faster mode that only Decoraft's own machines use, such as the collections. A
+ * rollback would cost them 1.5 to 4.4 times the CPU. The mode is not part of the public API, because its
+ * mistakes lose data silently:
+ *
+ * - Each command must check all conditions before its first change. Fields and timers that it changes before an
+ *   error stay changed on every replica, and its events are dropped.
+ * - Nothing checks or copies the values that a command stores.
+ * - Nothing observes its changes. So live queries must name their keys (see `dependOnKey`), a full node needs
+ *   `commandsThatAddData`, and commands wait for snapshots (see {@link findShallowCollections}).
+ */
+import type { StateMachine } from '../../api/machine.js';
+
+/**
+ * Whether the class of a machine declares `static readonly $withoutRollback = true`. A subclass does not inherit
+ * that, so the commands of a user's subclass of a collection are transactions.
+ */
+export function runsWithoutRollback(instance: StateMachine): boolean {
+  return Object.getOwnPropertyDescriptor(instance.constructor, '$withoutRollback')?.value === true;
+}
+
+/**
+ * Returns the method `$shallowCollections()` of a machine without rollback, if it has one. That method lists the
+ * Maps, Sets and arrays of the state whose keys and elements never change in place. An element that does change
+ * is stored with its newer value, so that replicas diverge.
+ *
+ * Without the method, commands wait until a snapshot has encoded the whole state. With it, they only wait for a
+ * copy of these collections and of the other objects: about 30 ms per million elements.
+ */
+export function findShallowCollections(instance: StateMachine): (() => Iterable<object>) | undefined {
+  const machine = instance as { $shallowCollections?(): Iterable<object> };
+  return machine.$shallowCollections?.bind(instance);
+}
