@@ -62,7 +62,7 @@ export async function generateReference() {
   for (const folder of ['packages/decoraft', 'packages/collections', 'packages/react']) {
     const { exports, name } = JSON.parse(read(`${folder}/package.json`));
     for (const [subpath, file] of Object.entries(exports)) {
-      if (!file.endsWith('.js') || subpath.startsWith('./internal/')) continue;
+      if (!file.endsWith('.js') || /^\.\/(?:internal|generated)\//.test(subpath)) continue;
       names.set(posix.join(folder, file).replace(/\.js$/, ''), posix.join(name, subpath));
     }
   }

@@ -1,5 +1,6 @@
 /** Node process of `main.ts`. */
-import { createFunctionService, entities, type NodeOptions, startNode } from 'decoraft/server';
+import { createFunctionService } from 'decoraft/parts';
+import { entities, type NodeOptions, startNode } from 'decoraft/server';
 import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
 import '../../examples/key-value/src/generated/operations.js';
 import { Room } from '../../test/entities/generated/operations.js';

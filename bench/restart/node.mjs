@@ -6,7 +6,7 @@
 import { open, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { durableStorage, RaftService, RpcServer } from 'decoraft/server';
+import { durableStorage, RaftService, RpcServer } from 'decoraft/parts';
 import { KeyValue } from '../../examples/key-value/dist/key-value.machine.js';
 import '../../examples/key-value/dist/generated/operations.js';
 

@@ -130,10 +130,11 @@ export interface ServiceModel extends DecoratedClass {
 
 /** The modules that generated code imports: specifiers of packages, or absolute paths of sources. */
 export interface RuntimeModel {
-  /** Exports `StateMachine`. */
+  /** Exports `defineOperations`. */
   readonly machine: string;
-  /** Exports `RpcService`. */
+  /** Exports `defineService`. */
   readonly service: string;
+  /** Exports the base classes of clients. */
   readonly client: string;
 }
 

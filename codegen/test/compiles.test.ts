@@ -17,7 +17,8 @@ const OPTIONS = {
   noUncheckedIndexedAccess: true,
   paths: {
     decoraft: ['./modules/decoraft.d.ts'],
-    'decoraft/client': ['./modules/decoraft-client.d.ts'],
+    'decoraft/generated/client': ['./modules/decoraft-client.d.ts'],
+    'decoraft/generated/server': ['./modules/decoraft.d.ts'],
     crm: ['./modules/crm.d.ts'],
   },
 };
@@ -53,7 +54,7 @@ describe.each(COMPILERS)('with %s', (compiler) => {
     const workspace = new Workspace({ 'package.json': '{ "type": "module" }' });
     cpSync(join(FIXTURES, 'modules'), workspace.path('modules'), { recursive: true });
     cpSync(join(FIXTURES, 'tsconfig.json'), workspace.path('tsconfig.json'));
-    workspace.write('generated/a.client.ts', "import { MachineClient } from 'decoraft/client';\n");
+    workspace.write('generated/a.client.ts', "import { MachineClient } from 'decoraft/generated/client';\n");
     const [fault, ...others] = compile(compiler, workspace, ['generated/a.client.ts']);
     expect(fault).toMatch(/generated\/a\.client\.ts.* error TS6133: 'MachineClient' is declared/);
     expect(others).toEqual([]);

@@ -32,8 +32,10 @@ export class Till extends StateMachine { @cmd touch(): void {} @rpc other(): voi
       }),
     );
     expect([codes(result), result.classes.map(({ name }) => name)]).toEqual([[], ['Till']]);
-    expect(getText(result, 'till.operations.ts')).toContain("{ defineOperations } from 'decoraft'");
-    expect(getText(result, 'till.client.ts')).toContain("{ MachineClient } from 'decoraft/client'");
+    expect(getText(result, 'till.operations.ts')).toContain(
+      "{ defineOperations } from 'decoraft/generated/server'",
+    );
+    expect(getText(result, 'till.client.ts')).toContain("{ MachineClient } from 'decoraft/generated/client'");
   });
 });
 

@@ -203,7 +203,11 @@ function getMachine(members: readonly MemberModel[]): MachineModel & { readonly 
     kind: 'machine',
     name: 'Random',
     sourcePath: '/src/random.machine.ts',
-    runtime: { machine: 'decoraft', service: 'decoraft', client: 'decoraft/client' },
+    runtime: {
+      machine: 'decoraft/generated/server',
+      service: 'decoraft/generated/server',
+      client: 'decoraft/generated/client',
+    },
     position,
     exportedName: 'Random',
     isGeneric: false,

@@ -1,4 +1,4 @@
-import { MachineClient } from 'decoraft/client';
+import { MachineClient } from 'decoraft/generated/client';
 import { entities } from 'decoraft/server';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { Account } from '../entities/generated/operations.js';

@@ -1,7 +1,8 @@
 import assert from 'node:assert';
 import { isDeepStrictEqual } from 'node:util';
 import { deserialize, serialize } from 'node:v8';
-import { cmd, defineOperations, StateMachine } from 'decoraft';
+import { cmd, StateMachine } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { testMachine } from 'decoraft/testing';
 import lodash from 'lodash';
 import { describe, expect, it } from 'vitest';

@@ -7,7 +7,8 @@ import {
   type Schema,
 } from 'decoraft/internal/protocol';
 import { encodeValue } from 'decoraft/internal/rpc';
-import { cmd, defineOperations, StateMachine } from 'decoraft';
+import { cmd, StateMachine } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { type Cluster, connect, DecoraftError } from 'decoraft/client';
 import { startNode } from 'decoraft/server';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';

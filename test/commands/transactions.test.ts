@@ -9,7 +9,8 @@ import {
 } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { type Applied, getOperations, Replica, type ReplicaOptions } from 'decoraft/internal/state-machine';
-import { cmd, defineOperations, event, StateMachine, sub } from 'decoraft';
+import { cmd, event, StateMachine, sub } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { deepStrictEqual } from 'node:assert';
 import { types } from 'node:util';
 import { describe, expect, it } from 'vitest';

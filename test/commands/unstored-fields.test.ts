@@ -1,5 +1,6 @@
 /** Fields that are not state keep their classes and shared memory, also through the copies of a command. */
-import { cmd, defineOperations, derived, StateMachine } from 'decoraft';
+import { cmd, derived, StateMachine } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { expect, it } from 'vitest';

@@ -1,4 +1,5 @@
-import { cmd, defineOperations, derived, event, qry, StateMachine, sub } from 'decoraft';
+import { cmd, derived, event, qry, StateMachine, sub } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import {
   canonicalKey,
   encodeProposal,

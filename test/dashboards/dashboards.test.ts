@@ -1,4 +1,5 @@
-import { createDashboard, type Dashboard, type DashboardSubject, defineOperations } from 'decoraft';
+import { createDashboard, type Dashboard, type DashboardSubject } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { createDeferred, type Deferred } from 'decoraft/internal/base';
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';

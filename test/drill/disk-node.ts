@@ -1,5 +1,6 @@
 /** A node of `disk.ts`. Takes a snapshot on SIGUSR2. */
-import { createFunctionService, entities, startNode } from 'decoraft/server';
+import { createFunctionService } from 'decoraft/parts';
+import { entities, startNode } from 'decoraft/server';
 import { machineId, operationId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Room } from '../entities/generated/operations.js';

@@ -5,8 +5,8 @@ import {
   DecoraftError,
   type EventBatchContext,
   NamedSubscription,
-  type WhenFull,
 } from 'decoraft/client';
+import type { WhenFull } from 'decoraft/internal/client';
 import { entities, type GroupLimits } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
 import { VirtualCluster } from '../support/virtual-cluster.js';

@@ -1,5 +1,6 @@
 import type { DecoraftError } from 'decoraft/client';
-import { DEFAULT_GROUP_LIMITS, type GroupLimits } from 'decoraft/server';
+import { DEFAULT_GROUP_LIMITS } from 'decoraft/internal/server';
+import type { GroupLimits } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';

@@ -2,15 +2,9 @@ import { mkdtemp, readdir, rename, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type Cluster, connect } from 'decoraft/client';
-import {
-  type DecoraftNode,
-  inspectNode,
-  type NodeOptions,
-  type RaftService,
-  restoreBackup,
-  startNode,
-  takeBackup,
-} from 'decoraft/server';
+import { inspectNode } from 'decoraft/internal/server';
+import type { RaftService } from 'decoraft/parts';
+import { type DecoraftNode, type NodeOptions, restoreBackup, startNode, takeBackup } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';

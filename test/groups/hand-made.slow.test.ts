@@ -2,14 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'decoraft/client';
-import {
-  createFunctionService,
-  durableStorage,
-  RaftService,
-  restoreBackup,
-  RpcServer,
-  takeBackup,
-} from 'decoraft/server';
+import { createFunctionService, durableStorage, RaftService, RpcServer } from 'decoraft/parts';
+import { restoreBackup, takeBackup } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../examples/counter/src/generated/operations.js';

@@ -9,14 +9,8 @@ import {
   MASTER_NAME,
   MasterClient,
 } from 'decoraft/client';
-import {
-  type DecoraftNode,
-  memoryStorage,
-  type NodeOptions,
-  RaftService,
-  startNode,
-  takeBackup,
-} from 'decoraft/server';
+import { memoryStorage, RaftService } from 'decoraft/parts';
+import { type DecoraftNode, type NodeOptions, startNode, takeBackup } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';

@@ -1,13 +1,9 @@
 import { createRefusal, DecoraftError } from 'decoraft/internal/base';
 import type { Dialer } from 'decoraft/internal/rpc';
 import { Member, Observer } from 'decoraft/membership';
-import {
-  forceNewCluster,
-  type NodeDescription,
-  type PlacementOptions,
-  type PlacementOverview,
-  planForcedCluster,
-} from 'decoraft/server';
+import { forceNewCluster, type PlacementOverview, planForcedCluster } from 'decoraft/internal/server';
+import type { NodeDescription } from 'decoraft/parts';
+import type { PlacementOptions } from 'decoraft/server';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';

@@ -1,4 +1,5 @@
-import { defineOperations, derived, table } from 'decoraft';
+import { derived, table } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { mergePages, type PartPage } from 'decoraft/internal/protocol';
 import { decodeValue } from 'decoraft/internal/rpc';
 import { describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-import { defineOperations } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { getLiveQuery } from 'decoraft/client';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, onTestFinished } from 'vitest';

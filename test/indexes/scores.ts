@@ -1,6 +1,7 @@
 /** Releases of one class, without the generator. */
-import { cmd, defineOperations, index, qry, StateMachine } from 'decoraft';
-import { type IndexQuery, MachineClient } from 'decoraft/client';
+import { cmd, index, qry, StateMachine } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
+import { type IndexQuery, MachineClient } from 'decoraft/generated/client';
 import { defineRelease } from '../support/releases.js';
 
 export const PLAIN = 'machine Score\ncmd add(points: number): void\ncmd clear(): void\nqry total(): number\n';

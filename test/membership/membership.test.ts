@@ -1,5 +1,5 @@
 import { type Cluster, connect } from 'decoraft/client';
-import { DEFAULT_SETTINGS, forceNewCluster, planForcedCluster } from 'decoraft/server';
+import { DEFAULT_SETTINGS, forceNewCluster, planForcedCluster } from 'decoraft/internal/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';

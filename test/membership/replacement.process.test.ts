@@ -1,7 +1,8 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { connect } from 'decoraft/client';
-import { durableStorage, forceNewCluster, planForcedCluster } from 'decoraft/server';
+import { forceNewCluster, planForcedCluster } from 'decoraft/internal/server';
+import { durableStorage } from 'decoraft/parts';
 import { afterEach, describe, expect, it } from 'vitest';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
 import { freePeers, NodeProcess, until } from '../support/node-process.js';

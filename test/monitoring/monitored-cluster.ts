@@ -1,7 +1,8 @@
 import { type Clock, createDeferred, type Deferred, sleep } from 'decoraft/internal/base';
 import type { Disk } from 'decoraft/internal/storage';
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
-import { durableStorage, type HostSettings, type Monitor } from 'decoraft/server';
+import { durableStorage, type Monitor } from 'decoraft/parts';
+import type { HostSettings } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster, type VirtualOptions } from '../support/virtual-cluster.js';

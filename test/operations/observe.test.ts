@@ -1,5 +1,6 @@
 import type { Logger } from 'decoraft/internal/base';
-import { DecoraftError, type Observed } from 'decoraft/server';
+import { DecoraftError } from 'decoraft';
+import type { Observed } from 'decoraft/internal/server';
 import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster, type VirtualOptions } from '../support/virtual-cluster.js';

@@ -1,6 +1,6 @@
 import type { AppendBatch } from 'decoraft/internal/raft';
 import { DecoraftError, type ErrorCode } from 'decoraft/client';
-import { memoryStorage, type Storage } from 'decoraft/server';
+import { memoryStorage, type Storage } from 'decoraft/parts';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';

@@ -1,6 +1,6 @@
 import { createDeferred, VirtualClock } from 'decoraft/internal/base';
 import { memoryNetwork } from 'decoraft/internal/rpc';
-import { memoryStorage, RaftService, RpcServer } from 'decoraft/server';
+import { memoryStorage, RaftService, RpcServer } from 'decoraft/parts';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { createRandom } from '../support/seeds.js';

@@ -3,7 +3,8 @@
  * that node and client processes start without a build step.
  */
 import { stableHash } from 'decoraft/internal/base';
-import { cmd, defineOperations, qry, StateMachine } from 'decoraft';
+import { cmd, qry, StateMachine } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 
 export class Tally extends StateMachine {
   numbers = new Map();

@@ -41,7 +41,7 @@ it.each(['with-zod', 'with-valibot'])(
       /^import (?!type)[^']*'(.*)'/gm,
     );
     expect(Array.from(values, ([, specifier]) => specifier)).toEqual([
-      'decoraft/client',
+      'decoraft/generated/client',
       `./${name}.table.js`,
     ]);
   },

@@ -1,4 +1,5 @@
-import { cmd, DecoraftError, defineOperations, StateMachine } from 'decoraft';
+import { cmd, DecoraftError, StateMachine } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';

@@ -15,7 +15,7 @@ import {
   openChannel,
   webSocketDialer,
 } from 'decoraft/internal/rpc';
-import { getPin } from 'decoraft/server';
+import { getPin } from 'decoraft/internal/server';
 import { once } from 'node:events';
 import { get } from 'node:http';
 import { connect } from 'node:net';

@@ -28,7 +28,8 @@ import {
   webSocketDialer,
 } from 'decoraft/internal/rpc';
 import { getOperations, getRoles } from 'decoraft/internal/state-machine';
-import { cmd, DecoraftError, defineOperations } from 'decoraft';
+import { cmd, DecoraftError } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { ConfigurationClient } from 'decoraft/client';
 import { Member, Observer } from 'decoraft/membership';
 import { createSecret, type NodeOptions } from 'decoraft/server';

@@ -1,5 +1,5 @@
 import { type CallOptions, type Cluster, connect, type Interceptor } from 'decoraft/client';
-import { RpcServer } from 'decoraft/server';
+import { RpcServer } from 'decoraft/parts';
 import { afterEach, describe, expect, it } from 'vitest';
 import { GreeterClient } from './generated/greeter.client.js';
 import './generated/operations.js';

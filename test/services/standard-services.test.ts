@@ -3,18 +3,12 @@ import {
   connect,
   HEALTH_SERVICE,
   HealthClient,
-  type HealthStatus,
   REFLECTION_SERVICE,
   ReflectionClient,
 } from 'decoraft/client';
-import {
-  addHealth,
-  type DecoraftNode,
-  type NodeOptions,
-  RpcServer,
-  startNode,
-  createFunctionService,
-} from 'decoraft/server';
+import type { HealthStatus } from 'decoraft/internal/service/client';
+import { addHealth, RpcServer, createFunctionService } from 'decoraft/parts';
+import { type DecoraftNode, type NodeOptions, startNode } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import '../../examples/counter/src/generated/operations.js';

@@ -1,4 +1,5 @@
-import { type Cluster, type DecoraftError, type OnSessionExpired } from 'decoraft/client';
+import type { Cluster, DecoraftError } from 'decoraft/client';
+import type { OnSessionExpired } from 'decoraft/internal/client';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';

@@ -1,6 +1,6 @@
 import { decodeProposal, GROUP_METHOD, groupServiceName } from 'decoraft/internal/protocol';
 import { type Dialer, methodId, readFrames, serviceId } from 'decoraft/internal/rpc';
-import type { RaftService } from 'decoraft/server';
+import type { RaftService } from 'decoraft/parts';
 import { FaultyLinks } from '../support/faulty-links.js';
 import { SplitCluster } from './support.js';
 

@@ -1,4 +1,4 @@
-import { CONSOLE_SERVICE } from 'decoraft/server';
+import { CONSOLE_SERVICE } from 'decoraft/internal/server';
 import { NamedSubscription, skipNamedEvent } from 'decoraft/client';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';

@@ -1,4 +1,4 @@
-import { defineOperations } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { type Dialer, splitFrames } from 'decoraft/internal/rpc';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';

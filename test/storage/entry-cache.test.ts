@@ -1,6 +1,6 @@
 import { getStatistics } from 'decoraft/internal/storage';
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
-import { durableStorage } from 'decoraft/server';
+import { durableStorage } from 'decoraft/parts';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { Board } from '../commands/message-limits/board.machine.js';
 import { BoardClient } from '../commands/message-limits/generated/board.client.js';

@@ -1,5 +1,5 @@
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
-import { durableStorage } from 'decoraft/server';
+import { durableStorage } from 'decoraft/parts';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';

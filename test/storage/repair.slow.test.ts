@@ -1,7 +1,8 @@
 import { DecoraftError } from 'decoraft/internal/base';
 import { durableReplicaStore, durableStorage, type OpenOptions } from 'decoraft/internal/storage';
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
-import { entities, type NodeDescription } from 'decoraft/server';
+import type { NodeDescription } from 'decoraft/parts';
+import { entities } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
 import { Room } from '../entities/generated/operations.js';
 import { RoomClient } from '../entities/generated/room.client.js';

@@ -1,4 +1,4 @@
-import { memoryStorage, type Storage } from 'decoraft/server';
+import { memoryStorage, type Storage } from 'decoraft/parts';
 import { afterEach, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';

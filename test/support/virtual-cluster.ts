@@ -11,9 +11,6 @@ import type { StateMachine } from 'decoraft';
 import { type Cluster, connect, type ConnectOptions } from 'decoraft/client';
 import {
   assembleNode,
-  type DecoraftNode,
-  type GroupLimits,
-  type HostSettings,
   type JoinOptions,
   memoryReplicaStore,
   memoryStorage,
@@ -22,7 +19,8 @@ import {
   RaftService,
   type ReplicaStore,
   type Storage,
-} from 'decoraft/server';
+} from 'decoraft/parts';
+import type { DecoraftNode, GroupLimits, HostSettings } from 'decoraft/server';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import '../../examples/counter/src/generated/operations.js';
 import { createRandom } from './seeds.js';

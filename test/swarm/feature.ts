@@ -1,4 +1,5 @@
-import { type Cluster, MachineClient, type Unsubscribe } from 'decoraft/client';
+import type { Cluster, Unsubscribe } from 'decoraft/client';
+import { MachineClient } from 'decoraft/generated/client';
 import type { Random } from 'decoraft/internal/base';
 import {
   type Extension,
@@ -8,7 +9,7 @@ import {
   type TraceEvent,
   type WorkloadContext,
 } from 'decoraft/internal/testing';
-import type { RaftService } from 'decoraft/server';
+import type { RaftService } from 'decoraft/parts';
 import type { Draws } from './draws.js';
 import type { Books } from './wallets/books.js';
 

@@ -3,7 +3,8 @@ import { hasCode } from 'decoraft/internal/base';
 import { type Entry, toIndex } from 'decoraft/internal/raft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { getEntityOptions, Replica } from 'decoraft/internal/state-machine';
-import { entities, type RaftService } from 'decoraft/server';
+import type { RaftService } from 'decoraft/parts';
+import { entities } from 'decoraft/server';
 import type { Draws } from './draws.js';
 import { check } from './feature.js';
 

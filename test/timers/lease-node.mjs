@@ -4,7 +4,8 @@
  * prints again what it applies again.
  */
 import { addMonitor } from 'decoraft/internal/server';
-import { durableStorage, RaftService, RpcServer, stderrLogger, createFunctionService } from 'decoraft/server';
+import { durableStorage, RaftService, RpcServer, createFunctionService } from 'decoraft/parts';
+import { stderrLogger } from 'decoraft/server';
 import { Leases } from '../../examples/lease/dist/leases.machine.js';
 import '../../examples/lease/dist/generated/operations.js';
 

@@ -335,7 +335,9 @@ describe('browser code', () => {
     return seen;
   }
 
-  const entries = ['client', 'membership'].map((name) => join(getDirectory('entries'), `${name}.ts`));
+  const entries = ['client', 'generated-client', 'membership'].map((name) =>
+    join(getDirectory('entries'), `${name}.ts`),
+  );
   const files = [...new Set(entries.flatMap((entry) => [...reach(entry)]))];
 
   it('includes only the client parts of collections', () => {
@@ -350,7 +352,8 @@ describe('browser code', () => {
       );
       for (const [, from = ''] of loaded) {
         if (from.startsWith('.')) follow(resolve(dirname(file), from.replace(/\.js$/, '.ts')));
-        else if (from !== 'decoraft/client') outside.push(`${relative(root, file)}: ${from}`);
+        else if (!['decoraft/client', 'decoraft/generated/client'].includes(from))
+          outside.push(`${relative(root, file)}: ${from}`);
       }
     };
     follow(join(getDirectory('collections'), 'client.ts'));
@@ -411,7 +414,7 @@ describe('source files', () => {
       const text = readFileSync(join(root, 'examples', stub), 'utf8');
       const values = [...text.matchAll(/^import (?!type )[^;]*? from '([^']+)';/gm)].map(([, from]) => from);
       const table = `./${basename(stub, '.client.ts')}.table.js`;
-      expect([stub, ...values]).toEqual([stub, 'decoraft/client', table]);
+      expect([stub, ...values]).toEqual([stub, 'decoraft/generated/client', table]);
     }
   });
 });

@@ -1,8 +1,9 @@
-import { readFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import ts from 'typescript';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { PAGES } from '../support/documentation.js';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
@@ -28,6 +29,7 @@ function listEntryPoints(folder: string): readonly EntryPoint[] {
 }
 
 const libraries = ['packages/decoraft', 'packages/collections', 'packages/react'].flatMap(listEntryPoints);
+const mainEntryPoints = libraries.filter(({ name }) => /^decoraft(?:\/server|\/client)?$/.test(name));
 const entryPoints = [...libraries, ...['packages/cli', 'codegen'].flatMap(listEntryPoints)];
 const program = ts.createProgram(
   entryPoints.map(({ path }) => path),
@@ -58,7 +60,77 @@ function printDeclarations({ declarations = [] }: ts.Symbol): string {
     .replaceAll(/^export (declare )?|^ +#private;\n|import\("[#.][^"]*"\)\./gm, '');
 }
 
+/**
+ * Returns a module that exports each name of an entry point, and each public member of its types, without a
+ * type annotation. To declare that module, the compiler must name all types of these signatures.
+ */
+function createConsumer(entryPoint: EntryPoint): string {
+  const expressions = listExports(entryPoint).flatMap(({ name, symbol }) => {
+    const isType = (symbol.flags & ts.SymbolFlags.Type) !== 0;
+    if (!isType) return [`[api.${name}][0]`];
+    const typeParameters = ts.getEffectiveTypeParameterDeclarations(
+      symbol.declarations?.[0] as ts.DeclarationWithTypeParameters,
+    );
+    const typeArguments = typeParameters.length > 0 ? `<${typeParameters.map(() => 'any').join(', ')}>` : '';
+    return checker
+      .getDeclaredTypeOfSymbol(symbol)
+      .getProperties()
+      .filter((member) => /^[a-z]\w*$/.test(member.name) && isPublic(member))
+      .map((member) => `create<api.${name}${typeArguments}>().${member.name}`);
+  });
+  return [
+    `import * as api from '${entryPoint.name}';`,
+    'declare function create<Value>(): Value;',
+    ...expressions.map((expression, at) => `export const value${at} = ${expression};`),
+  ].join('\n');
+}
+
+function isPublic(member: ts.Symbol): boolean {
+  if (member.getJsDocTags().some(({ name }) => name === 'internal')) return false;
+  const modifiers = member.valueDeclaration ? ts.getCombinedModifierFlags(member.valueDeclaration) : 0;
+  return (modifiers & ts.ModifierFlags.NonPublicAccessibilityModifier) === 0;
+}
+
 describe('the public API', () => {
+  it('has at most 160 names in the three main entry points', () => {
+    expect(mainEntryPoints).toHaveLength(3);
+    expect(mainEntryPoints.flatMap(listExports).length).toBeLessThanOrEqual(160);
+  });
+
+  // The compiler finds a type that no entry point exports through `decoraft/internal/*`. If this test fails,
+  // export the type from the `index.ts` of its layer.
+  it('lets a project with `declaration: true` export whatever it receives', () => {
+    const project = mkdtempSync(posix.join(tmpdir(), 'decoraft-declarations-'));
+    onTestFinished(() => rmSync(project, { recursive: true }));
+    // A copy, because the compiler may name any file of a linked package by a relative path.
+    for (const path of ['package.json', 'dist']) {
+      cpSync(
+        posix.join(root, 'packages/decoraft', path),
+        posix.join(project, 'node_modules/decoraft', path),
+        {
+          recursive: true,
+          filter: (source) => !/\.(?:js|map)$/.test(source),
+        },
+      );
+    }
+    // `Cluster` inherits from this package.
+    const emitter = 'node_modules/eventemitter3';
+    cpSync(posix.join(root, emitter), posix.join(project, emitter), { recursive: true });
+    const consumers = mainEntryPoints.map((entryPoint, at) => {
+      const path = posix.join(project, `consumer${at}.mts`);
+      writeFileSync(path, createConsumer(entryPoint));
+      return path;
+    });
+    // One program for each, because a project may import only one of the entry points.
+    const problems = consumers.flatMap((path) => {
+      const options = { module: ts.ModuleKind.NodeNext, declaration: true, strict: true };
+      const consumer = ts.createProgram([path], options);
+      const file = consumer.getSourceFile(path);
+      return [...consumer.getSemanticDiagnostics(file), ...consumer.getDeclarationDiagnostics(file)];
+    });
+    expect(problems.map(({ messageText }) => ts.flattenDiagnosticMessageText(messageText, ' '))).toEqual([]);
+  });
+
   // After an intended change: `npx vitest run public-api --update`.
   it('is as public-api.txt lists it', async () => {
     /** The first entry point that exports each declaration. */
@@ -77,7 +149,8 @@ describe('the public API', () => {
   it('has no function, class or constant that the documentation omits', () => {
     const pages = [...PAGES].filter(([path]) => !path.startsWith('docs/contributing/'));
     const words = new Set(pages.flatMap(([, text]) => text.match(/\w+/g) ?? []));
-    const values = libraries.flatMap(listExports).filter(({ symbol }) => symbol.flags & ts.SymbolFlags.Value);
+    const forUsers = libraries.filter(({ name }) => !name.startsWith('decoraft/generated/'));
+    const values = forUsers.flatMap(listExports).filter(({ symbol }) => symbol.flags & ts.SymbolFlags.Value);
     expect(values.map(({ name }) => name).filter((name) => !words.has(name))).toEqual([]);
   });
 });

@@ -1,7 +1,8 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { cmd, defineOperations, StateMachine } from 'decoraft';
+import { cmd, StateMachine } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { connect } from 'decoraft/client';
 import { getDefinition } from 'decoraft/internal/state-machine';
 import { entities, restoreBackup, startNode, takeBackup } from 'decoraft/server';

@@ -4,7 +4,7 @@ import { encodeProposal, GROUP_METHOD, groupServiceName } from 'decoraft/interna
 import { methodId, openChannel, serviceId } from 'decoraft/internal/rpc';
 import type { StateMachine } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
-import { memoryStorage, type Storage } from 'decoraft/server';
+import { memoryStorage, type Storage } from 'decoraft/parts';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import {
   callEcho,

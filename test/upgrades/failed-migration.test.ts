@@ -9,7 +9,8 @@ import {
   type MigrationFailed,
 } from 'decoraft/internal/state-machine';
 import { cmd, StateMachine } from 'decoraft';
-import { type Cluster, connect, MachineClient } from 'decoraft/client';
+import { type Cluster, connect } from 'decoraft/client';
+import { MachineClient } from 'decoraft/generated/client';
 import { type DecoraftNode, startNode } from 'decoraft/server';
 import { afterEach, expect, it } from 'vitest';
 import { freePeers, until } from '../support/node-process.js';

@@ -1,9 +1,11 @@
 import * as decoraft from 'decoraft';
-import { cmd, defineOperations, derived, StateMachine } from 'decoraft';
+import * as forGeneratedCode from 'decoraft/generated/server';
+import { cmd, derived, StateMachine } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { machineId } from 'decoraft/internal/protocol';
 import { simulate } from 'decoraft/testing';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { DECORAFT } from '../../packages/decoraft/src/project/drafts.js';
+import { OWN_MODULES } from '../../packages/decoraft/src/project/drafts.js';
 import { CentAccount } from '../entities/cent-account.js';
 import { EntityLog } from '../entities/entity-log.js';
 import { Account } from '../entities/generated/operations.js';
@@ -147,5 +149,6 @@ it('a simulation rehearses the deployment that follows a release file', { tags: 
 });
 
 it('a draft can import exactly the exports of decoraft', () => {
-  expect(DECORAFT).toStrictEqual({ ...decoraft });
+  expect(OWN_MODULES.get('decoraft')).toStrictEqual({ ...decoraft });
+  expect(OWN_MODULES.get('decoraft/generated/server')).toStrictEqual({ ...forGeneratedCode });
 });

@@ -14,7 +14,11 @@ import type { BaseName } from './class-chain.js';
 import { withoutAliases } from './types/type-names.js';
 
 const PACKAGE = 'decoraft';
-const PUBLIC_MODULES: RuntimeModel = { machine: PACKAGE, service: PACKAGE, client: 'decoraft/client' };
+const PUBLIC_MODULES: RuntimeModel = {
+  machine: 'decoraft/generated/server',
+  service: 'decoraft/generated/server',
+  client: 'decoraft/generated/client',
+};
 
 /** The layers that declare the base classes, the decorators, `event` and `Unchecked`. */
 const DECLARING_LAYERS = ['state-machine', 'service', 'protocol'];

@@ -1,6 +1,7 @@
 import { InvalidArgumentError } from 'commander';
 import type { ClientCredentials } from 'decoraft/client';
-import { createSecret, createToken, getPin } from 'decoraft/server';
+import { getPin } from 'decoraft/internal/server';
+import { createSecret, createToken } from 'decoraft/server';
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { parseEnv } from 'node:util';

@@ -2,12 +2,12 @@ import { getErrorMessage, stableHash } from 'decoraft/internal/base';
 import { findMisfit, openSource } from 'decoraft/internal/replay';
 import { assertNoStaticGroups, getGroupDirectory, listStoredGroups } from 'decoraft/internal/storage';
 import {
-  durableStorage,
   type ForcedClusterPlan,
   forceNewCluster,
   planForcedCluster,
   type Survivor,
-} from 'decoraft/server';
+} from 'decoraft/internal/server';
+import { durableStorage } from 'decoraft/parts';
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { type CliCommand, EXIT, type ExitCode, parseAddress, parseText, type Terminal } from './command.js';

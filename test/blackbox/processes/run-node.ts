@@ -1,12 +1,7 @@
 import type { StateMachine } from 'decoraft';
 import { durableStorage } from 'decoraft/internal/storage';
-import {
-  type HostSettings,
-  RaftService,
-  RpcServer,
-  stderrLogger,
-  createFunctionService,
-} from 'decoraft/server';
+import { RaftService, RpcServer, createFunctionService } from 'decoraft/parts';
+import { type HostSettings, stderrLogger } from 'decoraft/server';
 import type { NodeProbe, Routes } from './names.js';
 import { endWithParent } from './parent.js';
 import { rewired } from './rewired-dialer.js';

@@ -1,4 +1,5 @@
-import { cmd, defineOperations, derived, event, StateMachine, sub, type TimerId } from 'decoraft';
+import { cmd, derived, event, StateMachine, sub, type TimerId } from 'decoraft';
+import { defineOperations } from 'decoraft/generated/server';
 import { RandomSteps } from './random-steps.js';
 
 export const STEPS = 16;

@@ -6,7 +6,7 @@ import {
   MachineClient,
   type Subscription,
   type Unsubscribe,
-} from 'decoraft/client';
+} from 'decoraft/generated/client';
 import type { Purse } from '../recorded.machine.js';
 import { TABLE } from './purse.table.js';
 

@@ -1,5 +1,6 @@
 import { ReplicatedMap } from '@decoraft/collections';
-import { createFunctionService, Files, startNode } from 'decoraft/server';
+import { createFunctionService } from 'decoraft/parts';
+import { Files, startNode } from 'decoraft/server';
 
 const [id, dataDir, peers] = process.argv.slice(2);
 await startNode({

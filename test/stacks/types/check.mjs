@@ -64,7 +64,7 @@ void test('types of ArkType, TypeBox, Drizzle and Prisma give clients that compi
       .matchAll(/^import (?!type)[^']*'(.*)'/gm);
     assert.deepEqual(
       Array.from(imports, ([, specifier]) => specifier),
-      ['decoraft/client', `./with-${name}.table.js`],
+      ['decoraft/generated/client', `./with-${name}.table.js`],
     );
   }
   reader.save('src/ark.ts', readHere('ark.txt'));

@@ -1,5 +1,6 @@
 import { cmd, event, qry, type SessionId, StateMachine, sub } from 'decoraft';
-import { type LiveQueries, MachineClient, type Subscription, type Unsubscribe } from 'decoraft/client';
+import type { Subscription, Unsubscribe } from 'decoraft/client';
+import { type LiveQueries, MachineClient } from 'decoraft/generated/client';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { defineRelease } from '../../support/releases.js';
 

@@ -1,17 +1,9 @@
 /** Builds of one application, composed from the changes that `decoraft check` calls safe. */
 import { stableHash } from 'decoraft/internal/base';
-import {
-  cmd,
-  defineOperations,
-  defineService,
-  event,
-  qry,
-  rpc,
-  RpcService,
-  StateMachine,
-  sub,
-} from 'decoraft';
-import { type Cluster, MachineClient, ServiceClient, type Subscription } from 'decoraft/client';
+import { cmd, event, qry, rpc, RpcService, StateMachine, sub } from 'decoraft';
+import { defineOperations, defineService } from 'decoraft/generated/server';
+import type { Cluster, Subscription } from 'decoraft/client';
+import { MachineClient, ServiceClient } from 'decoraft/generated/client';
 import { defineMigration, defineRelease } from '../../support/releases.js';
 
 /** A group agrees on these when a call first needs them. */

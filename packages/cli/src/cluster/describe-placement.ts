@@ -1,7 +1,7 @@
 import { escapeControls } from 'decoraft/internal/base';
 import { describeMove, describeShare, selectGroups } from 'decoraft/internal/placement';
 import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
-import type { PlacementOverview } from 'decoraft/server';
+import type { PlacementOverview } from 'decoraft/internal/server';
 import { formatBytes, formatCount, formatNumber, formatTable } from '../output.js';
 
 const SHOWN_GROUPS = 20;

@@ -1,12 +1,7 @@
 import { type Command, Option } from 'commander';
-import {
-  type Cluster,
-  type Consistency,
-  type MachineCall,
-  type ReflectedMachine,
-  REFLECTION_SERVICE,
-  ReflectionClient,
-} from 'decoraft/client';
+import { type Cluster, type Consistency, REFLECTION_SERVICE, ReflectionClient } from 'decoraft/client';
+import type { MachineCall } from 'decoraft/internal/client';
+import type { ReflectedMachine } from 'decoraft/internal/service/client';
 import { getErrorMessageWithoutCode } from 'decoraft/internal/base';
 import {
   checkArguments,

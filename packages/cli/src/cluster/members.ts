@@ -1,5 +1,6 @@
 import { Argument } from 'commander';
-import { DecoraftError, type GroupMember } from 'decoraft/client';
+import { DecoraftError } from 'decoraft/client';
+import type { GroupMember } from 'decoraft/internal/service/client';
 import { describeWait, hasCode, sleep, systemClock } from 'decoraft/internal/base';
 import { type GroupOverview, PLACEMENT_NAME } from 'decoraft/internal/placement';
 import type { BackupState, GroupInfo } from 'decoraft/internal/protocol';

@@ -1,5 +1,6 @@
 import { escapeControls } from 'decoraft/internal/base';
-import type { MessageList, MessageRecord, MessageSelection } from 'decoraft/server';
+import type { MessageList, MessageSelection } from 'decoraft/internal/server';
+import type { MessageRecord } from 'decoraft/server';
 import { type ExitCode, UsageError } from '../command.js';
 import { formatNumber } from '../output.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';

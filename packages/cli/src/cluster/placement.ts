@@ -2,7 +2,7 @@ import { DecoraftError } from 'decoraft/client';
 import { sleep, systemClock } from 'decoraft/internal/base';
 import { describeShare, listParts, selectGroups } from 'decoraft/internal/placement';
 import { getRootGroup } from 'decoraft/internal/protocol';
-import type { PlacementOverview } from 'decoraft/server';
+import type { PlacementOverview } from 'decoraft/internal/server';
 import { createInterruptSignal, formatCount } from '../output.js';
 import { defineClusterCommand } from './cluster-command.js';
 import { withAdmin } from './members.js';

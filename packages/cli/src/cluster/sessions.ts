@@ -1,4 +1,5 @@
-import { type Cluster, CONFIGURATION_NAME, ConfigurationClient, type SessionRecord } from 'decoraft/client';
+import { type Cluster, CONFIGURATION_NAME, ConfigurationClient } from 'decoraft/client';
+import type { SessionRecord } from 'decoraft/internal/service/client';
 import { compareText } from 'decoraft/internal/base';
 import { formatNumber, formatTable } from '../output.js';
 import { type ExitCode, UsageError } from '../command.js';

@@ -67,6 +67,7 @@ export {
   type RemoteService,
   type ServiceCall,
   type ServiceCaller,
+  type ServiceCalls,
   ServiceClient,
   type ServiceName,
   type ServiceTarget,

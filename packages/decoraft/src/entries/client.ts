@@ -1,24 +1,58 @@
 /**
  * # Decoraft for clients, in Node.js and browsers
  */
-export * from '../client/index.js';
-export * from '../service/client.js';
 export {
   type ArgumentIssue,
   DecoraftError,
   type ErrorCode,
   getHttpStatus,
-  NEXT_STEP,
-  type NextStep,
   type Logger,
-  type LogLevel,
+  NEXT_STEP,
   onAbort,
   toLogValue,
 } from '../base/index.js';
 export {
-  type Consistency,
-  fromRunError,
-  isRejected,
-  type RunStatus,
-  type SessionId,
-} from '../protocol/index.js';
+  type CallOptions,
+  type ClientCredentials,
+  Cluster,
+  type ClusterNode,
+  connect,
+  type ConnectionStatus,
+  type ConnectOptions,
+  type ConsumeEventsOptions,
+  deleteNamedSubscription,
+  type Dialer,
+  type EntityClients,
+  type EventBatchContext,
+  getLiveQuery,
+  type IndexPage,
+  type IndexRange,
+  type Interceptor,
+  listNamedSubscriptions,
+  type LiveQuery,
+  type LiveSnapshot,
+  type MachineClient,
+  type NamedEvent,
+  NamedSubscription,
+  type NamedSubscriptionOptions,
+  type RejectedError,
+  type ServiceClient,
+  type SessionExpired,
+  skipNamedEvent,
+  type Subscription,
+  type SubscriptionStatus,
+  type Unsubscribe,
+  webSocketDialer,
+  type WorkflowClient,
+} from '../client/index.js';
+export { type Consistency, fromRunError, isRejected, type RunStatus } from '../protocol/index.js';
+export {
+  CONFIGURATION_NAME,
+  ConfigurationClient,
+  HEALTH_SERVICE,
+  HealthClient,
+  MASTER_NAME,
+  MasterClient,
+  REFLECTION_SERVICE,
+  ReflectionClient,
+} from '../service/client.js';

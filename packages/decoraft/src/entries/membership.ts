@@ -1,4 +1,20 @@
 /**
  * # Decoraft membership: the members of a cluster, their groups and leaders, in Node.js and browsers
  */
-export * from '../membership/index.js';
+export {
+  type GroupChange,
+  type GroupLeaderChange,
+  type GroupMemberChange,
+  type GroupRecord,
+  Member,
+  MEMBER_REGISTRY_NAME,
+  type MemberChange,
+  type MemberOptions,
+  type MemberRecord,
+  MemberRegistryClient,
+  type MembershipChange,
+  type MembershipEnd,
+  type MembershipView,
+  Observer,
+  type StopListening,
+} from '../membership/index.js';

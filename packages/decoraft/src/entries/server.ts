@@ -1,7 +1,38 @@
 /**
- * # Decoraft for nodes: start one with `startNode`, or assemble it from its parts
+ * # Decoraft for nodes: start one with `startNode`, and operate its cluster
  */
-export { DecoraftError, type ErrorCode, NEXT_STEP, type NextStep } from '../base/index.js';
-export * from '../files/index.js';
-export * from '../server/index.js';
+export { Files, FilesClient, type FilesOptions, sendFile, type SendFileOptions } from '../files/index.js';
+export {
+  type Authenticate,
+  type BackupDescription,
+  type BackupOptions,
+  ClusterAdmin,
+  type ClusterSurvey,
+  createSecret,
+  createToken,
+  type DecoraftNode,
+  type GroupDescription,
+  type GroupLimits,
+  type HostSettings,
+  type HttpHandler,
+  type Logger,
+  type MessageRecord,
+  type NodeOptions,
+  type ObjectStore,
+  type OpenIdOptions,
+  type Peers,
+  type PlacementOptions,
+  type Quotas,
+  restoreBackup,
+  type RestoreOptions,
+  type RestoreResult,
+  type ServerInterceptor,
+  type ServerRequest,
+  ShardWeights,
+  startNode,
+  stderrLogger,
+  takeBackup,
+  type TakeBackupOptions,
+  type TokenOptions,
+} from '../server/index.js';
 export { entities, type Entities, type EntityOptions } from '../state-machine/index.js';

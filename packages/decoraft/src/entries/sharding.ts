@@ -1,4 +1,19 @@
 /**
  * # Decoraft sharding: hash rings for processes that divide work
  */
-export * from '../sharding/index.js';
+export {
+  countSlots,
+  getMovedRanges,
+  getSlot,
+  HashRing,
+  type KeyMoved,
+  type MovedRange,
+  type RangeMoved,
+  type RingChange,
+  type RingMember,
+  ShardRing,
+  type ShardRingOptions,
+  ShardWeightsClient,
+  SLOT_COUNT,
+  type SlotRange,
+} from '../sharding/index.js';

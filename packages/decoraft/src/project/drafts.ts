@@ -4,12 +4,10 @@ import { dirname, join } from 'node:path';
 import { compileFunction } from 'node:vm';
 import {
   CALL_METADATA,
-  captureContext,
   contextVariable,
   CURRENT_MEMBER,
   DecoraftError,
   IS_LEADER,
-  NEXT_STEP,
   vectorClock,
 } from '../base/index.js';
 import { createDashboard } from '../dashboard/index.js';
@@ -37,18 +35,14 @@ import {
 } from '../state-machine/index.js';
 import { findNearest, toPath } from './paths.js';
 
-/** The exports of `decoraft`. Under tsx or a bundler, `require` would load a second copy. */
-export const DECORAFT = {
+const MAIN_EXPORTS = {
   CALL_METADATA,
   canonicalKey,
-  captureContext,
   cmd,
   contextVariable,
   createDashboard,
   CURRENT_MEMBER,
   DecoraftError,
-  defineOperations,
-  defineService,
   dependOnKey,
   derived,
   event,
@@ -57,7 +51,6 @@ export const DECORAFT = {
   invalidateKey,
   IS_LEADER,
   isRejected,
-  NEXT_STEP,
   qry,
   rpc,
   RpcService,
@@ -69,6 +62,12 @@ export const DECORAFT = {
   Workflow,
   workflow,
 };
+
+/** The modules of Decoraft that drafts import. Under tsx or a bundler, `require` would load a second copy. */
+export const OWN_MODULES = new Map<string, object>([
+  ['decoraft', MAIN_EXPORTS],
+  ['decoraft/generated/server', { defineOperations, defineService }],
+]);
 
 const classesByPath = new Map<string, MachineClass>();
 
@@ -85,7 +84,7 @@ export function findDraft({ origin }: ClassDefinition, id: string): MachineClass
 
 function load(filename: string, importer: string): MachineClass {
   const module = {} as { exports: { default: Release } };
-  const require = (name: string): unknown => (name === 'decoraft' ? DECORAFT : createRequire(importer)(name));
+  const require = (name: string): unknown => OWN_MODULES.get(name) ?? createRequire(importer)(name);
   compileFunction(readFileSync(filename, 'utf8'), ['module', 'require'], { filename })(module, require);
   return module.exports.default.load();
 }

@@ -1,5 +1,5 @@
 // Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.
-// Checksum: 36a825608dd9
+// Checksum: b20f5ccd6015
 // @ts-nocheck
 /* eslint-disable */
 //| {
@@ -35,7 +35,7 @@
 //|   ]
 //| }
 
-import { defineOperations as $$define, type Release as $$Release } from 'decoraft';
+import { defineOperations as $$define, type Release as $$Release } from 'decoraft/generated/server';
 import { cmd, qry, StateMachine } from 'decoraft';
 
 let $$class;

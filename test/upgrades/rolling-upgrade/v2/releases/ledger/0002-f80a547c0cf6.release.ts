@@ -1,5 +1,5 @@
 // Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.
-// Checksum: ad2db68ad099
+// Checksum: 578e765dd0c5
 // @ts-nocheck
 /* eslint-disable */
 //| {
@@ -50,7 +50,7 @@
 //|   ]
 //| }
 
-import { defineOperations as $$define, type Release as $$Release } from 'decoraft';
+import { defineOperations as $$define, type Release as $$Release } from 'decoraft/generated/server';
 import { cmd, qry, StateMachine } from 'decoraft';
 
 let $$class;

@@ -1,0 +1,15 @@
+/**
+ * # Only for generated code: what generated clients import
+ *
+ * Applications import `decoraft/client` instead. Like that module, this one runs in browsers.
+ */
+export {
+  errorGuard,
+  type IndexQuery,
+  type LiveQueries,
+  MachineClient,
+  ServiceClient,
+  type Subscription,
+  type Unsubscribe,
+  WorkflowClient,
+} from '../client/index.js';

@@ -1,0 +1,7 @@
+/**
+ * # Only for generated code: what `*.operations.ts` and release files import
+ *
+ * Applications never import this module. Release files are never generated again, so these names must stay.
+ */
+export { defineService } from '../service/index.js';
+export { defineOperations, type Release } from '../state-machine/index.js';

@@ -1,0 +1,35 @@
+/**
+ * # The parts of a node, for servers that are assembled by hand
+ *
+ * `startNode` of `decoraft/server` assembles these parts for you. Import them to choose the nodes of a group
+ * yourself, to run services without Raft, or to supply your own storage, clock or network.
+ */
+export {
+  addHealth,
+  addMonitor,
+  addReflection,
+  assembleNode,
+  type CallContext,
+  createFunctionService,
+  durableReplicaStore,
+  durableStorage,
+  type JoinOptions,
+  type LogStore,
+  Membership,
+  type MembershipOptions,
+  memoryReplicaStore,
+  memoryStorage,
+  type Monitor,
+  type MonitorOptions,
+  type NodeDescription,
+  type NodeLog,
+  type NodePorts,
+  RaftService,
+  type RaftServiceOptions,
+  type ReplicaStore,
+  RpcServer,
+  type RpcServerOptions,
+  type Service,
+  type Storage,
+  withContext,
+} from '../server/index.js';
