@@ -43,22 +43,22 @@ export const WORKFLOWS: readonly Mutation[] = [
   {
     name: 'workflows: a step that is due earlier does not move the timer',
     focus: 'bookings',
-    file: `${RUNS}/run.ts`,
-    find: ' || dueMs < record.timer.dueMs',
+    file: `${RUNS}/run-timer.ts`,
+    find: ' || dueMs < timer.dueMs',
     replace: '',
   },
   {
     name: 'workflows: a start drops the early signals',
     focus: 'bookings',
     file: `${RUNS}/run.ts`,
-    find: 'this.#advance({ isAccepted: false });',
-    replace: 'this.#record.signals = []; this.#advance({ isAccepted: false });',
+    find: 'this.#advanceOnBehalfOf(undefined, journal);',
+    replace: 'this.#record.signals = []; this.#advanceOnBehalfOf(undefined, journal);',
   },
   {
     name: 'workflows: a cancellation interrupts a call',
     focus: 'bookings',
     file: `${RUNS}/execution.ts`,
-    find: 'branch.isCancelled && isCancellable(request)',
-    replace: 'branch.isCancelled',
+    find: 'branch.hasPendingCancellation && isCancellable(request)',
+    replace: 'branch.hasPendingCancellation',
   },
 ];

@@ -7,13 +7,14 @@ import { describeCall, MachineClient } from './machine-client.js';
 
 type ResultOf<Status> = Status extends { readonly result: infer Result } ? Result : never;
 type RunResult<Client extends WorkflowClient> = ResultOf<Awaited<ReturnType<Client['status']>>>;
+type EndStatus = Exclude<RunStatus, { readonly state: 'running' }>;
 
 /** The base class of the generated clients of workflows. `entities(…).get(id)` returns the client of one run. */
 export abstract class WorkflowClient extends MachineClient {
   abstract start(...args: never[]): Promise<void>;
   abstract status(): Promise<RunStatus | undefined>;
 
-  /** Calls `start`, and waits like {@link result}. Repeating it with equal arguments waits for the same run. */
+  /** Calls `start`, and waits like {@link result}. A second call with equal arguments waits for the same run. */
   readonly run = async (...args: Parameters<this['start']>): Promise<RunResult<this>> => {
     await this.start(...args);
     return this.result();
@@ -21,7 +22,7 @@ export abstract class WorkflowClient extends MachineClient {
 
   /**
    * Waits for the end of the run, through lost connections and elections, and returns its result. Only the option
-   * `signal` limits the wait; the run continues after that.
+   * `signal` limits the wait. Ending the wait does not end the run.
    *
    * @throws DecoraftError `CommandRejected` with the error of the workflow in `data`, or `Cancelled` after `cancel()`.
    *   `NotFound` if the run has not started, or has expired. `PermissionDenied`. `Indeterminate` if the signal aborts
@@ -34,46 +35,53 @@ export abstract class WorkflowClient extends MachineClient {
 /**
  * Implements {@link WorkflowClient.result}.
  *
+ * @param statusCall The call of the run's query `status`.
  * @internal
  */
 export async function awaitRun(
   cluster: Cluster,
-  status: MachineCall,
+  statusCall: MachineCall,
   options: CallOptions,
 ): Promise<unknown> {
-  // Another client may have started the run, through a node that is ahead of this one.
-  const end =
-    (await followRun(cluster, status, options)) ??
-    (await followRun(cluster, status, { ...options, consistency: 'linearizable' }));
+  let end = await followRun(cluster, statusCall, options);
+  // A node that lags may not have a run yet that another client has just started. Only a linearizable read proves that
+  // the run does not exist.
+  end ??= await followRun(cluster, statusCall, { ...options, consistency: 'linearizable' });
   if (!end)
     throw new DecoraftError(
       'NotFound',
-      `${status.machine} has no run ${JSON.stringify(status.key)}: it has not started, or has expired`,
+      `${statusCall.machine} has no run ${JSON.stringify(statusCall.key)}: it has not started, or has expired`,
     );
   if (end.state === 'completed') return end.result;
   throw fromRunError(end.error);
 }
 
-type EndStatus = Exclude<RunStatus, { readonly state: 'running' }>;
-
+/**
+ * Follows the status of a run as a live query, and returns the final status. Returns `undefined` if there is no run.
+ */
 async function followRun(
   cluster: Cluster,
-  call: MachineCall,
+  statusCall: MachineCall,
   options: CallOptions,
 ): Promise<EndStatus | undefined> {
-  let cause: unknown;
   try {
-    for await (const status of cluster.live(call, options) as AsyncIterable<RunStatus | undefined>)
-      if (status?.state !== 'running') return status;
+    const statuses = cluster.live(statusCall, options) as AsyncIterable<RunStatus | undefined>;
+    for await (const status of statuses) if (status?.state !== 'running') return status;
   } catch (thrown) {
-    // The caller must not take these for a refusal of the run.
-    if (!hasCode(thrown, 'Overloaded', 'Cancelled')) throw thrown;
-    cause = thrown;
+    // These two errors only end the live query. If they were passed on, the caller could conclude that the run was
+    // refused or cancelled, although it continues.
+    if (hasCode(thrown, 'Overloaded', 'Cancelled')) throw createStoppedError(statusCall, thrown);
+    throw thrown;
   }
+  throw createStoppedError(statusCall, undefined);
+}
+
+/** Returns the error for a wait that has ended before its run. */
+function createStoppedError({ key }: MachineCall, cause: unknown): DecoraftError {
   const reason = cause ? getErrorMessage(cause) : 'the connection is closed, or the signal has aborted';
-  throw new DecoraftError(
+  return new DecoraftError(
     'Indeterminate',
-    `stopped waiting for the run ${JSON.stringify(call.key)} (${reason}); it continues, so call result() again`,
+    `stopped waiting for the run ${JSON.stringify(key)} (${reason}); it continues, so call result() again`,
     { cause },
   );
 }

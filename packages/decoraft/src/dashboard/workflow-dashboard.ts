@@ -1,11 +1,17 @@
-/** The dashboard of every workflow. A page reads only the runs that it shows. */
-import { keyToBytes } from '../base/index.js';
-import { type MachineId, type RunError, type RunState, toJson } from '../protocol/index.js';
+/**
+ * The console's pages for a workflow, which every workflow has without code of its own: lists of runs, one run with its
+ * steps, and one step. A list finds its runs in an index, and only loads the runs that it shows.
+ */
+import { assertInvariant, keyToBytes } from '../base/index.js';
+import { type MachineId, type RunError, type RunState, type RunStatus, toJson } from '../protocol/index.js';
 import { decodeValue } from '../rpc/index.js';
 import {
   CANCELLATION,
   findStuckMs,
+  getDueMs,
+  isPending,
   type Journal,
+  type PendingStep,
   type RegisteredMachine,
   type Replica,
   type Step,
@@ -25,12 +31,21 @@ import { MAX_PROBLEMS } from './survey.js';
 
 type Page = DashboardPage<AnyMachine>;
 type Action = DashboardAction<AnyMachine>;
-type Selection = { readonly ids: readonly string[]; readonly next: string | undefined };
+type Tab = RunState | 'stuck';
 
-/** Bounds the work while a service is down, and all runs are stuck. */
+/** The runs on one page of a list. */
+interface Selection {
+  readonly ids: readonly string[];
+  /** The `after` of the next page. `undefined` on the last page. */
+  readonly next: string | undefined;
+}
+
+/** The limit on the stuck runs that are listed and counted. While a service is down, every run may be stuck. */
 const MAX_STUCK = 1_000;
+
+/** The first part of the path of a run's page. */
 const RUNS = 'runs';
-const TABS = {
+const TABS: Readonly<Record<Tab, string>> = {
   running: 'Running',
   stuck: 'Stuck',
   completed: 'Completed',
@@ -68,7 +83,7 @@ const STEP_COLUMNS = {
   error: { ...ERROR, title: 'Last error' },
 } as const;
 
-/** A path is one of the {@link TABS}; or {@link RUNS}, the ID of a run, and optionally the number of a step. */
+/** Serves the paths `[TAB]` for a list, `['runs', ID]` for a run, and `['runs', ID, NUMBER]` for one of its steps. */
 export class WorkflowDashboard implements Dashboard<AnyMachine> {
   readonly title: string;
   readonly description =
@@ -92,39 +107,45 @@ export class WorkflowDashboard implements Dashboard<AnyMachine> {
 
   async *survey(_queries: unknown, nowMs: number): AsyncIterable<DashboardSubject> {
     yield* this.#listStuck(nowMs).map((id, at): DashboardSubject => {
-      // Further problems are only counted.
-      const message = at < MAX_PROBLEMS ? describeStuck(this.#findJournal(id)!, nowMs) : '';
+      // The console shows the first problems, and only counts the others. So the other runs need not be loaded.
+      const journal = at < MAX_PROBLEMS ? this.#findJournal(id) : undefined;
+      const message = journal ? describeStuckRun(journal, nowMs) : '';
       return { name: id, values: { stuck: 1 }, problems: [{ tone: 'bad', message, path: [RUNS, id] }] };
     });
   }
 
   async page(_queries: unknown, request: DashboardRequest): Promise<Page | undefined> {
-    const [first = RUNS, id, number, extra] = request.path;
-    if (id === undefined) return this.#listRuns(first === RUNS ? 'running' : first, request);
-    if (first !== RUNS || extra !== undefined) return undefined;
+    const [section = RUNS, id, stepNumber, extra] = request.path;
+    if (id === undefined) {
+      const tab = section === RUNS ? 'running' : section;
+      return isTab(tab) ? this.#showList(tab, request) : undefined;
+    }
+    if (section !== RUNS || extra !== undefined) return undefined;
     const journal = this.#findJournal(id);
+    // A split may have moved the run to another group.
     if (!journal) return redirectToPart(this.#replica.split, id);
-    return number === undefined
-      ? showRun(id, journal, request)
-      : showStep(id, journal, Number(number), request.nowMs);
+    if (stepNumber === undefined) return showRun(id, journal, request);
+    return showStep(id, journal, Number(stepNumber), request.nowMs);
   }
 
-  #listRuns(tab: string, request: DashboardRequest): Page | undefined {
-    if (!Object.hasOwn(TABS, tab)) return undefined;
+  #showList(tab: Tab, request: DashboardRequest): Page {
     const { nowMs, search } = request;
-    const stuck = this.#listStuck(nowMs);
-    const { ids, next } = this.#select(tab as keyof typeof TABS, stuck, request);
+    const stuckIds = this.#listStuck(nowMs);
+    const { ids, next } = this.#selectRuns(tab, stuckIds, request);
     const rows = ids.flatMap((id) => {
-      // An entity that only keeps early signals has no journal.
+      // A search also finds entities that only keep signals for a run that has not started. They have no journal.
       const journal = this.#findJournal(id);
       return journal ? { key: id, path: [RUNS, id], values: { id, ...summarizeRun(journal, nowMs) } } : [];
     });
-    const columns = Object.entries(RUN_COLUMNS).filter(([key]) => rows.some(({ values }) => key in values));
+    const usedColumns = Object.entries(RUN_COLUMNS).filter(([key]) =>
+      rows.some(({ values }) => key in values),
+    );
+    const isCountCapped = stuckIds.length === MAX_STUCK;
     return {
       facts: [
         {
           title: 'Stuck runs',
-          value: stuck.length === MAX_STUCK ? `${MAX_STUCK.toLocaleString('en')} or more` : undefined,
+          value: isCountCapped ? `${MAX_STUCK.toLocaleString('en')} or more` : undefined,
         },
         { title: 'Further runs in', value: describeOtherParts(this.#replica.split) },
       ],
@@ -132,10 +153,10 @@ export class WorkflowDashboard implements Dashboard<AnyMachine> {
         title,
         path: [name],
         isCurrent: name === tab && search === '',
-        ...(name === 'stuck' && { count: stuck.length, tone: 'bad' }),
+        ...(name === 'stuck' && { count: stuckIds.length, tone: 'bad' }),
       })),
       table: {
-        columns: Object.fromEntries(columns),
+        columns: Object.fromEntries(usedColumns),
         rows,
         next,
         isSearchable: true,
@@ -144,27 +165,28 @@ export class WorkflowDashboard implements Dashboard<AnyMachine> {
     };
   }
 
-  #select(
-    tab: RunState | 'stuck',
-    stuck: readonly string[],
-    { after, limit, search }: DashboardRequest,
-  ): Selection {
+  /** Returns the runs for one page of a list. A search ignores the tab, and finds runs in any state. */
+  #selectRuns(tab: Tab, stuckIds: readonly string[], { after, limit, search }: DashboardRequest): Selection {
     const { machines, workflows } = this.#replica;
-    if (search === '' && tab !== 'stuck') {
-      const range = { prefix: [tab], reverse: true, after, limit };
-      const { items, next } = workflows.readPage(this.#machine, 'byState', range);
-      return { ids: items.map(({ entity }) => entity), next };
+    if (search !== '') {
+      const found = machines.inspect(this.#machine)?.entities?.listKeys(search, after ?? '') ?? [];
+      return takePage(found, limit);
     }
-    const rest = search
-      ? machines.inspect(this.#machine)!.entities!.listKeys(search, after ?? '')
-      : stuck.slice(stuck.indexOf(after ?? '') + 1);
-    return { ids: rest.slice(0, limit), next: rest.length > limit ? rest[limit - 1] : undefined };
+    if (tab === 'stuck') {
+      const start = stuckIds.indexOf(after ?? '') + 1;
+      return takePage(stuckIds.slice(start), limit);
+    }
+    const newestFirst = { prefix: [tab], reverse: true, after, limit };
+    const { items, next } = workflows.readPage(this.#machine, 'byState', newestFirst);
+    return { ids: items.map(({ entity }) => entity), next };
   }
 
   #listStuck(nowMs: number): readonly string[] {
     const ids: string[] = [];
-    for (const id of this.#replica.workflows.listStuck(this.#machine, nowMs))
-      if (ids.push(id) === MAX_STUCK) break;
+    for (const id of this.#replica.workflows.listStuck(this.#machine, nowMs)) {
+      ids.push(id);
+      if (ids.length === MAX_STUCK) break;
+    }
     return ids;
   }
 
@@ -173,11 +195,24 @@ export class WorkflowDashboard implements Dashboard<AnyMachine> {
   }
 }
 
-function describeStuck({ steps }: Journal, nowMs: number): string {
-  const { lastFailure, name, startedMs } = steps.find((step) => isStuck(step, nowMs))!;
-  return `Stuck at ${name} for ${formatDuration(nowMs - startedMs)}${lastFailure ? `: ${lastFailure}` : ''}`;
+function isTab(name: string): name is Tab {
+  return Object.hasOwn(TABS, name);
 }
 
+function takePage(ids: readonly string[], limit: number): Selection {
+  return { ids: ids.slice(0, limit), next: ids.length > limit ? ids[limit - 1] : undefined };
+}
+
+/** Returns the message for the list of problems. It names the oldest step that is stuck. */
+function describeStuckRun({ steps }: Journal, nowMs: number): string {
+  const step = steps.filter(isPending).find((pending) => isStuck(pending, nowMs));
+  assertInvariant(step !== undefined, 'a stuck run has a stuck step');
+  const { lastFailure } = getAttempts(step);
+  const summary = `Stuck at ${step.name} for ${formatDuration(nowMs - step.startedMs)}`;
+  return lastFailure ? `${summary}: ${lastFailure}` : summary;
+}
+
+/** Returns the values for the {@link RUN_COLUMNS} that apply to a run in its state. */
 function summarizeRun({ status, stuckMs }: Journal, nowMs: number) {
   const { startedMs, state } = status;
   if (state === 'running')
@@ -191,16 +226,17 @@ function summarizeRun({ status, stuckMs }: Journal, nowMs: number) {
   return { state, startedMs, durationMs: status.endedMs - startedMs, ...outcome };
 }
 
+/** Returns the page of a run. `after` is the number of the last step on the previous page. */
 function showRun(id: string, journal: Journal, { after = '-1', limit, nowMs }: DashboardRequest): Page {
   const { args, order, principal, release, status, steps } = journal;
   const run = summarizeRun(journal, nowMs);
   const isCancelled = order.includes(CANCELLATION);
-  const numbers = [...steps.keys()].filter((number) => number > Number(after));
-  const rows = numbers.slice(0, limit).map((number) => ({
+  const remaining = [...steps.entries()].filter(([number]) => number > Number(after));
+  const rows = remaining.slice(0, limit).map(([number, step]) => ({
     key: `${number}`,
     path: [RUNS, id, `${number}`],
-    values: summarizeStep(journal, number, nowMs),
-    actions: listStepActions(id, journal, number),
+    values: summarizeStep(status, number, step, nowMs),
+    actions: listStepActions(id, status, number, step),
   }));
   const bars = rows.map(({ values: { durationMs, offsetMs, state, title } }) => ({
     title,
@@ -208,10 +244,8 @@ function showRun(id: string, journal: Journal, { after = '-1', limit, nowMs }: D
     durationMs,
     tone: TONES[state],
   }));
-  const warning = `The current or next sleep, wait for a signal or cancellable call of ${id} throws Cancelled. Other calls continue.`;
-  const cancel: Action = { name: 'cancel', title: 'Cancel run', command: ['cancel', id], warning };
   return {
-    actions: status.state === 'running' && !isCancelled ? [cancel] : [],
+    actions: status.state === 'running' && !isCancelled ? [createCancelAction(id)] : [],
     facts: [
       { title: 'Run', value: id },
       { ...STATE, value: run.state },
@@ -220,76 +254,102 @@ function showRun(id: string, journal: Journal, { after = '-1', limit, nowMs }: D
       { ...DURATION, value: run.durationMs },
       { title: 'Started by', value: principal?.id },
       { title: 'Release', value: release },
-      // Without indentation, so that the timeline stays in view.
+      // The arguments are one line of JSON. The type `data` would indent them, and push the timeline off the screen.
       { title: 'Arguments', value: toJson(decode(args)) },
       { ...RESULT, value: 'result' in status ? status.result : undefined },
       { ...ERROR, value: 'error' in status ? formatError(status.error) : undefined },
     ],
     timeline: bars,
-    table: { columns: STEP_COLUMNS, rows, hasMore: numbers.length > limit, empty: 'The run has no steps.' },
+    table: { columns: STEP_COLUMNS, rows, hasMore: remaining.length > limit, empty: 'The run has no steps.' },
   };
 }
 
-function summarizeStep({ status, steps }: Journal, number: number, nowMs: number) {
-  const step = steps[number]!;
-  // A run that exceeds its limits ends with pending steps.
+function createCancelAction(id: string): Action {
+  const warning = `The current or next sleep, wait for a signal or cancellable call of ${id} throws Cancelled. Other calls continue.`;
+  return { name: 'cancel', title: 'Cancel run', command: ['cancel', id], warning };
+}
+
+/** Returns the values for the {@link STEP_COLUMNS}. */
+function summarizeStep(status: RunStatus, number: number, step: Step, nowMs: number) {
+  // A run that has failed at its limits may leave steps pending. Their duration ends with the run.
   const untilMs = status.state === 'running' ? nowMs : status.endedMs;
-  const { endedMs = untilMs, failures, lastFailure, name, startedMs } = step;
+  const { failures, lastFailure } = getAttempts(step);
+  const { error, result } = readOutcome(step);
   return {
-    title: `${number}. ${name}`,
+    title: `${number}. ${step.name}`,
     state: getStepState(step, untilMs),
-    offsetMs: startedMs - status.startedMs,
-    durationMs: endedMs - startedMs,
+    offsetMs: step.startedMs - status.startedMs,
+    durationMs: (step.endedMs ?? untilMs) - step.startedMs,
     failures,
-    result: decode(step.value),
-    error: step.error === undefined ? lastFailure : formatError(decode(step.error) as RunError),
+    result,
+    error: error ?? lastFailure,
   };
 }
 
-function showStep(id: string, journal: Journal, number: number, nowMs: number): Page | undefined {
-  const step = journal.steps[number];
+function showStep(id: string, { status, steps }: Journal, number: number, nowMs: number): Page | undefined {
+  const step = steps[number];
   if (!step) return undefined;
-  const { call, dueMs, endedMs } = step;
-  const { durationMs, error, result, state } = summarizeStep(journal, number, nowMs);
-  const isDue = endedMs === undefined && dueMs !== Infinity;
+  const { durationMs, failures, state } = summarizeStep(status, number, step, nowMs);
+  const { error, result } = readOutcome(step);
+  const call = isPending(step) && step.kind === 'service' ? step.call : undefined;
+  const dueMs = isPending(step) ? getDueMs(step) : Infinity;
   return {
-    actions: listStepActions(id, journal, number),
+    actions: listStepActions(id, status, number, step),
     facts: [
       { title: 'Step', value: step.name },
-      { title: 'Entity', value: step.key },
+      { title: 'Entity', value: step.kind === 'command' ? step.key : undefined },
       { ...STATE, value: state },
       { ...STARTED, value: step.startedMs },
       { ...DURATION, value: durationMs },
-      { ...FAILURES, value: step.failures },
-      { title: call ? 'Next attempt' : 'Due', type: 'time', value: isDue ? dueMs : undefined },
-      { title: 'Last failure', type: 'error', value: step.lastFailure },
+      { ...FAILURES, value: failures },
+      { title: call ? 'Next attempt' : 'Due', type: 'time', value: dueMs === Infinity ? undefined : dueMs },
+      { title: 'Last failure', type: 'error', value: getAttempts(step).lastFailure },
       { title: 'Idempotency key', value: call?.idempotencyKey },
-      { title: 'Arguments', type: 'data', value: decode(call?.args) },
+      { title: 'Arguments', type: 'data', value: call && decode(call.args) },
       { ...RESULT, value: result },
-      { ...ERROR, value: step.error && error },
+      { ...ERROR, value: error },
     ],
   };
 }
 
-function listStepActions(id: string, { status, steps }: Journal, number: number): readonly Action[] {
-  const { call, endedMs, failures, name } = steps[number]!;
-  if (status.state !== 'running' || endedMs !== undefined) return [];
-  const warning = `${name} throws Indeterminate in the run ${id}, which may then compensate. A call may have had its effect, or may still have it.`;
+/**
+ * Returns the buttons of a step. Any pending step can fail, and a service step can be retried after a failed attempt.
+ */
+function listStepActions(id: string, status: RunStatus, number: number, step: Step): readonly Action[] {
+  if (status.state !== 'running' || !isPending(step)) return [];
+  const warning = `${step.name} throws Indeterminate in the run ${id}, which may then compensate. A call may have had its effect, or may still have it.`;
   const retry: Action = { name: 'retry', title: 'Retry', command: ['resolveStep', id, number, 'retry'] };
   const fail: Action = { name: 'fail', title: 'Fail', command: ['resolveStep', id, number, 'fail'], warning };
-  return call && failures ? [retry, fail] : [fail];
+  return getAttempts(step).failures ? [retry, fail] : [fail];
 }
 
 function getStepState(step: Step, nowMs: number): string {
-  if (step.endedMs !== undefined) return step.error === undefined ? 'completed' : 'failed';
+  if (!isPending(step)) return step.error === undefined ? 'completed' : 'failed';
   if (isStuck(step, nowMs)) return 'stuck';
-  return step.failures ? 'retrying' : 'pending';
+  return getAttempts(step).failures ? 'retrying' : 'pending';
 }
 
-const isStuck = (step: Step, nowMs: number): boolean =>
-  step.endedMs === undefined && findStuckMs([step]) <= nowMs;
+function isStuck(step: PendingStep, nowMs: number): boolean {
+  return findStuckMs([step]) <= nowMs;
+}
 
-const decode = (encoded: string | undefined): unknown => encoded && decodeValue(keyToBytes(encoded));
+/** Returns the failed attempts of a service step. Steps of other kinds have none. */
+function getAttempts(step: Step): { readonly failures?: number; readonly lastFailure?: string } {
+  return step.kind === 'service' ? step : {};
+}
 
-const formatError = ({ code, message }: RunError): string =>
-  code === 'CommandRejected' ? message : `${code}: ${message}`;
+/** Returns the result of a step, or the text of its error. A pending step has neither. */
+function readOutcome(step: Step): { readonly result?: unknown; readonly error?: string } {
+  if (isPending(step)) return {};
+  if (step.error === undefined) return { result: decode(step.value) };
+  return { error: formatError(decode(step.error) as RunError) };
+}
+
+function decode(encoded: string): unknown {
+  return decodeValue(keyToBytes(encoded));
+}
+
+/** Omits the code `CommandRejected`, which every error of the user's own code has. */
+function formatError({ code, message }: RunError): string {
+  return code === 'CommandRejected' ? message : `${code}: ${message}`;
+}

@@ -44,7 +44,7 @@ import { Configuration, Master } from '../../service/standard/index.js';
 import { EntityMemory, type NondeterministicCommand, Replica } from '../../state-machine/index.js';
 import { BackupService } from '../backup/backup.js';
 import { GroupBackup } from '../backup/continuous-backup.js';
-import { ServiceSteps } from '../workflows/service-steps.js';
+import { ServiceCallDuty } from '../workflows/service-call-duty.js';
 import { GroupLifecycle, type LifecycleSteps } from './group-lifecycle.js';
 import { GroupStatus } from './group-status.js';
 import type { RaftServiceOptions } from './options.js';
@@ -100,8 +100,8 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   const ports = createPorts(options, service);
   const { channels: links, clock, logger, soon } = ports;
   const meters = new GroupMeters(clock, logger);
-  const serviceSteps = new ServiceSteps(server, ports);
-  const state = createState(options, ports, meters, serviceSteps);
+  const serviceCalls = new ServiceCallDuty(server, ports);
+  const state = createState(options, ports, meters, serviceCalls);
   const { history, replica } = state;
   const duties = new Duties();
   const common = { duties, meters, ports, service, settings };
@@ -162,7 +162,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   const isLeader = (): boolean => lifecycle.node?.isLeader ?? false;
   const observers = new LocalEventObservers({ soon, logger, decode: decodeValue, isLeader });
   replica.subscriptions.localListener = observers;
-  duties.add(createClockDuty(options), serviceSteps, { stopped: () => observers.close() });
+  duties.add(createClockDuty(options), serviceCalls, { stopped: () => observers.close() });
   const backup = options.backup && new GroupBackup(lifecycle, { server, clock, meters }, options.backup);
   if (backup) duties.add(backup);
   const status = new GroupStatus({ backup, history, lifecycle, meters, replica, service: rpc });
@@ -197,7 +197,7 @@ function createState(
   { events, server }: GroupOptions,
   { heap, logger }: HostPorts,
   meters: GroupMeters,
-  serviceSteps: ServiceSteps,
+  serviceCalls: ServiceCallDuty,
 ): LocalState {
   const history = new CommandHistory();
   const entityMemory =
@@ -209,7 +209,7 @@ function createState(
       getExternalHashes: () => state.group.getExternalHashes(),
       entityMemory,
       project: localProject,
-      beforeChange: serviceSteps.noteChange,
+      beforeChange: serviceCalls.noteChange,
       onLargeMachine: (machine, bytes) => logger.log('warn', LARGE_MACHINE, { machine, bytes }),
       onLargeEntity: (entity) => logger.log('warn', LARGE_ENTITY, { ...entity }),
       onCommand: (call, position, outcome) =>

@@ -1,67 +1,87 @@
-/** The part of the slots that one user may fill. */
+/** The fraction of a service's slots that the runs of one user may take. */
 const USER_SHARE = 1 / 8;
 
-/** Limits the attempts in flight for one service, so that a service that hangs stops no other. */
+/**
+ * Limits the attempts that a group has in flight for one service. Each service has its own slots, so a service that
+ * hangs does not delay the calls of another.
+ *
+ * A call that finds no free slot is not queued here. It stays in the queue on disk, and this class only remembers that
+ * there is a backlog, so that `ServiceCaller` scans that queue again.
+ *
+ * In all methods, `user` is `undefined` for a run whose starter has no quotas. Such runs may take all slots.
+ */
 export class CallSlots {
   readonly #limit: number;
-  /** `undefined` stands for all principals without quotas. */
-  readonly #byUser = new Map<string | undefined, number>();
-  #count = 0;
-  /** Both since the last scan of the queue. */
-  #released = 0;
+  /** The number of attempts in flight for each user that has any. */
+  readonly #takenByUser = new Map<string | undefined, number>();
+  /** The number of attempts in flight, without those that are within {@link freeDuring}. */
+  #takenCount = 0;
+  /** The number of attempts that have ended since the last scan began. */
+  #releasedCount = 0;
   #hasBacklog = false;
 
   constructor(limit: number) {
     this.#limit = limit;
   }
 
-  /** Whether a call has found no room. */
+  /** Whether a call has found no free slot since the last scan began. */
   get hasBacklog(): boolean {
     return this.#hasBacklog;
   }
 
-  /** A scan passes all calls in flight, and those of users without room. So it waits until it can begin several. */
-  get needsScan(): boolean {
-    return this.#hasBacklog && this.#released >= this.#count / 2;
+  /**
+   * Whether calls are waiting, and enough slots have become free to justify a scan. A scan has to skip the calls that
+   * are in flight, and those of users without a free slot. So one scan for each released slot would be too expensive.
+   */
+  get isScanWorthwhile(): boolean {
+    return this.#hasBacklog && this.#releasedCount >= this.#takenCount / 2;
   }
 
+  /** Forgets the backlog. The scan that follows records it again if calls still find no slot. */
   beginScan(): void {
-    this.#released = 0;
+    this.#releasedCount = 0;
     this.#hasBacklog = false;
   }
 
-  /** Whether there is room for a call of this user. Notes the backlog otherwise. */
-  admits(user: string | undefined): boolean {
-    const share = user === undefined ? 1 : USER_SHARE;
-    return this.#check((this.#byUser.get(user) ?? 0) < share * this.#limit) && this.admitsAny();
-  }
-
-  admitsAny(): boolean {
-    return this.#check(this.#count < this.#limit);
-  }
-
-  #check(hasRoom: boolean): boolean {
-    this.#hasBacklog ||= !hasRoom;
+  /** Returns whether any slot is free. Records a backlog if none is. */
+  checkRoom(): boolean {
+    const hasRoom = this.#takenCount < this.#limit;
+    if (!hasRoom) this.#hasBacklog = true;
     return hasRoom;
   }
 
+  /** Returns whether a run of this user may take a slot. Records a backlog if it may not. */
+  checkRoomFor(user: string | undefined): boolean {
+    const userLimit = user === undefined ? this.#limit : this.#limit * USER_SHARE;
+    if (this.#countTakenBy(user) < userLimit) return this.checkRoom();
+    this.#hasBacklog = true;
+    return false;
+  }
+
   take(user: string | undefined): void {
-    this.#count += 1;
-    this.#byUser.set(user, (this.#byUser.get(user) ?? 0) + 1);
+    this.#takenCount += 1;
+    this.#takenByUser.set(user, this.#countTakenBy(user) + 1);
   }
 
   release(user: string | undefined): void {
-    const own = this.#byUser.get(user)! - 1;
-    this.#count -= 1;
-    this.#released += 1;
-    if (own > 0) this.#byUser.set(user, own);
-    else this.#byUser.delete(user);
+    this.#takenCount -= 1;
+    this.#releasedCount += 1;
+    const remaining = this.#countTakenBy(user) - 1;
+    if (remaining > 0) this.#takenByUser.set(user, remaining);
+    else this.#takenByUser.delete(user);
   }
 
-  /** Counts an attempt only towards its user meanwhile. Otherwise eight users at their quotas could stop all others. */
-  async pause(delay: Promise<void>): Promise<void> {
-    this.#count -= 1;
+  /**
+   * Lets other users have the slot of an attempt until `delay` resolves. The attempt still counts towards the share of
+   * its own user. Without this, eight users whose outcomes wait for their quotas could hold all slots.
+   */
+  async freeDuring(delay: Promise<void>): Promise<void> {
+    this.#takenCount -= 1;
     await delay;
-    this.#count += 1;
+    this.#takenCount += 1;
+  }
+
+  #countTakenBy(user: string | undefined): number {
+    return this.#takenByUser.get(user) ?? 0;
   }
 }

@@ -16,18 +16,22 @@ import { encodeValue } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import { isFinalError } from '../../service/index.js';
 import {
+  asReadyStep,
   checkReplySize,
   getUser,
-  isReady,
   type Replica,
-  type ReplyKind,
   type ServiceCall,
+  type StepReply,
 } from '../../state-machine/index.js';
 import { CallSlots } from './call-slots.js';
 
-/** The calls of one service that a group has in flight. */
+/** The limit on the attempts that a group has in flight for one service. The service may have a lower limit. */
 const MAX_CALLS = 256;
+
+/** The pause before the outcome of an attempt is proposed again, after its entry has failed. */
 const REPLY_RETRY_MS = 1_000;
+
+/** The limit on the characters of an error message that the journal stores for a failed attempt. */
 const MAX_REASON_LENGTH = 500;
 
 export interface ServiceCallerOptions {
@@ -35,193 +39,230 @@ export interface ServiceCallerOptions {
   readonly server: Pick<RpcServer, 'callLocally' | 'getAccount' | 'getMaxConcurrentCalls'>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Appends an entry. Resolves when it has been applied, and rejects with its error. */
+  /** Appends an entry to the log. Resolves when the entry has been applied, and rejects if applying it has failed. */
   readonly propose: (proposal: ServiceReplyProposal, principal: Principal | undefined) => Promise<void>;
-  /** Requests a call of `dispatch`. */
+  /** Must cause a later call of `dispatch`. Must not call `dispatch` directly, because a command may be running. */
   readonly onWork: () => void;
 }
 
 /** One attempt of a service step. */
 interface Attempt {
   readonly machine: MachineId;
-  readonly id: string;
-  readonly uuid: string;
-  readonly step: number;
+  /** The key of the run's entity. */
+  readonly runId: string;
+  /** See `Journal.uuid`. */
+  readonly runUuid: string;
+  readonly stepNumber: number;
   readonly call: ServiceCall;
+  /** The starter of the run. `undefined` without authentication. */
   readonly principal: Principal | undefined;
+  /** The user whose share of the slots this attempt takes. `undefined` if the starter has no quotas. */
   readonly user: string | undefined;
 }
 
 /**
- * Performs the service steps of a group's workflows, for one term of its leader. Nothing here must survive: the next
- * leader finds every step without a logged outcome, and repeats it with the same idempotency key.
+ * Performs the service steps of a group's workflows, for one term of its leader. It finds ready steps in two ways:
+ *
+ * - It visits each run that a command has changed. That is the usual way, and reads no index.
+ * - It scans the queue of service calls: at the start of the term, and when calls have had to wait for a slot.
  */
 export class ServiceCaller {
   readonly #options: ServiceCallerOptions;
   readonly #stopped = new AbortController();
-  readonly #slots = new Map<string, CallSlots>();
+  readonly #slotsByService = new Map<string, CallSlots>();
   /** The idempotency keys of the attempts whose outcomes have not been applied yet. */
   readonly #inFlight = new Set<string>();
-  readonly #changed = new Map<MachineId, Set<string>>();
+  /** For each workflow, the IDs of the runs to visit in the next dispatch. A scan follows the order of this map. */
+  readonly #changedRuns = new Map<MachineId, Set<string>>();
   #needsScan = true;
 
   constructor(options: ServiceCallerOptions) {
     this.#options = options;
-    for (const machine of options.workflows.machines) this.#changed.set(machine, new Set());
+    for (const machine of options.workflows.machines) this.#changedRuns.set(machine, new Set());
   }
 
-  /** Must be called for each command, so that its service steps begin without a scan. */
+  /** Makes the next dispatch visit a run. Must be called for every command; ignores machines that are not workflows. */
   noteChange(machine: MachineId, key: string | undefined): void {
-    if (this.#changed.get(machine)?.add(key!)) this.#options.onWork();
-  }
-
-  /** Must be called regularly, so that a few free places do not stay unused. */
-  maintain(): void {
-    for (const slots of this.#slots.values()) this.#needsScan ||= slots.hasBacklog;
+    const runIds = this.#changedRuns.get(machine);
+    if (!runIds || key === undefined) return;
+    runIds.add(key);
     this.#options.onWork();
   }
 
-  /** Begins the attempts that have room. Reads the replica, so no command may be running. */
+  /**
+   * Requests a scan if any call waits for a slot. Must be called regularly, because the end of an attempt only causes a
+   * scan if many slots have become free.
+   */
+  maintain(): void {
+    for (const slots of this.#slotsByService.values()) this.#needsScan ||= slots.hasBacklog;
+    this.#options.onWork();
+  }
+
+  /** Begins an attempt for each ready step that finds a free slot. Reads the replica, so no command may be running. */
   dispatch(): void {
     if (this.#needsScan) this.#scan();
-    for (const [machine, ids] of this.#changed) {
-      for (const id of ids) if (ids.delete(id)) this.#visit(machine, id);
+    for (const [machine, runIds] of this.#changedRuns) {
+      for (const runId of runIds) {
+        // The ID is removed first, so that a run which cannot be read does not make every later dispatch throw.
+        runIds.delete(runId);
+        this.#visit(machine, runId);
+      }
     }
   }
 
-  /** Aborts the signals of all attempts. */
+  /** Aborts the `context.signal` of every attempt in flight. No further outcome is proposed. */
   stop(): void {
     this.#stopped.abort(
       new DecoraftError('Cancelled', 'this node no longer leads; the next leader repeats the step'),
     );
   }
 
+  /** Reads the queue of service calls of each workflow, and begins attempts until the slots are taken. */
   #scan(): void {
-    const { workflows } = this.#options;
-    for (const slots of this.#slots.values()) slots.beginScan();
-    for (const machine of this.#changed.keys()) {
-      for (const service of workflows.listServices(machine)) {
-        const slots = this.#getSlots(service);
-        for (const { id, user } of slots.admitsAny() ? workflows.listCallers(machine, service) : []) {
-          if (slots.admits(user)) this.#visit(machine, id);
-          else if (!slots.admitsAny()) break;
-        }
-      }
+    for (const slots of this.#slotsByService.values()) slots.beginScan();
+    for (const machine of this.#changedRuns.keys()) {
+      for (const service of this.#options.workflows.listQueuedServices(machine))
+        this.#scanService(machine, service);
     }
     this.#needsScan = false;
-    // Workflows take turns at being first.
-    const [first] = this.#changed;
-    if (first && this.#changed.delete(first[0])) this.#changed.set(...first);
+    // Workflows share the slots of a service. If each scan began with the same workflow, its runs could take them all.
+    moveFirstToEnd(this.#changedRuns);
   }
 
-  #visit(machine: MachineId, id: string): void {
-    const journal = this.#options.workflows.findJournal(machine, id);
+  #scanService(machine: MachineId, service: string): void {
+    const slots = this.#getSlots(service);
+    if (!slots.checkRoom()) return;
+    for (const { id, user } of this.#options.workflows.listQueuedRuns(machine, service)) {
+      // If only this user has no room, the scan continues with the runs of other users.
+      if (slots.checkRoomFor(user)) this.#visit(machine, id);
+      else if (!slots.checkRoom()) return;
+    }
+  }
+
+  /** Begins an attempt for each ready step of one run, unless the step is in flight already or finds no slot. */
+  #visit(machine: MachineId, runId: string): void {
+    const journal = this.#options.workflows.findJournal(machine, runId);
     if (!journal?.readyCall) return;
-    const { principal, steps, uuid } = journal;
-    const user = getUser(principal);
-    for (const [number, step] of steps.entries()) {
-      if (
-        !isReady(step) ||
-        this.#inFlight.has(step.call.idempotencyKey) ||
-        !this.#getSlots(step.call.service).admits(user)
-      )
-        continue;
-      void this.#perform({
-        machine,
-        id,
-        uuid,
-        step: number,
-        call: step.call,
-        principal: principal && copyPrincipal(principal),
-        user,
-      });
+    const user = getUser(journal.principal);
+    for (const [stepNumber, step] of journal.steps.entries()) {
+      const call = asReadyStep(step)?.call;
+      if (!call || this.#inFlight.has(call.idempotencyKey)) continue;
+      if (!this.#getSlots(call.service).checkRoomFor(user)) continue;
+      // The service receives a copy of the principal, so that it cannot change the replicated state.
+      const principal = journal.principal && copyPrincipal(journal.principal);
+      void this.#perform({ machine, runId, runUuid: journal.uuid, stepNumber, call, principal, user });
     }
   }
 
   #getSlots(service: string): CallSlots {
-    if (!this.#slots.has(service))
-      this.#slots.set(
-        service,
-        new CallSlots(Math.min(MAX_CALLS, this.#options.server.getMaxConcurrentCalls(service))),
-      );
-    return this.#slots.get(service)!;
+    const existing = this.#slotsByService.get(service);
+    if (existing) return existing;
+    const slots = new CallSlots(Math.min(MAX_CALLS, this.#options.server.getMaxConcurrentCalls(service)));
+    this.#slotsByService.set(service, slots);
+    return slots;
   }
 
-  /** Never rejects. */
+  /** Calls the service and logs the outcome, while the attempt holds a slot. Never rejects. */
   async #perform(attempt: Attempt): Promise<void> {
-    const { call, id, machine, user } = attempt;
+    const { call, machine, runId, user } = attempt;
     const slots = this.#getSlots(call.service);
     this.#inFlight.add(call.idempotencyKey);
     slots.take(user);
-    await this.#reply(attempt, await this.#call(attempt));
+    const reply = await this.#call(attempt);
+    await this.#logReply(attempt, reply);
     slots.release(user);
     this.#inFlight.delete(call.idempotencyKey);
-    this.#needsScan ||= slots.needsScan;
-    this.noteChange(machine, id);
+    this.#needsScan ||= slots.isScanWorthwhile;
+    // The run may have a ready step that was skipped while this attempt was in flight.
+    this.noteChange(machine, runId);
   }
 
-  async #call({ call, id, principal = ANONYMOUS }: Attempt): Promise<readonly [ReplyKind, Uint8Array]> {
-    const { args, idempotencyKey, method, service, timeoutMs } = call;
-    const { signal } = this.#stopped;
+  /** Calls the service once, and returns the reply for the run. Never rejects: an error becomes a reply too. */
+  async #call(attempt: Attempt): Promise<StepReply> {
+    const name = `${attempt.call.service}.${attempt.call.method}`;
     try {
-      const [kind, data] = await this.#options.server
-        .callLocally({
-          service,
-          method,
-          payload: keyToBytes(args),
-          principal,
-          idempotencyKey,
-          timeoutMs,
-          signal,
-        })
-        .then((value) => ['value', value] as const, toFinalReply);
-      return [kind, checkReplySize(data, `the outcome of ${service}.${method}`)];
+      const reply = await this.#callForOutcome(attempt);
+      checkReplySize(reply.data, `the outcome of ${name}`);
+      return reply;
     } catch (thrown) {
       const reason = getErrorMessage(thrown).slice(0, MAX_REASON_LENGTH);
-      if (!signal.aborted)
-        this.#options.logger.log('warn', `an attempt of the step ${service}.${method} failed: ${reason}`, {
-          run: id,
-          err: thrown,
-        });
-      // The limit may have split a surrogate pair.
-      return ['failure', encodeValue(Buffer.from(reason).toString())];
+      if (!this.#stopped.signal.aborted) {
+        const details = { run: attempt.runId, err: thrown };
+        this.#options.logger.log('warn', `an attempt of the step ${name} failed: ${reason}`, details);
+      }
+      // Shortening the message may have split a surrogate pair. A round trip through UTF-8 replaces the lone half.
+      return { kind: 'failure', data: encodeValue(Buffer.from(reason).toString()) };
     }
   }
 
-  /** Repeats the entry, not the call, while a limit keeps the run from its next step. */
-  async #reply(
-    { call: { service }, id, machine, principal, step, uuid }: Attempt,
-    reply: readonly [ReplyKind, Uint8Array],
-  ): Promise<void> {
-    const { clock, logger, propose, server } = this.#options;
+  /** Returns the service's result, or an error that ends the step. Rejects with an error that needs another attempt. */
+  async #callForOutcome({ call, principal = ANONYMOUS }: Attempt): Promise<StepReply> {
+    const { args, idempotencyKey, method, service, timeoutMs } = call;
+    try {
+      const data = await this.#options.server.callLocally({
+        service,
+        method,
+        payload: keyToBytes(args),
+        principal,
+        idempotencyKey,
+        timeoutMs,
+        signal: this.#stopped.signal,
+      });
+      return { kind: 'value', data };
+    } catch (thrown) {
+      if (!isFinalError(thrown)) throw thrown;
+      const error = { code: thrown.code, message: getErrorMessageWithoutCode(thrown), data: thrown.data };
+      return { kind: 'error', data: encodeValue(error) };
+    }
+  }
+
+  /**
+   * Proposes the reply until the run has accepted it, or this node no longer leads. The entry fails while a limit keeps
+   * the run from beginning its next step. Then only the entry is repeated, and the service is not called again.
+   */
+  async #logReply(attempt: Attempt, reply: StepReply): Promise<void> {
+    const { logger, propose, server } = this.#options;
+    const { principal, runId } = attempt;
     const { signal } = this.#stopped;
-    const call = {
-      machine,
-      operation: operationId(RESUME),
-      args: encodeValue([id, uuid, step, ...reply]),
-    };
-    // Unlike a message, this entry waits for no turn of its user. Only one delay: a busy user is never free of debt.
+    const proposal = createProposal(attempt, reply);
+    // A reply does not wait in a mailbox, where the work of a user is paced. So it waits here if the user has exceeded
+    // its quota of work. It waits only once, because a busy user may exceed that quota all the time.
     const delayMs = principal && server.getAccount(principal)?.getDelayMs();
-    if (delayMs) await this.#getSlots(service).pause(sleep(clock, delayMs, signal));
+    if (delayMs) await this.#pause(attempt, delayMs);
     while (!signal.aborted) {
       try {
-        return await propose({ kind: 'service-reply', call }, principal);
+        return await propose(proposal, principal);
       } catch (thrown) {
-        // The leader of the run's new group repeats the call.
-        if (signal.aborted || hasCode(thrown, 'Moved')) return;
+        if (signal.aborted) return;
+        // A split has moved the run to another group, whose leader will call the service again.
+        if (hasCode(thrown, 'Moved')) return;
         const message = `a run cannot continue after a service step; retrying: ${getErrorMessage(thrown)}`;
-        if (!hasCode(thrown, 'NotLeader')) logger.log('warn', message, { run: id });
-        await this.#getSlots(service).pause(sleep(clock, REPLY_RETRY_MS, signal));
+        if (!hasCode(thrown, 'NotLeader')) logger.log('warn', message, { run: runId });
+        await this.#pause(attempt, REPLY_RETRY_MS);
       }
     }
   }
+
+  /** Waits for `delayMs`, or until this caller stops. Other users may take the attempt's slot meanwhile. */
+  #pause({ call }: Attempt, delayMs: number): Promise<void> {
+    const delay = sleep(this.#options.clock, delayMs, this.#stopped.signal);
+    return this.#getSlots(call.service).freeDuring(delay);
+  }
 }
 
-/** Throws an error that needs another attempt. */
-function toFinalReply(thrown: unknown): readonly [ReplyKind, Uint8Array] {
-  if (!isFinalError(thrown)) throw thrown;
-  return [
-    'error',
-    encodeValue({ code: thrown.code, message: getErrorMessageWithoutCode(thrown), data: thrown.data }),
-  ];
+/** Returns the entry that passes a reply to `Workflow.$resume`. */
+function createProposal(attempt: Attempt, { data, kind }: StepReply): ServiceReplyProposal {
+  const { machine, runId, runUuid, stepNumber } = attempt;
+  // The first argument of any call of an entity is its key.
+  const args = encodeValue([runId, runUuid, stepNumber, kind, data]);
+  return { kind: 'service-reply', call: { machine, operation: operationId(RESUME), args } };
+}
+
+/** Makes the first entry of a map its last in the order of iteration. */
+function moveFirstToEnd<Key, Value>(map: Map<Key, Value>): void {
+  const [first] = map;
+  if (!first) return;
+  const [key, value] = first;
+  map.delete(key);
+  map.set(key, value);
 }

@@ -1,5 +1,10 @@
 /**
- * Finds out whether a command adds data, from a run that is rolled back. Only needed while a node is full.
+ * Estimates how many bytes a command adds to the fields of a machine, without encoding the state. The undo log reports
+ * each write before it happens, so the estimate only has to compare the values that were overwritten with those that
+ * have replaced them. `trial.ts` is the only user.
+ *
+ * Under an undo log, a command sees each object that existed before it through a proxy, and its own new objects
+ * directly. This file uses that difference to tell old data from new data.
  */
 import { isEvent } from '../../api/event.js';
 import {
@@ -12,17 +17,29 @@ import {
 } from '../../state/object-graph.js';
 import { type UndoLog, unwrap } from '../../state/undo-log.js';
 
-/** The estimated size of any value, without its text or parts. */
+/** The estimated size of any value by itself. The characters of a string and the parts of an object are added. */
 const VALUE_BYTES = 16;
 
-/** Records the values that a command replaces, and compares their size with that of the new ones. */
+/** The content of one key of an object or a collection: key and value, only the key for a set, or empty if absent. */
+type Entry = readonly unknown[];
+
+/** The values that a command has put into the state, and those that it has taken out. */
+interface Changes {
+  readonly added: unknown[];
+  readonly removed: unknown[];
+}
+
+/** Records the values that one command overwrites, and compares their size with that of the new values. */
 export class GrowthObserver implements AccessObserver {
-  /** The earlier entries of objects and collections, by key. */
-  readonly #entries = new Map<object, Map<unknown, readonly unknown[]>>();
-  readonly #arrays = new Map<unknown[], readonly unknown[]>();
-  readonly #cleared = new Set<object>();
+  /** The machine itself, whose properties are its fields. */
   readonly #fields: Properties;
   readonly #fieldsBefore: Properties;
+  /** For each changed object, map or set, the entries that it had before the command, under the changed keys. */
+  readonly #entriesBefore = new Map<object, Map<unknown, Entry>>();
+  /** For each changed array, a copy of its elements before the command. */
+  readonly #arraysBefore = new Map<unknown[], readonly unknown[]>();
+  /** The maps and sets that the command has cleared. */
+  readonly #cleared = new Set<object>();
 
   constructor(machine: object) {
     this.#fields = machine as Properties;
@@ -33,71 +50,109 @@ export class GrowthObserver implements AccessObserver {
 
   expose(): void {}
 
+  /** Saves the content that the command is about to overwrite. Only the first write to each place matters. */
   write(target: object, key: unknown): void {
-    if (Array.isArray(target)) {
-      if (!this.#arrays.has(target)) this.#arrays.set(target, target.slice());
-    } else if (key === ALL_KEYS) {
-      this.#cleared.add(target);
-    } else {
-      const entries = this.#entries.get(target) ?? new Map<unknown, readonly unknown[]>();
-      if (!entries.has(key)) this.#entries.set(target, entries.set(key, readEntry(target, key)));
-    }
+    if (Array.isArray(target)) this.#saveArray(target);
+    else if (key === ALL_KEYS) this.#cleared.add(target);
+    else this.#saveEntry(target, key);
   }
 
   /**
-   * Returns the estimated bytes that the command adds, or 0. Call it before the rollback.
+   * Returns the estimated number of bytes that the command adds; 0 if it removes at least as much. Must be called after
+   * the command, and before the rollback.
    *
-   * @param others Further data that the command would store.
+   * @param otherData Values that the command stores outside of the fields, such as the arguments of its timers.
    */
-  countBytes(log: UndoLog, others: readonly unknown[]): number {
-    const [added, removed] = [[...others], [...this.#cleared]] as [unknown[], unknown[]];
-    for (const name of new Set([this.#fields, this.#fieldsBefore].flatMap(Object.keys))) {
-      const [before, after] = [this.#fieldsBefore[name], this.#fields[name]];
+  countBytes(log: UndoLog, otherData: readonly unknown[]): number {
+    const changes: Changes = { added: [...otherData], removed: [...this.#cleared] };
+    this.#collectFieldChanges(log, changes);
+    this.#collectEntryChanges(log, changes);
+    this.#collectArrayChanges(log, changes);
+    return countNetBytes(changes);
+  }
+
+  #saveArray(array: unknown[]): void {
+    if (!this.#arraysBefore.has(array)) this.#arraysBefore.set(array, array.slice());
+  }
+
+  #saveEntry(target: object, key: unknown): void {
+    const entries = this.#entriesBefore.get(target) ?? new Map<unknown, Entry>();
+    if (entries.has(key)) return;
+    entries.set(key, readEntry(target, key));
+    this.#entriesBefore.set(target, entries);
+  }
+
+  #collectFieldChanges(log: UndoLog, { added, removed }: Changes): void {
+    const names = new Set([...Object.keys(this.#fields), ...Object.keys(this.#fieldsBefore)]);
+    for (const name of names) {
+      const before = this.#fieldsBefore[name];
+      const after = this.#fields[name];
+      // While the undo log is active, a field that the command has not assigned holds the proxy of its old value.
       if (isEvent(before) || log.wrap(before) === after) continue;
       removed.push(before);
       added.push(after);
     }
-    for (const [target, entries] of this.#entries) {
+  }
+
+  #collectEntryChanges(log: UndoLog, { added, removed }: Changes): void {
+    for (const [target, entries] of this.#entriesBefore) {
+      // The new entries are read through the proxy, because the object itself still has the keys that were deleted.
+      const proxy = log.wrap(target) as object;
       for (const [key, before] of entries) {
         removed.push(...before);
-        // Deletions are only visible through the proxy.
-        added.push(...readEntry(log.wrap(target) as object, key));
+        added.push(...readEntry(proxy, key));
       }
     }
-    for (const [after, before] of this.#arrays) {
+  }
+
+  #collectArrayChanges(log: UndoLog, { added, removed }: Changes): void {
+    for (const [after, before] of this.#arraysBefore) {
       removed.push(getChangedPart(before, after));
-      added.push(getChangedPart(after, before).map((value) => log.wrap(value)));
+      // Wrapping marks the elements that existed before the command, so that moving them does not count as growth.
+      added.push(getChangedPart(after, before).map((element) => log.wrap(element)));
     }
-    // The work is in proportion to what the command has created, however much it has kept or removed.
-    const seen = new Set<unknown>();
-    let bytes = 0;
-    for (const size of listSizes(added, seen)) bytes += size;
-    for (const size of listSizes(removed, seen)) if ((bytes -= size) < 0) break;
-    return Math.max(0, bytes);
   }
 }
 
-/** Returns the key and the value, or nothing. */
-function readEntry(target: object, key: unknown): readonly unknown[] {
-  if (target instanceof Map) return target.has(key) ? [key, target.get(key)] : [];
-  if (target instanceof Set) return target.has(key) ? [key] : [];
-  return Object.hasOwn(target, key as PropertyKey) ? [key, (target as Properties)[key as PropertyKey]] : [];
+/** Returns the size of the added values minus that of the removed values, but at least 0. */
+function countNetBytes({ added, removed }: Changes): number {
+  // Both walks share this set. So an object that was removed in one place and added in another frees no bytes.
+  const seen = new Set<unknown>();
+  let bytes = 0;
+  for (const size of listSizes(added, seen)) bytes += size;
+  for (const size of listSizes(removed, seen)) {
+    bytes -= size;
+    // Stopping here keeps the work in proportion to the added data, even if the command removes a huge collection.
+    if (bytes < 0) return 0;
+  }
+  return bytes;
 }
 
-/** Returns `list` without the start and the end that it has in common with `other`. */
+function readEntry(target: object, key: unknown): Entry {
+  if (target instanceof Map) return target.has(key) ? [key, target.get(key)] : [];
+  if (target instanceof Set) return target.has(key) ? [key] : [];
+  const name = key as PropertyKey;
+  return Object.hasOwn(target, name) ? [name, Reflect.get(target, name)] : [];
+}
+
+/** Returns `list` without the elements at its start and at its end that it has in common with `other`. */
 function getChangedPart(list: readonly unknown[], other: readonly unknown[]): readonly unknown[] {
-  const length = Math.min(list.length, other.length);
-  let [start, end] = [0, 0];
-  while (start < length && list[start] === other[start]) start += 1;
-  while (start + end < length && list.at(-1 - end) === other.at(-1 - end)) end += 1;
-  return list.slice(start, list.length - end);
+  const shorterLength = Math.min(list.length, other.length);
+  let prefixLength = 0;
+  while (prefixLength < shorterLength && list[prefixLength] === other[prefixLength]) prefixLength += 1;
+  const maxSuffixLength = shorterLength - prefixLength;
+  let suffixLength = 0;
+  while (suffixLength < maxSuffixLength && list.at(-1 - suffixLength) === other.at(-1 - suffixLength))
+    suffixLength += 1;
+  return list.slice(prefixLength, list.length - suffixLength);
 }
 
 /**
- * Yields the size of each value that is reachable from `roots`. An object in `seen` only counts as a
- * reference. So does a proxy, whose object existed before the command.
+ * Yields the estimated size of each value that is reachable from `roots`, and adds each object to `seen`. Does not look
+ * inside an object that is in `seen` already. Does not look inside a proxy either, whose object is not new.
  */
 function* listSizes(roots: Iterable<unknown>, seen: Set<unknown>): Generator<number, void> {
+  // A stack of iterators replaces recursion, because the state may be nested more deeply than the call stack allows.
   const stack = [roots[Symbol.iterator]()];
   for (let top = stack.at(-1); top; top = stack.at(-1)) {
     const next = top.next();
@@ -109,11 +164,12 @@ function* listSizes(roots: Iterable<unknown>, seen: Set<unknown>): Generator<num
     yield VALUE_BYTES + (typeof value === 'string' ? value.length : 0);
     if (!isReference(value) || seen.has(value)) continue;
     seen.add(value);
-    if (value !== next.value) continue;
+    const isProxy = value !== next.value;
+    if (isProxy) continue;
     const kind = getKind(value);
     if (kind === 'binary') yield (value as ArrayBuffer).byteLength;
     else if (kind === 'collection' || Array.isArray(value)) stack.push(listParts(value as Collection));
-    else if (kind === 'plain' || kind === 'instance') stack.push(listProperties(value as Properties));
+    else if (kind === 'plain' || kind === 'instance') stack.push(listProperties(value));
   }
 }
 
@@ -122,6 +178,6 @@ function* listParts(collection: Collection | readonly unknown[]): Generator {
   yield* collection.values();
 }
 
-function* listProperties(object: Properties): Generator {
-  for (const key of Object.keys(object)) yield* [key, object[key]];
+function* listProperties(object: object): Generator {
+  for (const key of Object.keys(object)) yield* [key, Reflect.get(object, key)];
 }

@@ -1,8 +1,28 @@
-import type { Principal } from '../../../base/index.js';
+/**
+ * # Space
+ *
+ * When a node is nearly out of disk space or memory, the leader refuses commands that add data. It must still accept
+ * all other commands, or the application could never delete anything to recover. This folder finds out which sort a
+ * command is, before the command enters the log. It is only used while space is short, by
+ * `host/services/command-checks.ts`.
+ *
+ * {@link findGrowth} uses the first of these methods that gives a result:
+ *
+ * 1. The class declares whether the command adds data, with `commandsThatAddData`.
+ * 2. A trial: the command runs on the real state under an undo log, and is rolled back. `growth.ts` measures what the
+ *    command has added. Read that file second.
+ * 3. If the undo log cannot record the command, the command runs on a copy of its entity, and the encoded sizes before
+ *    and after are compared. A single machine is never copied, because it may be as large as the whole state.
+ *
+ * If none applies, the command counts as one that adds data. The result only decides whether the leader accepts a
+ * command, so it may be an estimate, and replicas need not agree on it.
+ */
+import { type Principal, unreachable } from '../../../base/index.js';
 import type { Call, SessionId } from '../../../protocol/index.js';
 import type { BoundOperation } from '../../replica/calls/operation.js';
 import type { CommandPosition } from '../../replica/calls/running-command.js';
 import { combineObservers } from '../../replica/calls/transaction.js';
+import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { OpenTables } from '../../replica/tables.js';
 import { encodeMachineState } from '../../state/machine-state.js';
@@ -10,20 +30,42 @@ import { UndoLog } from '../../state/undo-log.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
 import { GrowthObserver } from './growth.js';
 
-/** Ends a trial run, so that it is rolled back. */
+/** Thrown after the command of a trial has returned, because an undo log only rolls back a function that throws. */
 const TRIAL_ENDED = new Error('the trial run has ended');
 
-/** Added to the arguments of a command whose growth is not measured. */
+/** If the growth of a command was not measured, its estimate is the size of its arguments plus this number. */
 const UNMEASURED_BYTES = 256;
 
+/** Describes a command that adds data, or may add data. */
 export interface Growth {
+  /** Names the command, for the error that refuses it. */
   readonly reason: string;
-  /** An estimate. */
+  /** An estimate of the added bytes. */
   readonly bytes: number;
 }
 
+/** The result of one method of finding out whether a command adds data. */
+type Finding =
+  | { readonly kind: 'adds-nothing' }
+  | { readonly kind: 'adds-measured'; readonly bytes: number }
+  | { readonly kind: 'adds-unmeasured' }
+  /** The method does not work for this command. */
+  | { readonly kind: 'unknown' };
+
+const ADDS_NOTHING: Finding = { kind: 'adds-nothing' };
+const ADDS_UNMEASURED: Finding = { kind: 'adds-unmeasured' };
+const UNKNOWN: Finding = { kind: 'unknown' };
+
+/** A command that is examined, with the position that it would have as the next entry. */
+interface Candidate {
+  readonly core: ReplicaCore;
+  readonly bound: BoundOperation;
+  readonly args: Uint8Array;
+  readonly position: CommandPosition;
+}
+
 /**
- * Finds out whether a valid command would add data now. Changes nothing, and reports nothing to listeners.
+ * Finds out whether a valid command would add data if it ran now. Changes nothing, and reports nothing to listeners.
  *
  * @returns `undefined` if the command adds no data.
  */
@@ -34,81 +76,108 @@ export function findGrowth(
   principal: Principal | undefined,
 ): Growth | undefined {
   const { commands, dispatcher, keys } = replica;
-  // A repeated command must receive its first outcome. The keys themselves have their own limit.
+  // A command with a known idempotency key does not run again, and its caller must receive the stored outcome. A new
+  // key does not count as growth either, because the stored keys have a limit of their own.
   if (keys.hasKnownKey(call, principal)) return undefined;
   const command = keys.unwrap(call);
   const bound = dispatcher.resolve('cmd', command);
-  const trial = [replica, bound, command.args, commands.peekPosition(session, principal)] as const;
-  const addsData = tryOut(...trial) ?? tryOnCopy(...trial);
-  const bytes = typeof addsData === 'number' ? addsData : UNMEASURED_BYTES + command.args.length;
-  if (addsData === undefined)
-    return { reason: `${bound.where} may add data (its class can list its commandsThatAddData)`, bytes };
-  return addsData ? { reason: `${bound.where} adds data`, bytes } : undefined;
+  const position = commands.peekPosition(session, principal);
+  const finding = examine({ core: replica, bound, args: command.args, position });
+  const unmeasuredBytes = UNMEASURED_BYTES + command.args.length;
+  switch (finding.kind) {
+    case 'adds-nothing':
+      return undefined;
+    case 'adds-measured':
+      return { reason: `${bound.where} adds data`, bytes: finding.bytes };
+    case 'adds-unmeasured':
+      return { reason: `${bound.where} adds data`, bytes: unmeasuredBytes };
+    case 'unknown':
+      return {
+        reason: `${bound.where} may add data (its class can list its commandsThatAddData)`,
+        bytes: unmeasuredBytes,
+      };
+    default:
+      return unreachable(finding);
+  }
 }
 
-/**
- * Returns the added bytes if it has measured them, and `undefined` if the undo log cannot record the command. A
- * command that throws adds nothing.
- */
-function tryOut(
-  core: ReplicaCore,
-  bound: BoundOperation,
-  args: Uint8Array,
-  position: CommandPosition,
-): boolean | number | undefined {
-  const { instances, own } = bound;
-  let { machine } = bound;
-  let log: UndoLog | undefined;
-  let addsData: boolean | number | undefined;
+function examine(candidate: Candidate): Finding {
   try {
-    const key = instances.keys && bound.read(args)[0];
-    const isNew = instances.keys?.exists(key) === false;
-    // After `exists`, which throws: a command for a moved key must reach the log, whose reply names the child.
-    addsData = machine.addsData.get(own.name);
-    if (addsData !== undefined || !machine.isTransactional) return isNew || addsData;
-    machine = instances.read(key);
-    if (instances.keys && position.principal)
-      core.features.guard?.checkCommand(machine, bound.name, position.principal);
-    const views = core.views.prepareChange(machine.id);
-    const growth = new GrowthObserver(machine.instance);
-    const trial = (log = new UndoLog(machine, views ? combineObservers(growth, views) : growth));
-    const tables = core.features.tables.open(machine);
-    trial.run(() => {
-      const { isDestroyed } = core.commands.attempt(bound, args, {
-        machine,
-        timers: machine.timers,
-        tables,
-        position,
-      });
-      addsData =
-        !isDestroyed &&
-        (isNew ||
-          Math.max(0, growth.countBytes(trial, machine.timers.requestedArguments) + countRowGrowth(tables)));
+    const finding = examineInPlace(candidate);
+    return finding.kind === 'unknown' ? tryOnCopy(candidate) : finding;
+  } catch {
+    // A command that throws adds nothing. It may enter the log, so that its caller receives the real error.
+    return ADDS_NOTHING;
+  }
+}
+
+/** Uses the declaration of the class, or else a trial with an undo log. Throws if the command could not even begin. */
+function examineInPlace(candidate: Candidate): Finding {
+  const { args, bound, core, position } = candidate;
+  const { instances } = bound;
+  const key = instances.keys ? bound.read(args)[0] : undefined;
+  // `exists` throws for a key that a split has moved. It must be called before the declaration is used: such a command
+  // must enter the log even if it adds data, because its reply tells the client the new group of the key.
+  const createsEntity = instances.keys?.exists(key) === false;
+  const isDeclaredToAdd = bound.machine.addsData.get(bound.own.name);
+  if (isDeclaredToAdd !== undefined) return isDeclaredToAdd || createsEntity ? ADDS_UNMEASURED : ADDS_NOTHING;
+  if (!bound.machine.isTransactional) return createsEntity ? ADDS_UNMEASURED : UNKNOWN;
+  const machine = instances.read(key);
+  // A trial must not run a command that the access rule refuses: its result could tell the caller about the entity.
+  if (instances.keys && position.principal)
+    core.features.guard?.checkCommand(machine, bound.name, position.principal);
+  return tryWithUndoLog(candidate, machine, createsEntity);
+}
+
+/** Runs the command on the real state, measures its growth, and rolls it back. */
+function tryWithUndoLog(candidate: Candidate, machine: RunnableVersion, createsEntity: boolean): Finding {
+  const { args, bound, core, position } = candidate;
+  const { timers } = machine;
+  const growth = new GrowthObserver(machine.instance);
+  // A snapshot that is being written may still read this state, so it must observe the writes of a trial too.
+  const views = core.views.prepareChange(machine.id);
+  const log = new UndoLog(machine, views ? combineObservers(growth, views) : growth);
+  const tables = core.features.tables.open(machine);
+  const measure = (): Finding => {
+    const { isDestroyed } = core.commands.attempt(bound, args, { machine, timers, tables, position });
+    if (isDestroyed) return ADDS_NOTHING;
+    if (createsEntity) return ADDS_UNMEASURED;
+    const bytes = growth.countBytes(log, timers.requestedArguments) + countRowGrowth(tables);
+    return bytes > 0 ? { kind: 'adds-measured', bytes } : ADDS_NOTHING;
+  };
+  // If the command throws, the finding keeps this value.
+  let finding = ADDS_NOTHING;
+  try {
+    log.run(() => {
+      finding = measure();
       throw TRIAL_ENDED;
     });
   } catch {
-    machine.timers.discard();
+    // The undo log has restored the fields. It does not cover the timers and messages that the command has requested.
+    timers.discard();
   }
-  return log?.isAborted ? undefined : (addsData ?? false);
+  return log.isAborted ? UNKNOWN : finding;
 }
 
-/** Like {@link tryOut}, without an undo log. Returns `undefined` for a single machine, which may be too large. */
-function tryOnCopy(...[core, bound, args, position]: Parameters<typeof tryOut>): boolean | undefined {
+/** Runs the command on a copy of its entity, and compares the encoded sizes. Throws what the command throws. */
+function tryOnCopy({ args, bound, core, position }: Candidate): Finding {
   const { keys } = bound.instances;
-  if (!keys) return undefined;
-  try {
-    const key = bound.read(args)[0] as string;
-    const machine = keys.copy(key);
-    const { timers } = machine;
-    const tables = core.features.tables.open(machine);
-    const beforeBytes = keys.exists(key) ? encodeMachineState(machine).length : 0;
-    if (core.commands.attempt(bound, args, { machine, timers, tables, position }).isDestroyed) return false;
-    const kept = [encodeMachineState(machine), ...timers.requestedArguments];
-    return kept.reduce((sum, { length }) => sum + length, countRowGrowth(tables)) > beforeBytes;
-  } catch {
-    return false;
-  }
+  if (!keys) return UNKNOWN;
+  const key = String(bound.read(args)[0]);
+  const machine = keys.copy(key);
+  const { timers } = machine;
+  const tables = core.features.tables.open(machine);
+  const bytesBefore = keys.exists(key) ? encodeMachineState(machine).length : 0;
+  const { isDestroyed } = core.commands.attempt(bound, args, { machine, timers, tables, position });
+  if (isDestroyed) return ADDS_NOTHING;
+  const timerBytes = timers.requestedArguments.reduce((sum, { length }) => sum + length, 0);
+  const bytesAfter = encodeMachineState(machine).length + timerBytes + countRowGrowth(tables);
+  return bytesAfter > bytesBefore ? ADDS_UNMEASURED : ADDS_NOTHING;
 }
 
-const countRowGrowth = (tables: OpenTables | undefined): number =>
-  tables ? tables.bytes - tables.reopen().bytes : 0;
+/** Returns the bytes that the command has added to the rows of tables. Negative if it has removed more. */
+function countRowGrowth(tables: OpenTables | undefined): number {
+  if (!tables) return 0;
+  const unchanged = tables.reopen();
+  return tables.bytes - unchanged.bytes;
+}

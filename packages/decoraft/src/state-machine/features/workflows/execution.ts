@@ -1,26 +1,46 @@
-import {
-  ANONYMOUS,
-  bytesToKey,
-  copyPrincipal,
-  DecoraftError,
-  getErrorMessageWithoutCode,
-  hasCode,
-  keyToBytes,
-  unreachable,
-} from '../../../base/index.js';
-import { fromRunError, RESUME, type RunStatus, type StableError } from '../../../protocol/index.js';
-import { type CommandContext, setKey, setRunning, type StateMachine } from '../../api/machine.js';
-import { toRejection } from '../../replica/calls/operation.js';
-import { createRandom } from '../../replica/calls/random.js';
-import { checkReplySize, encodeStableError } from '../../replica/calls/replies.js';
+/**
+ * Advances a run, within one command. A generator cannot be stored, so every command that affects a run starts the
+ * workflow from its first line:
+ *
+ * 1. The workflow receives the recorded outcomes of its steps, in their original order. That has no effects.
+ * 2. Each step that the workflow then waits for begins, unless the journal has the step already.
+ * 3. Each of these steps that needs no reply ends: a sleep that is due, or a wait whose signal has arrived. The
+ *    workflow receives the outcome, and may request further steps, for which 2 and 3 repeat.
+ */
+import { assertInvariant, DecoraftError, type LoggedPrincipal, unreachable } from '../../../base/index.js';
+import { fromRunError, RESUME, type StableError } from '../../../protocol/index.js';
 import type { RunningCommand } from '../../replica/calls/running-command.js';
-import { CANCELLATION, type Encoded, type Journal, type KeptSignal, RUN_PART, type Step } from './journal.js';
-import { type PendingStep, Replay, type Settled } from './replay.js';
-import { getStepName, isCancellable, type Steps } from './steps.js';
-
-/** At either limit, one step throws. The workflow may then use as much again to compensate. */
-export const MAX_STEPS = 1_000;
-const MAX_BYTES = 4 * 2 ** 20;
+import { JournalCodec } from './journal-codec.js';
+import {
+  addPendingStep,
+  addRefusedStep,
+  CANCELLATION,
+  type Encoded,
+  type EndedStep,
+  endStep,
+  getDueMs,
+  getEndedStep,
+  getLimitUsage,
+  isPending,
+  type Journal,
+  MAX_BYTES,
+  MAX_STEPS,
+  type PendingCommandStep,
+  type PendingServiceStep,
+  type PendingStep,
+  type Step,
+  type StepHeader,
+  type StepOutcome,
+} from './journal.js';
+import { type AwaitedStep, type Completion, Replay } from './replay.js';
+import {
+  type CommandRequest,
+  getStepName,
+  isCancellable,
+  type ServiceRequest,
+  type SignalRequest,
+} from './steps.js';
+import { createWorkflowInstance } from './workflow-instance.js';
 
 const AT_LIMIT: StableError = {
   code: 'InvalidArgument',
@@ -28,248 +48,227 @@ const AT_LIMIT: StableError = {
 };
 const CANCELLED: StableError = { code: 'Cancelled', message: 'the run was cancelled' };
 
-export type StepOutcome = Pick<Step, 'error' | 'value'>;
-
-type WorkflowClass = new () => StateMachine & { run(...args: readonly unknown[]): Steps<unknown> };
-
-/** Ends a step in the journal. The next {@link Execution} passes its outcome to the workflow. */
-export function endStep(journal: Journal, number: number, outcome: StepOutcome, endedMs: number): void {
-  const step = journal.steps[number]!;
-  journal.bytes += (outcome.value ?? outcome.error)!.length - (step.call?.args.length ?? 0);
-  if (step.call) step.call = undefined;
-  Object.assign(step, outcome, { endedMs });
-  journal.order.push(number);
+/** The result of a call of a `@signal` method, which the run keeps until the workflow receives it. */
+export interface KeptSignal {
+  readonly name: string;
+  readonly value: Encoded;
 }
 
-/** Replays the journal of a run within one command, and continues the workflow as far as it can. */
+export interface ExecutionOptions {
+  readonly command: RunningCommand;
+  readonly journal: Journal;
+  /** The run's signals, the oldest first. The execution removes each signal that the workflow receives. */
+  readonly signals: KeptSignal[];
+  /** The principal in whose name command steps are sent. See `RequestedTimer.onBehalfOf`. */
+  readonly onBehalfOf: LoggedPrincipal | undefined;
+}
+
+/** The point at which an execution has stopped. */
+export type Progress =
+  /** The workflow waits for these steps, the oldest first. */
+  | { readonly kind: 'waiting'; readonly steps: readonly [PendingStep, ...PendingStep[]] }
+  | { readonly kind: 'ended'; readonly completion: Completion };
+
+/** One replay of a journal, and its continuation. Call {@link advance} once. */
 export class Execution {
   readonly #command: RunningCommand;
   readonly #journal: Journal;
   readonly #signals: KeptSignal[];
-  /** See `RequestedTimer.onBehalfOf`. */
-  readonly #onBehalfOf: Journal['principal'];
-  readonly #nowMs: number;
-  /** The workflow's `context.time`: the end of the step that it has received last. */
-  #workflowMs: number;
+  readonly #onBehalfOf: LoggedPrincipal | undefined;
+  readonly #codec: JournalCodec;
   readonly #replay: Replay;
+  /** The log time of the running command. */
+  readonly #nowMs: number;
+  /** The workflow's `context.time`: the end of the last step that it has received, or else the start of the run. */
+  #workflowTimeMs: number;
 
-  constructor(
-    command: RunningCommand,
-    journal: Journal,
-    signals: KeptSignal[],
-    onBehalfOf: Journal['principal'],
-  ) {
+  constructor({ command, journal, onBehalfOf, signals }: ExecutionOptions) {
     this.#command = command;
     this.#journal = journal;
     this.#signals = signals;
     this.#onBehalfOf = onBehalfOf;
+    this.#codec = new JournalCodec(command);
     this.#nowMs = command.run.position.time;
-    this.#workflowMs = journal.status.startedMs;
-    this.#replay = new Replay(this.#createGenerator());
+    this.#workflowTimeMs = journal.status.startedMs;
+    const instance = createWorkflowInstance(command, journal, () => this.#workflowTimeMs);
+    const args = this.#codec.decode(journal.args) as unknown[];
+    this.#replay = new Replay(instance.run(...args));
   }
 
-  /** Updates the journal, and returns the pending steps: none if the run has ended. */
-  advance(): readonly Step[] {
-    const [journal, replay] = [this.#journal, this.#replay];
-    const { order, steps } = journal;
-    for (const number of order) {
-      if (number === CANCELLATION) replay.cancel();
-      else this.#deliver(number, steps[number]!);
+  /**
+   * Runs the workflow as far as it can go without a reply, and adds its steps and their outcomes to the journal.
+   *
+   * @throws DecoraftError `Internal` if the workflow does not repeat the steps of its journal. A transient error, such
+   *   as that of a full mailbox, if a step cannot begin now.
+   */
+  advance(): Progress {
+    this.#replayJournal();
+    const [oldest, ...others] = this.#advanceAwaitedSteps();
+    const { completion } = this.#replay;
+    if (completion) return { kind: 'ended', completion };
+    if (this.#isAboveFinalLimit())
+      return { kind: 'ended', completion: { kind: 'threw', error: fromRunError(AT_LIMIT) } };
+    assertInvariant(oldest !== undefined, 'a workflow that has not ended waits for a step');
+    return { kind: 'waiting', steps: [oldest, ...others] };
+  }
+
+  /** Brings the workflow back to the point that the journal records. */
+  #replayJournal(): void {
+    for (const number of this.#journal.order) {
+      if (number === CANCELLATION) this.#replay.cancel();
+      else this.#deliver(number, getEndedStep(this.#journal, number));
     }
-    // The loop also visits the steps that it causes.
-    for (const [number, pending] of replay.pending) {
-      if (this.#usage > 2) break;
-      const outcome =
-        number < steps.length ? this.#poll(steps[number]!, pending) : this.#begin(number, pending);
-      if (!outcome) continue;
-      endStep(journal, number, outcome, this.#nowMs);
-      this.#deliver(number, steps[number]!);
+  }
+
+  /** Begins the new steps, and ends every step that can end now. Returns the steps that remain pending. */
+  #advanceAwaitedSteps(): readonly PendingStep[] {
+    const pending: PendingStep[] = [];
+    // Delivering an outcome may add steps to `awaited`. The iterator of a `Map` visits those steps too.
+    for (const [number, awaited] of this.#replay.awaited) {
+      if (this.#isAboveFinalLimit()) break;
+      const step = this.#advanceStep(number, awaited);
+      if (isPending(step)) pending.push(step);
+      else this.#deliver(number, step);
     }
-    const outcome = replay.outcome ?? (this.#usage > 2 ? { error: fromRunError(AT_LIMIT) } : undefined);
-    const pending = outcome ? [] : Array.from(replay.pending.keys(), (number) => steps[number]!);
-    const { startedMs } = journal.status;
-    journal.status = outcome
-      ? this.#toEndStatus(outcome, startedMs)
-      : { state: 'running', startedMs, step: pending[0]!.name };
     return pending;
   }
 
-  /** The used part of the limits. */
-  get #usage(): number {
-    return Math.max(this.#journal.steps.length / MAX_STEPS, this.#journal.bytes / MAX_BYTES);
+  /** Begins a step if it is new, and ends it if it needs no reply. Returns the step as the journal then has it. */
+  #advanceStep(number: number, awaited: AwaitedStep): Step {
+    const step = this.#journal.steps[number] ?? this.#begin(number, awaited);
+    if (!isPending(step)) return step;
+    const outcome = this.#poll(number, step, awaited);
+    return outcome ? endStep(this.#journal, number, outcome, this.#nowMs) : step;
   }
 
-  /** Runs the workflow on an instance of its own, which can reach neither the state nor the running command. */
-  #createGenerator(): Steps<unknown> {
-    const { group, run } = this.#command;
-    const { args, principal = ANONYMOUS, seed } = this.#journal;
-    const instance = new (group.pins.load(
-      run.machine.id,
-      RUN_PART,
-      this.#journal,
-    ) as unknown as WorkflowClass)();
-    const [caller, getTime] = [copyPrincipal(principal), () => this.#workflowMs];
-    const { random, randomUUID } = createRandom(keyToBytes(seed), 0, 0);
-    setKey(instance, run.machine.key!);
-    Object.defineProperty(instance, 'startedBy', { value: this.#journal.principal?.id });
-    setRunning(instance, {
-      get context(): CommandContext {
-        return {
-          index: 0,
-          ordinal: 0,
-          term: 0,
-          time: getTime(),
-          session: undefined,
-          principal: caller,
-          random,
-          randomUUID,
-        };
-      },
-      timers: { schedule: refuseEffect, cancel: refuseEffect },
-      destroy: refuseEffect,
-    });
-    return instance.run(...(this.#decode(args) as unknown[]));
+  /** Passes the outcome of a step to the workflow, which then runs until it waits again. */
+  #deliver(number: number, step: EndedStep): void {
+    const request = this.#replay.awaited.get(number)?.request;
+    if (!request || getStepName(request) !== step.name) throw createMismatchError(number, step);
+    this.#workflowTimeMs = step.endedMs;
+    this.#replay.complete(number, this.#codec.decodeOutcome(step));
   }
 
-  #deliver(number: number, { endedMs, error, name, value }: Step): void {
-    const request = this.#replay.pending.get(number)?.request;
-    if (!request || getStepName(request) !== name) {
-      const problem = `step ${number} was ${name}, but the workflow does not repeat it`;
-      throw new DecoraftError('Internal', `${problem}; use only its arguments, its steps and this.context`);
-    }
-    this.#workflowMs = endedMs!;
-    this.#replay.settle(
-      number,
-      error === undefined
-        ? { value: this.#decode(value!) }
-        : { error: fromRunError(this.#decode(error) as StableError) },
-    );
+  /** Whether the journal has also used up the room for a compensation. See `getLimitUsage`. */
+  #isAboveFinalLimit(): boolean {
+    return getLimitUsage(this.#journal) > 2;
   }
 
-  /** Adds a step to the journal. Returns its outcome if that needs no reply. */
-  #begin(number: number, pending: PendingStep): StepOutcome | undefined {
-    const [journal, { group }] = [this.#journal, this.#command];
-    journal.steps.push({
-      kind: pending.request.kind,
-      name: getStepName(pending.request),
-      startedMs: this.#nowMs,
-    });
-    const step = journal.steps[number]!;
-    if (this.#usage > 2 || (this.#usage > 1 && !journal.isAtLimit)) {
+  /** Adds a new step to the journal. A step that exceeds a limit, or has an invalid argument, ends with an error. */
+  #begin(number: number, awaited: AwaitedStep): Step {
+    const journal = this.#journal;
+    const { request } = awaited;
+    const header = { kind: request.kind, name: getStepName(request), startedMs: this.#nowMs };
+    const allowedUsage = journal.isAtLimit ? 2 : 1;
+    if (getLimitUsage(journal, 1) > allowedUsage) {
       journal.isAtLimit = true;
-      return { error: this.#encode(AT_LIMIT) };
+      return addRefusedStep(journal, header, this.#codec.encodeError(AT_LIMIT));
     }
     try {
-      this.#request(number, step, pending);
+      const step = this.#createPendingStep(number, header, awaited);
+      addPendingStep(journal, step);
+      return step;
     } catch (thrown) {
-      if (!(thrown instanceof DecoraftError) || group.isPassing(thrown)) throw thrown;
-      return { error: bytesToKey(encodeStableError(group, thrown, step.name)) };
+      // A transient error must not become the outcome of a step. It fails the whole command, which can be repeated.
+      if (!(thrown instanceof DecoraftError) || this.#command.group.isPassing(thrown)) throw thrown;
+      return addRefusedStep(journal, header, this.#codec.encodeThrown(thrown, header.name));
     }
-    return this.#poll(step, pending);
   }
 
-  /** @throws DecoraftError For an invalid key or argument, and for a passing condition. */
-  #request(number: number, step: Step, { path, request }: PendingStep): void {
-    const { uuid } = this.#journal;
+  /**
+   * Returns the record of a new step. For a command step, also sends the message.
+   *
+   * @throws DecoraftError For an invalid key or argument, and for a transient condition.
+   */
+  #createPendingStep(number: number, header: StepHeader, { path, request }: AwaitedStep): PendingStep {
     switch (request.kind) {
-      case 'command': {
-        const { args, firstName, key, method, target: machine } = request;
-        const [to, reply] = [
-          { machine, key, firstName },
-          { method: RESUME, args: [uuid, number] },
-        ];
-        this.#command.timers.schedule(this.#nowMs, {
-          delayMs: 0,
-          method,
-          args,
-          to,
-          reply,
-          onBehalfOf: this.#onBehalfOf,
-        });
-        if (key !== undefined) step.key = key;
-        return;
-      }
-      case 'service': {
-        const { method, options, target: service } = request;
-        const args = this.#encode(request.args, `the arguments of ${step.name}`);
-        step.call = {
-          service,
-          method,
-          args,
-          idempotencyKey: `${uuid}-${path}`,
-          readyMs: this.#nowMs,
-          ...options,
-        };
-        this.#journal.bytes += args.length;
-        return;
-      }
+      case 'command':
+        return this.#sendCommand(number, header, request);
+      case 'service':
+        return this.#createServiceStep(header, request, path);
       case 'sleep':
       case 'signal':
-        step.dueMs = this.#nowMs + Math.max(0, request.durationMs);
-        return;
+        return { ...header, kind: request.kind, dueMs: this.#nowMs + Math.max(0, request.durationMs) };
       default:
-        unreachable(request);
+        return unreachable(request);
     }
   }
 
-  /** Returns the outcome that a cancellation, a signal or the time gives to a pending step. */
-  #poll(step: Step, { branch, request }: PendingStep): StepOutcome | undefined {
-    if (branch.isCancelled && isCancellable(request)) return { error: this.#encode(CANCELLED) };
-    const at = request.kind === 'signal' ? this.#signals.findIndex(({ name }) => name === request.name) : -1;
-    if (at >= 0) return { value: this.#signals.splice(at, 1)[0]!.value };
-    if ((step.dueMs ?? Infinity) > this.#nowMs) return undefined;
-    if (request.kind === 'sleep') return { value: this.#encode(undefined) };
-    if (request.kind === 'signal') {
-      const message = `the signal ${request.name} did not arrive within ${request.durationMs} ms`;
-      return { error: this.#encode({ code: 'DeadlineExceeded', message }) };
+  /** Sends the message of a command step. The outcome of the command comes back as a call of `$resume`. */
+  #sendCommand(number: number, header: StepHeader, request: CommandRequest): PendingCommandStep {
+    const { args, firstName, key, method, target } = request;
+    this.#command.timers.schedule(this.#nowMs, {
+      delayMs: 0,
+      method,
+      args,
+      to: { machine: target, key, firstName },
+      reply: { method: RESUME, args: [this.#journal.uuid, number] },
+      onBehalfOf: this.#onBehalfOf,
+    });
+    return key === undefined ? { ...header, kind: 'command' } : { ...header, kind: 'command', key };
+  }
+
+  /** Only describes the call, because a command may do no I/O. The leader later finds the call in the journal. */
+  #createServiceStep(header: StepHeader, request: ServiceRequest, path: string): PendingServiceStep {
+    const call = {
+      service: request.target,
+      method: request.method,
+      args: this.#codec.encode(request.args, `the arguments of ${header.name}`),
+      idempotencyKey: `${this.#journal.uuid}-${path}`,
+      readyMs: this.#nowMs,
+      ...request.options,
+    };
+    return { ...header, kind: 'service', call };
+  }
+
+  /**
+   * Applies a cancellation, the kept signals and the time to a pending step, in this order.
+   *
+   * @returns The outcome with which the step ends now, or `undefined` if the step remains pending.
+   */
+  #poll(number: number, step: PendingStep, { branch, request }: AwaitedStep): StepOutcome | undefined {
+    if (branch.hasPendingCancellation && isCancellable(request))
+      return { error: this.#codec.encodeError(CANCELLED) };
+    const isDue = getDueMs(step) <= this.#nowMs;
+    switch (request.kind) {
+      case 'sleep':
+        return isDue ? this.#codec.encodeResult(undefined) : undefined;
+      case 'signal':
+        return this.#takeSignal(request) ?? (isDue ? this.#createTimeout(request) : undefined);
+      case 'command':
+      case 'service':
+        if (isDue) this.#endBackoff(number, step);
+        return undefined;
+      default:
+        return unreachable(request);
     }
-    // The pause of a service step has ended.
+  }
+
+  /** Removes the oldest kept signal with the requested name, if any, and returns its value as an outcome. */
+  #takeSignal(request: SignalRequest): StepOutcome | undefined {
+    const at = this.#signals.findIndex(({ name }) => name === request.name);
+    const [signal] = at < 0 ? [] : this.#signals.splice(at, 1);
+    return signal && { value: signal.value };
+  }
+
+  #createTimeout({ durationMs, name }: SignalRequest): StepOutcome {
+    const message = `the signal ${name} did not arrive within ${durationMs} ms`;
+    return { error: this.#codec.encodeError({ code: 'DeadlineExceeded', message }) };
+  }
+
+  /** Makes a service step ready for its next attempt. The step goes to the end of the queue of service calls. */
+  #endBackoff(number: number, step: PendingStep): void {
+    // Among calls, only a service step can be due. So the workflow now requests a call where it had requested a wait.
+    if (step.kind !== 'service') throw createMismatchError(number, step);
     step.dueMs = undefined;
-    step.call!.readyMs = this.#nowMs;
-    return undefined;
-  }
-
-  /** A client would take any other code than these two, such as that of a timeout, for a reason to repeat its call. */
-  #toEndStatus(outcome: Settled, startedMs: number): RunStatus {
-    const { group, run } = this.#command;
-    const [where, endedMs] = [`${run.machine.name}.run`, this.#nowMs];
-    let error: StableError;
-    try {
-      if ('value' in outcome)
-        return {
-          state: 'completed',
-          startedMs,
-          endedMs,
-          result: this.#decode(this.#encode(outcome.value, `the result of ${where}`)),
-        };
-      if (!hasCode(outcome.error, 'CommandRejected', 'Cancelled')) throw toRejection(outcome.error, where);
-      const { code, data } = outcome.error as DecoraftError;
-      error = this.#decode(
-        this.#encode({ code, message: getErrorMessageWithoutCode(outcome.error), data }),
-      ) as StableError;
-    } catch (thrown) {
-      error = group.codec.decode(encodeStableError(group, thrown, where)) as StableError;
-    }
-    return { state: error.code === 'Cancelled' ? 'cancelled' : 'failed', startedMs, endedMs, error };
-  }
-
-  #encode(value: unknown, what = 'the error'): Encoded {
-    return encode(this.#command, value, what);
-  }
-
-  #decode(value: Encoded): unknown {
-    return this.#command.group.codec.decode(keyToBytes(value));
+    step.call.readyMs = this.#nowMs;
   }
 }
 
-/** @throws DecoraftError `InvalidArgument` if the value is too large, or not data. */
-export function encode({ group }: RunningCommand, value: unknown, what: string): Encoded {
-  return bytesToKey(checkReplySize(group.codec.encode(value), what));
-}
-
-function refuseEffect(): never {
-  throw new DecoraftError(
-    'InvalidArgument',
-    'a workflow only acts through steps; use yield* with this.call(…) or this.sleep(…)',
-  );
+/**
+ * Returns the error for a workflow that is not deterministic: a replay has requested other steps than the journal has.
+ */
+function createMismatchError(number: number, step: Step): DecoraftError {
+  const problem = `step ${number} was ${step.name}, but the workflow does not repeat it`;
+  return new DecoraftError('Internal', `${problem}; use only its arguments, its steps and this.context`);
 }

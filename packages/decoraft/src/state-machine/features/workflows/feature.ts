@@ -1,22 +1,47 @@
 /**
  * # Workflows
  *
- * A run is an entity with a journal of its steps. Each reply runs the generator again within one ordinary command. So
- * snapshots, splits, restores, access and quotas need no code here.
+ * A workflow is a generator method that calls machines and services in turn. One execution of it is a *run*, and each
+ * call, sleep or wait for a signal is a *step*. A run must survive crashes, but a suspended generator cannot be stored.
+ * So a run stores a *journal* of its steps and their outcomes. Whenever something happens to the run, the generator
+ * starts again from its first line, receives the recorded outcomes, and continues to its next step. That is a *replay*.
  *
- * - `workflow.ts` is the class that users extend, and `steps.ts` the requests that its generator yields.
- * - `run.ts` handles the commands of a run, and records them in the journal (`journal.ts`).
- * - `execution.ts` passes the journal to the generators (`replay.ts`) of the release that the run began with, and
- *   begins the new steps. A command is a message that replies; a sleep is a timer.
- * - A service step is an entry in an index. That queue is on disk, and moves with the run in a split.
- *   `server/workflows/` works through it on the leader.
+ * A run is an ordinary entity, and a replay is a part of an ordinary command. So snapshots, splits, restores, access
+ * rules and quotas need no code here. The steps use existing parts too:
  *
- * The numbers and texts in this folder are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
+ * - A command step is a message, whose reply calls the run's internal command `$resume`.
+ * - A sleep, and the timeout of a wait for a signal, use a timer that calls `$resume`.
+ * - A service step needs I/O, which a command may not do. So the run only appears in the index `$calls`, which serves
+ *   as a queue on disk. The leader reads that index, calls the service (`server/workflows/`), and logs the outcome as a
+ *   `service-reply` entry, which calls `$resume`.
  *
- * Not implemented: awaiting another run, which can send a signal instead; and a race of calls, whose losers would
- * still have their effects.
+ * For example, a workflow reserves a seat and then charges a card:
+ *
+ * 1. `start` creates the journal. The generator requests step 0, and the run sends the message `reserve`.
+ * 2. The reply calls `$resume`, which records the outcome of step 0. A new generator requests step 0 again, and
+ *    receives that outcome without a second message. It then requests step 1, and the run enters `$calls`.
+ * 3. The leader charges the card, and `$resume` records the outcome of step 1. A third generator receives both outcomes
+ *    and returns. The run stores the result, and sets the timer that will remove the entity.
+ *
+ * Read the files in this order:
+ *
+ * 1. `workflow.ts`: the class that users extend. `steps.ts` has the requests that its step methods create.
+ * 2. `journal.ts`: the stored state of a run, and its limits.
+ * 3. `run.ts`: the commands of a run, which record replies, signals and cancellations. `run-timer.ts` is its timer.
+ * 4. `execution.ts`: one replay, and the beginning and end of each kind of step. `workflow-instance.ts` creates the
+ *    object on which the generator runs, and `journal-codec.ts` encodes its values and errors.
+ * 5. `replay.ts`: drives the generators, including the branches of `all`.
+ * 6. This file: connects workflows to the replica, and reads runs for the leader and the console.
+ *
+ * The limits and error messages in this folder end up in the replicated state, so changing one needs a new
+ * `SEMANTICS_VERSION`.
+ *
+ * Not implemented:
+ *
+ * - Waiting for another run. That run can send a signal instead.
+ * - A race between calls, because the calls that lose would still have their effects.
  */
-import { DecoraftError, type KeyPart } from '../../../base/index.js';
+import { assertInvariant, DecoraftError } from '../../../base/index.js';
 import {
   type IndexPage,
   type IndexRange,
@@ -29,16 +54,30 @@ import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntryHandlers, Feature } from '../../replica/seams.js';
 import type { EntityIndexes } from '../indexes/feature.js';
 import { type Journal, RUN_PART } from './journal.js';
-import { getJournal, Workflow } from './workflow.js';
+import { getJournal, getWorkflowClass, Workflow } from './workflow.js';
 
 type Core = ReplicaCore & { readonly indexes: EntityIndexes };
-type RunIndex = 'byState' | '$calls' | '$running';
-type Item = IndexPage['items'][number] & { readonly key: readonly KeyPart[] };
 
+/** The names of the indexes that `Workflow` declares. */
+type RunIndex = 'byState' | '$calls' | '$running';
+type RunPage<Index extends RunIndex> = IndexPage<ReturnType<Workflow[Index]>>;
+type RunItem<Index extends RunIndex> = RunPage<Index>['items'][number];
+
+/** A run in the queue of service calls. */
+export interface QueuedRun {
+  readonly id: string;
+  /** The user whose quotas apply to the run. `undefined` if the starter has no quotas. */
+  readonly user: string | undefined;
+}
+
+/** The number of index entries that a scan reads at a time. */
 const PAGE_SIZE = 256;
 
+/** An ended run must stay long enough for a client to read its result, even if an election delays the client. */
+const MIN_RETENTION_MS = 60_000;
+
 export class Workflows implements Feature {
-  readonly entries: EntryHandlers = { 'service-reply': (proposal) => this.#reply(proposal) };
+  readonly entries: EntryHandlers = { 'service-reply': (proposal) => this.#applyServiceReply(proposal) };
   /** The registered machines that are workflows. */
   readonly machines = new Set<MachineId>();
   readonly #core: Core;
@@ -47,14 +86,16 @@ export class Workflows implements Feature {
     this.#core = core;
   }
 
-  /** Must precede that of the indexes, whose error would be less clear. */
+  /**
+   * Checks the registration of a workflow. This must run before the indexes check the same machine: they also refuse a
+   * workflow that is not registered with `entities(…)`, but with a less helpful error.
+   */
   host({ id, newest: { entityOptions, instance } }: VersionedMachine): undefined {
     if (!(instance instanceof Workflow)) return;
-    const { name, retentionMs } = instance.constructor as typeof Workflow;
+    const { name, retentionMs } = getWorkflowClass(instance);
     if (!entityOptions)
       throw new DecoraftError('InvalidArgument', `${name} is a workflow; register it with entities(${name})`);
-    // A client must have the time to read the result, also through an election.
-    if (!Number.isFinite(retentionMs) || retentionMs < 60_000)
+    if (!Number.isFinite(retentionMs) || retentionMs < MIN_RETENTION_MS)
       throw new DecoraftError(
         'InvalidArgument',
         `${name}.retentionMs must be a finite number of at least 60,000, got ${retentionMs}`,
@@ -62,81 +103,112 @@ export class Workflows implements Feature {
     this.machines.add(id);
   }
 
-  /** A build that lacks the code of a sleeping run must fail when it is deployed, not when the run wakes. */
+  /**
+   * Checks that this build has the code of every running run. A build that lacks some must fail when it is deployed,
+   * and not weeks later when a sleeping run wakes.
+   *
+   * @throws DecoraftError `SchemaMismatch`
+   */
   restored(): void {
     for (const machine of this.machines) {
-      // An index cannot be read during its build. Each run still checks its code when it wakes.
-      if (this.#core.indexes.machines.get(machine)!.isBuilding) continue;
-      for (const [code, release] of this.#listPrefixes(machine, '$running'))
-        this.#core.pins.load(machine, RUN_PART, { code: code!, release: release! });
+      // An index cannot be read while it is being built. Then missing code is only noticed when a run needs it.
+      if (this.#getIndexes(machine).isBuilding) continue;
+      for (const { key } of this.#listFirstOfEachPrefix(machine, '$running')) {
+        const [code, release] = key;
+        this.#core.pins.load(machine, RUN_PART, { code, release });
+      }
     }
   }
 
-  /** Returns the journal of a run of this group, if any. Valid until the next entry, and must not be changed. */
+  /**
+   * Returns the journal of a run, or `undefined` if the run has not started or belongs to another group. The journal is
+   * not a copy: the caller must not change it, and must not use it after the next entry has been applied.
+   */
   findJournal(machine: MachineId, id: string): Journal | undefined {
     const { features, machines } = this.#core;
-    return features.ownership.holds(id)
-      ? getJournal(machines.getInstances(machine).read(id).instance as Workflow)
-      : undefined;
+    if (!features.ownership.holds(id)) return undefined;
+    const { instance } = machines.getInstances(machine).read(id);
+    return instance instanceof Workflow ? getJournal(instance) : undefined;
   }
 
-  /** Returns a page of an index of `Workflow`, with the runs of this group. */
-  readPage(machine: MachineId, index: RunIndex, range: IndexRange): IndexPage {
-    const { codec, indexes } = this.#core;
-    return mergePages([indexes.machines.get(machine)!.open(index, range, index)()], range, (value) =>
-      codec.decode(value),
+  /** Returns a page of one of the indexes of `Workflow`. After a split, the page only has the runs of this group. */
+  readPage<Index extends RunIndex>(machine: MachineId, index: Index, range: IndexRange): RunPage<Index> {
+    const readOwnPart = this.#getIndexes(machine).open(index, range, index);
+    const page: IndexPage<{ key: unknown }> = mergePages([readOwnPart()], range, (value) =>
+      this.#core.codec.decode(value),
     );
+    return page as RunPage<Index>;
   }
 
-  /** Yields the services that have calls in the queue. */
-  *listServices(machine: MachineId): Iterable<string> {
-    for (const [service] of this.#listPrefixes(machine, '$calls')) yield service!;
+  /** Yields the name of each service for which a run waits in the queue of service calls. */
+  *listQueuedServices(machine: MachineId): Iterable<string> {
+    for (const { key } of this.#listFirstOfEachPrefix(machine, '$calls')) {
+      const [service] = key;
+      yield service;
+    }
   }
 
-  /** Yields the runs whose first ready call is for this service, the oldest call first. */
-  *listCallers(
-    machine: MachineId,
-    service: string,
-  ): Iterable<{ readonly id: string; readonly user: string | undefined }> {
+  /** Yields the runs whose first ready step calls this service, beginning with the run that has waited longest. */
+  *listQueuedRuns(machine: MachineId, service: string): Iterable<QueuedRun> {
     for (const { entity, value } of this.#scan(machine, '$calls', { prefix: [service], limit: PAGE_SIZE }))
-      yield { id: entity, user: value as string | undefined };
+      yield { id: entity, user: value };
   }
 
-  /** Yields the IDs of the runs with a step that has taken a minute longer than it should. */
+  /** Yields the IDs of the runs with a step that has taken a minute longer than expected. */
   *listStuck(machine: MachineId, nowMs: number): Iterable<string> {
-    for (const prefix of this.#listPrefixes(machine, '$running'))
-      for (const { entity } of this.#scan(machine, '$running', {
-        prefix,
-        max: [...prefix, nowMs],
-        limit: PAGE_SIZE,
-      }))
-        yield entity;
+    for (const { key } of this.#listFirstOfEachPrefix(machine, '$running')) {
+      const [code, release] = key;
+      const range = { prefix: [code, release], max: [code, release, nowMs], limit: PAGE_SIZE };
+      for (const { entity } of this.#scan(machine, '$running', range)) yield entity;
+    }
   }
 
-  /** Not a message: while that waited, the leader would find the step ready, and call the service again. */
-  #reply({ call }: ServiceReplyProposal): void {
+  /**
+   * Passes the outcome of a service call to its run, within the entry that has logged it. The outcome must not travel
+   * as a message: while that message waited in a mailbox, the leader would find the step ready and call the service
+   * again.
+   *
+   * @throws DecoraftError If the run could not continue. The leader then proposes the same outcome again.
+   */
+  #applyServiceReply({ call }: ServiceReplyProposal): void {
     const { commands, principal } = this.#core;
     const outcome = commands.deliver({ principal, ...call });
     if (!(outcome instanceof Uint8Array)) throw new DecoraftError(outcome.error.code, outcome.error.message);
   }
 
-  /** Yields the distinct keys of an index without their last part, a number. Reads one entry for each. */
-  *#listPrefixes(machine: MachineId, index: RunIndex): Iterable<readonly string[]> {
-    for (let min: readonly string[] | undefined; ;) {
-      const [first] = this.#scan(machine, index, { min, limit: 1 });
-      if (!first) return;
-      const prefix = first.key.slice(0, -1) as string[];
-      yield prefix;
-      // Strings sort after all numbers.
-      min = [...prefix, ''];
+  #getIndexes(machine: MachineId) {
+    const indexes = this.#core.indexes.machines.get(machine);
+    assertInvariant(indexes !== undefined, 'every workflow inherits indexes');
+    return indexes;
+  }
+
+  /**
+   * Yields one entry for each prefix in an index, and skips the others without reading them. The prefix of an entry is
+   * its key without the last part, which is a time: the service in `$calls`, and the code in `$running`.
+   */
+  *#listFirstOfEachPrefix<Index extends RunIndex>(
+    machine: MachineId,
+    index: Index,
+  ): Iterable<RunItem<Index>> {
+    let [first] = this.#scan(machine, index, { limit: 1 });
+    while (first) {
+      yield first;
+      // Strings sort after all numbers. So this key is greater than every key with the same prefix and a time.
+      const min = [...first.key.slice(0, -1), ''];
+      [first] = this.#scan(machine, index, { min, limit: 1 });
     }
   }
 
-  *#scan(machine: MachineId, index: RunIndex, range: IndexRange): Iterable<Item> {
+  /** Yields all entries in a range of an index. `range.limit` is the size of a page, and pages are read on demand. */
+  *#scan<Index extends RunIndex>(
+    machine: MachineId,
+    index: Index,
+    range: IndexRange,
+  ): Iterable<RunItem<Index>> {
     let after: string | undefined;
     do {
       const page = this.readPage(machine, index, { after, ...range });
-      yield* page.items as Item[];
+      yield* page.items;
       after = page.next;
     } while (after !== undefined);
   }

@@ -1,104 +1,197 @@
-import { DecoraftError } from '../../../base/index.js';
-import { type Fork, isCancellable, type StepRequest, type Steps } from './steps.js';
+/**
+ * Drives the generators of one run. This file has no access to the journal, the time or the group: requests for steps
+ * come out, and their outcomes go in.
+ *
+ * A run begins with one branch, the generator of the `@workflow` method. `all` forks a branch: each of its parts
+ * becomes a child branch, and the parent continues when the last child has ended.
+ */
+import { assertInvariant, DecoraftError } from '../../../base/index.js';
+import { type Fork, isCancellable, isRequest, type StepRequest, type Steps } from './steps.js';
 
-export type Settled = { readonly value: unknown } | { readonly error: unknown };
+/** The way in which a step, a branch or the whole workflow has ended, with values that the workflow's code can use. */
+export type Completion =
+  | { readonly kind: 'returned'; readonly value: unknown }
+  | { readonly kind: 'threw'; readonly error: unknown };
 
-/** The generator of the workflow, or of one branch of `all`. */
-interface Branch {
-  readonly steps: Steps<unknown>;
-  readonly path: string;
-  readonly onEnded: (outcome: Settled) => void;
-  /** The number of its requests so far. */
-  count: number;
-  /** Whether a cancellation waits for its next cancellable step. */
-  isCancelled: boolean;
-}
-
-export interface PendingStep {
+/** A step that a branch has requested. The branch is suspended until {@link Replay.complete} ends the step. */
+export interface AwaitedStep {
   readonly request: StepRequest;
-  /** Its place in the code, such as `2.0.1`. Unlike its number, this does not depend on the order of replies. */
+  /**
+   * The place of the request in the workflow. For example, `2.0.1` is request 1 of branch 0 of the fork that was
+   * request 2 of the root. Unlike the number of a step, the path does not depend on the order in which replies arrive.
+   */
   readonly path: string;
   readonly branch: Branch;
 }
 
-/** Drives the generators of one run. Equal calls in equal order lead to equal steps. */
+/** One generator: that of the workflow, or that of one part of `all`. */
+interface Branch {
+  readonly generator: Steps<unknown>;
+  /** The fork that has created this branch, and the position among its parts. `undefined` for the root. */
+  readonly origin: { readonly fork: RunningFork; readonly at: number } | undefined;
+  /** The start of the {@link AwaitedStep.path} of each request of this branch. */
+  readonly pathPrefix: string;
+  /** The number of steps and forks that the generator has yielded so far. */
+  requestCount: number;
+  /** Whether the run was cancelled, and this branch has not yet received `Cancelled` from a step. */
+  hasPendingCancellation: boolean;
+}
+
+/** A call of `all` that has not returned yet. */
+interface RunningFork {
+  readonly parent: Branch;
+  /** The completions of the children that have ended, by their positions. */
+  readonly completions: Completion[];
+  /** The number of children that have not ended. */
+  runningCount: number;
+  /** False while the children run up to their first steps. True if the parent then had to wait for a child. */
+  isParentSuspended: boolean;
+  /** Whether a child has ended after it received `Cancelled`. */
+  wasInterrupted: boolean;
+}
+
+/** The reason why a generator has stopped running. */
+type Suspension = { readonly kind: 'yielded'; readonly request: StepRequest | Fork } | Completion;
+
+/** Starts a new generator, which ignores the value of its first `next()`. */
+const START: Completion = { kind: 'returned', value: undefined };
+
+/**
+ * One pass through the code of a workflow. The same calls of {@link complete} and {@link cancel}, in the same order,
+ * always lead to the same steps with the same numbers.
+ */
 export class Replay {
-  /** By their numbers, which follow the order of their requests. */
-  readonly pending = new Map<number, PendingStep>();
-  /** Set when the workflow has returned or thrown. */
-  outcome: Settled | undefined;
-  #count = 0;
-  #isCancelled = false;
+  readonly #awaited = new Map<number, AwaitedStep>();
+  #completion: Completion | undefined;
+  #nextStepNumber = 0;
+  #isRunCancelled = false;
 
-  /** Runs the workflow up to its first steps. */
-  constructor(steps: Steps<unknown>) {
-    const onEnded = (outcome: Settled): unknown => (this.outcome = outcome);
-    this.#resume({ steps, path: '', onEnded, count: 0, isCancelled: false }, { value: undefined });
+  /** Runs the workflow until it waits for its first steps, or ends. */
+  constructor(generator: Steps<unknown>) {
+    const root = {
+      generator,
+      origin: undefined,
+      pathPrefix: '',
+      requestCount: 0,
+      hasPendingCancellation: false,
+    };
+    this.#resume(root, START);
   }
 
-  /** Ends a pending step, and runs its branch up to the next. */
-  settle(number: number, outcome: Settled): void {
-    const { branch, request } = this.pending.get(number)!;
-    this.pending.delete(number);
-    if (isCancellable(request)) branch.isCancelled = false;
-    this.#resume(branch, outcome);
+  /** The steps that the workflow waits for, by their numbers, in ascending order. */
+  get awaited(): ReadonlyMap<number, AwaitedStep> {
+    return this.#awaited;
   }
 
-  /** Marks every running branch. The owner settles their cancellable steps. */
+  /** The result or the error of the workflow. `undefined` while the workflow waits for a step. */
+  get completion(): Completion | undefined {
+    return this.#completion;
+  }
+
+  /** Makes an awaited step return or throw, and runs the workflow until it waits again, or ends. */
+  complete(number: number, completion: Completion): void {
+    const step = this.#awaited.get(number);
+    assertInvariant(step !== undefined, 'only an awaited step can complete');
+    this.#awaited.delete(number);
+    // A branch receives `Cancelled` only once, so that its compensation can wait for further steps.
+    if (isCancellable(step.request)) step.branch.hasPendingCancellation = false;
+    this.#resume(step.branch, completion);
+  }
+
+  /**
+   * Marks every waiting branch as cancelled, but ends no step. The caller must complete the current or the next
+   * cancellable step of each marked branch with `Cancelled`.
+   */
   cancel(): void {
-    this.#isCancelled = true;
-    for (const { branch } of this.pending.values()) branch.isCancelled = true;
+    this.#isRunCancelled = true;
+    for (const { branch } of this.#awaited.values()) branch.hasPendingCancellation = true;
   }
 
-  #resume(branch: Branch, first: Settled): void {
-    // A loop, because any number of forks may end without a step.
-    for (let outcome: Settled | undefined = first; outcome;) {
-      const next = resumeGenerator(branch.steps, outcome);
-      if (!('kind' in next)) return branch.onEnded(next);
-      const path = branch.path + branch.count++;
-      if (next.kind !== 'fork') return void this.pending.set(this.#count++, { request: next, path, branch });
-      outcome = this.#fork(branch, next, path);
+  /** Passes `firstInput` to a branch, and runs the branch until it has to wait for a step or a fork, or ends. */
+  #resume(branch: Branch, firstInput: Completion): void {
+    // A fork without steps ends at once. Recursion in place of this loop would overflow the stack after many of them.
+    let input: Completion | undefined = firstInput;
+    while (input) {
+      const suspension = resumeGenerator(branch.generator, input);
+      if (suspension.kind !== 'yielded') return this.#endBranch(branch, suspension);
+      const { request } = suspension;
+      const path = `${branch.pathPrefix}${branch.requestCount}`;
+      branch.requestCount += 1;
+      if (request.kind !== 'fork') return this.#await({ request, path, branch });
+      input = this.#startFork(branch, request, path);
     }
   }
 
-  /** Returns the outcome if all branches end at once. Otherwise the last one resumes the parent. */
-  #fork(parent: Branch, { branches }: Fork, path: string): Settled | undefined {
-    const { isCancelled } = parent;
-    const outcomes: Settled[] = [];
-    let [left, isWaiting, wasInterrupted] = [branches.length, false, false];
-    const join = (): Settled =>
-      outcomes.find((each) => 'error' in each) ?? {
-        value: outcomes.map((each) => 'value' in each && each.value),
-      };
-    const children = branches.map((steps, at): Branch => {
-      const onEnded = (outcome: Settled): void => {
-        outcomes[at] = outcome;
-        const child = children[at]!;
-        // A cancellation that one branch has received must not interrupt the compensation too.
-        wasInterrupted ||= this.#isCancelled && !child.isCancelled;
-        parent.isCancelled = child.isCancelled && !wasInterrupted;
-        if (--left === 0 && isWaiting) this.#resume(parent, join());
-      };
-      return { steps, path: `${path}.${at}.`, onEnded, count: 0, isCancelled };
-    });
-    for (const child of children) this.#resume(child, { value: undefined });
-    isWaiting = left > 0;
-    return isWaiting ? undefined : join();
+  #await(step: AwaitedStep): void {
+    this.#awaited.set(this.#nextStepNumber, step);
+    this.#nextStepNumber += 1;
+  }
+
+  /**
+   * Runs each part of a fork up to its first step.
+   *
+   * @returns The completion of the fork, if all parts have ended without a step. Otherwise `undefined`, and
+   *   `#endBranch` resumes the parent later.
+   */
+  #startFork(parent: Branch, { parts }: Fork, path: string): Completion | undefined {
+    const fork: RunningFork = {
+      parent,
+      completions: [],
+      runningCount: parts.length,
+      isParentSuspended: false,
+      wasInterrupted: false,
+    };
+    const children = parts.map((generator, at): Branch => ({
+      generator,
+      origin: { fork, at },
+      pathPrefix: `${path}.${at}.`,
+      requestCount: 0,
+      hasPendingCancellation: parent.hasPendingCancellation,
+    }));
+    for (const child of children) this.#resume(child, START);
+    fork.isParentSuspended = fork.runningCount > 0;
+    return fork.isParentSuspended ? undefined : joinCompletions(fork.completions);
+  }
+
+  /** Passes the completion of a branch to its fork. The completion of the root is that of the workflow. */
+  #endBranch(branch: Branch, completion: Completion): void {
+    if (!branch.origin) {
+      this.#completion = completion;
+      return;
+    }
+    const { at, fork } = branch.origin;
+    fork.completions[at] = completion;
+    fork.runningCount -= 1;
+    // The parent inherits a cancellation only if no child has received it. Otherwise the parent would receive
+    // `Cancelled` twice: from the fork, and then from the first wait of its compensation.
+    fork.wasInterrupted ||= this.#isRunCancelled && !branch.hasPendingCancellation;
+    fork.parent.hasPendingCancellation = branch.hasPendingCancellation && !fork.wasInterrupted;
+    if (fork.runningCount === 0 && fork.isParentSuspended)
+      this.#resume(fork.parent, joinCompletions(fork.completions));
   }
 }
 
-const KINDS: ReadonlySet<unknown> = new Set(['command', 'service', 'sleep', 'signal', 'fork']);
+/** Returns the completion of `all`: the error of the first part that threw, or else the list of all results. */
+function joinCompletions(completions: readonly Completion[]): Completion {
+  const values: unknown[] = [];
+  for (const completion of completions) {
+    if (completion.kind === 'threw') return completion;
+    values.push(completion.value);
+  }
+  return { kind: 'returned', value: values };
+}
 
-function resumeGenerator(steps: Steps<unknown>, outcome: Settled): StepRequest | Fork | Settled {
+/** Runs the user's code up to its next `yield`. Returns an error of that code as a completion, and never throws. */
+function resumeGenerator(generator: Steps<unknown>, input: Completion): Suspension {
   try {
-    const next = 'error' in outcome ? steps.throw(outcome.error) : steps.next(outcome.value);
-    if (next.done) return { value: next.value };
-    if (KINDS.has(Object(next.value).kind)) return next.value;
+    const next = input.kind === 'threw' ? generator.throw(input.error) : generator.next(input.value);
+    if (next.done) return { kind: 'returned', value: next.value };
+    if (isRequest(next.value)) return { kind: 'yielded', request: next.value };
     throw new DecoraftError(
       'InvalidArgument',
       'a workflow must run its steps with `yield*`, not with `yield`',
     );
   } catch (error) {
-    return { error };
+    return { kind: 'threw', error };
   }
 }

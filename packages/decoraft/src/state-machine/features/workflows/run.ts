@@ -1,48 +1,79 @@
-import { ANONYMOUS, bytesToKey, DecoraftError, keyToBytes } from '../../../base/index.js';
-import { canonicalKey, RESUME, type TimerId } from '../../../protocol/index.js';
+/**
+ * Implements the commands of a run, which `Workflow` declares and documents. Most have the same two parts: they record
+ * an event, such as a reply or a signal, and then call `#advance` to let the workflow react.
+ *
+ * Every command is a transaction. If it throws at any point, the journal, the signals and the timer stay unchanged.
+ */
+import { ANONYMOUS, bytesToKey, DecoraftError, type LoggedPrincipal } from '../../../base/index.js';
+import { canonicalKey } from '../../../protocol/index.js';
+import type { Running } from '../../api/machine.js';
 import { RunningCommand } from '../../replica/calls/running-command.js';
-import type { RequestedTimer, Running } from '../../api/machine.js';
-import { encode, endStep, Execution } from './execution.js';
+import { Execution, type KeptSignal } from './execution.js';
+import { JournalCodec } from './journal-codec.js';
 import {
+  asReadyStep,
   CANCELLATION,
+  type Encoded,
+  endStep,
   findReadyCall,
   findStuckMs,
-  isReady,
+  getDueMs,
+  isPending,
   type Journal,
-  type KeptSignal,
+  type PendingServiceStep,
+  type PendingStep,
   RUN_PART,
-  type Step,
+  type ServiceCall,
+  type StepOutcome,
 } from './journal.js';
+import type { Completion } from './replay.js';
+import { RunTimer, type TimerRecord } from './run-timer.js';
 
-/** The limits of the signals that a run keeps until its workflow receives them. */
-const [MAX_SIGNALS, MAX_SIGNAL_BYTES] = [100, 2 ** 20];
+/** The limit on the number of signals with one name that a run keeps for its workflow. */
+const MAX_KEPT_SIGNALS = 100;
 
-/** The delay of the timer while no step needs one. */
-const IDLE_MS = 365 * 86_400_000;
+/** The limit on the total size of the signals with one name that a run keeps for its workflow. */
+const MAX_KEPT_SIGNAL_BYTES = 2 ** 20;
 
-/** `failure` is an attempt of a service call that will be repeated. Its data is a text. */
-export type ReplyKind = 'value' | 'error' | 'failure';
+/** A backoff doubles at most this often, because `1 << 31` is negative. */
+const MAX_DOUBLINGS = 30;
 
-/** All fields of the entity of a run. */
-export interface RunRecord {
-  /** `undefined` until the run starts. */
-  journal: Journal | undefined;
-  signals: KeptSignal[];
+/** The reply of a machine or a service to a step. */
+export interface StepReply {
   /**
-   * The only timer. While the run is not running, it removes the entity. Otherwise it is there even if no step is
-   * due, so that a user at its quota of timers is refused at the start, and not during a run.
+   * - `value`: the step returns `data`.
+   * - `error`: the step throws `data`, which is a `StableError`.
+   * - `failure`: an attempt of a service step has failed, and may be repeated. `data` is the reason, as a string.
    */
-  timer: { readonly id: TimerId; readonly dueMs: number } | undefined;
+  readonly kind: 'value' | 'error' | 'failure';
+  /** An encoded value. */
+  readonly data: Uint8Array;
 }
 
-/** The commands of a workflow, for the duration of one of them. `Workflow` documents them. */
+/** See `Workflow.resolveStep`. */
+type Resolution = 'retry' | 'fail' | 'complete' | 'reject';
+
+/** The whole state of a run's entity. */
+export interface RunRecord extends TimerRecord {
+  /** `undefined` until the run starts. The entity may exist before that, to keep early signals. */
+  journal: Journal | undefined;
+  /** The signals that the workflow has not received yet, the oldest first. */
+  signals: KeptSignal[];
+}
+
+/** The operations on the state of a run. Each command creates its own `Run`. */
 export class Run {
   readonly #command: RunningCommand;
   readonly #record: RunRecord;
+  readonly #codec: JournalCodec;
+  readonly #timer: RunTimer;
+  /** See `Workflow.retentionMs`. */
   readonly #retentionMs: number;
+  /** The log time of the running command. */
   readonly #nowMs: number;
 
   constructor(command: Running, record: RunRecord, retentionMs: number) {
+    // The code of a workflow only has the substitute for a command that `createWorkflowInstance` provides.
     if (!(command instanceof RunningCommand))
       throw new DecoraftError(
         'InvalidArgument',
@@ -50,21 +81,100 @@ export class Run {
       );
     this.#command = command;
     this.#record = record;
+    this.#codec = new JournalCodec(command);
+    this.#timer = new RunTimer(command, record);
     this.#retentionMs = retentionMs;
     this.#nowMs = command.run.position.time;
   }
 
-  start(given: readonly unknown[]): void {
+  start(args: readonly unknown[]): void {
+    const encodedArgs = this.#codec.encode(args, 'the arguments');
+    if (this.#record.journal) return this.#assertSameStart(this.#record.journal, args);
+    const journal = this.#createJournal(encodedArgs);
+    this.#record.journal = journal;
+    // An early signal may have set the timer that removes the entity.
+    this.#timer.cancel();
+    // The first steps and the timer are new work of the caller, so the limits on new work may refuse the start.
+    this.#advanceOnBehalfOf(undefined, journal);
+  }
+
+  /**
+   * Records the reply to a step. Ignores the reply if the step has ended, or belongs to an expired run with the same
+   * ID. Such replies are normal: the old and the new leader may both have called a service.
+   */
+  reply(uuid: string, number: number, { data, kind }: StepReply): void {
+    const journal = this.#findRunningJournal();
+    const step = journal && findPendingStep(journal, number);
+    if (!step || uuid !== journal.uuid) return this.#ignoreCommand();
+    const encoded = bytesToKey(data);
+    if (kind === 'failure')
+      this.#recordFailedAttempt(journal, number, step, String(this.#codec.decode(encoded)));
+    else endStep(journal, number, kind === 'value' ? { value: encoded } : { error: encoded }, this.#nowMs);
+    this.#advance(journal);
+  }
+
+  /** Handles the timer: continues a running run, and removes any other entity whose retention has ended. */
+  wake(): void {
+    const journal = this.#findRunningJournal();
+    if (journal) return this.#advanceWithNewTimer(journal);
+    // An operator can retry an older timer that had failed. That call must not remove the entity early.
+    if (!this.#timer.isInFuture) this.#command.destroy();
+  }
+
+  /** Keeps the result of a `@signal` method, and passes it to the workflow if a step waits for it. */
+  signal(name: string, result: unknown): void {
+    const { journal } = this.#record;
+    if (journal && journal.status.state !== 'running')
+      throw createRejection('run-ended', `the run has ended: it is ${journal.status.state}`);
+    this.#record.signals.push({ name, value: this.#codec.encode(result, `the signal ${name}`) });
+    if (journal) this.#advance(journal);
+    else this.#timer.expireAfter(this.#retentionMs);
+    // The limits are checked last, because a signal that the workflow has just received takes no room.
+    assertSignalsFit(this.#record.signals, name);
+  }
+
+  /** Records the first request to cancel a running run. Returns whether the run was running. */
+  cancel(): boolean {
+    const journal = this.#findRunningJournal();
+    if (journal && !journal.order.includes(CANCELLATION)) {
+      journal.order.push(CANCELLATION);
+      this.#advance(journal);
+    } else {
+      this.#ignoreCommand();
+    }
+    return journal !== undefined;
+  }
+
+  resolveStep(number: number, action: Resolution, outcome: unknown): void {
+    const journal = this.#findRunningJournal();
+    const step = journal && findPendingStep(journal, number);
+    if (!step) throw new DecoraftError('NotFound', `the run has no pending step ${number}`);
+    if (action === 'retry') requireServiceStep(step).dueMs = this.#nowMs;
+    else endStep(journal, number, this.#createOperatorOutcome(step, action, outcome), this.#nowMs);
+    this.#advanceWithNewTimer(journal);
+  }
+
+  #findRunningJournal(): Journal | undefined {
+    const { journal } = this.#record;
+    return journal?.status.state === 'running' ? journal : undefined;
+  }
+
+  /**
+   * Ends a command that has nothing to do. A successful command creates its entity if there is none, and without a
+   * timer that empty entity would never expire. So this removes it again.
+   */
+  #ignoreCommand(): void {
+    if (!this.#timer.isSet) this.#command.destroy();
+  }
+
+  #createJournal(args: Encoded): Journal {
     const { context, group, run } = this.#command;
-    const { principal } = run.position;
-    const args = encode(this.#command, given, 'the arguments');
-    if (this.#record.journal) return this.#assertRepeated(this.#record.journal, given);
     const { code, release } = group.pins.pin(run.machine.id, RUN_PART);
-    this.#record.journal = {
+    return {
       code,
       release,
       args,
-      principal: copy(principal),
+      principal: copyLoggedPrincipal(run.position.principal),
       uuid: context.randomUUID(),
       seed: context.randomUUID().replaceAll('-', ''),
       steps: [],
@@ -75,157 +185,141 @@ export class Run {
       stuckMs: Infinity,
       readyCall: undefined,
     };
-    this.#cancelTimer();
-    this.#advance({ isAccepted: false });
   }
 
-  /** Ignores a repeated or late reply: two leaders may both have called a service. */
-  reply(uuid: string, number: number, kind: ReplyKind, data: Uint8Array): void {
-    const step = this.#findPending(number);
-    if (!step || uuid !== this.#record.journal!.uuid) return this.#keepAbsent();
-    if (kind === 'failure') this.#backOff(number, step, this.#command.group.codec.decode(data) as string);
-    else endStep(this.#record.journal!, number, { [kind]: bytesToKey(data) }, this.#nowMs);
-    this.#advance();
-  }
-
-  /** Handles the timer. An operator may also retry an earlier one. */
-  wake(): void {
-    if (this.#running) {
-      this.#cancelTimer();
-      this.#advance();
-    } else if ((this.#record.timer?.dueMs ?? 0) <= this.#nowMs) this.#command.destroy();
-  }
-
-  signal(name: string, result: unknown): void {
-    const { journal, signals } = this.#record;
-    if (journal && !this.#running)
-      throw createError('run-ended', `the run has ended: it is ${journal.status.state}`);
-    signals.push({ name, value: encode(this.#command, result, `the signal ${name}`) });
-    if (journal) this.#advance();
-    else this.#expireLater();
-    // Only signals of the same name count, so that one sender cannot keep out the signal that the run waits for.
-    const kept = this.#record.signals.filter((each) => each.name === name);
-    if (
-      kept.length > MAX_SIGNALS ||
-      kept.reduce((sum, { value }) => sum + value.length, 0) > MAX_SIGNAL_BYTES
-    )
-      throw createError(
-        'too-many-signals',
-        `the run has not received ${kept.length - 1} earlier signals ${name}; retry later`,
-      );
-  }
-
-  cancel(): boolean {
-    const journal = this.#running;
-    if (journal && !journal.order.includes(CANCELLATION)) {
-      journal.order.push(CANCELLATION);
-      this.#advance();
-    } else this.#keepAbsent();
-    return journal !== undefined;
-  }
-
-  resolveStep(number: number, action: 'retry' | 'fail' | 'complete' | 'reject', outcome: unknown): void {
-    const step = this.#findPending(number);
-    if (!step) throw new DecoraftError('NotFound', `the run has no pending step ${number}`);
-    const message = `an operator has ended the step ${step.name}`;
-    if (action === 'fail') this.#abandon(number, message);
-    else if (!step.call)
-      throw new DecoraftError('InvalidArgument', `${step.name} is not a service call; it can only fail`);
-    else if (action === 'retry') step.dueMs = this.#nowMs;
-    else if (action === 'complete') this.#end(number, 'value', outcome);
-    else this.#end(number, 'error', { code: 'CommandRejected', message, data: { code: outcome, message } });
-    this.wake();
-  }
-
-  get #running(): Journal | undefined {
-    const { journal } = this.#record;
-    return journal?.status.state === 'running' ? journal : undefined;
-  }
-
-  #findPending(number: number): Step | undefined {
-    const step = this.#running?.steps[number];
-    return step?.endedMs === undefined ? step : undefined;
-  }
-
-  /** Every successful command creates its entity, which would never expire. */
-  #keepAbsent(): void {
-    if (!this.#record.timer) this.#command.destroy();
-  }
-
-  #assertRepeated({ args, principal }: Journal, given: readonly unknown[]): void {
-    const { group, run } = this.#command;
-    const isEqual = canonicalKey(group.codec.decode(keyToBytes(args))) === canonicalKey(given);
-    if (!isEqual || principal?.id !== run.position.principal?.id)
-      throw createError(
+  /** Throws unless this call of `start` repeats the call that has created the journal. */
+  #assertSameStart(journal: Journal, args: readonly unknown[]): void {
+    const hasSameArguments = canonicalKey(this.#codec.decode(journal.args)) === canonicalKey(args);
+    const hasSameCaller = journal.principal?.id === this.#command.run.position.principal?.id;
+    if (!hasSameArguments || !hasSameCaller)
+      throw createRejection(
         'run-exists',
         'a run with this ID has other arguments or another caller; choose a new ID',
       );
   }
 
-  /** Waits for half of the backoff to all of it, so that runs that have failed together spread out. */
-  #backOff(number: number, step: Step, reason: string): void {
-    if (!isReady(step)) return;
-    const { backoffMs, maxAttempts, maxBackoffMs } = step.call;
-    const failures = (step.failures = (step.failures ?? 0) + 1);
+  /** Starts the backoff of a service step, or ends the step if the failed attempt was its last. */
+  #recordFailedAttempt(journal: Journal, number: number, pending: PendingStep, reason: string): void {
+    const step = asReadyStep(pending);
+    // Two leaders may report a failure for the same attempt. The second report finds the step in its backoff.
+    if (!step) return;
+    const failures = (step.failures ?? 0) + 1;
+    step.failures = failures;
     step.lastFailure = reason;
-    if (failures >= maxAttempts) return this.#abandon(number, `${step.name} has failed ${failures} times`);
-    const pauseMs = Math.min(maxBackoffMs, backoffMs * (1 << Math.min(failures - 1, 30)));
-    step.dueMs = this.#nowMs + (pauseMs * (1 + this.#command.context.random())) / 2;
-  }
-
-  #abandon(number: number, reason: string): void {
-    this.#end(number, 'error', { code: 'Indeterminate', message: `${reason}; it may have had its effect` });
-  }
-
-  #end(number: number, kind: 'value' | 'error', outcome: unknown): void {
-    endStep(
-      this.#record.journal!,
-      number,
-      { [kind]: encode(this.#command, outcome, `the ${kind}`) },
-      this.#nowMs,
-    );
-  }
-
-  /** @param isAccepted False at the start, which the limits for new work may refuse. */
-  #advance({ isAccepted } = { isAccepted: true }): void {
-    const record = this.#record;
-    const journal = record.journal!;
-    // A run that began without authentication must not continue as the sender of a signal.
-    const starter = journal.principal ?? (this.#command.run.position.principal && ANONYMOUS);
-    const onBehalfOf = isAccepted ? copy(starter) : undefined;
-    const pending = new Execution(this.#command, journal, record.signals, onBehalfOf).advance();
-    journal.stuckMs = findStuckMs(pending);
-    journal.readyCall = findReadyCall(pending);
-    if (pending.length === 0) {
-      record.signals = [];
-      return this.#expireLater();
+    if (failures < step.call.maxAttempts) {
+      step.dueMs = this.#nowMs + drawBackoffMs(step.call, failures, this.#command.context.random());
+    } else {
+      const outcome = this.#createIndeterminateOutcome(`${step.name} has failed ${failures} times`);
+      endStep(journal, number, outcome, this.#nowMs);
     }
-    const dueMs = Math.min(this.#nowMs + IDLE_MS, ...pending.map((step) => step.dueMs ?? Infinity));
-    if (!record.timer || dueMs < record.timer.dueMs) this.#setTimer(dueMs - this.#nowMs, { onBehalfOf });
   }
 
-  #expireLater(): void {
-    this.#setTimer(this.#retentionMs, { isReserved: true });
+  /** Returns the outcome that an operator has chosen for a step with `resolveStep`. */
+  #createOperatorOutcome(
+    step: PendingStep,
+    action: Exclude<Resolution, 'retry'>,
+    resultOrCode: unknown,
+  ): StepOutcome {
+    const message = `an operator has ended the step ${step.name}`;
+    if (action === 'fail') return this.#createIndeterminateOutcome(message);
+    requireServiceStep(step);
+    if (action === 'complete') return this.#codec.encodeResult(resultOrCode);
+    const data = { code: resultOrCode, message };
+    return { error: this.#codec.encodeError({ code: 'CommandRejected', message, data }) };
   }
 
-  #setTimer(exactMs: number, owner: Pick<RequestedTimer, 'isReserved' | 'onBehalfOf'>): void {
-    this.#cancelTimer();
-    const delayMs = Math.ceil(exactMs);
-    const id = this.#command.timers.schedule(this.#nowMs, { delayMs, method: RESUME, args: [], ...owner });
-    this.#record.timer = { id, dueMs: this.#nowMs + delayMs };
+  /** Returns the outcome of a step that ends although its effect is unknown. */
+  #createIndeterminateOutcome(reason: string): StepOutcome {
+    const message = `${reason}; it may have had its effect`;
+    return { error: this.#codec.encodeError({ code: 'Indeterminate', message }) };
   }
 
-  #cancelTimer(): void {
-    if (this.#record.timer) this.#command.timers.cancel(this.#record.timer.id);
-    this.#record.timer = undefined;
+  /** Like `#advance`, but never keeps the stored timer, which may have fired or failed already. */
+  #advanceWithNewTimer(journal: Journal): void {
+    this.#timer.cancel();
+    this.#advance(journal);
+  }
+
+  /** Continues a run after its start. Its messages and its timer belong to the starter, not to the current caller. */
+  #advance(journal: Journal): void {
+    // A run that began without authentication has no starter. If the current caller has a principal, the run continues
+    // as `ANONYMOUS`. Otherwise its steps would run with the rights of, for example, the sender of a signal.
+    const caller = this.#command.run.position.principal;
+    const starter = journal.principal ?? (caller ? ANONYMOUS : undefined);
+    this.#advanceOnBehalfOf(copyLoggedPrincipal(starter), journal);
+  }
+
+  /**
+   * Runs the workflow as far as it can go, and then updates the status, the timer and the fields that indexes read.
+   *
+   * @param onBehalfOf See `RequestedTimer.onBehalfOf`.
+   */
+  #advanceOnBehalfOf(onBehalfOf: LoggedPrincipal | undefined, journal: Journal): void {
+    const { signals } = this.#record;
+    const progress = new Execution({ command: this.#command, journal, signals, onBehalfOf }).advance();
+    if (progress.kind === 'ended') return this.#end(journal, progress.completion);
+    const { steps } = progress;
+    journal.status = { state: 'running', startedMs: journal.status.startedMs, step: steps[0].name };
+    journal.stuckMs = findStuckMs(steps);
+    journal.readyCall = findReadyCall(steps);
+    this.#timer.wakeBy(Math.min(...steps.map(getDueMs)), onBehalfOf);
+  }
+
+  /** Ends the run. The journal stays until the retention has ended, for clients and operators to read. */
+  #end(journal: Journal, completion: Completion): void {
+    journal.status = this.#codec.toEndStatus(completion, journal.status.startedMs);
+    journal.stuckMs = Infinity;
+    journal.readyCall = undefined;
+    this.#record.signals = [];
+    this.#timer.expireAfter(this.#retentionMs);
   }
 }
 
-/** The state must share no object with messages and timers. */
-function copy(principal: Journal['principal']): Journal['principal'] {
+function findPendingStep(journal: Journal, number: number): PendingStep | undefined {
+  const step = journal.steps[number];
+  return step && isPending(step) ? step : undefined;
+}
+
+/** Returns the step if it is a service step. For steps of other kinds, an operator may only choose `fail`. */
+function requireServiceStep(step: PendingStep): PendingServiceStep {
+  if (step.kind === 'service') return step;
+  throw new DecoraftError('InvalidArgument', `${step.name} is not a service call; it can only fail`);
+}
+
+/**
+ * Returns the pause before the next attempt of a service step: between half of the exponential backoff and all of it.
+ * The random part spreads out the retries of runs that have failed at the same time.
+ *
+ * @param random A number from 0 to 1.
+ */
+function drawBackoffMs({ backoffMs, maxBackoffMs }: ServiceCall, failures: number, random: number): number {
+  const doublings = Math.min(failures - 1, MAX_DOUBLINGS);
+  const longestMs = Math.min(maxBackoffMs, backoffMs * (1 << doublings));
+  return (longestMs * (1 + random)) / 2;
+}
+
+/**
+ * Throws if a run keeps too many signals with this name. Each name has its own limits, so that a flood of one signal
+ * cannot keep out another signal that the run waits for.
+ */
+function assertSignalsFit(signals: readonly KeptSignal[], name: string): void {
+  const kept = signals.filter((signal) => signal.name === name);
+  const keptBytes = kept.reduce((sum, { value }) => sum + value.length, 0);
+  if (kept.length > MAX_KEPT_SIGNALS || keptBytes > MAX_KEPT_SIGNAL_BYTES)
+    throw createRejection(
+      'too-many-signals',
+      `the run has not received ${kept.length - 1} earlier signals ${name}; retry later`,
+    );
+}
+
+/** Returns a deep copy of a principal, because the state of an entity must share no object with messages and timers. */
+function copyLoggedPrincipal(principal: LoggedPrincipal | undefined): LoggedPrincipal | undefined {
   if (!principal) return undefined;
   const { id, quotas, roles } = principal;
   return quotas ? { id, roles: [...roles], quotas: { ...quotas } } : { id, roles: [...roles] };
 }
 
-const createError = (code: string, message: string): Error => Object.assign(new Error(message), { code });
+/** Returns an error that the caller of the command receives as `CommandRejected`, with `code` in its `data`. */
+function createRejection(code: string, message: string): Error {
+  return Object.assign(new Error(message), { code });
+}

@@ -1,4 +1,9 @@
-/** The requests that the generator of a workflow yields. Creating one has no effect. */
+/**
+ * The requests that the generator of a workflow yields, and the types that users see of them.
+ *
+ * `this.sleep(…)` and the other step methods do nothing by themselves. Each returns a small generator, which yields one
+ * request when `yield*` runs it. `Replay` receives the request, and later resumes the generator with the outcome.
+ */
 import { DecoraftError, is, parseOptions } from '../../../base/index.js';
 import type { StateMachine } from '../../api/machine.js';
 
@@ -7,25 +12,31 @@ export type Steps<Result> = Generator<StepRequest | Fork, Result, unknown>;
 
 /** Options of `sleep` and `receive`. */
 export interface WaitOptions {
-  /** Whether `cancel()` interrupts the step. True by default; pass false in a compensation. */
+  /** Whether `cancel()` interrupts the wait. True by default. Pass false for a wait that is part of a compensation. */
   readonly isCancellable?: boolean;
 }
 
 /** Options of the calls of a service. */
 export interface ServiceStepOptions {
-  /** The limit of one attempt, after which its `context.signal` aborts. 30,000 by default. */
+  /** The time limit of one attempt. The service's `context.signal` aborts after it. 30,000 by default. */
   readonly timeoutMs?: number;
-  /** The longest pause after the first failed attempt. It doubles with each further one. 200 by default. */
+  /** The longest pause after the first failed attempt. The pause doubles with each further failure. 200 by default. */
   readonly backoffMs?: number;
   /** The longest pause between any two attempts. 60,000 by default. */
   readonly maxBackoffMs?: number;
-  /** After this many failed attempts, the step throws `Indeterminate`: each may have had its effect. No limit by default. */
+  /**
+   * The number of failed attempts after which the step throws `Indeterminate`. Any of these attempts may have had its
+   * effect. No limit by default.
+   */
   readonly maxAttempts?: number;
   /** Whether `cancel()` interrupts the step, although an attempt may have had its effect. False by default. */
   readonly isCancellable?: boolean;
 }
 
-/** The generator recognises this type by its name, and so finds the commands that a workflow relies on. */
+/**
+ * One command of a machine as a step. The code generator looks for the name `CommandStep` to find the commands that a
+ * workflow calls, so this type must keep its name.
+ */
 export type CommandStep<Machine, Name extends keyof Machine> = (
   ...args: Machine[Name] extends (...args: infer Args) => unknown ? Args : never
 ) => Steps<Machine[Name] extends (...args: never[]) => infer Result ? Result : never>;
@@ -42,7 +53,7 @@ export type MachineSteps<Machine> = {
   >;
 };
 
-/** The methods of a service as steps. A method with a stream cannot be called. */
+/** The methods of a service as steps. A workflow cannot call a method that returns a stream. */
 export type ServiceSteps<Service> = {
   readonly [Name in MethodNames<Service>]: Service[Name] extends (...args: infer Args) => infer Result
     ? Awaited<Result> extends AsyncIterable<unknown>
@@ -51,6 +62,9 @@ export type ServiceSteps<Service> = {
     : never;
 };
 
+/** The description of a step that a workflow needs to run next. */
+export type StepRequest = CommandRequest | ServiceRequest | SleepRequest | SignalRequest;
+
 interface CallRequest {
   /** The registered name of the machine or service. */
   readonly target: string;
@@ -58,24 +72,49 @@ interface CallRequest {
   readonly args: readonly unknown[];
 }
 
-export type StepRequest =
-  | (CallRequest & { readonly kind: 'command'; readonly key: string | undefined; readonly firstName: string })
-  | (CallRequest & { readonly kind: 'service'; readonly options: Required<ServiceStepOptions> })
-  | { readonly kind: 'sleep'; readonly durationMs: number; readonly options: WaitOptions }
-  | {
-      readonly kind: 'signal';
-      readonly name: string;
-      readonly durationMs: number;
-      readonly options: WaitOptions;
-    };
-
-/** Runs several parts of a workflow at once. Not a step itself. */
-export interface Fork {
-  readonly kind: 'fork';
-  readonly branches: readonly Steps<unknown>[];
+export interface CommandRequest extends CallRequest {
+  readonly kind: 'command';
+  /** The key of the receiver, if the receiver is an entity. */
+  readonly key: string | undefined;
+  /** The name that the command had before any rename. Its operation ID derives from this name. */
+  readonly firstName: string;
 }
 
-/** A change needs a new `SEMANTICS_VERSION`. */
+export interface ServiceRequest extends CallRequest {
+  readonly kind: 'service';
+  readonly options: Required<ServiceStepOptions>;
+}
+
+export interface SleepRequest {
+  readonly kind: 'sleep';
+  readonly durationMs: number;
+  readonly options: WaitOptions;
+}
+
+export interface SignalRequest {
+  readonly kind: 'signal';
+  /** The name that the `@signal` method had before any rename. */
+  readonly name: string;
+  /** The timeout of the wait, or `Infinity`. */
+  readonly durationMs: number;
+  readonly options: WaitOptions;
+}
+
+/** The request to run several parts of a workflow at once. A fork is not a step, and the journal does not record it. */
+export interface Fork {
+  readonly kind: 'fork';
+  readonly parts: readonly Steps<unknown>[];
+}
+
+const REQUEST_KINDS: Readonly<Record<(StepRequest | Fork)['kind'], true>> = {
+  command: true,
+  service: true,
+  sleep: true,
+  signal: true,
+  fork: true,
+};
+
+/** These defaults are stored in journals, so changing one needs a new `SEMANTICS_VERSION`. */
 const SERVICE_DEFAULTS: Required<ServiceStepOptions> = {
   timeoutMs: 30_000,
   backoffMs: 200,
@@ -93,48 +132,80 @@ const SERVICE_OPTIONS = is.options<ServiceStepOptions>({
   isCancellable: is.boolean,
 });
 
-/** @throws DecoraftError `InvalidArgument` */
+/**
+ * Checks the options of `this.service`, and fills in the defaults.
+ *
+ * @throws DecoraftError `InvalidArgument` for an unknown option, or a value outside of its range.
+ */
 export function parseServiceOptions(options: ServiceStepOptions | undefined): Required<ServiceStepOptions> {
   if (!options) return SERVICE_DEFAULTS;
-  const given = Object.entries(parseOptions('service', SERVICE_OPTIONS, options));
-  return { ...SERVICE_DEFAULTS, ...Object.fromEntries(given.filter(([, value]) => value !== undefined)) };
+  const parsed = parseOptions('service', SERVICE_OPTIONS, options);
+  const defined = Object.entries(parsed).filter(([, value]) => value !== undefined);
+  return { ...SERVICE_DEFAULTS, ...Object.fromEntries(defined) };
 }
 
-/** @throws DecoraftError `InvalidArgument` */
+/**
+ * Returns the duration of a wait, which may be negative or infinite.
+ *
+ * @param name Names the duration in the message of the error.
+ * @throws DecoraftError `InvalidArgument` if the duration is not a number.
+ */
 export function checkDuration(durationMs: number, name: string): number {
   if (typeof durationMs === 'number' && !Number.isNaN(durationMs)) return durationMs;
   throw new DecoraftError('InvalidArgument', `${name} must be a number of milliseconds, got ${durationMs}`);
 }
 
-export function perform<Result>(request: StepRequest | Fork): Steps<Result> {
-  const steps = yieldRequest<Result>(request);
-  let uses = 0;
-  // A finished generator returns `undefined`, which would look like a success.
-  steps[Symbol.iterator] = () => {
-    if (uses++ === 0) return steps;
-    throw new DecoraftError('InvalidArgument', 'a step runs only once; to repeat it, call its method again');
+/** Returns a generator that yields one request, and returns its result. A second `yield*` on the generator throws. */
+export function toSteps<Result>(request: StepRequest | Fork): Steps<Result> {
+  const generator = yieldRequest<Result>(request);
+  let isUsed = false;
+  // `yield*` calls this method. On a finished generator it would return `undefined`, which looks like a success.
+  generator[Symbol.iterator] = () => {
+    if (isUsed)
+      throw new DecoraftError(
+        'InvalidArgument',
+        'a step runs only once; to repeat it, call its method again',
+      );
+    isUsed = true;
+    return generator;
   };
-  return steps;
+  return generator;
 }
 
 function* yieldRequest<Result>(request: StepRequest | Fork): Steps<Result> {
   return (yield request) as Result;
 }
 
-/** Returns an object whose methods are steps. */
+/** Returns a stand-in for a machine or a service. Calling any method of the stand-in returns a step for that call. */
 export function createStub(toRequest: (method: string, args: readonly unknown[]) => StepRequest): object {
-  const get =
-    (_target: object, method: string | symbol) =>
-    (...args: unknown[]) =>
-      perform(toRequest(String(method), args));
-  return new Proxy({}, { get });
+  return new Proxy(
+    {},
+    {
+      get(_target, method) {
+        return (...args: unknown[]) => toSteps(toRequest(String(method), args));
+      },
+    },
+  );
 }
 
+/**
+ * Whether a value that a workflow has yielded is a request. A plain `yield` in place of `yield*` yields a generator.
+ */
+export function isRequest(yielded: unknown): yielded is StepRequest | Fork {
+  const { kind } = Object(yielded);
+  return typeof kind === 'string' && Object.hasOwn(REQUEST_KINDS, kind);
+}
+
+/** Returns the name under which the journal records a step. Each replay must request a step with the same name. */
 export function getStepName(request: StepRequest): string {
   if (request.kind === 'sleep') return 'sleep';
-  return request.kind === 'signal' ? request.name : `${request.target}.${request.method}`;
+  if (request.kind === 'signal') return request.name;
+  return `${request.target}.${request.method}`;
 }
 
+/**
+ * Whether `cancel()` interrupts a step. A command step is never interrupted, because its message cannot be recalled.
+ */
 export function isCancellable(request: StepRequest): boolean {
   return request.kind !== 'command' && request.options.isCancellable !== false;
 }
