@@ -43,7 +43,7 @@ async function runSeed({ focus, seed, trace }) {
 
 async function main({ focus, minutes, seed, trace, workers }) {
   const totals = new SimulationTotals();
-  const overlaps = new Overlaps(FEATURES.map(({ name }) => name));
+  const overlaps = new Overlaps(FEATURES);
   const startedMs = performance.now();
   const state = {
     totals,

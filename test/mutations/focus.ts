@@ -1,3 +1,5 @@
+const COLLECTION_FAULTS = 'kill isolation broken-connection=2 nodes=3 clients=3 thinkMs=40 durationMs=4000';
+
 /**
  * Narrows the draws of the swarm, so that it finds a mutation in seconds: see `test/swarm/draws.ts`. The swarm
  * itself uses none of these, and a new feature needs none.
@@ -69,6 +71,14 @@ export const FOCUS = {
   pins: 'workflows upgrades history=1 upgradeAtMs=1500 restartShare=1 nodes=3 durationMs=4000',
   // Steps and their replies cross groups.
   replies: 'workflows splits maxSplits=1 clients=3 durationMs=3000',
+  locks: `locks ${COLLECTION_FAULTS}`,
+  semaphores: `semaphores ${COLLECTION_FAULTS}`,
+  chiefs: `elections ${COLLECTION_FAULTS}`,
+  barriers: `barriers ${COLLECTION_FAULTS}`,
+  maps: `maps ${COLLECTION_FAULTS}`,
+  // The leader changes often, and every heartbeat can reach it.
+  heartbeats: 'members kill transfer=8 nodes=3 clients=3 faultEveryMs=500',
+  migrations: 'versions newField=0 kill restartShare=0.4 upgradeAtMs=1500 nodes=3 clients=3 durationMs=4000',
 } as const;
 
 export type Focus = keyof typeof FOCUS;

@@ -1,5 +1,6 @@
 import { ACCEPTED_WORK } from './list/accepted-work.js';
 import { CLIENTS } from './list/clients.js';
+import { COLLECTIONS } from './list/collections.js';
 import { CONNECTIONS } from './list/connections.js';
 import { DETERMINISM } from './list/determinism.js';
 import { ELECTIONS } from './list/elections.js';
@@ -29,6 +30,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...USERS,
   ...INDEXES,
   ...WORKFLOWS,
+  ...COLLECTIONS,
   ...SNAPSHOTS,
   ...READS,
   ...CLIENTS,

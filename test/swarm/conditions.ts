@@ -4,10 +4,20 @@ import type { Run } from './feature.js';
 
 export const drawLeaseReads = (draws: Run['draws']): boolean => draws.sometimes('leaseReads', 0.15) > 0;
 
+/** The clients of a world with a hostile user. One has no role, and so has quotas like the hostile user. */
+export const HONEST_USERS = {
+  principals: [
+    { id: 'ada', roles: [] },
+    { id: 'backend', roles: ['admin'] },
+  ],
+  access: { defaultRoles: ['*'], authorize: ({ id }) => id === 'ada' || id === 'backend' },
+} satisfies Partial<SimulationOptions>;
+
 /** Draws the size, the timing and the faults of a world. */
 export function drawConditions({ draws, has }: Pick<Run, 'draws' | 'has'>) {
   const hasPlacement = has('splits') || has('drains');
   const hasRoom = !has('limits') && !has('full-nodes');
+  const allowsHostile = hasRoom && !hasPlacement && !has('entities') && !has('members');
   const tiedClients = draws.sometimes('tiedClients', 0.15, [2]);
   const leaseReads = drawLeaseReads(draws);
   // A tied client needs its node, and a lease needs reliable clocks.
@@ -24,7 +34,7 @@ export function drawConditions({ draws, has }: Pick<Run, 'draws' | 'has'>) {
     splits: has('splits') ? draws.number('maxSplits', [1, 3, 3]) : 0,
     placed: has('splits') ? draws.sometimes('placed', 0.5) > 0 : hasPlacement,
     stress: draws.sometimes('stress', hasRoom && !hasPlacement ? 0.1 : 0) > 0,
-    hostile: draws.sometimes('hostile', hasRoom && !hasPlacement && !has('entities') ? 0.15 : 0) > 0,
+    hostile: draws.sometimes('hostile', allowsHostile ? 0.15 : 0) > 0,
     durationMs: draws.number('durationMs', [6_000], [2_000, 14_000, 20_000]),
     healingMs: 120_000,
     thinkMs: draws.number('thinkMs', has('entities') ? [80, 200] : [15, 40, 80], [150, 1_000]),

@@ -40,6 +40,11 @@ export class Draws {
     return this.number(name, this.fork(`has ${name}`)() < share && !this.isFocused ? values : [0]);
   }
 
+  /** Returns an earlier choice; 0 if it was not drawn. */
+  get(name: string): number {
+    return this.#drawn.get(name) ?? 0;
+  }
+
   /** Throws if the focus has a name that was not drawn. */
   assertFocusUsed(): void {
     const unused = [...this.#focus.keys()].filter((name) => !this.#drawn.has(name));

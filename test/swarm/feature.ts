@@ -18,6 +18,8 @@ export interface Feature {
   readonly name: string;
   /** Earlier features of the list that are enabled with this one. */
   readonly needs?: readonly string[];
+  /** Features that the simulator cannot run together with this one. If a seed draws both, they prevail. */
+  readonly excludes?: readonly string[];
   /** Called once for each seed that has drawn the feature. */
   create(run: Run): Part;
 }
@@ -38,11 +40,11 @@ export interface Run {
 /** The share of a feature in one run. Every function throws to report a violation. */
 export interface Part
   extends
-    Partial<Pick<SimulationOptions, 'checks' | 'machines' | 'services' | 'settings'>>,
+    Partial<Pick<SimulationOptions, 'checks' | 'machines' | 'membership' | 'services' | 'settings'>>,
     Pick<Extension, 'description'> {
   readonly security?: Pick<SimulationOptions, 'access' | 'principals'>;
   /** Called once for each client. */
-  use?(context: WorkloadContext): User;
+  readonly use?: (context: WorkloadContext) => User;
   /** A step of the operator; called every 100 ms during the faults. */
   operate?(stage: Stage): void;
   /** Called when the faults end. */

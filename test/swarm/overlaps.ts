@@ -1,3 +1,5 @@
+import type { Feature } from './feature.js';
+
 /** Two features overlap if both have an effect within one such slice of virtual time. */
 const SLICE_MS = 250;
 
@@ -20,10 +22,15 @@ export class Activity {
 export class Overlaps {
   readonly #features: readonly string[];
   readonly #counts: Map<string, number>;
+  /** The pairs that no seed can draw. */
+  readonly #excluded: readonly string[];
 
-  constructor(features: readonly string[]) {
-    this.#features = features;
-    this.#counts = new Map(listPairs(features).map((pair) => [pair, 0]));
+  constructor(features: readonly Feature[]) {
+    this.#features = features.map(({ name }) => name);
+    this.#counts = new Map(listPairs(this.#features).map((pair) => [pair, 0]));
+    this.#excluded = features.flatMap(({ name, excludes = [] }) =>
+      excludes.map((other) => toPair(name, other)),
+    );
   }
 
   add(pairs: readonly string[]): void {
@@ -31,7 +38,9 @@ export class Overlaps {
   }
 
   get missing(): readonly string[] {
-    return [...this.#counts].flatMap(([pair, count]) => (count === 0 ? pair : []));
+    return [...this.#counts].flatMap(([pair, count]) =>
+      count === 0 && !this.#excluded.includes(pair) ? pair : [],
+    );
   }
 
   toString(): string {

@@ -1,6 +1,6 @@
 import { simulate } from 'decoraft/testing';
 import { expect, test } from 'vitest';
-import { SEED, seeds } from '../support/seeds.js';
+import { scaled, SEED, seeds } from '../support/seeds.js';
 import { FEATURES } from './features/index.js';
 import { Ledger } from './ledger/ledger.js';
 import { Overlaps } from './overlaps.js';
@@ -8,10 +8,46 @@ import { Swarm } from './swarm.js';
 
 const NAMES = FEATURES.map(({ name }) => name);
 
-// These seeds guard no particular fix. If one fails, write a scenario and a mutation for its bug.
-test.each(seeds(8, SEED))('seed %i of the swarm has no violation', async (seed) => {
+const NODE_FAULTS = 'kill=4 power-cut=4 transfer=4 pause=2 clock-jump slow-disk snapshot';
+const NETWORK_FAULTS = 'kill=2 split=2 isolation=3 broken-connection=3 half-open drop-storm clock-drift';
+
+function findCheapSeeds(count: number): readonly number[] {
+  const found: number[] = [];
+  for (let seed = SEED; found.length < count; seed++) if (new Swarm(seed).isCheap) found.push(seed);
+  return found;
+}
+
+/** Runs a small world with these features and faults. Each feature must have an effect. */
+async function expectNoViolation(seed: number, features: string, faults: string): Promise<void> {
+  const focus = `${features} ${faults} nodes=3 clients=3 thinkMs=40 faultEveryMs=500`;
+  const { pairs, violation } = await new Swarm(seed, focus).run();
+  expect(violation).toBeUndefined();
+  const names = NAMES.filter((name) => features.split(' ').includes(name));
+  expect(names.filter((name) => !pairs.includes(`${name} + ${name}`))).toEqual([]);
+}
+
+// These seeds guard no particular fix, and no mutation needs them: a few show that the swarm works, and
+// `npm run swarm` searches. If one fails, write a scenario and a mutation for its bug.
+test.each(findCheapSeeds(scaled(4)))('seed %i of the swarm has no violation', async (seed) => {
   expect((await new Swarm(seed).run()).violation).toBeUndefined();
 });
+
+test.each(seeds(1))('the map and the coordination collections keep their promises: seed %i', (seed) =>
+  expectNoViolation(seed, 'maps locks semaphores elections barriers', NETWORK_FAULTS),
+);
+
+test.each(seeds(1))('no member considers itself online while others see it offline: seed %i', (seed) =>
+  expectNoViolation(seed, 'members', NETWORK_FAULTS),
+);
+
+test.each(seeds(1))(
+  'a leader change takes no member offline, and a migration loses nothing: seed %i',
+  (seed) => expectNoViolation(seed, 'members versions newField=0', NODE_FAULTS),
+);
+
+test.each(seeds(1))('a hostile user stops neither the others nor a deployment of a field: seed %i', (seed) =>
+  expectNoViolation(seed, 'single-machine hostile versions newField', NETWORK_FAULTS),
+);
 
 test('a world with all features has no violation', async () => {
   const focus = `${NAMES.join(' ')} limits.timers=1 limits.messages=1 maxSplits=1
@@ -34,10 +70,11 @@ test('a seed repeats its run, and the table names the pairs that it lacks', asyn
   const run = () => new Swarm(1, 'messages backups idempotency-keys nodes=1 durationMs=2000').run();
   const first = await run();
   expect(await run()).toEqual(first);
-  const overlaps = new Overlaps(NAMES);
+  const overlaps = new Overlaps(FEATURES);
   overlaps.add(first.pairs);
   expect(overlaps.missing).toContain('messages + timers');
   expect(overlaps.missing).not.toContain('entities + messages');
+  expect(overlaps.missing).not.toContain('members + splits');
 });
 
 test('the simulator refuses to split a group without entities', async () => {

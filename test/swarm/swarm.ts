@@ -23,12 +23,13 @@ import {
   type WorkloadContext,
 } from 'decoraft/internal/testing';
 import { Clients, eventually } from './clients.js';
-import { drawConditions } from './conditions.js';
+import { drawConditions, HONEST_USERS } from './conditions.js';
 import { Draws } from './draws.js';
 import { listReplicas, type Part } from './feature.js';
 import { drawFeatures } from './features/index.js';
 import { FreshReplicas } from './fresh-replicas.js';
 import { Activity } from './overlaps.js';
+import { withOwnHistory } from './own-history.js';
 import { loyaltyFacts } from './raft/loyalty-facts.js';
 import { quorumFacts } from './raft/quorum-facts.js';
 import { readFacts } from './raft/read-facts.js';
@@ -39,6 +40,17 @@ const STEP_MS = 100;
 /** The phases of a split are short. For this long after each, clients think for `BUSY_THINK_MS` only. */
 const BUSY_MS = 40;
 const BUSY_THINK_MS = 10;
+/** The greatest choices of a cheap seed, for those draws that multiply the cost of a run. */
+const CHEAP_DRAWS = {
+  featureShare: 0.5,
+  durationMs: 6_000,
+  nodes: 4,
+  clients: 3,
+  maxSplits: 1,
+  largeShare: 0,
+  stress: 0,
+  development: 0,
+};
 
 export interface SeedResult {
   readonly report: SimulationReport;
@@ -69,7 +81,7 @@ export class Swarm {
     const books = new Books(draws.number('walletTimeoutMs', [1_000, 10_000, 10_000]), fail);
     this.#parts = features.map((feature) => {
       const note = (atMs = this.#nowMs): void => this.#activity.note(feature.name, atMs);
-      return feature.create({
+      const part = feature.create({
         draws,
         books,
         has,
@@ -77,6 +89,7 @@ export class Swarm {
         note,
         random: draws.fork(`steps of ${feature.name}`),
       });
+      return withOwnHistory(feature.name, part);
     });
     this.#options = { seed, ...this.#createOptions(onEvent) };
     this.#extension = this.#createExtension();
@@ -88,6 +101,11 @@ export class Swarm {
   /** The choices of the seed, in the form of a focus. */
   get drawn(): string {
     return String(this.#draws);
+  }
+
+  /** Whether the seed has drawn a small world. It runs for a few seconds; a large one may take 40. */
+  get isCheap(): boolean {
+    return Object.entries(CHEAP_DRAWS).every(([name, max]) => this.#draws.get(name) <= max);
   }
 
   /** Call it once, and run one world at a time. */
@@ -145,9 +163,11 @@ export class Swarm {
     let busyUntilMs = 0;
     return {
       ...conditions,
+      ...(conditions.hostile && HONEST_USERS),
       ...merge(parts.map(({ security }) => security)),
       thinkMs,
       machines: merge(parts.map(({ machines }) => machines)),
+      membership: parts.some(({ membership }) => membership),
       services: merge(parts.map(({ services }) => services)),
       settings: merge([conditions.settings, ...parts.map(({ settings }) => settings)]),
       checks: [...raftChecks, ...parts.flatMap(({ checks = [] }) => checks)],

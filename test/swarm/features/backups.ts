@@ -76,7 +76,7 @@ async function restore(from: Bucket, { options, stage }: EndedRun, random: Rando
   const { build } = stage.cluster;
   const code = options.placed
     ? { ...describeGroup({}), groups: { [PLACED_GROUP]: () => describeGroup(build) } }
-    : { ...describeGroup(build), placement: options.splits ? {} : undefined };
+    : { ...describeGroup(build), membership: options.membership, placement: options.splits ? {} : undefined };
   const directory = mkdtempSync(join(tmpdir(), 'decoraft-swarm-'));
   try {
     await restoreBackup({ ...code, from, directory, random, id: 'n1', address: 'n1:1' });
@@ -102,7 +102,7 @@ async function audit(files: Files, ended: EndedRun): Promise<void> {
     machines: ended.stage.cluster.build,
     services: ended.options.services,
     placement: placed || splits ? { root } : undefined,
-    membership: false,
+    membership: ended.options.membership ?? false,
     access: undefined,
     settings: {},
   });

@@ -2,8 +2,9 @@ import type { Draws } from '../draws.js';
 import type { Feature } from '../feature.js';
 import { access } from './access.js';
 import { backups } from './backups.js';
-import { collections } from './collections.js';
+import { barriers } from './barriers.js';
 import { deadLetters } from './dead-letters.js';
+import { elections } from './elections.js';
 import { wallets } from './entities.js';
 import { events } from './events.js';
 import { fullNodes } from './full-nodes.js';
@@ -12,21 +13,33 @@ import { indexes } from './indexes.js';
 import { lifecycles } from './lifecycles.js';
 import { limits } from './limits.js';
 import { liveQueries } from './live-queries.js';
+import { locks } from './locks.js';
+import { maps } from './maps.js';
+import { members } from './members.js';
 import { messages } from './messages.js';
 import { namedSubscriptions } from './named-subscriptions.js';
 import { oddValues } from './odd-values.js';
 import { drains, splits } from './placement.js';
+import { queues } from './queues.js';
 import { quotas } from './quotas.js';
+import { semaphores } from './semaphores.js';
 import { sessions } from './sessions.js';
 import { singleMachine } from './single-machine.js';
 import { tables } from './tables.js';
 import { timers } from './timers.js';
 import { upgrades } from './upgrades.js';
+import { versions } from './versions.js';
 import { workflows } from './workflows.js';
 
 export const FEATURES: readonly Feature[] = [
   singleMachine,
-  collections,
+  queues,
+  maps,
+  locks,
+  semaphores,
+  elections,
+  barriers,
+  members,
   wallets,
   lifecycles,
   tables,
@@ -48,6 +61,7 @@ export const FEATURES: readonly Feature[] = [
   drains,
   splits,
   upgrades,
+  versions,
   backups,
 ];
 
@@ -58,5 +72,7 @@ export function drawFeatures(draws: Draws): readonly Feature[] {
   for (const { name, needs = [] } of FEATURES.toReversed())
     if (draws.sometimes(name, share) || names.has(name)) for (const each of [name, ...needs]) names.add(each);
   if (!names.has(wallets.name)) names.add(singleMachine.name);
-  return FEATURES.filter(({ name }) => names.has(name));
+  return FEATURES.filter(
+    ({ name, excludes = [] }) => names.has(name) && !excludes.some((other) => names.has(other)),
+  );
 }

@@ -1,8 +1,9 @@
 import { machineId } from 'decoraft/internal/protocol';
-import { choose, type SimulatedNode, type Stage } from 'decoraft/internal/testing';
+import type { Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { Inverted } from '../../indexes/scores.js';
 import { PoliteBooking } from '../bookings/polite-booking.js';
+import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
 import { call, check, type Feature, listReplicas, sum } from '../feature.js';
 import { type Behaviour, createReleases, Totals } from '../wallets/releases.js';
 import { BANK, KEYS, Wallet } from '../wallets/wallet.js';
@@ -42,13 +43,12 @@ export const upgrades: Feature = {
         const active = listActive(stage);
         if (stage.world.nowMs < startMs || active.length === 0) return;
         if (pending.length > 0 && (active.includes(latest.name) || random() < overtakeShare)) publish(stage);
-        const old = listOld(stage);
         if (stage.cluster.nodes.some(({ build }) => build['totals'])) note();
-        if (old.length > 0 && random() < restartShare) upgrade(stage, choose(random, old), random() < 0.7);
+        maybeUpgradeNode(stage, random, restartShare);
       },
       finish(stage) {
         while (pending.length > 0) publish(stage);
-        for (const node of listOld(stage)) upgrade(stage, node, false);
+        upgradeAllNodes(stage);
       },
       async audit(client, stage) {
         const senders = [call(client, BANK), ...KEYS.map((key) => call(client, 'wallets', key))];
@@ -71,14 +71,3 @@ const listActive = (stage: Stage): readonly string[] =>
   listReplicas(stage).flatMap(
     ({ replica }) => replica.machines.activations.of(machineId('wallets'))?.code?.id ?? [],
   );
-
-const listOld = ({ cluster }: Stage) => cluster.nodes.filter(({ build }) => build !== cluster.build);
-
-function upgrade({ cluster, world }: Stage, node: SimulatedNode, isGraceful: boolean): void {
-  world.scheduler.note(node.id, 'upgrade');
-  node.build = cluster.build;
-  if (!node.isUp) return;
-  if (isGraceful) cluster.close(node);
-  else cluster.hold(node, 'killed');
-  cluster.release(node);
-}

@@ -1,9 +1,8 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ActiveReplica } from '../../../../test/support/active-replica.js';
-import { scaled, SEED, seeds } from '../../../../test/support/seeds.js';
+import { scaled, SEED } from '../../../../test/support/seeds.js';
 import { seededRandom } from '../../src/base/index.js';
-import { MachineClient } from '../../src/client/index.js';
 import {
   encodeProposal,
   encodeTimestampedProposal,
@@ -14,38 +13,9 @@ import {
 } from '../../src/protocol/index.js';
 import { decodeValue, encodeValue } from '../../src/rpc/index.js';
 import type { Replica } from '../../src/state-machine/index.js';
-import { simulate } from '../../src/testing/index.js';
 import { HOSTILE } from '../../src/testing/hostile/client.js';
 import { HostileMessages } from '../../src/testing/hostile/messages.js';
 import { TARGET, Target } from '../../src/testing/hostile/target.js';
-
-class TargetClient extends MachineClient {
-  publish(topic: string): Promise<unknown> {
-    return this.command('publish', [topic, 10]);
-  }
-}
-
-it.each(seeds(3))(
-  'honest users make progress despite a hostile one, and all snapshots restore: seed %i',
-  async (seed) => {
-    const { operations } = await simulate({
-      seed,
-      hostile: true,
-      machines: { other: () => new Target() },
-      principals: [
-        { id: 'ada', roles: [] },
-        { id: 'backend', roles: ['admin'] },
-      ],
-      access: { authorize: (_, { target }) => target === 'other' },
-      durationMs: 6_000,
-      thinkMs: 100,
-      workload: async ({ client, name, record }) => {
-        await record(name, () => new TargetClient(client, 'other').publish('a'));
-      },
-    });
-    expect(operations.returned).toBeGreaterThan(0);
-  },
-);
 
 function createReplica(): Replica {
   const replica = new ActiveReplica({ encode: encodeValue, decode: decodeValue });

@@ -5,8 +5,8 @@ import { choose } from 'decoraft/internal/testing';
 import { check, type Feature } from '../feature.js';
 
 /** All clients fill one queue, and work on it. Every accepted item is handled. */
-export const collections: Feature = {
-  name: 'collections',
+export const queues: Feature = {
+  name: 'queues',
   create({ fail, note }) {
     const handled = new Set<string>();
     return {
