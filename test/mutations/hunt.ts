@@ -14,7 +14,7 @@ export interface SeedOutcome {
 }
 
 /** A seed that exceeds this limit makes no progress and counts as failed. */
-const HANG_MS = 300_000;
+const HANG_MS = 120_000;
 
 /**
  * Runs seeds of a mutant in a separate process until one fails or the time is up. Returns the result of each.

@@ -19,10 +19,10 @@ export const SURVIVES = 'survives';
 const FILE = fileURLToPath(new URL('RESULTS.md', import.meta.url));
 const HEAD = `# Mutations
 
-Written by \`npm run mutations\`: each mutation breaks one line of the product. If it has a focus, the swarm runs seeds
-1, 2, 3, … of that focus until it notices. If it names a test, that test must fail; the last column has its tier. The
-unbroken product passed the same seeds and tests. Each cell is from the last run that included it, and seeds shift when
-the code changes.
+Written by \`npm run mutations\`: each mutation breaks one line of the product. If it has a focus, the swarm runs the seed
+in this table, and then seeds 1, 2, 3, … of that focus until it notices. If it names a test, that test must fail; the
+last column has its tier. The unbroken product passed that seed and that test. Each cell is from the last run that
+included it, and seeds shift when the code changes.
 `;
 const TABLE = `| mutation | point | focus | seed | caught by | simulated seconds | tier of its test |
 | --- | --- | --- | ---: | --- | ---: | --- |`;

@@ -8,11 +8,14 @@
  * --only NAME    runs mutations whose point or focus is NAME, or whose name contains it; may be repeated
  * --open         runs mutations that RESULTS.md does not list as caught
  * --tests        runs no seeds: counts the mutations that the first tier catches, in minutes
+ * --once         runs no seeds for a mutation that its test has caught
+ * --workers N    number of mutations that run at the same time; by default one for each core
  * --search PATH  finds a test to name, among the files of the first tier whose path contains PATH; may be
  *                repeated; writes no results
  * --seeds N      maximum number of seeds per mutation; 2000 by default
  * --limit-s N    maximum real time for the seeds or the tests of a mutation, in seconds; 120 by default
  */
+import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { Control } from './control.js';
 import { hunt, seedsBetween } from './hunt.js';
@@ -29,22 +32,29 @@ const { values } = parseArgs({
     only: { type: 'string', multiple: true, default: [''] },
     open: { type: 'boolean', default: false },
     tests: { type: 'boolean', default: false },
+    once: { type: 'boolean', default: false },
+    workers: { type: 'string', default: String(availableParallelism()) },
     search: { type: 'string', multiple: true },
     seeds: { type: 'string', default: '2000' },
     'limit-s': { type: 'string', default: '120' },
   },
 });
 const limitMs = Number(values['limit-s']) * 1_000;
+const control = new Control();
 const known = readResults();
 const chosen = MUTATIONS.filter((mutation) => isSelected(mutation) && (!values.open || isOpen(mutation)));
 
 if (values.list) {
   for (const { file, name, point = '' } of chosen) print(`${point.padEnd(4)} ${name} (${file})`);
 } else {
+  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
+  await (values.search ? search(createMutant(), values.search) : runAll());
+}
+
+function createMutant(): Mutant {
   const mutant = new Mutant();
   process.on('exit', () => mutant.remove());
-  for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => process.exit(1));
-  await (values.search ? search(mutant, values.search) : runAll(mutant));
+  return mutant;
 }
 
 function isSelected({ name, point, focus }: Mutation): boolean {
@@ -62,66 +72,79 @@ async function search(mutant: Mutant, files: readonly string[]): Promise<void> {
     print(`${mutation.name}: ${describe(await mutant.during(mutation, () => runTests(mutant, selection)))}`);
 }
 
-async function runAll(mutant: Mutant): Promise<void> {
-  const control = new Control(mutant);
+async function runAll(): Promise<void> {
+  const pending = chosen.values();
   let inFirstTier = 0;
-  for (const mutation of chosen) {
-    const { name, point = '', test, focus } = mutation;
-    print(`${point.padEnd(4)} ${name}`);
-    const tier = test && (await findFailingTier(mutant, control, mutation, test));
-    if (tier) writeResult(name, { tier });
-    if (tier === 'first') inFirstTier++;
-    const survivesSeeds = focus && !values.tests && !(await runSeeds(mutant, control, mutation, focus));
-    if (tier !== SURVIVES && !survivesSeeds) continue;
-    print('     NOT CAUGHT');
-    process.exitCode = 1;
+  const survivors: string[] = [];
+  // The workers share one iterator, so each mutation runs once.
+  async function work(mutant: Mutant): Promise<void> {
+    for (const mutation of pending) {
+      const { name, point = '', test, focus } = mutation;
+      // Printed together, so that the lines of two workers do not mix.
+      const lines = [`${point.padEnd(4)} ${name}`];
+      const trial = { mutant, mutation, log: (line: string) => void lines.push(`     ${line}`) };
+      const tier = test && (await findFailingTier(trial, test));
+      if (tier) writeResult(name, { tier });
+      if (tier === 'first') inFirstTier++;
+      const skipsSeeds = values.tests || (values.once && tier !== undefined && tier !== SURVIVES);
+      const survivesSeeds = focus && !skipsSeeds && !(await runSeeds(trial, focus));
+      if (tier === SURVIVES || survivesSeeds) survivors.push(name);
+      print(lines.join('\n'));
+    }
   }
+  const workers = Math.min(Number(values.workers), chosen.length);
+  await Promise.all(Array.from({ length: workers }, () => work(createMutant())));
   print(describeFirstTier(inFirstTier, chosen.length));
+  for (const name of survivors) print(`NOT CAUGHT: ${name}`);
+  if (survivors.length > 0) process.exitCode = 1;
 }
 
-async function findFailingTier(
-  mutant: Mutant,
-  control: Control,
-  mutation: Mutation,
-  test: string,
-): Promise<string> {
+/** One mutation, in the copy of one worker. */
+interface Trial {
+  readonly mutant: Mutant;
+  readonly mutation: Mutation;
+  readonly log: (line: string) => void;
+}
+
+async function findFailingTier({ log, mutant, mutation }: Trial, test: string): Promise<string> {
   for (const tier of ['first', 'later']) {
     const selection = { files: [test], title: mutation.title, isFirstTier: tier === 'first', limitMs };
     const outcome = await mutant.during(mutation, () => runTests(mutant, selection));
-    print(`     ${tier} tier: ${describe(outcome)}`);
+    log(`${tier} tier: ${describe(outcome)}`);
     if (outcome.kind === 'broken') break;
     if (outcome.kind !== 'failed') continue;
-    const unmodified = await control.runTests(selection);
+    const unmodified = await control.runTests(mutant, selection);
     if (unmodified.kind === 'passed') return tier;
-    print(`     the unmodified code does not pass either: ${describe(unmodified)}`);
+    log(`the unmodified code does not pass either: ${describe(unmodified)}`);
     break;
   }
   return SURVIVES;
 }
 
 /** Returns whether the simulator detects the mutation. */
-async function runSeeds(
-  mutant: Mutant,
-  control: Control,
-  mutation: Mutation,
-  focus: Focus,
-): Promise<boolean> {
-  const seeds = seedsBetween(1, Number(values.seeds));
+async function runSeeds({ log, mutant, mutation }: Trial, focus: Focus): Promise<boolean> {
+  const seeds = listSeeds(mutation);
   const outcomes = await mutant.during(mutation, () => hunt(mutant, { focus, seeds, limitMs }));
-  const simulatedSeconds = (outcomes.reduce((sum, { simulatedMs }) => sum + simulatedMs, 0) / 1_000).toFixed(
-    0,
-  );
+  const totalMs = outcomes.reduce((sum, { simulatedMs }) => sum + simulatedMs, 0);
+  const simulatedSeconds = (totalMs / 1_000).toFixed(0);
   const report = (seed: string, caughtBy: string): boolean => {
-    print(`     seed: ${seed}, ${caughtBy}, ${simulatedSeconds} s`);
+    log(`seed: ${seed}, ${caughtBy}, ${simulatedSeconds} s`);
     writeResult(mutation.name, { seed, caughtBy, simulatedSeconds });
     return seed !== SURVIVES;
   };
   const last = outcomes.at(-1);
   if (last?.broken === undefined) return report(SURVIVES, `nothing in ${outcomes.length} seeds`);
-  const failure = await control.findFailureUpTo(focus, last.seed);
+  const failure = await control.findFailure(mutant, focus, last.seed);
   if (!failure) return report(String(last.seed), last.broken);
-  print(`     the unmodified code fails too: ${failure.message ?? failure.broken}`);
+  log(`the unmodified code fails too: ${failure.message ?? failure.broken}`);
   return report(SURVIVES, `nothing: the product fails at seed ${failure.seed}`);
+}
+
+/** The seed that caught the mutation last comes first: it keeps its faults when the product changes. */
+function listSeeds({ name }: Mutation): readonly number[] {
+  const seeds = seedsBetween(1, Number(values.seeds));
+  const lastSeed = Number(known.get(name)?.seed);
+  return lastSeed > 0 ? [...new Set([lastSeed, ...seeds])] : seeds;
 }
 
 function describe(outcome: TestOutcome): string {
