@@ -42,11 +42,10 @@ const BUSY_MS = 40;
 const BUSY_THINK_MS = 10;
 /** The greatest choices of a cheap seed, for those draws that multiply the cost of a run. */
 const CHEAP_DRAWS = {
-  featureShare: 0.5,
+  featureShare: 0.25,
   durationMs: 6_000,
-  nodes: 4,
+  nodes: 3,
   clients: 3,
-  maxSplits: 1,
   largeShare: 0,
   stress: 0,
   development: 0,
