@@ -25,8 +25,8 @@ export abstract class WorkflowClient extends MachineClient {
    * `signal` limits the wait. Ending the wait does not end the run.
    *
    * @throws DecoraftError `CommandRejected` with the error of the workflow in `data`, or `Cancelled` after `cancel()`.
-   *   `NotFound` if the run has not started, or has expired. `PermissionDenied`. `Indeterminate` if the signal aborts
-   *   or the connection is closed.
+   *   `NotFound` if the run has not started, or has expired. `PermissionDenied` if the caller may not read the status
+   *   of the run. `Indeterminate` if the signal aborts or the connection is closed.
    */
   readonly result = (): Promise<RunResult<this>> =>
     awaitRun(this.cluster, describeCall(this, 'status').call, this.options) as Promise<RunResult<this>>;

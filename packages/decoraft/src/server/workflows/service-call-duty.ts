@@ -49,7 +49,7 @@ export class ServiceCallDuty implements Duty {
     this.#logger = new ThrottledLogger(ports.logger, ports.clock);
   }
 
-  /** Must be registered as `CommandListeners.beforeChange`, so that a new service step is found without a scan. */
+  /** The listener for `CommandListeners.beforeChange`. It lets the leader find a new service step without a scan. */
   readonly noteChange = (machine: MachineId, key: string | undefined): void =>
     this.#caller?.noteChange(machine, key);
 

@@ -41,7 +41,7 @@ export interface ServiceCallerOptions {
   readonly logger: Logger;
   /** Appends an entry to the log. Resolves when the entry has been applied, and rejects if applying it has failed. */
   readonly propose: (proposal: ServiceReplyProposal, principal: Principal | undefined) => Promise<void>;
-  /** Must cause a later call of `dispatch`. Must not call `dispatch` directly, because a command may be running. */
+  /** Reports work. The owner must call `dispatch` later, and not from this callback: a command may be running. */
   readonly onWork: () => void;
 }
 
@@ -50,7 +50,7 @@ interface Attempt {
   readonly machine: MachineId;
   /** The key of the run's entity. */
   readonly runId: string;
-  /** See `Journal.uuid`. */
+  /** The UUID of the run, with which a later run under the same ID recognises and ignores the reply. */
   readonly runUuid: string;
   readonly stepNumber: number;
   readonly call: ServiceCall;
@@ -81,7 +81,7 @@ export class ServiceCaller {
     for (const machine of options.workflows.machines) this.#changedRuns.set(machine, new Set());
   }
 
-  /** Makes the next dispatch visit a run. Must be called for every command; ignores machines that are not workflows. */
+  /** Makes the next dispatch visit a run. Must be called for every command. Ignores machines that are not workflows. */
   noteChange(machine: MachineId, key: string | undefined): void {
     const runIds = this.#changedRuns.get(machine);
     if (!runIds || key === undefined) return;

@@ -6,7 +6,7 @@
  * command is, before the command enters the log. It is only used while space is short, by
  * `host/services/command-checks.ts`.
  *
- * {@link findGrowth} uses the first of these methods that gives a result:
+ * {@link findGrowth} uses the first of these approaches that gives a result:
  *
  * 1. The class declares whether the command adds data, with `commandsThatAddData`.
  * 2. A trial: the command runs on the real state under an undo log, and is rolled back. `growth.ts` measures what the
@@ -44,12 +44,12 @@ export interface Growth {
   readonly bytes: number;
 }
 
-/** The result of one method of finding out whether a command adds data. */
+/** The result of one approach to finding out whether a command adds data. */
 type Finding =
   | { readonly kind: 'adds-nothing' }
   | { readonly kind: 'adds-measured'; readonly bytes: number }
   | { readonly kind: 'adds-unmeasured' }
-  /** The method does not work for this command. */
+  /** The approach does not work for this command. */
   | { readonly kind: 'unknown' };
 
 const ADDS_NOTHING: Finding = { kind: 'adds-nothing' };

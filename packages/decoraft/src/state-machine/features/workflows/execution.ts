@@ -59,7 +59,10 @@ export interface ExecutionOptions {
   readonly journal: Journal;
   /** The run's signals, the oldest first. The execution removes each signal that the workflow receives. */
   readonly signals: KeptSignal[];
-  /** The principal in whose name command steps are sent. See `RequestedTimer.onBehalfOf`. */
+  /**
+   * The principal whose accepted work the messages of command steps continue. `undefined` makes these messages new work
+   * of the running command's caller.
+   */
   readonly onBehalfOf: LoggedPrincipal | undefined;
 }
 
@@ -208,7 +211,7 @@ export class Execution {
     return key === undefined ? { ...header, kind: 'command' } : { ...header, kind: 'command', key };
   }
 
-  /** Only describes the call, because a command may do no I/O. The leader later finds the call in the journal. */
+  /** Returns the record of a service step. The leader makes the call later, because a command may do no I/O. */
   #createServiceStep(header: StepHeader, request: ServiceRequest, path: string): PendingServiceStep {
     const call = {
       service: request.target,

@@ -107,7 +107,7 @@ export class Workflows implements Feature {
    * Checks that this build has the code of every running run. A build that lacks some must fail when it is deployed,
    * and not weeks later when a sleeping run wakes.
    *
-   * @throws DecoraftError `SchemaMismatch`
+   * @throws DecoraftError `SchemaMismatch` if the code of a run is missing.
    */
   restored(): void {
     for (const machine of this.machines) {

@@ -16,7 +16,7 @@ import type { RunningCommand } from '../../replica/calls/running-command.js';
 import type { Encoded, StepOutcome } from './journal.js';
 import type { Completion } from './replay.js';
 
-/** Valid while one command of a run is running. */
+/** Encodes and decodes the values of a run. An instance belongs to one command, and must not outlive it. */
 export class JournalCodec {
   readonly #command: RunningCommand;
 

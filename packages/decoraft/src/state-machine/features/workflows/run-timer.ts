@@ -20,7 +20,7 @@ export interface TimerRecord {
   timer: { readonly id: TimerId; readonly dueMs: number } | undefined;
 }
 
-/** Valid while one command of a run is running. */
+/** Sets and cancels the timer of a run. An instance belongs to one command, and must not outlive it. */
 export class RunTimer {
   readonly #command: RunningCommand;
   readonly #record: TimerRecord;
@@ -46,7 +46,7 @@ export class RunTimer {
    * Makes the timer fire at `wakeMs` at the latest. An earlier timer stays: when it fires, the run finds no step due,
    * and sets the timer again.
    *
-   * @param onBehalfOf See `RequestedTimer.onBehalfOf`.
+   * @param onBehalfOf The owner of the timer. `undefined` makes the timer new work of the running command's caller.
    */
   wakeBy(wakeMs: number, onBehalfOf: LoggedPrincipal | undefined): void {
     const { timer } = this.#record;

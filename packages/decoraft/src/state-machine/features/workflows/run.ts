@@ -50,7 +50,7 @@ export interface StepReply {
   readonly data: Uint8Array;
 }
 
-/** See `Workflow.resolveStep`. */
+/** The decision of an operator about a pending step. `Workflow.resolveStep` explains each value. */
 type Resolution = 'retry' | 'fail' | 'complete' | 'reject';
 
 /** The whole state of a run's entity. */
@@ -67,7 +67,7 @@ export class Run {
   readonly #record: RunRecord;
   readonly #codec: JournalCodec;
   readonly #timer: RunTimer;
-  /** See `Workflow.retentionMs`. */
+  /** The time for which the entity stays after the end of the run, or after a signal for a run that has not started. */
   readonly #retentionMs: number;
   /** The log time of the running command. */
   readonly #nowMs: number;
@@ -252,7 +252,7 @@ export class Run {
   /**
    * Runs the workflow as far as it can go, and then updates the status, the timer and the fields that indexes read.
    *
-   * @param onBehalfOf See `RequestedTimer.onBehalfOf`.
+   * @param onBehalfOf The owner of the new messages and of the timer. `undefined` makes them new work of the caller.
    */
   #advanceOnBehalfOf(onBehalfOf: LoggedPrincipal | undefined, journal: Journal): void {
     const { signals } = this.#record;
