@@ -5,14 +5,14 @@ export const INDEXES: readonly Mutation[] = [
   {
     name: 'indexes: an index responds before it is built',
     test: 'test/indexes/builds.test.ts',
-    file: 'packages/decoraft/src/state-machine/features/indexes/machine-indexes.ts',
+    file: 'packages/decoraft/src/state-machine/replica/indexes/machine-indexes.ts',
     find: 'if (pending === 0) return',
     replace: 'if (pending >= 0) return',
   },
   {
     name: 'indexes: a page includes entities that have moved',
     test: 'test/indexes/parts.test.ts',
-    file: 'packages/decoraft/src/state-machine/features/indexes/index-rows.ts',
+    file: 'packages/decoraft/src/state-machine/replica/indexes/index-rows.ts',
     find: 'if (this.#ownership.holds(entity))',
     replace: 'if (entity)',
   },

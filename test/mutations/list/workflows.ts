@@ -36,7 +36,7 @@ export const WORKFLOWS: readonly Mutation[] = [
   {
     name: 'workflows: a message loses its reply on the way to another group',
     focus: 'replies',
-    file: `${SOURCES}/state-machine/features/messages/message.ts`,
+    file: `${SOURCES}/state-machine/replica/messages/message.ts`,
     find: '? readCall(reader) :',
     replace: '? void readCall(reader) :',
   },

@@ -16,7 +16,7 @@ import type {
 } from '../../protocol/index.js';
 import type { BoundOperation } from './calls/operation.js';
 import type { CommandExecution, CommandRun } from './calls/running-command.js';
-import type { Backlog, Delivery, Message } from './delivery.js';
+import type { Backlog, Delivery, Message } from './messages/delivery.js';
 import type { EventSink } from './events/event-sink.js';
 import type { Instances } from './machines/instances.js';
 import type { ActivatedOperations } from './machines/machine-versions.js';
@@ -24,8 +24,8 @@ import type { RegisteredMachine } from './machines/registration.js';
 import type { PausableWork } from './pausable.js';
 import type { Session } from './sessions.js';
 import type { Section } from './snapshot/sections.js';
-import type { Tables } from './tables.js';
-import type { Users } from './users.js';
+import type { Tables } from './tables/open-tables.js';
+import type { Users } from './quotas/holdings.js';
 import type { VersionedMachine } from './machines/versioned-machine.js';
 
 /**

@@ -8,7 +8,7 @@ import {
   type SessionId,
   type SetGroupLimitsProposal,
 } from '../../protocol/index.js';
-import type { Users } from './users.js';
+import type { Users } from './quotas/holdings.js';
 
 /** The limits that the group has committed. Part of the replicated state: only `apply` changes them. */
 export class AgreedLimits {

@@ -11,10 +11,10 @@ import {
 } from '../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.js';
 import type { CommandPosition } from './calls/running-command.js';
-import type { Address, Delivery, NewMessage } from './delivery.js';
+import type { Address, Delivery, NewMessage } from './messages/delivery.js';
 import type { CallTable, RegisteredMachine } from './machines/registration.js';
 import type { Timer, Timers, TimerStore } from './timers.js';
-import { getUser, type Users, weighCall } from './users.js';
+import { getUser, type Users, weighCall } from './quotas/holdings.js';
 
 /** A machine that receives a message, in this group or in another. */
 export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {

@@ -5,9 +5,9 @@ import {
   type OperationId,
   type TimerId,
 } from '../../protocol/index.js';
-import { type CommandCause, getAllowance } from './delivery.js';
+import { type CommandCause, getAllowance } from './messages/delivery.js';
 import type { AgreedLimits } from './sessions.js';
-import { CallsByUser } from './users.js';
+import { CallsByUser } from './quotas/holdings.js';
 
 /** A queue is rebuilt when more cancelled timers than this, and more than are waiting, are left in it. */
 const MIN_CANCELLED = 1_024;

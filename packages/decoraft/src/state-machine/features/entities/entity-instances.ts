@@ -2,10 +2,10 @@ import type { MachineId } from '../../../protocol/index.js';
 import type { Instances } from '../../replica/machines/instances.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Features } from '../../replica/seams.js';
-import type { OpenTables } from '../../replica/tables.js';
-import { RUNS_PER_TURN } from '../../replica/users.js';
+import type { OpenTables } from '../../replica/tables/open-tables.js';
+import { RUNS_PER_TURN } from '../../replica/quotas/holdings.js';
 import type { EntityStore } from './entity-store.js';
-import { NO_ENTRIES } from './indexer.js';
+import { NO_ENTRIES } from '../../replica/indexes/stored-entries.js';
 import { MeteredCommand } from './usage.js';
 
 /** A machine with one instance per key. */

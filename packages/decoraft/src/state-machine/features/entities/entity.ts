@@ -2,7 +2,7 @@ import { assertInvariant, DecoraftError } from '../../../base/index.js';
 import type { MachineId, TimerId } from '../../../protocol/index.js';
 import type { DeferredRow } from '../../../rows/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
-import { type CommandCause, getAllowance } from '../../replica/delivery.js';
+import { type CommandCause, getAllowance } from '../../replica/messages/delivery.js';
 import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
 import { listDeletedFields, migrateState, type StoredFields } from '../../replica/machines/migration.js';
 import { copyMachine, type RegisteredMachine } from '../../replica/machines/registration.js';
@@ -20,7 +20,7 @@ import {
 import { weighState } from '../../state/memory.js';
 import { hideTables } from '../../state/table-fields.js';
 import { Footprint, TIMER_BYTES } from './footprint.js';
-import { weighEntries } from './indexer.js';
+import { weighEntries } from '../../replica/indexes/stored-entries.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer } from './record.js';
 import { type Indexed, NOT_INDEXED } from './rows.js';
 

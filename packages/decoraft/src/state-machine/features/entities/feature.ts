@@ -8,7 +8,7 @@ import type { Feature } from '../../replica/seams.js';
 import { EntityMemory } from './entity-cache.js';
 import { createEntityInstances } from './entity-instances.js';
 import { EntityStore, type LargeEntity } from './entity-store.js';
-import type { Indexer } from './indexer.js';
+import type { Indexer } from '../../replica/indexes/stored-entries.js';
 
 export interface EntityStoresOptions {
   /** Shared with the other groups of the node. */

@@ -15,7 +15,7 @@ import {
   type MachineRows,
   toPrefixRange,
 } from '../../../rows/index.js';
-import { type Indexer, NO_ENTRIES } from './indexer.js';
+import { type Indexer, NO_ENTRIES } from '../../replica/indexes/stored-entries.js';
 import { type EntityHeader, getNextDueMs } from './record.js';
 import { compareUsage, type Usage } from './usage.js';
 

@@ -1,7 +1,7 @@
 /** Counts entities, their bytes and their timers for users, and refuses commands above a quota. */
 import type { CommandPosition } from '../../replica/calls/running-command.js';
-import type { OpenTables } from '../../replica/tables.js';
-import { getUser, type Holding, type Users, weighCall } from '../../replica/users.js';
+import type { OpenTables } from '../../replica/tables/open-tables.js';
+import { getUser, type Holding, type Users, weighCall } from '../../replica/quotas/holdings.js';
 import type { Entity } from './entity.js';
 import {
   addMeasurement,

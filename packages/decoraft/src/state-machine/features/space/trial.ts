@@ -24,7 +24,7 @@ import type { CommandPosition } from '../../replica/calls/running-command.js';
 import { combineObservers } from '../../replica/calls/transaction.js';
 import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { OpenTables } from '../../replica/tables.js';
+import type { OpenTables } from '../../replica/tables/open-tables.js';
 import { encodeMachineState } from '../../state/machine-state.js';
 import { UndoLog } from '../../state/undo-log.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';

@@ -5,7 +5,7 @@ import {
   type SessionId,
   type SplitProposal,
 } from '../../../protocol/index.js';
-import type { Message } from '../../replica/delivery.js';
+import type { Message } from '../../replica/messages/delivery.js';
 import type { EventSink } from '../../replica/events/event-sink.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { EntryHandlers, Feature, Ownership } from '../../replica/seams.js';

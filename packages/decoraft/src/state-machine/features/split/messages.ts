@@ -7,8 +7,8 @@ import {
   hasSlot,
   type Lane,
 } from '../../../protocol/index.js';
-import type { Message } from '../../replica/delivery.js';
-import { readMessage, writeMessage } from '../messages/message.js';
+import type { Message } from '../../replica/messages/delivery.js';
+import { readMessage, writeMessage } from '../../replica/messages/message.js';
 import type { MessageItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import type { SplittableReplica } from './splittable-replica.js';

@@ -12,7 +12,7 @@ import {
   type SessionId,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import type { Backlog } from '../../replica/delivery.js';
+import type { Backlog } from '../../replica/messages/delivery.js';
 import type { Ownership } from '../../replica/seams.js';
 import type { AgreedLimits } from '../../replica/sessions.js';
 import type { Item, RootItem } from './items.js';

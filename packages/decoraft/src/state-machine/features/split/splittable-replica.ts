@@ -4,8 +4,8 @@ import type { NewEvent } from '../../replica/events/event-sink.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntityStores } from '../entities/feature.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
-import type { Messages } from '../messages/messages.js';
-import type { TableStores } from '../tables/feature.js';
+import type { Messages } from '../../replica/messages/messages.js';
+import type { TableStores } from '../../replica/tables/table-stores.js';
 
 /** The subscriptions of the root that take the events of all its descendants. */
 export interface RootSubscriptions {

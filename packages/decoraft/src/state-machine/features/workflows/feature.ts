@@ -52,7 +52,7 @@ import {
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntryHandlers, Feature } from '../../replica/seams.js';
-import type { EntityIndexes } from '../indexes/feature.js';
+import type { EntityIndexes } from '../../replica/indexes/entity-indexes.js';
 import { type Journal, RUN_PART } from './journal.js';
 import { getJournal, getWorkflowClass, Workflow } from './workflow.js';
 

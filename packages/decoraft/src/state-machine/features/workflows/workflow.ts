@@ -20,7 +20,7 @@ import {
   type RoleOptions,
 } from '../../api/decorators.js';
 import { getRunning, StateMachine } from '../../api/machine.js';
-import { getUser } from '../../replica/users.js';
+import { getUser } from '../../replica/quotas/holdings.js';
 import { type Journal, MAX_STEPS } from './journal.js';
 import { Run, type RunRecord } from './run.js';
 import {

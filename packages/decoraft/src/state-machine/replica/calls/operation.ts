@@ -24,7 +24,7 @@ import { ABORTED } from '../../state/undo-log.js';
 import type { Instances } from '../machines/instances.js';
 import type { RunnableVersion } from '../machines/machine-versions.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
-import type { OpenTables } from '../tables.js';
+import type { OpenTables } from '../tables/open-tables.js';
 
 /** Arguments take space on the stack, whose free size differs between replicas. */
 const MAX_ARGUMENTS = 10_000;

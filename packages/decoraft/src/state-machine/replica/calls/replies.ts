@@ -1,7 +1,7 @@
 /** Outcomes that become part of the replicated state, and so must be small and equal on all replicas. */
 import { DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
 import type { StableError } from '../../../protocol/index.js';
-import { MAX_REPLY_BYTES } from '../delivery.js';
+import { MAX_REPLY_BYTES } from '../messages/delivery.js';
 import type { CommandMethod } from './operation.js';
 import type { CommandGroup } from './running-command.js';
 

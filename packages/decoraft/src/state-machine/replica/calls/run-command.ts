@@ -13,7 +13,7 @@ import {
 import { bindEvent } from '../../api/event.js';
 import { setRunning, type ValueCodec } from '../../api/machine.js';
 import { ABORTED } from '../../state/undo-log.js';
-import type { CommandCause, Message } from '../delivery.js';
+import type { CommandCause, Message } from '../messages/delivery.js';
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from '../entry-result.js';
 import { subscriptionKey } from '../events/event-keys.js';
 import type { NewEvent } from '../events/event-sink.js';
@@ -28,7 +28,7 @@ import type { Session } from '../sessions.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
 import { MachineTimerScheduler, type SchedulingGroup } from '../timer-scheduler.js';
 import type { Timers, TimerStore } from '../timers.js';
-import { QuotaError } from '../users.js';
+import { QuotaError } from '../quotas/holdings.js';
 import type { LiveResults } from './live-queries.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';

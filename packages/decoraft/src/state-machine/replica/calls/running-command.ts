@@ -3,9 +3,9 @@ import type { MachineId, SessionId } from '../../../protocol/index.js';
 import type { CommandContext, Running, TimerScheduler, ValueCodec } from '../../api/machine.js';
 import type { ApplyEffects } from '../entry-result.js';
 import type { MachineClass } from '../machines/definition.js';
-import type { CommandCause } from '../delivery.js';
+import type { CommandCause } from '../messages/delivery.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import type { OpenTables } from '../tables.js';
+import type { OpenTables } from '../tables/open-tables.js';
 import { createRandom } from './random.js';
 
 /** The position and identity of a running command. */

@@ -1,6 +1,6 @@
 import { isEvent } from '../../api/event.js';
 import { isState } from '../../state/machine-state.js';
-import type { OpenTables, Tables } from '../tables.js';
+import type { OpenTables, Tables } from '../tables/open-tables.js';
 import type { InstanceKeys, Instances } from './instances.js';
 import type { RunnableVersion } from './machine-versions.js';
 

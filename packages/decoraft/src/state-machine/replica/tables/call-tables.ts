@@ -1,8 +1,8 @@
 import { DecoraftError, type OrderedKey } from '../../../base/index.js';
 import { decodeKey } from '../../../rows/index.js';
 import { withTables } from '../../api/table.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { Demand, OpenTables } from '../../replica/tables.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { Demand, OpenTables } from './open-tables.js';
 import { decodeState } from '../../state/decoder.js';
 import { getTable, initialRows } from '../../state/table-fields.js';
 import { Draft } from './draft.js';

@@ -1,7 +1,7 @@
 import { areEqualBytes, type RowKey } from '../../../base/index.js';
 import { carryFields, toTableIndexPart } from '../../../protocol/index.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { listConversions, type MigrationStep } from '../../replica/machines/row-migration.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import { listConversions, type MigrationStep } from '../machines/row-migration.js';
 import { getTable } from '../../state/table-fields.js';
 import {
   decodeDirectory,

@@ -9,8 +9,8 @@ import {
 } from '../../../base/index.js';
 import { decodeKey, encodeKey, toPrefixRange, toRowRange } from '../../../rows/index.js';
 import type { AnyTable, TableField, TableIndex, TableIndexRange } from '../../api/table.js';
-import { listConversions } from '../../replica/machines/row-migration.js';
-import type { Demand } from '../../replica/tables.js';
+import { listConversions } from '../machines/row-migration.js';
+import type { Demand } from './open-tables.js';
 import { decodeState } from '../../state/decoder.js';
 import { type EncodedRow, encodeRow, getTable } from '../../state/table-fields.js';
 import type { Draft } from './draft.js';

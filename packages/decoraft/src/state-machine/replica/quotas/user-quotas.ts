@@ -14,12 +14,12 @@
  */
 import { ByteReader, ByteWriter, type LoggedPrincipal, type StoredQuotas } from '../../../base/index.js';
 import { readMany, readPrincipal, writePrincipal } from '../../../protocol/index.js';
-import type { CommandPosition } from '../../replica/calls/running-command.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntryHandlers, Feature } from '../../replica/seams.js';
-import type { Section, SectionData } from '../../replica/snapshot/sections.js';
-import { type Holding, type Lane, QuotaError, RUNS_PER_TURN, type Users } from '../../replica/users.js';
-import type { EntityStores } from '../entities/feature.js';
+import type { CommandPosition } from '../calls/running-command.js';
+import type { ReplicaCore } from '../replica-core.js';
+import type { EntryHandlers, Feature } from '../seams.js';
+import type { Section, SectionData } from '../snapshot/sections.js';
+import { type Holding, type Lane, QuotaError, RUNS_PER_TURN, type Users } from './holdings.js';
+import type { EntityStores } from '../../features/entities/feature.js';
 import type { Messages } from '../messages/messages.js';
 
 /** The part of a quota that each cause may fill. Accepted work needs room to finish: see `getAllowance`. */

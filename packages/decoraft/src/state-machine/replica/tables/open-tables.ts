@@ -1,6 +1,6 @@
 /** The seam through which calls reach the fields that `table()` declares. */
-import type { AnyTable } from '../api/table.js';
-import type { RegisteredMachine } from './machines/registration.js';
+import type { AnyTable } from '../../api/table.js';
+import type { RegisteredMachine } from '../machines/registration.js';
 
 /** Runs a check that may pass later. Its error makes a message or timer wait. */
 export type Demand = (check: () => void) => void;

@@ -5,8 +5,8 @@ import {
   type MessageSelection,
   toJson,
 } from '../../../protocol/index.js';
-import type { Message } from '../../replica/delivery.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
+import type { Message } from './delivery.js';
+import type { ReplicaCore } from '../replica-core.js';
 import { getKind, type Letter } from './message.js';
 import type { DeadLetter, MessageState } from './message-state.js';
 

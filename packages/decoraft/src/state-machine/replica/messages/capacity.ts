@@ -1,7 +1,7 @@
 import { DecoraftError } from '../../../base/index.js';
 import { DEFAULT_GROUP_LIMITS } from '../../../protocol/index.js';
-import { type Address, type Backlog, type Message } from '../../replica/delivery.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
+import { type Address, type Backlog, type Message } from './delivery.js';
+import type { ReplicaCore } from '../replica-core.js';
 import { weigh } from './message.js';
 import type { MessageState } from './message-state.js';
 

@@ -12,10 +12,10 @@
  */
 import { DecoraftError, type Principal } from '../../../base/index.js';
 import { type IndexRange, isIndex, type MachineId } from '../../../protocol/index.js';
-import type { BoundOperation } from '../../replica/calls/operation.js';
-import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Feature, Lister } from '../../replica/seams.js';
+import type { BoundOperation } from '../calls/operation.js';
+import type { VersionedMachine } from '../machines/versioned-machine.js';
+import type { ReplicaCore } from '../replica-core.js';
+import type { Feature, Lister } from '../seams.js';
 import { assertMayList } from './access.js';
 import { type IndexStatus, MachineIndexes } from './machine-indexes.js';
 

@@ -1,8 +1,8 @@
 import { ByteReader, ByteWriter, type ErrorCode } from '../../../base/index.js';
 import type { MessageError } from '../../../protocol/index.js';
-import type { Backlog } from '../../replica/delivery.js';
-import { assertUncorrupted } from '../../replica/snapshot/replica-snapshot.js';
-import type { SectionData } from '../../replica/snapshot/sections.js';
+import type { Backlog } from './delivery.js';
+import { assertUncorrupted } from '../snapshot/replica-snapshot.js';
+import type { SectionData } from '../snapshot/sections.js';
 import { PIECE_BYTES } from '../../state/state-source.js';
 import { type Mailbox, Mailboxes } from './mailboxes.js';
 import { getKind, type Letter, readMessage, tally, writeMessage } from './message.js';

@@ -1,9 +1,9 @@
 import { areEqualBytes, ByteReader, ByteWriter, type RowKey } from '../../../base/index.js';
 import { type IndexRange, parseCursor, type PartItem, type PartPage } from '../../../protocol/index.js';
 import { decodeKey, decodeText, encodeText, toPrefixRange, toRowRange } from '../../../rows/index.js';
-import type { WatchedRows } from '../../replica/calls/live-queries.js';
-import type { Ownership } from '../../replica/seams.js';
-import type { Entries, StoredEntry } from '../entities/indexer.js';
+import type { WatchedRows } from '../calls/live-queries.js';
+import type { Ownership } from '../seams.js';
+import type { Entries, StoredEntry } from './stored-entries.js';
 
 /** The first byte of each row's key. The ID of the index follows. */
 const [ENTRY, FAILURE, COUNT] = ['\x20', '\x21', '\x22'];

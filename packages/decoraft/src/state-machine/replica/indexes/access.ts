@@ -2,8 +2,8 @@
 import { copyPrincipal, createRefusal, type KeyPart, type Principal } from '../../../base/index.js';
 import type { IndexRange } from '../../../protocol/index.js';
 import { findIndexTag, type IndexOptions } from '../../api/decorators.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { isTrusted } from '../access/declaration.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import { isTrusted } from '../../features/access/declaration.js';
 
 /** Does nothing if the class lacks the index. @throws DecoraftError `PermissionDenied` */
 export function assertMayList(

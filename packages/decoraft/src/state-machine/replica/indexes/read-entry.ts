@@ -1,11 +1,11 @@
 import { DecoraftError, forbidContext, getErrorMessageWithoutCode, NO_BYTES } from '../../../base/index.js';
 import { encodeKey } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
-import { getMachineMember } from '../../replica/calls/operation.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import { getMachineMember } from '../calls/operation.js';
+import type { RegisteredMachine } from '../machines/registration.js';
 import { copyGraph } from '../../state/object-graph.js';
 import { UndoLog } from '../../state/undo-log.js';
-import type { StoredEntry } from '../entities/indexer.js';
+import type { StoredEntry } from './stored-entries.js';
 
 /** A change needs a new `SEMANTICS_VERSION`. */
 const MAX_VALUE_BYTES = 1_000;

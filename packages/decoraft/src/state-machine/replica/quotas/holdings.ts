@@ -1,6 +1,6 @@
 /** The seam for the quotas of users. A user is a principal that the leader has logged with quotas. */
-import { DecoraftError, type LoggedPrincipal } from '../../base/index.js';
-import type { CommandPosition } from './calls/running-command.js';
+import { DecoraftError, type LoggedPrincipal } from '../../../base/index.js';
+import type { CommandPosition } from '../calls/running-command.js';
 
 /** The things that count for a user while the group keeps them. */
 export type Holding = 'entities' | 'storedBytes' | 'timers' | 'messages';

@@ -1,7 +1,7 @@
 import { WaitQueue, type WaitQueueEntry } from '../../../base/index.js';
 import type { MachineId, MessageError, TimerId } from '../../../protocol/index.js';
-import type { Address, Backlog, Message } from '../../replica/delivery.js';
-import { CallsByUser, getUser } from '../../replica/users.js';
+import type { Address, Backlog, Message } from './delivery.js';
+import { CallsByUser, getUser } from '../quotas/holdings.js';
 import { getKind, type Letter, tally } from './message.js';
 
 /**

@@ -23,8 +23,8 @@ import type {
   ResolveMessagesProposal,
   TimerId,
 } from '../../../protocol/index.js';
-import { encodeStableError } from '../../replica/calls/replies.js';
-import type { DeliveryFailure } from '../../replica/calls/run-command.js';
+import { encodeStableError } from '../calls/replies.js';
+import type { DeliveryFailure } from '../calls/run-command.js';
 import type {
   Address,
   Backlog,
@@ -32,12 +32,12 @@ import type {
   Delivery,
   Message,
   NewMessage,
-} from '../../replica/delivery.js';
-import type { PausableWork } from '../../replica/pausable.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { EntryHandlers, Feature } from '../../replica/seams.js';
-import type { Section } from '../../replica/snapshot/sections.js';
-import type { Timer } from '../../replica/timers.js';
+} from './delivery.js';
+import type { PausableWork } from '../pausable.js';
+import type { ReplicaCore } from '../replica-core.js';
+import type { EntryHandlers, Feature } from '../seams.js';
+import type { Section } from '../snapshot/sections.js';
+import type { Timer } from '../timers.js';
 import { Capacity, MAX_ERROR_LENGTH } from './capacity.js';
 import type { Mailbox } from './mailboxes.js';
 import { getKind, type Letter } from './message.js';

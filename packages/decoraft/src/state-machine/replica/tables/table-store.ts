@@ -1,9 +1,9 @@
 import { NO_BYTES, type RowKey } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import { type MachineRows, toPrefixRange } from '../../../rows/index.js';
-import type { WatchedRows } from '../../replica/calls/live-queries.js';
-import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
+import type { WatchedRows } from '../calls/live-queries.js';
+import type { VersionedMachine } from '../machines/versioned-machine.js';
+import type { ReplicaCore } from '../replica-core.js';
 import { decodeDirectory, encodeDirectory, GARBAGE, OWNERS, readOwner, toTablePrefix } from './layout.js';
 import { createSummary } from './summary.js';
 

@@ -1,7 +1,7 @@
 /** The seam between entities and their indexes, which `features/indexes/` implements. */
 import type { ByteReader, ByteWriter, RowKey } from '../../../base/index.js';
 import { readMany } from '../../../protocol/index.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { RegisteredMachine } from '../machines/registration.js';
 
 /** The place of an entity in one index. Part of its record, so it moves with it in a split. */
 export interface StoredEntry {

@@ -2,9 +2,9 @@
  * The seam for commands without a caller. No client would repeat them, so each runs once, waits, or is kept as
  * failed.
  */
-import type { LoggedPrincipal } from '../../base/index.js';
-import type { Call, MachineId, TimerId } from '../../protocol/index.js';
-import type { Timer } from './timers.js';
+import type { LoggedPrincipal } from '../../../base/index.js';
+import type { Call, MachineId, TimerId } from '../../../protocol/index.js';
+import type { Timer } from '../timers.js';
 
 /** The reason why a command runs. */
 export type CommandCause = 'client' | 'message' | 'timer' | 'session-end';

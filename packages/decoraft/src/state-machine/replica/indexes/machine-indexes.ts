@@ -7,9 +7,9 @@ import {
   type OperationTable,
   type PartPage,
 } from '../../../protocol/index.js';
-import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { Entries, Indexer } from '../entities/indexer.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { ReplicaCore } from '../replica-core.js';
+import type { Entries, Indexer } from './stored-entries.js';
 import { FAILED, findEntry, IndexRows } from './index-rows.js';
 import { readEntry } from './read-entry.js';
 

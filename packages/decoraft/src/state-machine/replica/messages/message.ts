@@ -8,7 +8,7 @@ import {
   type TimerId,
   writePrincipal,
 } from '../../../protocol/index.js';
-import type { Address, Backlog, Message } from '../../replica/delivery.js';
+import type { Address, Backlog, Message } from './delivery.js';
 
 /** The heap that a message takes in addition to its arguments. */
 const OVERHEAD_BYTES = 512;
