@@ -24,7 +24,7 @@ let root: string;
 let from: string;
 let count = 0;
 
-const { sections } = new Replica({ encode: encodeValue, decode: decodeValue }).features;
+const { sections } = new Replica({ encode: encodeValue, decode: decodeValue });
 
 beforeAll(async () => {
   root = mkdtempSync(join(tmpdir(), 'decoraft-restore-'));

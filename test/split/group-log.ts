@@ -98,7 +98,7 @@ export class GroupLog {
   }
 
   finishSplit(child: GroupLog): void {
-    for (let left = 100; child.replica.split.isImporting; left--) {
+    for (let left = 100; !child.replica.split.isReady; left--) {
       if (left === 0) throw new Error('the split does not finish');
       this.deliver(child);
     }

@@ -283,7 +283,7 @@ describe('messages arrive once and in order', () => {
     // The clock does not advance, so the parent only passes on a few messages with each entry.
     await Promise.all(texts.slice(0, -1).map(tell));
     cluster.unblock();
-    while (cluster.getReplica('chat--3').split.isImporting) await setImmediate();
+    while (!cluster.getReplica('chat--3').split.isReady) await setImmediate();
     await tell(texts.at(-1)!);
     await rooms.get(sender).post('passes the message on');
     await cluster.pass(1, 0.1);

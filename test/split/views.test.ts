@@ -44,7 +44,7 @@ it('the data browser of a child that is still importing names its parent', async
     cluster
       .replicas('chat--2')
       .map((raft) => raft.groupStatus)
-      .find(({ replica: { split } }) => split.isImporting && split.state.to > 0),
+      .find(({ replica: { split } }) => !split.isReady && split.state.to > 0),
   );
   const browser = createDataBrowser(replica);
   const pages = [[], ['rooms'], ['rooms', MOVES]].map(async (path) =>

@@ -37,7 +37,7 @@ it(
     parent.key = MOVES;
     const child = parent.startSplit(SLOT_COUNT / 2);
     const stepBytes: number[] = [];
-    for (let step = 0; child.replica.split.isImporting; step++) {
+    for (let step = 0; !child.replica.split.isReady; step++) {
       for (const log of parent.replica.split.holds(MOVES) ? [parent, unsplit] : [])
         log.run((self) => {
           self.add(20);
@@ -68,6 +68,6 @@ it('a copy that starts again, as after a restore, keeps no row of its first atte
   parent.replica.split.state.copy!.hasBegun = false;
   parent.run(({ words }) => words.delete(1));
   const expected = parent.read(summarize);
-  while (child.replica.split.isImporting) parent.deliver(child);
+  while (!child.replica.split.isReady) parent.deliver(child);
   expect(child.read(summarize)).toEqual(expected);
 });

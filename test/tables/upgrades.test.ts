@@ -221,7 +221,7 @@ it('the child of a split finishes the migration of its rows', () => {
   log.activate();
   log.settle(1);
   const child = log.startSplit(0);
-  while (child.replica.split.isImporting) log.deliver(child);
+  while (!child.replica.split.isReady) log.deliver(child);
   child.settle();
   expect(child.read(listCents)).toEqual(toCents(300));
   log.settle();

@@ -123,9 +123,8 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'api',
     'state',
     'replica',
-    'features/access features/keys features/entities features/messages features/tables',
-    'features/checks features/indexes features/named features/quotas features/space features/split',
-    'features/workflows',
+    'features/access features/keys features/entities',
+    'features/checks features/named features/space features/split features/workflows',
   ],
   host: ['common', 'peers', 'snapshots', 'members', 'node', 'duties', 'services'],
   server: ['backup workflows', 'group', 'placement monitoring admin', 'node'],
@@ -319,6 +318,17 @@ describe.each(Object.entries(FOLDERS))('the folders of %s', (name, ranks) => {
       return from === to || to.rank < from.rank ? undefined : `${from.folder} may not import ${specifier}`;
     });
     expect(problems).toEqual([]);
+  });
+});
+
+describe('the interface Feature', () => {
+  it('has at most 16 members, all optional', () => {
+    const seams = readFileSync(join(getDirectory('state-machine'), 'replica/seams.ts'), 'utf8');
+    const [body = ''] = /^export interface Feature \{$.*?^\}$/ms.exec(seams) ?? [];
+    const members = Array.from(body.matchAll(/^ {2}(?:readonly )?(\w+\??)/gm), ([, name = '']) => name);
+    expect(members).toContain('entries?');
+    expect(members.filter((name) => !name.endsWith('?'))).toEqual([]);
+    expect(members.length).toBeLessThanOrEqual(16);
   });
 });
 

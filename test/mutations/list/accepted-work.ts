@@ -6,16 +6,16 @@ const MACHINE = `${SOURCES}/state-machine`;
 /** Work that was accepted, and is lost where two features meet. The swarm has found each kind in the product. */
 export const ACCEPTED_WORK: readonly Mutation[] = [
   {
-    name: 'a passing condition fails a message or timer for good',
+    name: 'a transient condition fails a message or timer for good',
     focus: 'busy',
     file: `${MACHINE}/replica/calls/run-command.ts`,
-    find: 'return { error, isPassing, thrown };',
-    replace: 'return { error, isPassing: false, thrown };',
+    find: "if (isTransient) return { kind: 'transient', error };",
+    replace: "if (isTransient) return { kind: 'failed', error, thrown };",
   },
   {
     name: 'a message whose receiver throws is dropped',
     focus: 'letters',
-    file: `${MACHINE}/features/messages/messages.ts`,
+    file: `${MACHINE}/replica/messages/messages.ts`,
     find: 'state.addDeadLetter(dead);',
     replace: '',
   },

@@ -147,9 +147,9 @@ export const SPLITS: readonly Mutation[] = [
     test: 'test/split/attacks.test.ts',
     title: 'calls sessionEnded of a moved entity',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
-    find: 'if (this.features.ownership.isImporting) return;',
+    find: 'if (!this.features.ownership.isReady) return;',
     replace:
-      'if (this.features.ownership.isImporting) return this.sessions.restore([...this.sessions.alive()]);',
+      'if (!this.features.ownership.isReady) return this.sessions.restore([...this.sessions.alive()]);',
   },
   {
     name: 'a child expires the sessions that send it no heartbeats',

@@ -89,6 +89,7 @@ export {
   copyPrincipal,
   EVERY_USER,
   type LoggedPrincipal,
+  isTrusted,
   type Principal,
   type StoredQuotas,
   type RequestedCall,

@@ -127,3 +127,6 @@ export type CheckAccess = (
   call: CallName,
   readArguments: () => readonly unknown[],
 ) => Principal;
+
+/** Whether a role may touch every key, whatever the access rule of an entity or index says. */
+export const isTrusted = (role: string): boolean => role === 'admin' || role === 'backend';

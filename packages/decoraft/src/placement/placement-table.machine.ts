@@ -137,7 +137,7 @@ export class PlacementTable extends StateMachine {
    * Makes the table describe a restored cluster, before its first start: one node runs all groups, and other
    * nodes can only join them. Any further group starts afresh.
    */
-  resetTo(node: MemberAddress, restored: ReadonlyMap<string, { readonly isImporting: boolean }>): void {
+  resetTo(node: MemberAddress, restored: ReadonlyMap<string, { readonly isReady: boolean }>): void {
     this.draining.clear();
     this.foundings.clear();
     for (const name of restored.keys()) this.add(name);
@@ -146,7 +146,7 @@ export class PlacementTable extends StateMachine {
       const group = { name, revision: revision + 1, nodes: state ? [node.id] : [], joining: [], leaving: [] };
       if (state) this.foundings.set(name, { clusterId: '', seats: [{ ...node, disk: NO_DISK }] });
       if (!split) this.put(group);
-      else if (state) this.put({ ...group, split: { ...split, isDone: !state.isImporting } });
+      else if (state) this.put({ ...group, split: { ...split, isDone: state.isReady } });
       else this.groups.delete(key);
     }
   }

@@ -1,4 +1,4 @@
-/** The operator's view of messages and timers that have not run. `state-machine/features/messages/` holds them. */
+/** The operator's view of messages and timers that have not run. `state-machine/replica/messages/` holds them. */
 import { type ByteReader, type ByteWriter, type ErrorCode, is, parseOptions } from '../base/index.js';
 
 /** The most records of one list. */
@@ -8,7 +8,7 @@ export const MAX_LISTED_MESSAGES = 100;
 export interface MessageSelection {
   /**
    * - `failed`: dead letters, whose command has thrown.
-   * - `waiting`: those that a passing condition holds up, and those after them for the same receiver.
+   * - `waiting`: those that a transient condition holds up, and those after them for the same receiver.
    */
   readonly state: 'failed' | 'waiting';
   /** The lowest and the highest {@link MessageRecord.id}. */

@@ -18,7 +18,8 @@ import { formatTime, type Position } from './history.js';
 export interface Relations {
   /** Absent for a child before its first entry. */
   readonly position?: Omit<Position, 'nextTimeMs'>;
-  readonly isImporting: boolean;
+  /** False for a child until its parent has handed its keys over. */
+  readonly isReady: boolean;
   readonly lastNumber: number;
   readonly links: readonly Pick<Link, 'confirmed' | 'group' | 'lane' | 'received'>[];
   /** In `main`: the parent of each child in the placement table. */
@@ -31,7 +32,7 @@ export interface CutState extends Relations {
 }
 
 /** Every child begins like this, so it needs no backup of that state. */
-const EMPTY_CHILD: Relations = { isImporting: true, lastNumber: 0, links: [] };
+const EMPTY_CHILD: Relations = { isReady: false, lastNumber: 0, links: [] };
 
 /**
  * Returns the latest consistent cut, with exactly the children that its placement table lists.

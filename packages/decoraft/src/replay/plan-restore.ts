@@ -116,7 +116,7 @@ export async function chooseIndexes(
     const root = getRootGroup(group);
     if (!cut.has(root) && !cut.has(group)) continue;
     // The keys of any other child return to an ancestor.
-    const offset = cut.get(group)?.isImporting === false ? getOffset(group) : 0;
+    const offset = cut.get(group)?.isReady ? getOffset(group) : 0;
     for (const { index, timeMs } of (await source.readHistories(group)).histories.map(getEnd))
       if (index - offset > (highest.get(root)?.index ?? -Infinity))
         highest.set(root, { index: index - offset, timeMs });

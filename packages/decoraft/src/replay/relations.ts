@@ -58,9 +58,9 @@ async function trace(replay: Replay, chain: Chain, start: Start, last: number): 
 }
 
 export function toRelations(state?: SplitState): Relations {
-  const { isImporting = false, lastNumber = 0, links = [] } = state ?? {};
+  const { lastNumber = 0, links = [] } = state ?? {};
   const numbers = links.map(({ confirmed, group, lane, received }) => ({ group, lane, received, confirmed }));
-  return { isImporting, lastNumber, links: numbers };
+  return { isReady: !state?.isImporting, lastNumber, links: numbers };
 }
 
 export function findTable({ replica }: Pick<Replay, 'replica'>): PlacementTable | undefined {

@@ -224,7 +224,7 @@ async function restoreGroup(group: string, target: Target, options: Restore): Pr
     const table = findTable(replay);
     if (table && !ignoresOtherGroups) resetTable(table, options);
     const read = (): AsyncIterable<Uint8Array> =>
-      verifySnapshot(replay.replica.view().chunks(), replay.replica.features.sections);
+      verifySnapshot(replay.replica.view().chunks(), replay.replica.sections);
     await writeGroup(group, { term: replay.term, read }, target, options);
     return replay.equalIndex;
   });

@@ -206,7 +206,7 @@ export class GroupState {
       metadata: { index: this.appliedIndex, term: this.#appliedTerm, configuration: this.#configuration },
       members: this.members.encode(),
       replica,
-      sections: this.replica.features.sections,
+      sections: this.replica.sections,
     });
     this.#views.add(view);
     void view.closed.then(() => this.#views.delete(view));

@@ -18,7 +18,7 @@ type GetAccount = (principal: Principal) => Account | undefined;
 
 /**
  * On the leader, charges each user the time of its commands and its deferred work, and appends its next turn
- * when that time is paid for. See `state-machine/features/quotas/`.
+ * when that time is paid for. See `state-machine/replica/quotas/`.
  */
 export class UserWork implements Duty {
   readonly #clock: Clock;

@@ -185,7 +185,7 @@ export async function* createRestoredSnapshot(
 ): AsyncGenerator<Uint8Array> {
   // Ids removed from the old group may be used in the new one.
   yield encodeNodeSnapshotHeader(encodeMembershipSnapshot({ clusterId, members: [member], retired: [] }));
-  const { sections } = new Replica({ encode: encodeValue, decode: decodeValue }).features;
+  const { sections } = new Replica({ encode: encodeValue, decode: decodeValue });
   yield* removeSessions(replica, index, sections);
 }
 

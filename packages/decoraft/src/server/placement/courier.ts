@@ -73,7 +73,7 @@ export class Courier implements Duty {
     const { group } = this.#group;
     const { machines, split } = node.replica;
     const { unfinishedSplits } = this.#view.table;
-    if (split.isImporting || machines.activations.semanticsVersion === undefined) return undefined;
+    if (!split.isReady || machines.activations.semanticsVersion === undefined) return undefined;
     if (unfinishedSplits.some(({ name }) => name === group))
       return async () => (await this.#view.connectToTable()).finishSplit(group);
     const child = unfinishedSplits.find((other) => other.split.parent === group);

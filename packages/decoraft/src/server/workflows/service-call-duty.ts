@@ -97,7 +97,7 @@ export class ServiceCallDuty implements Duty {
 
   #dispatch({ replica, snapshots }: RaftNode, caller: ServiceCaller): void {
     // The state is incomplete during the import of a split, and while a snapshot is restored. `maintain` tries again.
-    if (replica.split.isImporting || snapshots.whenRestored()) return;
+    if (!replica.split.isReady || snapshots.whenRestored()) return;
     try {
       caller.dispatch();
     } catch (thrown) {

@@ -41,21 +41,24 @@ import {
   toErrorOutcome,
 } from './entry-result.js';
 import { Subscriptions } from './events/subscriptions.js';
+import { assertNoIndexes, EntityIndexes } from './indexes/entity-indexes.js';
+import type { Instances } from './machines/instances.js';
 import { MachineRegistry } from './machines/machine-registry.js';
-import type { RunnableVersion } from './machines/machine-versions.js';
 import { PinnedCode } from './machines/pinned-code.js';
-import type { RegisteredMachine } from './machines/registration.js';
 import { Semantics } from './machines/semantics.js';
 import { Upgrades } from './machines/upgrades.js';
-import type { Project } from './machines/versioned-machine.js';
+import type { Project, VersionedMachine } from './machines/versioned-machine.js';
+import { Messages } from './messages/messages.js';
 import { Pausable, type PausableWork } from './pausable.js';
+import { UserQuotas } from './quotas/user-quotas.js';
 import { type Feature, Features } from './seams.js';
 import { AgreedLimits, Sessions } from './sessions.js';
 import { decodeMachines, viewMachines } from './snapshot/machine-snapshots.js';
 import { encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './snapshot/replica-snapshot.js';
 import { MachineViews, ReplicaView } from './snapshot/replica-view.js';
-import { type ChunksBySection, decodeSections, type SectionData } from './snapshot/sections.js';
+import { type ChunksBySection, decodeSections, type Section, type SectionData } from './snapshot/sections.js';
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
+import { TableStores } from './tables/table-stores.js';
 import { Timers } from './timers.js';
 
 /**
@@ -103,8 +106,8 @@ interface SnapshotReading {
 const never = (): boolean => false;
 
 /**
- * The replicated state of one group: sessions, subscriptions, timers, log time and machines. A pure function
- * of the log, without clock, network or promises. Invalid calls produce error outcomes and never throw; only
+ * The replicated state of one group: sessions, subscriptions, timers, messages, tables, log time and machines. A
+ * pure function of the log, without clock, network or promises. Invalid calls produce error outcomes and never throw; only
  * an entry that this build cannot decode or run does, see {@link apply}.
  */
 export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
@@ -114,13 +117,19 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   // The replicated state.
   readonly limits = new AgreedLimits();
-  readonly sessions = new Sessions(this.limits, (user, lane) => this.features.users.mayRun(user, lane));
-  readonly timers = new Timers(this.limits, (machine) => this.features.delivery.takesTimers(machine));
+  readonly sessions = new Sessions(this.limits, (user) => this.quotas.mayRun(user, 'releases'));
+  readonly timers = new Timers(this.limits, (machine) => this.messages.takesTimers(machine));
+  readonly messages: Messages = new Messages(this);
+  readonly quotas: UserQuotas = new UserQuotas(this);
+  readonly tables: TableStores = new TableStores(this);
+  readonly indexes: EntityIndexes = new EntityIndexes(this);
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;
   readonly rows = new GroupRows();
   #time = 0;
   #applied = 0;
+  /** The parts of the state that snapshots store under a name, in this order. Features add theirs. */
+  readonly sections: Section[] = [this.tables.section, this.messages.section, this.quotas.section];
 
   // The code that reads and changes it.
   readonly dispatcher: MachineDispatcher;
@@ -142,12 +151,18 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   #payer: LoggedPrincipal | undefined;
 
   constructor(codec: ValueCodec, options = {} as Options) {
-    const { effects, features, limits, live, sessions, timers, views } = this;
-    const connect = (version: RegisteredMachine): RunnableVersion => this.commands.connect(version);
-    const machines = new MachineRegistry({ features, views, connect, project: options.project });
+    const { effects, features, indexes, limits, live, messages, quotas, sessions, tables, timers, views } = this;
+    const machines = new MachineRegistry({
+      features,
+      views,
+      tables,
+      project: options.project,
+      connect: (version) => this.commands.connect(version),
+      host: (machine) => this.#host(machine),
+    });
     const subscriptions = new Subscriptions(limits, machines.activations, features.sinks);
     const dispatcher = new MachineDispatcher(machines, codec);
-    const common = { codec, dispatcher, effects, features, live, machines, subscriptions };
+    const common = { codec, dispatcher, effects, features, live, machines, subscriptions, tables };
     this.codec = codec;
     this.options = options;
     this.machines = machines;
@@ -155,8 +170,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.dispatcher = dispatcher;
     this.checker = new CallChecker({ ...common, sessions });
     this.pins = new PinnedCode(machines);
-    this.commands = new CommandRunner({ ...common, pins: this.pins, timers, views, listeners: options });
-    this.queries = new QueryRunner({ ...common, checker: this.checker, rows: this.rows });
+    this.commands = new CommandRunner({ ...common, pins: this.pins, timers, messages, quotas, views, listeners: options });
+    this.queries = new QueryRunner({ ...common, checker: this.checker, indexes, rows: this.rows });
     this.upgrades = new Upgrades(common);
     machines.register(SEMANTICS_NAME, new Semantics());
   }
@@ -164,7 +179,19 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   /** Attaches a feature. Its hooks run after those of the earlier ones. */
   protected use<Added extends Feature>(feature: Added): Added {
     this.features.add(feature);
+    if (feature.section) this.sections.push(feature.section);
     return feature;
+  }
+
+  /** Returns the instances of a machine that is being registered, if a feature holds them. */
+  #host(machine: VersionedMachine): Instances | undefined {
+    this.tables.prepare(machine);
+    for (const feature of this.features.all) {
+      const instances = feature.host?.(machine);
+      if (instances) return instances;
+    }
+    assertNoIndexes(machine.newest);
+    return undefined;
   }
 
   /**
@@ -193,9 +220,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    * releases what it holds. Infinity if there is none.
    */
   get nextDueMs(): number {
-    if (this.features.ownership.isImporting) return Infinity;
+    if (!this.features.ownership.isReady) return Infinity;
     if (this.sessions.firstEnded) return 0;
-    let dueMs = this.timers.nextDueMs;
+    let dueMs = Math.min(this.timers.nextDueMs, this.tables.nextDueMs, this.messages.nextDueMs);
     for (const { nextDueMs = Infinity } of this.features.all) dueMs = Math.min(dueMs, nextDueMs);
     return dueMs;
   }
@@ -256,9 +283,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       this.commands.begin(entry, this.#time, seed);
       this.#started = { index, work: new Pausable(this.#run(entry, proposal)) };
     }
-    this.features.users.bill(this.#payer);
+    this.quotas.bill(this.#payer);
     const applied = this.#started.work.resume(shouldPause);
-    this.features.users.bill(undefined);
+    this.quotas.bill(undefined);
     if (this.pins.failure) throw this.pins.failure;
     if (applied) this.#started = undefined;
     return applied;
@@ -292,7 +319,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     // A snapshot covers whole entries.
     if (this.#applied < this.visibleIndex) this.#started?.work.resume(never);
     const saved = new Map<string, SectionData>();
-    for (const section of this.features.sections) {
+    for (const section of this.sections) {
       const data = section.save();
       if (data) saved.set(section.name, hasTexts ? data : { ...data, texts: [] });
     }
@@ -393,8 +420,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   #beginRestore(checkpoint?: RowDatabase): SnapshotReading {
     const rows = this.rows.beginImport(checkpoint);
-    const { features, machines } = this;
-    const chunksBySection = new Map<string, Uint8Array[]>(features.sections.map(({ name }) => [name, []]));
+    const { machines, sections } = this;
+    const chunksBySection = new Map<string, Uint8Array[]>(sections.map(({ name }) => [name, []]));
     const reader = new SnapshotReader(
       (id) => machines.find(id) && new MachineDecoder(),
       (name, chunk) => chunksBySection.get(name)?.push(chunk),
@@ -416,7 +443,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     const { index, isHeld, limits, sessions, subscriptions, time, timers } = snapshot;
     rows.verify(snapshot.rows);
     const machines = decodeMachines(this.machines, snapshot);
-    const installSections = decodeSections(this.features.sections, snapshot, chunksBySection);
+    const installSections = decodeSections(this.sections, snapshot, chunksBySection);
     this.live.invalidateAll();
     rows.install();
     machines.install();
@@ -492,30 +519,41 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       kind === 'advance-time' || kind === 'deliver' || kind === 'user-turns'
         ? WORK_PER_ENTRY
         : WORK_PER_COMMAND;
-    // The entry that ends an import moves the log time, which its commands would not see.
-    const { isImporting } = this.features.ownership;
+    // The entry that makes a group ready runs no messages yet. It moves the log time after its start, so their
+    // commands would see the old time.
+    const wasReady = this.features.ownership.isReady;
     if (this.nextDueMs <= this.#time) yield* this.#runDue(limit, kind === 'advance-time');
-    this.features.users.bill((this.#payer = this.#principal));
+    this.#payer = this.#principal;
+    this.quotas.bill(this.#payer);
     const applied = yield* proposal.kind === 'command'
       ? this.#runBatch(proposal, entry)
       : this.#applyProposal(proposal, entry);
-    this.features.users.bill((this.#payer = undefined));
-    // Nothing may follow `viewAtEndOfEntry`.
-    if (this.#applied < entry.index && !isImporting) {
-      for (const feature of this.features.all)
-        if (feature.runLast && feature.nextDueMs! <= this.#time) yield* feature.runLast(limit);
-    }
+    this.#payer = undefined;
+    this.quotas.bill(undefined);
+    // If the proposal has called `viewAtEndOfEntry`, that view shows the whole entry: nothing may change after it.
+    const hasEnded = this.#applied >= entry.index;
+    if (wasReady && !hasEnded && this.messages.nextDueMs <= this.#time) yield* this.messages.runPending(limit);
     this.#applied = entry.index;
     return this.effects.attachTo(applied);
   }
 
   /** Does the work that is due before the entry's proposal. */
   *#runDue(limit: number, isIdle: boolean): PausableWork {
-    yield* this.commands.fireTimers(limit);
+    yield* this.#fireTimers(limit);
+    if (this.tables.nextDueMs <= this.#time) yield* this.tables.runDue(limit, isIdle);
     for (const feature of this.features.all) {
       if ((feature.nextDueMs ?? Infinity) <= this.#time) yield* feature.runDue?.(limit, isIdle) ?? [];
     }
     yield* this.#releaseSessions(limit);
+  }
+
+  /** Fires the due timers of single machines, at most `limit` for each. */
+  *#fireTimers(limit: number): PausableWork {
+    if (this.timers.nextDueMs > this.#time) return;
+    for (const timer of this.timers.takeDue(this.#time, limit)) {
+      this.messages.fire(timer);
+      yield;
+    }
   }
 
   *#runBatch({ calls, origin }: CommandProposal, entry: LogEntry): PausableWork<Applied> {
@@ -605,6 +643,11 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
         return reply(EMPTY_OUTCOME);
       case 'advance-time':
         return reply(EMPTY_OUTCOME);
+      case 'resolve-messages':
+        return reply({ kind: 'value', value: this.codec.encode(this.messages.resolve(proposal)) });
+      case 'user-turns':
+        for (const user of proposal.users) this.quotas.beginTurn(user);
+        return reply(EMPTY_OUTCOME);
       case 'hold-upgrades':
         this.machines.activations.isHeld = proposal.isHeld;
         this.features.settingsChanged();
@@ -644,7 +687,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   /** Releases what ended sessions hold: first their subscriptions, then whatever machines hold for them. */
   *#releaseSessions(limit: number): PausableWork {
     // After a restore, entities may still arrive that hold something for an ended session.
-    if (this.features.ownership.isImporting) return;
+    if (!this.features.ownership.isReady) return;
     let left = limit;
     for (let session = this.sessions.firstEnded; session && left > 0; session = this.sessions.firstEnded) {
       left -= this.subscriptions.removeSession(session.id, left);

@@ -1,7 +1,6 @@
 /**
  * The seams between the core of a replica and its features. A feature imports the core; the core only calls
- * these interfaces, `Instances`, `Delivery`, `Users`, `Tables`, `EventSink` and `Section`. They are internal,
- * not an API for plug-ins.
+ * these interfaces, `Instances`, `EventSink` and `Section`. They are internal, not an API for plug-ins.
  */
 import type { CheckAccess, Principal, RowKey } from '../../base/index.js';
 import type {
@@ -14,9 +13,8 @@ import type {
   SessionId,
   SubscribeProposal,
 } from '../../protocol/index.js';
-import type { BoundOperation } from './calls/operation.js';
 import type { CommandExecution, CommandRun } from './calls/running-command.js';
-import type { Backlog, Delivery, Message } from './messages/delivery.js';
+import type { Backlog, Message } from './messages/delivery.js';
 import type { EventSink } from './events/event-sink.js';
 import type { Instances } from './machines/instances.js';
 import type { ActivatedOperations } from './machines/machine-versions.js';
@@ -24,12 +22,10 @@ import type { RegisteredMachine } from './machines/registration.js';
 import type { PausableWork } from './pausable.js';
 import type { Session } from './sessions.js';
 import type { Section } from './snapshot/sections.js';
-import type { Tables } from './tables/open-tables.js';
-import type { Users } from './quotas/holdings.js';
 import type { VersionedMachine } from './machines/versioned-machine.js';
 
 /**
- * Behaviour of a replica in addition to sessions, timers, subscriptions and commands. Hooks are synchronous.
+ * Behaviour that the core of a replica also works without, so every member is optional. Hooks are synchronous.
  * Unless noted otherwise, they run while an entry is applied, must be deterministic, and must not throw.
  */
 export interface Feature {
@@ -39,14 +35,10 @@ export interface Feature {
   readonly events?: EventSink;
   readonly section?: Section;
   readonly ownership?: Ownership;
-  readonly delivery?: Delivery;
-  readonly users?: Users;
-  readonly tableFields?: Tables;
   readonly guard?: Guard;
-  readonly lister?: Lister;
   readonly commandVerifier?: CommandVerifier | undefined;
   readonly queryVerifier?: QueryVerifier | undefined;
-  /** The log time at which {@link runDue} or {@link runLast} has work. Read for every entry. */
+  /** The log time at which {@link runDue} has work. Read for every entry. */
   readonly nextDueMs?: number;
   /**
    * Runs after the due timers of an entry, before its proposal.
@@ -55,12 +47,8 @@ export interface Feature {
    * @param isIdle Whether the entry only advances the time, so that slow steps delay no command.
    */
   runDue?(limit: number, isIdle: boolean): PausableWork | void;
-  /** Like {@link runDue}, after the proposal. */
-  runLast?(limit: number): PausableWork;
   /** Called at registration. Returns `undefined` unless the feature holds the state of this machine. */
   host?(machine: VersionedMachine): Instances | undefined;
-  /** Called when the group has replaced the activated table of a machine. */
-  switched?(before: ActivatedOperations, after: ActivatedOperations): void;
   /** Called after a snapshot. Throws `SchemaMismatch` if this build cannot continue from it, which stops the node. */
   restored?(): void;
   sessionOpened?(session: Session): void;
@@ -114,8 +102,8 @@ export interface FirstUse {
 export interface Ownership {
   /** Whether other groups may send calls to this one. */
   readonly hasNeighbours: boolean;
-  /** Whether the state is still arriving: no code of a machine may run. */
-  readonly isImporting: boolean;
+  /** False while the state of the group is still arriving from another. No code of a machine may run then. */
+  readonly isReady: boolean;
   /** Whether keys have moved to other groups, with their subscriptions. */
   readonly hasHandedOver: boolean;
   /** The groups that have received those keys. */
@@ -124,7 +112,7 @@ export interface Ownership {
   holds(key: string): boolean;
   /** @throws DecoraftError `Moved`; `InvalidArgument` if the key was never here; like {@link assertReady}. */
   assertHolds(key: string): void;
-  /** @throws DecoraftError `Unavailable` until the group has received its keys, and the session. */
+  /** @throws DecoraftError `Unavailable` until the group {@link isReady}, and has received the session. */
   assertReady(session?: SessionId): void;
   /** Must be called before the state of a key changes. */
   noteChange(machine: MachineId, key: string): void;
@@ -143,7 +131,7 @@ export interface Ownership {
 
 const OWNS_EVERYTHING: Ownership = {
   hasNeighbours: false,
-  isImporting: false,
+  isReady: true,
   hasHandedOver: false,
   children: [],
   holdsAnyKey: true,
@@ -171,15 +159,6 @@ export interface Guard {
   changed(instance: RegisteredMachine): void;
 }
 
-/** Serves the queries that span all instances of a machine: see `isIndex`. Runs outside of the log. */
-export interface Lister {
-  /**
-   * Throws if the call is refused now. Otherwise returns its query, which may only read watched rows: all callers
-   * with equal arguments share a live result.
-   */
-  open(bound: BoundOperation, args: readonly unknown[], caller: Principal | undefined): () => unknown;
-}
-
 /** Looks for mistakes in commands, on this node only. */
 export interface CommandVerifier {
   /** Returns or throws what `perform(run)` does. May call `perform` again with a copy of the machine. */
@@ -198,30 +177,19 @@ export class Features {
   readonly entries: EntryHandlers = {};
   readonly calls = new Map<MachineId, SystemCalls>();
   readonly sinks: EventSink[] = [];
-  readonly sections: Section[] = [];
   ownership = OWNS_EVERYTHING;
-  /** Every replica needs features that have these four. */
-  delivery!: Delivery;
-  users!: Users;
-  lister!: Lister;
-  tables!: Tables;
   guard: Guard | undefined;
   commandVerifier: CommandVerifier | undefined;
   queryVerifier: QueryVerifier | undefined;
 
   add(feature: Feature): void {
-    const { calls, commandVerifier, delivery, entries, events, ownership, queryVerifier, section } = feature;
+    const { calls, commandVerifier, entries, events, ownership, queryVerifier } = feature;
     this.all.push(feature);
     Object.assign(this.entries, entries);
     if (calls) this.calls.set(calls.machine, calls);
     if (events) this.sinks.push(events);
-    if (section) this.sections.push(section);
     if (ownership) this.ownership = ownership;
-    if (delivery) this.delivery = delivery;
     this.guard ??= feature.guard;
-    if (feature.users) this.users = feature.users;
-    if (feature.lister) this.lister = feature.lister;
-    if (feature.tableFields) this.tables = feature.tableFields;
     this.commandVerifier ??= commandVerifier;
     this.queryVerifier ??= queryVerifier;
   }

@@ -8,7 +8,6 @@ import {
   type SessionId,
   type SetGroupLimitsProposal,
 } from '../../protocol/index.js';
-import type { Users } from './quotas/holdings.js';
 
 /** The limits that the group has committed. Part of the replicated state: only `apply` changes them. */
 export class AgreedLimits {
@@ -65,6 +64,9 @@ export interface Session {
 /** In addition to the limit `sessions`, for nodes and operators. A change needs a new `SEMANTICS_VERSION`. */
 const RESERVED_SESSIONS = 1_000;
 
+/** Whether `sessionEnded()` may run for a session of this principal now, or must wait for the user's turn. */
+type MayRelease = (principal: LoggedPrincipal | undefined) => boolean;
+
 /**
  * The sessions of a group with their cached replies, which make retries safe (thesis §6.3). Part of the
  * replicated state: only `apply` changes it.
@@ -78,10 +80,10 @@ export class Sessions {
   #ended = createIdHeap();
   /** The ended sessions that wait for the turn of their user instead, by its ID. */
   readonly #held = new Map<string, SessionId[]>();
-  readonly #mayRun: Users['mayRun'];
+  readonly #mayRelease: MayRelease;
 
-  constructor(limits: AgreedLimits, mayRun: Users['mayRun'] = () => true) {
-    this.#mayRun = mayRun;
+  constructor(limits: AgreedLimits, mayRelease: MayRelease = () => true) {
+    this.#mayRelease = mayRelease;
     this.#limits = limits;
   }
 
@@ -192,7 +194,7 @@ export class Sessions {
     for (; this.#ended.first !== undefined; this.#ended.take()) {
       const session = this.#sessions.get(this.#ended.first);
       if (!session) continue;
-      if (this.#mayRun(session.principal, 'releases')) return session;
+      if (this.#mayRelease(session.principal)) return session;
       const { id: user } = session.principal!;
       this.#held.set(user, [...(this.#held.get(user) ?? []), session.id]);
     }

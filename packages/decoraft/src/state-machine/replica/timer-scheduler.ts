@@ -10,11 +10,12 @@ import {
   type TimerId,
 } from '../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.js';
-import type { CommandPosition } from './calls/running-command.js';
+import type { CommandPosition, CommandRun } from './calls/running-command.js';
+import { demand } from './calls/transient-errors.js';
 import type { Address, Delivery, NewMessage } from './messages/delivery.js';
 import type { CallTable, RegisteredMachine } from './machines/registration.js';
 import type { Timer, Timers, TimerStore } from './timers.js';
-import { getUser, type Users, weighCall } from './quotas/holdings.js';
+import { getUser, type Holding, weighCall } from './quotas/holdings.js';
 
 /** A machine that receives a message, in this group or in another. */
 export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {
@@ -29,10 +30,11 @@ export interface SchedulingGroup {
   readonly findActivated: (machine: MachineId) => CallTable | undefined;
   /** @throws DecoraftError `NotFound` unless the group runs a machine of this name. */
   readonly getReceiver: (name: string) => Receiver;
-  readonly features: { readonly delivery: Delivery; readonly users: Users };
-  readonly getPosition: () => CommandPosition;
-  /** See `CommandRunner.#demand`. */
-  readonly demand: <Result>(check: () => Result) => Result;
+  readonly messages: Delivery;
+  /** See `UserQuotas.assertRoom`. */
+  readonly quotas: { assertRoom(command: CommandPosition, holding: Holding, added: number): void };
+  /** Returns the command that is running. */
+  readonly getRun: () => CommandRun;
 }
 
 /**
@@ -72,31 +74,32 @@ export class MachineTimerScheduler implements TimerScheduler {
       this.#send(to, request);
       return 0 as TimerId;
     }
-    const { demand, features } = this.#group;
+    const { getRun, quotas } = this.#group;
+    const run = getRun();
     const { id, key } = this.#machine;
-    const position = this.#getPosition(request);
+    const position = getPosition(run, request);
     // A reserved timer works for all users of its machine, so it neither counts nor waits for one.
     const principal = isReserved ? withoutQuotas(position.principal) : position.principal;
     const call = this.#createCall(this.#machine, key, request);
     const uncommitted = this.#added.length - (this.#cancelled?.size ?? 0);
     if (principal?.quotas)
-      demand(() => features.users.assertRoom(position, 'timers', this.#timerWeight + weighCall(call)));
-    demand(() => this.#own.assertBelowLimit(uncommitted, position.cause, isReserved ? id : undefined));
+      demand(run, () => quotas.assertRoom(position, 'timers', this.#timerWeight + weighCall(call)));
+    demand(run, () => this.#own.assertBelowLimit(uncommitted, position.cause, isReserved ? id : undefined));
     if (principal?.quotas) this.#timerWeight += weighCall(call);
     this.#added.push({ ...call, dueMs: nowMs + delayMs, ...(principal && { principal }) });
     return (this.#own.getNextId(id) + this.#added.length - 1) as TimerId;
   }
 
   cancel(id: TimerId): boolean {
-    const { features, getPosition } = this.#group;
+    const { getRun, messages } = this.#group;
     if (!Number.isInteger(id) || this.#cancelled?.has(id)) return false;
     const timer =
       this.#added[id - this.#own.getNextId(this.#machine.id)] ??
       this.#own.find(this.#machine.id, id) ??
-      features.delivery.findTimer(this.#address, id);
+      messages.findTimer(this.#address, id);
     if (!timer) return false;
     (this.#cancelled ??= new Set()).add(id);
-    if (getUser(timer.principal) === getUser(getPosition().principal)) this.#timerWeight -= weighCall(timer);
+    if (getUser(timer.principal) === getUser(getRun().position.principal)) this.#timerWeight -= weighCall(timer);
     return true;
   }
 
@@ -108,12 +111,12 @@ export class MachineTimerScheduler implements TimerScheduler {
   }
 
   commit(): void {
-    const { delivery } = this.#group.features;
+    const { messages } = this.#group;
     for (const timer of this.#added) this.#own.add(timer);
     this.#cancelled?.forEach((id) => {
-      if (!this.#own.cancel(this.#machine.id, id)) delivery.cancelTimers(this.#address, id);
+      if (!this.#own.cancel(this.#machine.id, id)) messages.cancelTimers(this.#address, id);
     });
-    if (this.#messages.length > 0) delivery.send(this.#messages, this.#address);
+    if (this.#messages.length > 0) messages.send(this.#messages, this.#address);
     this.discard();
   }
 
@@ -131,15 +134,11 @@ export class MachineTimerScheduler implements TimerScheduler {
     return { machine: this.#machine.id, key: this.#machine.key };
   }
 
-  #getPosition({ onBehalfOf: principal }: RequestedTimer): CommandPosition {
-    const position = this.#group.getPosition();
-    return principal ? { ...position, principal, cause: 'message' } : position;
-  }
-
   #send({ key, machine }: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
-    const { features, getReceiver, demand } = this.#group;
-    const receiver = demand(() => getReceiver(machine));
-    const position = this.#getPosition(request);
+    const { getReceiver, getRun, messages, quotas } = this.#group;
+    const run = getRun();
+    const receiver = demand(run, () => getReceiver(machine));
+    const position = getPosition(run, request);
     const message = Object.assign(this.#createCall(receiver, key, request), {
       key,
       principal: position.principal,
@@ -149,9 +148,9 @@ export class MachineTimerScheduler implements TimerScheduler {
     });
     const uncommitted = { count: this.#messages.length + 1, bytes: this.#messageBytes + message.args.length };
     const weight = this.#messageWeight + weighCall(message);
-    demand(() => {
-      features.users.assertRoom(position, 'messages', weight);
-      features.delivery.assertRoom(message, uncommitted, position.cause);
+    demand(run, () => {
+      quotas.assertRoom(position, 'messages', weight);
+      messages.assertRoom(message, uncommitted, position.cause);
     });
     this.#messageWeight = weight;
     this.#messages.push(message);
@@ -176,7 +175,7 @@ export class MachineTimerScheduler implements TimerScheduler {
     const missing = (): never => refuse(`machine ${name} has no @cmd ${method}`);
     // The receiver may get the command with a release that is not active yet.
     const operation =
-      table.operations.get(id ?? missing()) ?? findCommand(table, method) ?? this.#group.demand(missing);
+      table.operations.get(id ?? missing()) ?? findCommand(table, method) ?? demand(this.#group.getRun(), missing);
     if (operation.kind !== 'cmd') missing();
     const where = `${name}.${operation.name}`;
     const all = key === undefined ? args : [key, ...args];
@@ -191,6 +190,11 @@ export class MachineTimerScheduler implements TimerScheduler {
     checkArguments(operation, table.types, all, where);
     return { machine, operation: operation.id as OperationId, args: encoded };
   }
+}
+
+/** Returns the position whose principal and cause count for a request. A workflow may name another principal. */
+function getPosition({ position }: CommandRun, { onBehalfOf: principal }: RequestedTimer): CommandPosition {
+  return principal ? { ...position, principal, cause: 'message' } : position;
 }
 
 function findCommand({ operations }: CallTable, name: string): Operation | undefined {

@@ -1,5 +1,5 @@
 /** Reads and validates `StateMachine.access`. */
-import { DecoraftError } from '../../../base/index.js';
+import { DecoraftError, isTrusted } from '../../../base/index.js';
 import { isIndex } from '../../../protocol/index.js';
 import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
@@ -8,9 +8,6 @@ import { getOperations } from '../../replica/machines/definition.js';
 export const ADVICE =
   "write `static override readonly access = 'owner'` in the class if the key is the ID of the user, " +
   "a function `(caller, key, state) => boolean`, or 'everybody'";
-
-/** Whether a role may touch every key. */
-export const isTrusted = (role: string): boolean => role === 'admin' || role === 'backend';
 
 export const getAccess = (machine: StateMachine): (typeof StateMachine)['access'] =>
   (machine.constructor as typeof StateMachine).access;

@@ -10,7 +10,7 @@ import {
   createRefusal,
   DecoraftError,
   forbidContext,
-  type Principal,
+  isTrusted, type Principal,
 } from '../../../base/index.js';
 import { type Call, LIST_KEYS, type Operation, type SubscribeProposal } from '../../../protocol/index.js';
 import { getRoles } from '../../api/decorators.js';
@@ -21,7 +21,7 @@ import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature, Guard } from '../../replica/seams.js';
-import { ADVICE, assertAccessDeclared, getAccess, isTrusted } from './declaration.js';
+import { ADVICE, assertAccessDeclared, getAccess } from './declaration.js';
 
 /** An entity. Its instance may be the template of its class, unless that has a rule. */
 type Target = Pick<RegisteredMachine, 'instance' | 'key' | 'name'>;
@@ -75,8 +75,8 @@ export class EntityAccess implements Feature, Guard {
 
   changed(entity: RegisteredMachine): void {
     if (!hasRule(entity)) return;
-    const { effects, features, subscriptions } = this.#core;
-    const refused = features.tables
+    const { effects, subscriptions, tables } = this.#core;
+    const refused = tables
       .read(entity, () => [...this.#findRefused(entity)])
       .toSorted((one, other) => one.id - other.id);
     if (refused.length === 0) return;
@@ -85,7 +85,7 @@ export class EntityAccess implements Feature, Guard {
   }
 
   #check(entity: RegisteredMachine, method: Method, caller: Principal): void {
-    this.#core.features.tables.read(entity, () => assertAllowed(entity, method, caller));
+    this.#core.tables.read(entity, () => assertAllowed(entity, method, caller));
   }
 
   /** Decides once per session and event: the caller pays for this, and another user may have 2,000 subscriptions. */

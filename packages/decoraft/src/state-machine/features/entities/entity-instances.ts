@@ -1,7 +1,7 @@
 import type { MachineId } from '../../../protocol/index.js';
 import type { Instances } from '../../replica/machines/instances.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import type { Features } from '../../replica/seams.js';
+import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { OpenTables } from '../../replica/tables/open-tables.js';
 import { RUNS_PER_TURN } from '../../replica/quotas/holdings.js';
 import type { EntityStore } from './entity-store.js';
@@ -11,7 +11,7 @@ import { MeteredCommand } from './usage.js';
 /** A machine with one instance per key. */
 export function createEntityInstances(
   store: EntityStore,
-  { tables, users }: Features,
+  { quotas, tables }: ReplicaCore,
   beforeChange: ((machine: MachineId, key: string) => void) | undefined,
 ): Instances {
   return {
@@ -23,6 +23,7 @@ export function createEntityInstances(
       copy: (key) => store.copy(key),
       listKeys: (prefix, after) => store.listKeys(prefix, after),
       getBytes: (key) => store.getBytes(key) + (tables.open({ ...store.machine, key })?.bytes ?? 0),
+      getUsage: (user) => store.getUsage(user),
     },
     read: (key) => store.read(key),
     run(bound, args, position, execute) {
@@ -41,7 +42,7 @@ export function createEntityInstances(
       const metered =
         (header.meter ?? position.principal?.quotas) &&
         new MeteredCommand({
-          users,
+          quotas,
           entity,
           tables: tables.open(machine),
           version: store.version,

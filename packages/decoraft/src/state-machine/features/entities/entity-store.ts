@@ -26,17 +26,17 @@ import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { PausableWork } from '../../replica/pausable.js';
 import type { Ownership } from '../../replica/seams.js';
-import type { Tables } from '../../replica/tables/open-tables.js';
+import type { Usage } from '../../replica/quotas/holdings.js';
+import type { TableStores } from '../../replica/tables/table-stores.js';
 import type { Timer } from '../../replica/timers.js';
 import type { MachineDecoder } from '../../state/machine-decoder.js';
 import type { MachineStateSource } from '../../state/state-source.js';
 import { Entity } from './entity.js';
 import { EntityCache, type EntityMemory } from './entity-cache.js';
 import { decodeEntitiesHead, encodeEntitiesHead, type Migration, NO_ENTITIES } from './entity-snapshot.js';
-import type { Indexer } from '../../replica/indexes/stored-entries.js';
+import type { MachineIndexes } from '../../replica/indexes/machine-indexes.js';
 import { decodeRecord, type EndedSession } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
-import type { Usage } from './usage.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
 const LARGE_BYTES = 1_000_000;
@@ -61,8 +61,8 @@ export interface EntityStoreOptions {
   readonly cacheBytes: number;
   readonly memory: EntityMemory;
   readonly rows: MachineRows;
-  readonly indexer: Indexer;
-  readonly tables: Tables;
+  readonly indexer: MachineIndexes;
+  readonly tables: TableStores;
   /** Called once per release for an entity that cannot wake. */
   readonly onFailed: (key: string, error: DecoraftError) => void;
   /** Calls `sessionEnded()` of an entity, which is to release everything at once. Returns whether it must run again. */
@@ -108,7 +108,7 @@ export class EntityStore {
     return this.#options.machine.active;
   }
 
-  get indexer(): Indexer {
+  get indexer(): MachineIndexes {
     return this.#options.indexer;
   }
 

@@ -8,7 +8,6 @@ import type { Feature } from '../../replica/seams.js';
 import { EntityMemory } from './entity-cache.js';
 import { createEntityInstances } from './entity-instances.js';
 import { EntityStore, type LargeEntity } from './entity-store.js';
-import type { Indexer } from '../../replica/indexes/stored-entries.js';
 
 export interface EntityStoresOptions {
   /** Shared with the other groups of the node. */
@@ -26,25 +25,23 @@ export class EntityStores implements Feature {
   /** Sorted by machine ID: the order must be the same on every replica. */
   readonly stores = new Map<MachineId, EntityStore>();
   readonly #core: Core;
-  readonly #indexers: ReadonlyMap<MachineId, Indexer>;
 
-  constructor(core: Core, indexers: ReadonlyMap<MachineId, Indexer>) {
+  constructor(core: Core) {
     this.#core = core;
-    this.#indexers = indexers;
   }
 
   host(machine: VersionedMachine): Instances | undefined {
     const { entityOptions } = machine.newest;
     if (!entityOptions) return undefined;
-    const { commands, features, machines, options, rows } = this.#core;
+    const { commands, features, indexes, machines, options, rows, tables } = this.#core;
     const store = new EntityStore({
       ...entityOptions,
       machine,
       memory: options.entityMemory ?? new EntityMemory(),
       ownership: features.ownership,
       rows: rows.forMachine(machine.id),
-      indexer: this.#indexers.get(machine.id)!,
-      tables: features.tables,
+      indexer: indexes.add(machine.id),
+      tables,
       onFailed: (key, error) => this.#reportFailure(machine.active.name, key, error),
       getVersion: () => machines.activations.of(machine.id)?.activated.version ?? machine.active.version,
       getBehaviour: () => machines.activations.of(machine.id)?.behaviour ?? 0,
@@ -55,7 +52,7 @@ export class EntityStores implements Feature {
     const sorted = [...this.stores.set(machine.id, store)].toSorted(([left], [right]) => left - right);
     this.stores.clear();
     for (const entry of sorted) this.stores.set(...entry);
-    return createEntityInstances(store, features, options.beforeChange);
+    return createEntityInstances(store, this.#core, options.beforeChange);
   }
 
   get timerCount(): number {
@@ -65,18 +62,18 @@ export class EntityStores implements Feature {
   get nextDueMs(): number {
     let dueMs = Infinity;
     for (const [machine, store] of this.stores) {
-      const takesTimers = this.#core.features.delivery.takesTimers(machine);
+      const takesTimers = this.#core.messages.takesTimers(machine);
       dueMs = Math.min(dueMs, takesTimers ? store.nextDueMs : store.migrationDueMs);
     }
     return dueMs;
   }
 
   *runDue(limit: number, isIdle: boolean): PausableWork {
-    const { features, time } = this.#core;
+    const { messages, time } = this.#core;
     for (const [machine, store] of this.stores) {
-      if (!features.delivery.takesTimers(machine)) continue;
+      if (!messages.takesTimers(machine)) continue;
       for (const timer of store.takeDue(time, limit)) {
-        features.delivery.fire(timer, timer.key);
+        messages.fire(timer, timer.key);
         yield;
       }
     }

@@ -15,9 +15,11 @@ import {
   type MachineRows,
   toPrefixRange,
 } from '../../../rows/index.js';
-import { type Indexer, NO_ENTRIES } from '../../replica/indexes/stored-entries.js';
+import type { Usage } from '../../replica/quotas/holdings.js';
+import type { MachineIndexes } from '../../replica/indexes/machine-indexes.js';
+import { NO_ENTRIES } from '../../replica/indexes/stored-entries.js';
 import { type EntityHeader, getNextDueMs } from './record.js';
-import { compareUsage, type Usage } from './usage.js';
+import { compareUsage } from './usage.js';
 
 /** The first byte of each row's key. The key of the entity, or the ID of the user, comes last. */
 const [RECORD, DUE_TIME, SESSION, FAILED, USAGE] = ['\x01', '\x02', '\x03', '\x04', '\x05'];
@@ -41,12 +43,12 @@ export const NOT_INDEXED: Indexed = {
 /** The records of entities and their indexes by due time, session, failure and user, all outside of the heap. */
 export class EntityRows {
   readonly #rows: MachineRows;
-  readonly #indexer: Indexer;
+  readonly #indexer: MachineIndexes;
   /** No timer is due before this time. Too early after a timer was cancelled, until {@link listDue}. */
   nextDueMs = Infinity;
   timerCount = 0;
 
-  constructor(rows: MachineRows, indexer: Indexer) {
+  constructor(rows: MachineRows, indexer: MachineIndexes) {
     this.#rows = rows;
     this.#indexer = indexer;
   }

@@ -1,7 +1,8 @@
-/** Counts entities, their bytes and their timers for users, and refuses commands above a quota. */
+/** Counts entities, their bytes and their timers for quotas, and refuses commands above a quota. */
 import type { CommandPosition } from '../../replica/calls/running-command.js';
 import type { OpenTables } from '../../replica/tables/open-tables.js';
-import { getUser, type Holding, type Users, weighCall } from '../../replica/quotas/holdings.js';
+import { getUser, type Usage, weighCall } from '../../replica/quotas/holdings.js';
+import type { UserQuotas } from '../../replica/quotas/user-quotas.js';
 import type { Entity } from './entity.js';
 import {
   addMeasurement,
@@ -16,8 +17,6 @@ import type { EntityHeader } from './record.js';
 
 /** Above this part of `storedBytes`, each command is measured. A change needs a new `SEMANTICS_VERSION`. */
 const EXACT_FRACTION = 0.5;
-
-export type Usage = Record<Exclude<Holding, 'messages'>, number>;
 
 type Counted = Pick<EntityHeader, 'meter' | 'timers'>;
 
@@ -42,7 +41,7 @@ export function compareUsage(before: Counted, after: Counted): readonly (readonl
 }
 
 interface MeteredOptions {
-  readonly users: Users;
+  readonly quotas: UserQuotas;
   /** Must be awake. */
   readonly entity: Entity;
   readonly tables: OpenTables | undefined;
@@ -60,12 +59,12 @@ export class MeteredCommand {
   meter: Meter;
 
   constructor(options: MeteredOptions) {
-    const { argumentBytes, entity, position, users, version } = options;
+    const { argumentBytes, entity, position, quotas, version } = options;
     const { meter } = entity.header;
     this.#options = options;
     this.#user = getUser(position.principal) ?? NO_USER;
     this.#isExact =
-      !entity.exists || users.getFraction(position.principal, 'storedBytes', argumentBytes) > EXACT_FRACTION;
+      !entity.exists || quotas.getFraction(position.principal, 'storedBytes', argumentBytes) > EXACT_FRACTION;
     this.meter = meter ?? createMeter(entity.exists ? NO_USER : this.#user, version);
     if (!entity.exists) return;
     if (this.#isExact) entity.keepState();
@@ -76,7 +75,7 @@ export class MeteredCommand {
 
   /** Updates {@link meter} after the command. @throws QuotaError The entity has its earlier fields then. */
   verify(tableBytes = 0): void {
-    const { argumentBytes, entity, position, users } = this.#options;
+    const { argumentBytes, entity, position, quotas } = this.#options;
     const { shares } = this.meter;
     this.meter = addWrite(this.meter, this.#user, argumentBytes);
     const allowedBytes = sumBytes(shares) + sumBytes(this.meter.writes) - tableBytes;
@@ -84,8 +83,8 @@ export class MeteredCommand {
       this.#measure(this.#user, tableBytes);
     if (!this.#isExact) return;
     try {
-      users.assertRoom(position, 'entities', Number(!entity.exists));
-      users.assertRoom(position, 'storedBytes', sumBytes(this.meter.shares) - sumBytes(shares));
+      quotas.assertRoom(position, 'entities', Number(!entity.exists));
+      quotas.assertRoom(position, 'storedBytes', sumBytes(this.meter.shares) - sumBytes(shares));
     } catch (thrown) {
       entity.machine = undefined;
       throw thrown;

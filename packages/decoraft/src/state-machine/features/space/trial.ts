@@ -137,7 +137,7 @@ function tryWithUndoLog(candidate: Candidate, machine: RunnableVersion, createsE
   // A snapshot that is being written may still read this state, so it must observe the writes of a trial too.
   const views = core.views.prepareChange(machine.id);
   const log = new UndoLog(machine, views ? combineObservers(growth, views) : growth);
-  const tables = core.features.tables.open(machine);
+  const tables = core.tables.open(machine);
   const measure = (): Finding => {
     const { isDestroyed } = core.commands.attempt(bound, args, { machine, timers, tables, position });
     if (isDestroyed) return ADDS_NOTHING;
@@ -166,7 +166,7 @@ function tryOnCopy({ args, bound, core, position }: Candidate): Finding {
   const key = String(bound.read(args)[0]);
   const machine = keys.copy(key);
   const { timers } = machine;
-  const tables = core.features.tables.open(machine);
+  const tables = core.tables.open(machine);
   const bytesBefore = keys.exists(key) ? encodeMachineState(machine).length : 0;
   const { isDestroyed } = core.commands.attempt(bound, args, { machine, timers, tables, position });
   if (isDestroyed) return ADDS_NOTHING;

@@ -55,7 +55,7 @@ export class SplitExchange {
       throw new DecoraftError('InvalidArgument', `${group} is neither the parent nor a child of this group`);
     const link = this.#split.getLink(group, lane);
     // The earlier messages for the same entities come with the hand-over.
-    let waitsFor = this.#split.isImporting && lane !== 'state' ? 'the end of its split' : undefined;
+    let waitsFor = this.#split.isReady || lane === 'state' ? undefined : 'the end of its split';
     for (const part of waitsFor === undefined ? parts : []) {
       if (part.number <= link.received) continue;
       const joined = join(link, part);
@@ -65,7 +65,7 @@ export class SplitExchange {
       link.incomplete = part.isLast ? [] : joined;
       link.received = part.number;
     }
-    return { through: link.received, tables: this.#split.isImporting ? this.tables : '', waitsFor };
+    return { through: link.received, tables: this.#split.isReady ? '' : this.tables, waitsFor };
   }
 
   /** @returns The condition that the item waits for, if it was not taken. */

@@ -70,7 +70,7 @@ export class Split extends SplitGroup implements Feature, Ownership {
     if (!behaviours || behaviours.get(id) === hashBehaviour(version, table)) return true;
     // The next settings may be queued after an entity that needs this class. But a child that equals the root
     // must stay so: its hand-over may be in flight.
-    return this.isImporting && behaviours.get(id) !== this.#replica.machines.activations.of(id)?.behaviour;
+    return !this.isReady && behaviours.get(id) !== this.#replica.machines.activations.of(id)?.behaviour;
   }
 
   sessionOpened(session: Session): void {

@@ -49,7 +49,7 @@ export class MessageRouter {
       this.#split.send(next, item, 'messages');
       return undefined;
     }
-    const waitsFor = this.#split.isImporting ? undefined : this.#findObstacle(message, item.release, from);
+    const waitsFor = this.#split.isReady ? this.#findObstacle(message, item.release, from) : undefined;
     if (waitsFor === undefined) this.#replica.messages.post(message);
     return waitsFor;
   }

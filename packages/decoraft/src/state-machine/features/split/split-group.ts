@@ -46,8 +46,8 @@ export class SplitGroup implements Omit<
     return this.state.parent !== '';
   }
 
-  get isImporting(): boolean {
-    return this.state.isImporting;
+  get isReady(): boolean {
+    return !this.state.isImporting;
   }
 
   get children(): readonly ChildGroup[] {
@@ -95,6 +95,11 @@ export class SplitGroup implements Omit<
     if (key === undefined || !this.hasNeighbours) return parent;
     const slot = getSlot(key);
     return hasSlot(this.state, slot) ? undefined : (this.#findChild(slot)?.group ?? parent);
+  }
+
+  /** Returns the neighbour that can show an entity; `undefined` if this group can. */
+  findHolder(key: string): string | undefined {
+    return this.isReady ? this.findRoute(key) : this.state.parent;
   }
 
   /** Returns whether the queue to a neighbour has room for another item. */

@@ -4,8 +4,6 @@ import type { NewEvent } from '../../replica/events/event-sink.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntityStores } from '../entities/feature.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
-import type { Messages } from '../../replica/messages/messages.js';
-import type { TableStores } from '../../replica/tables/table-stores.js';
 
 /** The subscriptions of the root that take the events of all its descendants. */
 export interface RootSubscriptions {
@@ -26,8 +24,6 @@ export interface RootSubscriptions {
 /** A replica with the features whose state a split moves or shares. */
 export interface SplittableReplica extends ReplicaCore {
   readonly entities: EntityStores;
-  readonly tables: TableStores;
   readonly keys: KeyedCommands;
-  readonly messages: Messages;
   readonly named?: RootSubscriptions;
 }

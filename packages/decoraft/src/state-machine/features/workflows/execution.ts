@@ -173,7 +173,7 @@ export class Execution {
       return step;
     } catch (thrown) {
       // A transient error must not become the outcome of a step. It fails the whole command, which can be repeated.
-      if (!(thrown instanceof DecoraftError) || this.#command.group.isPassing(thrown)) throw thrown;
+      if (!(thrown instanceof DecoraftError) || this.#command.isTransient(thrown)) throw thrown;
       return addRefusedStep(journal, header, this.#codec.encodeThrown(thrown, header.name));
     }
   }

@@ -52,11 +52,8 @@ import {
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntryHandlers, Feature } from '../../replica/seams.js';
-import type { EntityIndexes } from '../../replica/indexes/entity-indexes.js';
 import { type Journal, RUN_PART } from './journal.js';
 import { getJournal, getWorkflowClass, Workflow } from './workflow.js';
-
-type Core = ReplicaCore & { readonly indexes: EntityIndexes };
 
 /** The names of the indexes that `Workflow` declares. */
 type RunIndex = 'byState' | '$calls' | '$running';
@@ -80,16 +77,13 @@ export class Workflows implements Feature {
   readonly entries: EntryHandlers = { 'service-reply': (proposal) => this.#applyServiceReply(proposal) };
   /** The registered machines that are workflows. */
   readonly machines = new Set<MachineId>();
-  readonly #core: Core;
+  readonly #core: ReplicaCore;
 
-  constructor(core: Core) {
+  constructor(core: ReplicaCore) {
     this.#core = core;
   }
 
-  /**
-   * Checks the registration of a workflow. This must run before the indexes check the same machine: they also refuse a
-   * workflow that is not registered with `entities(…)`, but with a less helpful error.
-   */
+  /** Checks the registration of a workflow. Its runs are entities, so this feature holds no instances itself. */
   host({ id, newest: { entityOptions, instance } }: VersionedMachine): undefined {
     if (!(instance instanceof Workflow)) return;
     const { name, retentionMs } = getWorkflowClass(instance);
@@ -173,7 +167,7 @@ export class Workflows implements Feature {
   #applyServiceReply({ call }: ServiceReplyProposal): void {
     const { commands, principal } = this.#core;
     const outcome = commands.deliver({ principal, ...call });
-    if (!(outcome instanceof Uint8Array)) throw new DecoraftError(outcome.error.code, outcome.error.message);
+    if (outcome.kind !== 'succeeded') throw new DecoraftError(outcome.error.code, outcome.error.message);
   }
 
   #getIndexes(machine: MachineId) {

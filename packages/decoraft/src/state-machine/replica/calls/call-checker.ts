@@ -135,7 +135,7 @@ export class CallChecker {
     // The newest class may have wider roles only because it guards its keys, which the active class still decides.
     const { active } = machines.find(machine)!;
     if (active !== own && active.roles.has(id)) checkAccess(active.roles.get(id), name, readArguments);
-    // The active class decides, because it runs the call: the lister checks an index.
+    // The active class decides, because it runs the call: `EntityIndexes` checks the query of an index.
     if (!isIndex(active.operations.get(id) ?? operation)) features.guard?.admit(call, caller, readArguments);
     return caller;
   }

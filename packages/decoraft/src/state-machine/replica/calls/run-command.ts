@@ -4,7 +4,6 @@ import {
   type EventPosition,
   isSystemMachine,
   type MachineId,
-  type MessageError,
   type Operation,
   type OperationId,
   type Outcome,
@@ -13,7 +12,7 @@ import {
 import { bindEvent } from '../../api/event.js';
 import { setRunning, type ValueCodec } from '../../api/machine.js';
 import { ABORTED } from '../../state/undo-log.js';
-import type { CommandCause, Message } from '../messages/delivery.js';
+import type { CommandCause, Delivery, DeliveryOutcome, Message } from '../messages/delivery.js';
 import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from '../entry-result.js';
 import { subscriptionKey } from '../events/event-keys.js';
 import type { NewEvent } from '../events/event-sink.js';
@@ -23,12 +22,14 @@ import type { MachineRegistry } from '../machines/machine-registry.js';
 import type { RunnableVersion } from '../machines/machine-versions.js';
 import { copyMachine, type RegisteredMachine } from '../machines/registration.js';
 import type { PausableWork } from '../pausable.js';
+import { QuotaError } from '../quotas/holdings.js';
+import type { UserQuotas } from '../quotas/user-quotas.js';
 import type { Features } from '../seams.js';
 import type { Session } from '../sessions.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
+import type { TableStores } from '../tables/table-stores.js';
 import { MachineTimerScheduler, type SchedulingGroup } from '../timer-scheduler.js';
 import type { Timers, TimerStore } from '../timers.js';
-import { QuotaError } from '../quotas/holdings.js';
 import type { LiveResults } from './live-queries.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
 import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
@@ -41,6 +42,7 @@ import {
   RunningCommand,
 } from './running-command.js';
 import { type ChangeObservers, runTransaction } from './transaction.js';
+import { chooseClientError, demand } from './transient-errors.js';
 
 /** Receives each command of a client, timer or message after its run. Must not throw or touch the state. */
 export type CommandListener = (call: Call, position: CommandPosition, outcome: Outcome) => void;
@@ -50,16 +52,6 @@ type CommandBody = (bound: BoundOperation, args: Uint8Array, position: CommandPo
 /** For runs whose results are discarded. */
 const TRIAL_SEED = new Uint8Array(16);
 
-/** The error of a message or timer. */
-export interface DeliveryFailure {
-  readonly error: MessageError;
-  /** Whether a passing condition was the cause. The command has had no effect then. */
-  readonly isPassing: boolean;
-  /** Whether a quota of its user was the cause. The command has had no effect then either. */
-  readonly isAboveQuota?: boolean;
-  readonly thrown?: unknown;
-}
-
 export interface CommandRunnerOptions {
   readonly codec: ValueCodec;
   readonly machines: MachineRegistry;
@@ -67,6 +59,9 @@ export interface CommandRunnerOptions {
   readonly dispatcher: MachineDispatcher;
   readonly subscriptions: Subscriptions;
   readonly timers: Timers;
+  readonly messages: Delivery;
+  readonly quotas: UserQuotas;
+  readonly tables: TableStores;
   readonly effects: ApplyEffects;
   readonly listeners: CommandListeners;
   readonly views: MachineViews;
@@ -98,21 +93,19 @@ export class CommandRunner {
   /** Number of commands that have run at this entry. */
   #count = 0;
   #running: RunningCommand | undefined;
-  /** The first passing condition that the current command has met: see {@link #demand}. */
-  #obstacle: DecoraftError | undefined;
 
   constructor(options: CommandRunnerOptions) {
-    const { codec, effects, features, machines, pins, timers } = options;
+    const { codec, effects, machines, messages, pins, quotas, timers } = options;
     this.#options = options;
-    this.#group = { codec, effects, pins, isPassing: (thrown) => thrown === this.#obstacle };
+    this.#group = { codec, effects, pins };
     this.#scheduling = {
       codec,
       timers,
       findActivated: (machine) => machines.findTable(machine),
       getReceiver: (name) => machines.getReceiver(name),
-      features,
-      getPosition: () => this.#running!.run.position,
-      demand: (check) => this.#demand(check),
+      messages,
+      quotas,
+      getRun: () => this.#running!.run,
     };
   }
 
@@ -149,17 +142,6 @@ export class CommandRunner {
     return { index: this.#entry.index, ordinal: this.#entry.ordinals.next++ };
   }
 
-  /** Fires due timers, at most `limit` per machine. */
-  *fireTimers(limit: number): PausableWork {
-    const { features, timers } = this.#options;
-    const { time } = this.#entry;
-    if (timers.nextDueMs > time) return;
-    for (const timer of timers.takeDue(time, limit)) {
-      features.delivery.fire(timer);
-      yield;
-    }
-  }
-
   /** Runs the command of a client. Its errors are part of the outcome. */
   run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
     const system = this.#options.features.calls.get(call.machine);
@@ -175,17 +157,14 @@ export class CommandRunner {
       const bound = dispatcher.resolve('cmd', call);
       outcome = { kind: 'value', value: body(bound, call.args, position) };
     } catch (thrown) {
-      // The caller must see that it can repeat the command.
-      const isPushedBack =
-        this.#obstacle?.code === 'Overloaded' && (thrown as Error).cause === this.#obstacle;
-      outcome = toErrorOutcome(codec, isPushedBack ? this.#obstacle : thrown);
+      outcome = toErrorOutcome(codec, chooseClientError(position, thrown));
     }
     listeners.onCommand?.(call, position, outcome);
     return outcome;
   }
 
-  /** Runs a message, or the command of a due timer. Returns its encoded result if it has succeeded. */
-  deliver(message: Call & Partial<Message>): DeliveryFailure | Uint8Array {
+  /** Runs a message, or the command of a due timer. */
+  deliver(message: Call & Partial<Message>): DeliveryOutcome {
     const { codec, dispatcher, listeners } = this.#options;
     const cause = message.timer === undefined ? 'message' : 'timer';
     const position = this.nextPosition(undefined, message.principal, cause);
@@ -198,15 +177,16 @@ export class CommandRunner {
         return this.execute(message.reply ? limitResult(method) : method, args, position);
       });
       listeners.onCommand?.(message, position, { kind: 'value', value });
-      return value;
+      return { kind: 'succeeded', result: value };
     } catch (thrown) {
-      const error = toErrorOutcome(codec, this.#obstacle ?? thrown);
-      if ((this.#obstacle ?? thrown) instanceof QuotaError && bound?.machine.isTransactional)
-        return { error, isPassing: false, isAboveQuota: true };
+      const reason = position.transientError ?? thrown;
+      const error = toErrorOutcome(codec, reason);
+      if (reason instanceof QuotaError && bound?.machine.isTransactional) return { kind: 'above-quota', error };
       // A valid call only fails before its start if its instance cannot run yet.
-      const isPassing = hasStarted ? this.#obstacle !== undefined : bound?.accepts(message.args) === true;
-      if (!isPassing) listeners.onCommand?.(message, position, error);
-      return { error, isPassing, thrown };
+      const isTransient = hasStarted ? position.transientError !== undefined : bound?.accepts(message.args) === true;
+      if (isTransient) return { kind: 'transient', error };
+      listeners.onCommand?.(message, position, error);
+      return { kind: 'failed', error, thrown };
     }
   }
 
@@ -221,19 +201,7 @@ export class CommandRunner {
     return instances.run(bound, args, position, execute).result;
   };
 
-  /**
-   * Runs a check that may pass later, such as that of a limit. Its error makes a message or timer wait, even if
-   * the method catches it. A command that cannot be rolled back cannot run again, so it only receives the error.
-   */
-  #demand<Result>(check: () => Result): Result {
-    try {
-      return check();
-    } catch (thrown) {
-      if (this.#running?.run.machine.isTransactional) this.#obstacle ??= DecoraftError.from(thrown);
-      throw thrown;
-    }
-  }
-
+  /** @throws DecoraftError `Overloaded` if a receiver of events, such as a named subscription, has no room. */
   #assertRoom(
     { cause }: CommandPosition,
     machine: RegisteredMachine,
@@ -242,7 +210,7 @@ export class CommandRunner {
   ): void {
     if (cause === 'session-end') return;
     for (const sink of this.#options.features.sinks)
-      if (sink.isActive) this.#demand(() => sink.assertRoom(machine, method, events, cause !== 'client'));
+      if (sink.isActive) sink.assertRoom(machine, method, events, cause !== 'client');
   }
 
   /**
@@ -270,7 +238,7 @@ export class CommandRunner {
     limit: number,
     key?: string,
   ): boolean {
-    const { codec, dispatcher, effects, features, machines } = this.#options;
+    const { codec, dispatcher, effects, machines, quotas } = this.#options;
     const method: CommandMethod = {
       machine,
       name: 'sessionEnded',
@@ -279,13 +247,13 @@ export class CommandRunner {
     };
     const position = this.nextPosition(session, principal, 'session-end');
     try {
-      const { result } = features.users.runDeferred(principal, 'releases', () =>
+      const { result } = quotas.runDeferred(principal, 'releases', () =>
         machines.getInstances(machine.id).change(key, this.execute, method, NO_BYTES, position),
       );
       return codec.decode(result) === 'more';
     } catch (thrown) {
       // An index is being built. Without another try, the session would hold its items forever.
-      if (this.#obstacle?.code === 'Unavailable') return true;
+      if (position.transientError?.code === 'Unavailable') return true;
       const { code, message } = toErrorOutcome(codec, thrown);
       const { index } = position;
       effects.addEffects([
@@ -298,20 +266,20 @@ export class CommandRunner {
   /** Takes the position of the next command at this entry. */
   nextPosition(session?: SessionId, principal?: Principal, cause: CommandCause = 'client'): CommandPosition {
     const { index, ordinals, seed, term, time } = this.#entry;
-    this.#obstacle = undefined;
-    return { index, ordinal: this.#count++, ordinals, term, time, cause, seed, session, principal };
+    const ordinal = this.#count++;
+    return { index, ordinal, ordinals, term, time, cause, seed, session, principal, transientError: undefined };
   }
 
   /** Returns a position that no command has had, because commands derive new keys from it. */
   peekPosition(session: SessionId, principal: Principal | undefined): CommandPosition {
     const { index, term, time } = this.#entry;
     const next = { index: index + 1, term, time: time + 1, ordinal: 0, ordinals: { next: 0 } };
-    return { ...next, cause: 'client', seed: TRIAL_SEED, session, principal };
+    return { ...next, cause: 'client', seed: TRIAL_SEED, session, principal, transientError: undefined };
   }
 
   /** Runs a command, updates the live queries that it affects, and publishes its events. */
   readonly execute: Execute = (method, args, position) => {
-    const { effects, features, listeners, live, subscriptions } = this.#options;
+    const { effects, features, listeners, live, messages, subscriptions, tables } = this.#options;
     const { machine } = method;
     if (machine.key === undefined) listeners.beforeChange?.(machine.id, undefined);
     else if (position.principal && position.cause === 'client')
@@ -322,8 +290,10 @@ export class CommandRunner {
       ? watched.runCommand(machine, (writes) => this.#transact(method, args, position, { views, writes }))
       : this.#transact(method, args, position, { views });
     if (machine.key !== undefined) features.guard?.changed(machine);
-    if (execution.isDestroyed) features.delivery.cancelTimers({ machine: machine.id, key: machine.key });
-    if (execution.isDestroyed) features.tables.destroy(machine);
+    if (execution.isDestroyed) {
+      messages.cancelTimers({ machine: machine.id, key: machine.key });
+      tables.destroy(machine);
+    }
     for (const event of execution.notifications) {
       const at = { index: position.index, ordinal: event.ordinal };
       effects.addNotices(subscriptions.publish(event.key, at, event.value));
@@ -344,7 +314,7 @@ export class CommandRunner {
     const { isTransactional, timers } = machine;
     const { commandVerifier } = this.#options.features;
     const firstOrdinal = position.ordinals.next;
-    const tables = this.#options.features.tables.open(machine);
+    const tables = this.#options.tables.open(machine);
     const run = { machine, timers, tables, position };
     machine.pending.reset(machine.instance);
     observer?.started();
@@ -404,24 +374,26 @@ export class CommandRunner {
 
   #callInContext(method: CommandMethod, args: Uint8Array, run: CommandRun): CommandExecution {
     const running = new RunningCommand(run, this.#group);
-    setRunning(run.machine.instance, (this.#running = running));
+    this.#running = running;
+    setRunning(run.machine.instance, running);
     try {
       const result = run.tables
         ? run.tables.attempt(
             run.machine.instance,
-            (check) => this.#demand(check),
+            (check) => demand(run, check),
             () => method.run(run.machine, args),
           )
         : method.run(run.machine, args);
       const { isDestroyed, notifications } = running;
-      // After the method, which could catch these errors.
-      const { cause } = run.position;
-      if (this.#obstacle && (cause === 'message' || cause === 'timer')) throw this.#obstacle;
+      // Both checks follow the method, so that it cannot catch their errors.
+      const { cause, transientError } = run.position;
+      if (transientError && (cause === 'message' || cause === 'timer')) throw transientError;
       if (notifications.length > 0 && run.machine.isTransactional)
-        this.#assertRoom(run.position, run.machine, method.name, notifications);
+        demand(run, () => this.#assertRoom(run.position, run.machine, method.name, notifications));
       return { result, notifications, isDestroyed };
     } finally {
-      setRunning(run.machine.instance, (this.#running = undefined));
+      this.#running = undefined;
+      setRunning(run.machine.instance, undefined);
     }
   }
 

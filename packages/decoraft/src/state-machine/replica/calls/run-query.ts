@@ -11,8 +11,10 @@ import type { GroupRows } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import { QueryCaller } from '../../api/query-context.js';
 import { detachError, toErrorOutcome } from '../entry-result.js';
+import type { EntityIndexes } from '../indexes/entity-indexes.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Features } from '../seams.js';
+import type { TableStores } from '../tables/table-stores.js';
 import type { CallChecker } from './call-checker.js';
 import type { LiveResults, WatchedResult } from './live-queries.js';
 
@@ -21,6 +23,8 @@ export interface QueryRunnerOptions {
   readonly checker: CallChecker;
   readonly live: LiveResults;
   readonly features: Features;
+  readonly indexes: EntityIndexes;
+  readonly tables: TableStores;
   readonly rows: GroupRows;
 }
 
@@ -38,12 +42,12 @@ export class QueryRunner {
    * @throws DecoraftError For an invalid or refused call; `CommandRejected` if the query throws.
    */
   run(call: Call, checkAccess?: CheckAccess): Uint8Array {
-    const { checker, codec, features } = this.#options;
+    const { checker, codec, indexes } = this.#options;
     const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
     const args = bound.readNew(bound.parse(call.args));
     const { instances, observer, operation } = bound;
     if (operation === LIST_KEYS) return codec.encode(instances.keys?.listKeys(...(args as [string, string])));
-    if (isIndex(operation)) return codec.encode(features.lister.open(bound, args, principal)());
+    if (isIndex(operation)) return codec.encode(indexes.open(bound, args, principal)());
     const machine = instances.read(args[0]);
     let result: Uint8Array | undefined;
     observer?.started();
@@ -59,7 +63,7 @@ export class QueryRunner {
 
   /** See `ReplicaCore.watch`. Throws for an invalid or refused call. */
   watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult | { outcome: Outcome } {
-    const { checker, codec, features, live } = this.#options;
+    const { checker, codec, indexes, live } = this.#options;
     if (isReservedMachine(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: toKeptOutcome(this.run(call, checkAccess)) };
     const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
@@ -68,7 +72,7 @@ export class QueryRunner {
     const { instances, operation } = bound;
     const caller = new QueryCaller(principal);
     if (isIndex(operation)) {
-      const list = features.lister.open(bound, bound.read(args), principal);
+      const list = indexes.open(bound, bound.read(args), principal);
       return live.watch(bound.machine, { ...call, args, caller }, onChange, () =>
         toKeptOutcome(codec.encode(list())),
       );
@@ -92,7 +96,8 @@ export class QueryRunner {
   }
 
   #verify(machine: RegisteredMachine, operation: Operation, query: () => Uint8Array): Uint8Array {
-    const { queryVerifier, tables } = this.#options.features;
+    const { features, tables } = this.#options;
+    const { queryVerifier } = features;
     try {
       const read = (): Uint8Array => tables.read(machine, query);
       return queryVerifier ? queryVerifier.run(machine, operation, read) : read();

@@ -8,7 +8,7 @@ import type { RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from '../tables/open-tables.js';
 import { createRandom } from './random.js';
 
-/** The position and identity of a running command. */
+/** The position and identity of one command, which all attempts to run it share. */
 export interface CommandPosition {
   readonly index: number;
   /** See `CommandContext.ordinal`. */
@@ -22,6 +22,8 @@ export interface CommandPosition {
   readonly seed: Uint8Array;
   /** Numbers the events of an entry across all commands that run at it. */
   readonly ordinals: { next: number };
+  /** The first transient error that the command has met: see `transient-errors.ts`. */
+  transientError: DecoraftError | undefined;
 }
 
 /** The machine, timers, tables and position that a command runs with. */
@@ -69,8 +71,6 @@ export interface CommandGroup {
   readonly codec: ValueCodec;
   readonly pins: CodePins;
   readonly effects: ApplyEffects;
-  /** Whether an error is a passing condition, which the command must not store as an outcome. */
-  isPassing(thrown: unknown): boolean;
 }
 
 /** One attempt to run a command, as its machine sees it. */
@@ -88,6 +88,11 @@ export class RunningCommand implements Running {
 
   get timers(): Running['timers'] {
     return this.run.timers;
+  }
+
+  /** Whether an error is transient. The command must not store such an error as an outcome. */
+  isTransient(thrown: unknown): boolean {
+    return thrown === this.run.position.transientError;
   }
 
   destroy(): void {

@@ -1,9 +1,8 @@
 /** Enforces `IndexOptions.access`. It decides on the prefix alone, which no other option of a range can widen. */
-import { copyPrincipal, createRefusal, type KeyPart, type Principal } from '../../../base/index.js';
+import { copyPrincipal, createRefusal, isTrusted, type KeyPart, type Principal } from '../../../base/index.js';
 import type { IndexRange } from '../../../protocol/index.js';
 import { findIndexTag, type IndexOptions } from '../../api/decorators.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import { isTrusted } from '../../features/access/declaration.js';
 
 /** Does nothing if the class lacks the index. @throws DecoraftError `PermissionDenied` */
 export function assertMayList(

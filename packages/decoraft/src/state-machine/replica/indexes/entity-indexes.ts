@@ -13,33 +13,41 @@
 import { DecoraftError, type Principal } from '../../../base/index.js';
 import { type IndexRange, isIndex, type MachineId } from '../../../protocol/index.js';
 import type { BoundOperation } from '../calls/operation.js';
-import type { VersionedMachine } from '../machines/versioned-machine.js';
-import type { ReplicaCore } from '../replica-core.js';
-import type { Feature, Lister } from '../seams.js';
+import type { RegisteredMachine } from '../machines/registration.js';
+import type { ReplicaContext } from '../replica-context.js';
 import { assertMayList } from './access.js';
 import { type IndexStatus, MachineIndexes } from './machine-indexes.js';
 
 const MAX_NAMED_KEYS = 20;
 
-export class EntityIndexes implements Feature, Lister {
-  readonly lister: Lister = this;
-  readonly machines = new Map<MachineId, MachineIndexes>();
-  readonly #core: ReplicaCore;
+/** @throws DecoraftError `InvalidArgument` if a single machine has an `@index`, which only entities can have. */
+export function assertNoIndexes({ table }: RegisteredMachine): void {
+  const index = table.operations.find(isIndex);
+  if (!index) return;
+  const message = `${table.machine}.${index.name} is an index over entities; register the class with entities(${table.machine})`;
+  throw new DecoraftError('InvalidArgument', message);
+}
 
-  constructor(core: ReplicaCore) {
+/** The indexes of all classes of entities. */
+export class EntityIndexes {
+  readonly machines = new Map<MachineId, MachineIndexes>();
+  readonly #core: ReplicaContext;
+
+  constructor(core: ReplicaContext) {
     this.#core = core;
   }
 
-  /** Must precede that of the entities, which hold the machine. */
-  host({ id, newest: { entityOptions, table } }: VersionedMachine): undefined {
-    const index = table.operations.find(isIndex);
-    if (entityOptions) this.machines.set(id, new MachineIndexes(this.#core, id));
-    else if (index) {
-      const message = `${table.machine}.${index.name} is an index over entities; register the class with entities(${table.machine})`;
-      throw new DecoraftError('InvalidArgument', message);
-    }
+  /** Creates the indexes of a class of entities. Its store must report each change of an entity to them. */
+  add(machine: MachineId): MachineIndexes {
+    const indexes = new MachineIndexes(this.#core, machine);
+    this.machines.set(machine, indexes);
+    return indexes;
   }
 
+  /**
+   * Throws if the query of an index is refused now. Otherwise returns the function that reads its page. That
+   * function does not depend on the caller, so all callers with equal arguments share a live result.
+   */
   open(
     { machine, name, where }: BoundOperation,
     args: readonly unknown[],

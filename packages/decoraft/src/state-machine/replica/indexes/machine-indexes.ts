@@ -8,8 +8,8 @@ import {
   type PartPage,
 } from '../../../protocol/index.js';
 import type { RegisteredMachine } from '../machines/registration.js';
-import type { ReplicaCore } from '../replica-core.js';
-import type { Entries, Indexer } from './stored-entries.js';
+import type { ReplicaContext } from '../replica-context.js';
+import type { Entries } from './stored-entries.js';
 import { FAILED, findEntry, IndexRows } from './index-rows.js';
 import { readEntry } from './read-entry.js';
 
@@ -29,28 +29,31 @@ export interface IndexStatus {
 }
 
 /** The indexes of one class of entities. */
-export class MachineIndexes implements Indexer {
-  readonly #core: ReplicaCore;
+export class MachineIndexes {
+  readonly #core: ReplicaContext;
   readonly #machine: MachineId;
   readonly #rows: IndexRows;
   /** Valid for one revision of the activations. */
   #cached = { revision: -1, id: '', indexes: [] as readonly Index[] };
 
-  constructor(core: ReplicaCore, machine: MachineId) {
+  constructor(core: ReplicaContext, machine: MachineId) {
     const { features, live, rows } = core;
     this.#core = core;
     this.#machine = machine;
     this.#rows = new IndexRows(live.watchRows(machine, rows.forMachine(machine)), features.ownership);
   }
 
+  /** Equal for equal sets of indexes; empty without any. */
   get id(): string {
     return this.#active.id;
   }
 
+  /** Whether an index cannot respond before a sweep has visited further entities. */
   get isBuilding(): boolean {
     return this.#active.indexes.some(({ id }) => this.#countPending(id) > 0);
   }
 
+  /** Whether any entity has entries that are not {@link isCurrent}. */
   get needsSweep(): boolean {
     const isSound = (stored: string): boolean =>
       this.#active.indexes.some(({ id }) => id === stored) && this.#rows.listFailed(stored, 1).length === 0;
@@ -75,6 +78,7 @@ export class MachineIndexes implements Indexer {
     );
   }
 
+  /** Runs the index methods, which cannot change `entity`. @throws DecoraftError `CommandRejected` */
   read(entity: RegisteredMachine): Entries {
     return this.#active.indexes.map(({ id, name }) => ({
       index: id,
@@ -82,6 +86,7 @@ export class MachineIndexes implements Indexer {
     }));
   }
 
+  /** Like {@link read}, for a sweep: errors become part of the result. `entity` is missing if it cannot wake. */
   rebuild(before: Entries, entity: RegisteredMachine | undefined): Entries {
     const { codec, effects, visibleIndex: index } = this.#core;
     return this.#active.indexes.map(({ id, name }) => {
@@ -100,6 +105,7 @@ export class MachineIndexes implements Indexer {
     });
   }
 
+  /** Must be called when the entries in a record change. */
   update(key: string, before: Entries, after: Entries): void {
     this.#rows.update(key, before, after);
   }

@@ -1,6 +1,6 @@
 import { isEvent } from '../../api/event.js';
 import { isState } from '../../state/machine-state.js';
-import type { OpenTables, Tables } from '../tables/open-tables.js';
+import type { OpenTables, TableOpener } from '../tables/open-tables.js';
 import type { InstanceKeys, Instances } from './instances.js';
 import type { RunnableVersion } from './machine-versions.js';
 
@@ -21,7 +21,7 @@ export interface StateInspector {
 export function createInspector(
   machine: RunnableVersion,
   instances: Instances,
-  tables: Tables,
+  tables: TableOpener,
 ): StateInspector {
   return {
     name: machine.name,

@@ -2,6 +2,7 @@ import type { MachineDecoder } from '../../state/machine-decoder.js';
 import type { BoundOperation, CommandMethod } from '../calls/operation.js';
 import type { CommandExecution, CommandPosition } from '../calls/running-command.js';
 import type { PausableWork } from '../pausable.js';
+import type { Usage } from '../quotas/holdings.js';
 import type { Session } from '../sessions.js';
 import type { MachineView } from '../snapshot/replica-view.js';
 import type { ActivatedOperations, RunnableVersion } from './machine-versions.js';
@@ -24,6 +25,8 @@ export interface InstanceKeys {
   readonly listKeys: (prefix: string, after: string) => readonly string[];
   /** Returns the estimated size of an instance's state. */
   readonly getBytes: (key: string) => number;
+  /** Returns how much of its quotas a user has filled with these instances. */
+  getUsage(user: string): Usage;
 }
 
 /** Holds the state of one machine: a single instance, which ignores every `key`, or one instance per key. */

@@ -4,9 +4,10 @@ import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import type { Features } from '../seams.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
+import type { TableOpener } from '../tables/open-tables.js';
 import type { Receiver } from '../timer-scheduler.js';
 import { createInspector, type StateInspector } from './inspector.js';
-import type { Instances } from './instances.js';
+import type { InstanceKeys, Instances } from './instances.js';
 import { type ActivatedOperations, ActivatedVersions, type RunnableVersion } from './machine-versions.js';
 import { type RegisteredMachine, validateBuiltInMachine, validateMachine } from './registration.js';
 import { createSingleInstance } from './single-instance.js';
@@ -15,6 +16,9 @@ import { VersionedMachine, type VersionedMachineOptions } from './versioned-mach
 export interface MachineRegistryOptions extends VersionedMachineOptions {
   readonly features: Features;
   readonly views: MachineViews;
+  readonly tables: TableOpener;
+  /** Returns the instances of a new machine, or `undefined` if it has a single one. Throws to refuse it. */
+  readonly host: (machine: VersionedMachine) => Instances | undefined;
 }
 
 /** Holds the machines of this build, and the versions that the group has activated. */
@@ -22,6 +26,8 @@ export class MachineRegistry {
   readonly activations = new ActivatedVersions();
   /** The machines that a message has needed before their activation. Only a hint for the leader. */
   readonly missedReceivers = new Set<MachineId>();
+  /** The keys of each machine that has one instance per key. */
+  readonly keyed: InstanceKeys[] = [];
   readonly #options: MachineRegistryOptions;
   readonly #machines = new Map<MachineId, VersionedMachine>();
   readonly #instances = new Map<MachineId, Instances>();
@@ -101,7 +107,7 @@ export class MachineRegistry {
   /** Returns `undefined` if the machine is built in or not registered. */
   inspect(id: MachineId): StateInspector | undefined {
     const machine = isReservedMachine(id) ? undefined : this.#machines.get(id);
-    return machine && createInspector(machine.active, this.getInstances(id), this.#options.features.tables);
+    return machine && createInspector(machine.active, this.getInstances(id), this.#options.tables);
   }
 
   /** All machines of the user, in their newest version. */
@@ -121,11 +127,11 @@ export class MachineRegistry {
   }
 
   #add(newest: RegisteredMachine): void {
-    const { features, views } = this.#options;
+    const { host, views } = this.#options;
     const machine = new VersionedMachine(newest, this.#options);
-    let instances: Instances | undefined;
-    for (const feature of features.all) instances ??= feature.host?.(machine);
+    const instances = host(machine) ?? createSingleInstance(machine, views);
     this.#machines.set(machine.id, machine);
-    this.#instances.set(machine.id, instances ?? createSingleInstance(machine, views));
+    this.#instances.set(machine.id, instances);
+    if (instances.keys) this.keyed.push(instances.keys);
   }
 }

@@ -8,6 +8,7 @@ import type { LiveResults } from '../calls/live-queries.js';
 import type { ApplyEffects, MachineUpgraded, MigrationFailed } from '../entry-result.js';
 import type { Subscriptions } from '../events/subscriptions.js';
 import type { Features } from '../seams.js';
+import type { TableStores } from '../tables/table-stores.js';
 import type { MachineRegistry } from './machine-registry.js';
 import { toActivatedOperations } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
@@ -19,6 +20,7 @@ export interface UpgradesOptions {
   readonly live: LiveResults;
   readonly effects: ApplyEffects;
   readonly features: Features;
+  readonly tables: TableStores;
 }
 
 /** Switches machines to the versions that entries activate, with the same result on every replica. */
@@ -108,7 +110,7 @@ export class Upgrades {
     }
     activations.activate(table);
     if (before && before.behaviour !== table.behaviour) instances.behaviourChanged?.(before.behaviour);
-    if (before) for (const feature of this.#options.features.all) feature.switched?.(before, table);
+    if (before) this.#options.tables.switched(before, table);
     return describeUpgrade(before, table, index);
   }
 }

@@ -1,106 +1,158 @@
+/**
+ * Decides whether a command may send another message.
+ *
+ * A client can repeat a refused command, so clients stop first: at the limits `messages` and `messageBytes`. The
+ * command of a message or timer has no client to repeat it, and must wait if it is refused. If all such commands
+ * waited for room, none would free any. So they may fill a multiple of the limit, in stages: the senders that are
+ * most likely a bug stop first, and leave room for the others.
+ */
 import { DecoraftError } from '../../../base/index.js';
 import { DEFAULT_GROUP_LIMITS } from '../../../protocol/index.js';
-import { type Address, type Backlog, type Message } from './delivery.js';
-import type { ReplicaCore } from '../replica-core.js';
+import type { ReplicaContext } from '../replica-context.js';
+import type { Address, Backlog, Message } from './delivery.js';
 import { weigh } from './message.js';
 import type { MessageState } from './message-state.js';
 
-/** Clients may fill this part of the limits with messages for a receiver that waits. */
-const WAITING_SHARE = 0.1;
+/** The total size of pending messages at which each kind of sender is refused, in multiples of the budget. */
+const STOPS_AT = {
+  /** A message whose chain is large already: probably each message of that chain sends several more. */
+  largeChain: 2,
+  /** A message or timer that sends to a receiver whose mailbox is large already. */
+  largeMailbox: 3.5,
+  /** A client, even if nearly all pending messages belong to chains, which its own limits do not count. */
+  client: 3.75,
+  /** Any other message or timer, and the messages that arrive from another part of a split group. */
+  accepted: 4,
+  /** A relay: a message that sends only one further message, and so does not raise their number. */
+  relay: 4.25,
+} as const;
+
 /** A chain or a mailbox is large above this part of the budget. */
-const LARGE = 1 / 64;
-/** The total of pending messages, in budgets, at which each kind of sender stops adding to it. */
-const STOPS_AT = { largeChain: 2, largeMailbox: 3.5, client: 3.75, accepted: 4, relay: 4.25 } as const;
-/** The length of an error's text. Each dead letter counts with all of it, because texts may differ by platform. */
-export const MAX_ERROR_LENGTH = 500;
+const LARGE_FRACTION = 1 / 64;
+
+/** While the first message for a receiver waits, clients may queue this part of the limits after it. */
+const WAITING_FRACTION = 0.1;
 
 /**
- * Decides who may add messages. Clients stop at the limits, which leaves room for the messages that theirs will
- * send. Large chains and mailboxes may fill only a part of that room, so that a runaway stops no other sender.
+ * The most characters that a dead letter keeps of its error. Each dead letter counts with this full length: the
+ * real text may depend on the version of Node.js, and all replicas must count alike.
  */
+export const MAX_ERROR_LENGTH = 500;
+
 export class Capacity {
-  readonly #core: ReplicaCore;
+  readonly #core: ReplicaContext;
+  /** A restore replaces the state, so this class reads it through its owner. */
   readonly #owner: { readonly state: MessageState };
 
-  constructor(core: ReplicaCore, owner: { readonly state: MessageState }) {
+  constructor(core: ReplicaContext, owner: { readonly state: MessageState }) {
     this.#core = core;
     this.#owner = owner;
   }
 
-  /**
-   * Whether a neighbour must keep its messages and retry. Ignores what may wait for that neighbour, or two groups
-   * could block each other.
-   */
-  isFullFor(neighbour: string): boolean {
-    const { features, limits } = this.#core;
-    const bytes = this.#totalBytes - weigh(features.ownership.getOutgoing(neighbour));
-    if (bytes >= STOPS_AT.accepted * this.#budget) return true;
-    const { messageBytes, messages } = limits.current;
-    const { waiting } = this.#owner.state.mailboxes;
-    return waiting.size === 0 && (this.#direct.count >= messages || weigh(this.#direct) >= messageBytes);
-  }
-
-  /** The used part of the room for dead letters: 1 is full. */
+  /** The part of the room for dead letters that is used: 1 is full. */
   get deadLetterFraction(): number {
     const { failed } = this.#owner.state;
-    return (weigh(failed) + failed.count * MAX_ERROR_LENGTH) / this.#budget;
+    return (weigh(failed) + failed.count * MAX_ERROR_LENGTH) / this.#budgetBytes;
   }
 
-  /** @throws DecoraftError `Overloaded` */
+  /**
+   * Checks the messages of a client's command.
+   *
+   * @param added All messages of that command so far.
+   * @throws DecoraftError `Overloaded`
+   */
   admitFromClient(receiver: Address, added: Backlog): void {
     const { features, limits } = this.#core;
-    const { messageBytes, messages } = limits.current;
+    const { messageBytes: maxBytes, messages: maxCount } = limits.current;
     const { mailboxes } = this.#owner.state;
-    const route = features.ownership.findRoute(receiver.key);
-    const { count } = route === undefined ? this.#direct : features.ownership.getOutgoing(route);
-    if (count + added.count > messages)
-      refuse(
-        `more than ${messages} messages would wait for ${route ? `the group ${route}` : 'this group'}`,
-        'messages',
-      );
-    const bytes = this.#totalBytes + weigh(added);
-    if (bytes - weigh(mailboxes.inChains) > messageBytes || bytes > STOPS_AT.client * this.#budget)
-      refuse(`the pending messages would take ${bytes} bytes`, 'messageBytes');
+
+    // In a split group, the queue to each neighbour has its own limit on the number of messages.
+    const neighbour = features.ownership.findRoute(receiver.key);
+    const queued = neighbour === undefined ? this.#outsideOfChains : features.ownership.getOutgoing(neighbour);
+    if (queued.count + added.count > maxCount) {
+      const target = neighbour ? `the group ${neighbour}` : 'this group';
+      refuse(`more than ${maxCount} messages would wait for ${target}`, 'messages');
+    }
+
+    const totalBytes = this.#totalBytes + weigh(added);
+    const bytesOutsideOfChains = totalBytes - weigh(mailboxes.inChains);
+    if (bytesOutsideOfChains > maxBytes || totalBytes > STOPS_AT.client * this.#budgetBytes)
+      refuse(`the pending messages would take ${totalBytes} bytes`, 'messageBytes');
+
+    // One receiver that cannot run must not fill the limits for all other receivers.
     const mailbox = mailboxes.waiting.size > 0 ? mailboxes.findMessages(receiver) : undefined;
     if (!mailbox?.isWaiting) return;
     const problem = `${mailbox.count} messages already wait for this receiver`;
-    if (mailbox.count > WAITING_SHARE * messages) refuse(problem, 'messages');
-    if (weigh(mailbox) > WAITING_SHARE * messageBytes) refuse(problem, 'messageBytes');
+    if (mailbox.count > WAITING_FRACTION * maxCount) refuse(problem, 'messages');
+    if (weigh(mailbox) > WAITING_FRACTION * maxBytes) refuse(problem, 'messageBytes');
   }
 
-  /** A message that sends a single one, which is no larger, never waits. @throws DecoraftError `Overloaded` */
-  admitFromAccepted({ args, chain, timer }: Message, receiver: Address, added: Backlog): void {
-    const isRelay = timer === undefined && added.count === 1;
-    if (isRelay && added.bytes <= args.length) return;
-    const bytes = this.#totalBytes + weigh(added);
-    if (bytes > STOPS_AT[isRelay ? 'relay' : 'accepted'] * this.#budget)
-      refuse(`the pending messages would take ${bytes} bytes`, 'messageBytes');
-    if (isRelay || bytes <= STOPS_AT.largeChain * this.#budget) return;
+  /**
+   * Checks the messages that the command of a message or timer sends.
+   *
+   * @param running The message or timer whose command is running.
+   * @param added All messages of that command so far.
+   * @throws DecoraftError `Overloaded`, which makes `running` wait.
+   */
+  admitFromAccepted(running: Message, receiver: Address, added: Backlog): void {
+    const isRelay = running.timer === undefined && added.count === 1;
+    // The new message takes the place of the running one. If it is not larger, it needs no room.
+    if (isRelay && added.bytes <= running.args.length) return;
+
+    const budgetBytes = this.#budgetBytes;
+    const totalBytes = this.#totalBytes + weigh(added);
+    if (totalBytes > (isRelay ? STOPS_AT.relay : STOPS_AT.accepted) * budgetBytes)
+      refuse(`the pending messages would take ${totalBytes} bytes`, 'messageBytes');
+    if (isRelay) return;
+
     const { mailboxes } = this.#owner.state;
-    const isLarge = (backlog?: Backlog): boolean =>
-      backlog !== undefined && weigh(backlog) > LARGE * this.#budget;
-    if (isLarge(mailboxes.findChain(chain))) refuse('one message keeps multiplying', 'messageBytes');
-    if (bytes > STOPS_AT.largeMailbox * this.#budget && isLarge(mailboxes.findMessages(receiver)))
+    if (totalBytes > STOPS_AT.largeChain * budgetBytes && this.#isLarge(mailboxes.findChain(running.chain)))
+      refuse('one message keeps multiplying', 'messageBytes');
+    if (totalBytes > STOPS_AT.largeMailbox * budgetBytes && this.#isLarge(mailboxes.findMessages(receiver)))
       refuse('the messages for this receiver fill the group', 'messageBytes');
   }
 
-  /** The messages in this group, without those that other messages have sent. */
-  get #direct(): Backlog {
+  /** Whether this group has no room for messages from another part of a split group, which then sends them later. */
+  isFullFor(neighbour: string): boolean {
+    const { features, limits } = this.#core;
+    // The messages that wait for that same neighbour do not count. Otherwise two full groups could each wait for
+    // the other to take its messages.
+    const bytes = this.#totalBytes - weigh(features.ownership.getOutgoing(neighbour));
+    if (bytes >= STOPS_AT.accepted * this.#budgetBytes) return true;
+
+    // At the limits for clients, the neighbour only pauses while this group is sure to make room by itself. A
+    // waiting mailbox may keep its letters for a long time.
+    if (this.#owner.state.mailboxes.waiting.size > 0) return false;
+    const { messageBytes: maxBytes, messages: maxCount } = limits.current;
+    const pending = this.#outsideOfChains;
+    return pending.count >= maxCount || weigh(pending) >= maxBytes;
+  }
+
+  #isLarge(backlog: Backlog | undefined): boolean {
+    return backlog !== undefined && weigh(backlog) > LARGE_FRACTION * this.#budgetBytes;
+  }
+
+  /** The letters in this group's mailboxes, without the messages that other messages have sent. */
+  get #outsideOfChains(): Backlog {
     const { inChains, total } = this.#owner.state.mailboxes;
     return { count: total.count - inChains.count, bytes: total.bytes - inChains.bytes };
   }
 
+  /** The size of the letters in this group's mailboxes, and of the messages on their way to other groups. */
   get #totalBytes(): number {
     return weigh(this.#owner.state.mailboxes.total) + weigh(this.#core.features.ownership.getOutgoing());
   }
 
-  /** In bytes. A limit below the default only affects clients. */
-  get #budget(): number {
+  /**
+   * The unit of {@link STOPS_AT}: the limit `messageBytes`, but at least its default. So an operator who lowers
+   * the limit slows down clients, and does not stop the messages that the group has accepted.
+   */
+  get #budgetBytes(): number {
     return Math.max(this.#core.limits.current.messageBytes, DEFAULT_GROUP_LIMITS.messageBytes);
   }
 }
 
-function refuse(problem: string, limit: string): never {
+function refuse(problem: string, limit: 'messageBytes' | 'messages'): never {
   const remedy = `retry later, see \`decoraft messages\`, or raise the limit \`${limit}\``;
   throw new DecoraftError('Overloaded', `send: ${problem}; ${remedy}`);
 }

@@ -1,10 +1,8 @@
 /**
- * The seam for commands without a caller. No client would repeat them, so each runs once, waits, or is kept as
- * failed.
+ * The types that messages share with the commands that send and receive them. For an overview, see `messages.ts`.
  */
 import type { LoggedPrincipal } from '../../../base/index.js';
-import type { Call, MachineId, TimerId } from '../../../protocol/index.js';
-import type { Timer } from '../timers.js';
+import type { Call, MachineId, MessageError, TimerId } from '../../../protocol/index.js';
 
 /** The reason why a command runs. */
 export type CommandCause = 'client' | 'message' | 'timer' | 'session-end';
@@ -15,62 +13,78 @@ export interface Address {
   readonly key: string | undefined;
 }
 
-/** A message of the running command. If it has a key, that is also its first argument. */
+/** A message that the running command sends. If its receiver has a key, that key is also the first argument. */
 export interface NewMessage extends Call, Address {
   readonly principal: LoggedPrincipal | undefined;
   /**
-   * The message that carries the outcome back, with two more arguments: `'value'` or `'error'`, and the encoded
-   * result or `StableError`. If the command throws, there is no dead letter then.
+   * The call that receives the outcome of this message, if the sender needs it. The call gets two more arguments:
+   * `'value'` and the encoded result, or `'error'` and an encoded `StableError`. The sender handles that error, so a
+   * message with a reply leaves no dead letter.
    */
   readonly reply: (Call & Address) | undefined;
 }
 
-/** The limit of an encoded result or error in a reply. A change needs a new `SEMANTICS_VERSION`. */
+/** The largest encoded result or error that a reply can carry. A change needs a new `SEMANTICS_VERSION`. */
 export const MAX_REPLY_BYTES = 256 * 1_024;
 
-/** A message, or a timer that is due. */
+/** A message that the group has accepted, or a timer that is due. */
 export interface Message extends NewMessage {
-  /** `machine`, or `machine/key`. */
+  /** The name of the sending machine, followed by `/key` for an entity. The owner of a timer counts as its sender. */
   readonly sender: string;
-  /** The log time at which it was sent or due. */
+  /** The log time at which the message was sent, or the timer was due. */
   readonly timeMs: number;
+  /** The ID of a timer; `undefined` for a message. */
   readonly timer: TimerId | undefined;
-  /** Equal for a message and all that follow from it. */
+  /** The ID of a chain: a first message, the messages that its command sends, those that theirs send, and so on. */
   readonly chain: number;
-  /** The number of messages that have led to this one. */
+  /** The number of messages before this one in its chain: 0 for the first. */
   readonly hops: number;
 }
 
-/** An amount of messages. */
+/** The number and total size of some messages. */
 export interface Backlog {
   count: number;
   bytes: number;
 }
 
-/** Runs messages and due timers, and holds those that cannot run yet. */
+/** The result of one attempt to run the command of a message or timer. */
+export type DeliveryOutcome = { readonly kind: 'succeeded'; readonly result: Uint8Array } | DeliveryFailure;
+
+export type DeliveryFailure =
+  /** The command has met a condition that will end, such as a full queue. It has had no effect, and can run again. */
+  | { readonly kind: 'transient'; readonly error: MessageError }
+  /** The command would exceed a quota of its user. It has had no effect. */
+  | { readonly kind: 'above-quota'; readonly error: MessageError }
+  /** The call is invalid, or the method has thrown. */
+  | { readonly kind: 'failed'; readonly error: MessageError; readonly thrown: unknown };
+
+/**
+ * The methods of `Messages` that a running command uses. Commands send messages and messages run commands, so the
+ * commands import this interface instead of the class.
+ */
 export interface Delivery {
   /**
-   * @param uncommitted The messages of the running command, including this one.
+   * Checks that the running command may send another message.
+   *
+   * @param uncommitted The messages that the command has sent so far, including the new one.
    * @throws DecoraftError `Overloaded`
    */
   assertRoom(receiver: Address, uncommitted: Backlog, cause: CommandCause): void;
-  /** Takes the messages of a command that has succeeded. */
+  /** Accepts the messages of a command that has succeeded. */
   send(messages: readonly NewMessage[], sender: Address): void;
-  /** While this is false, the due timers of the machine must stay where they are. */
-  takesTimers(machine: MachineId): boolean;
-  /** Takes a timer that is due, and runs it unless it has to wait. */
-  fire(timer: Timer, key?: string): void;
+  /** Returns a timer that is due but has not run yet. Its owner can still cancel it. */
   findTimer(owner: Address, id: TimerId): Message | undefined;
-  /** Removes a timer that waits; without an ID, all of them. */
+  /** Removes a timer that is due but has not run yet; without an ID, all such timers of the owner. */
   cancelTimers(owner: Address, id?: TimerId): void;
 }
 
-/** A change needs a new `SEMANTICS_VERSION`. */
+/** Messages and timers may fill this multiple of a limit. A change needs a new `SEMANTICS_VERSION`. */
 const OVERDRAFT = 4;
 
 /**
- * Returns how much of a limited resource a command may fill. Only clients stop at the limit: the work that they
- * have caused needs room to finish. `sessionEnded()` cannot wait, because all later sessions would.
+ * Returns how much of a limited resource a command may fill. Only the commands of clients stop at the limit: the
+ * messages and timers that they have caused need room to finish. `sessionEnded()` has no limit, because sessions
+ * end in order: if one had to wait, so would all later ones.
  */
 export function getAllowance(cause: CommandCause, limit: number, defaultLimit = limit): number {
   if (cause === 'client') return limit;

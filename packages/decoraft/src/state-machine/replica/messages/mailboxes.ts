@@ -1,175 +1,248 @@
-import { WaitQueue, type WaitQueueEntry } from '../../../base/index.js';
+/**
+ * The order in which letters run. A mailbox is a queue of letters that must run in order, and a receiver can have
+ * three kinds of them:
+ *
+ * - One **shared** mailbox for the messages of all senders.
+ * - One for the due **timers** of each user. Timers must not queue after messages, because a message may be waiting
+ *   for the receiver's timers to fire.
+ * - One for each sender whose message was **set aside**, because that message waits for the turn of its user and
+ *   must not delay other senders.
+ *
+ * A mailbox exists while it has a letter. It stands in exactly one queue of mailboxes: see {@link MailboxPlace}.
+ */
+import { assertInvariant, type LoggedPrincipal, WaitQueue, type WaitQueueEntry } from '../../../base/index.js';
 import type { MachineId, MessageError, TimerId } from '../../../protocol/index.js';
-import type { Address, Backlog, Message } from './delivery.js';
 import { CallsByUser, getUser } from '../quotas/holdings.js';
+import type { Address, Backlog, Message } from './delivery.js';
 import { getKind, type Letter, tally } from './message.js';
 
-/**
- * The messages of one receiver, or its due timers of one user, in order. These are apart, because a message
- * may wait for the receiver's timers to fire.
- */
+/** The queue in which a mailbox stands, which depends on its first letter. */
+type MailboxPlace =
+  /** The first letter can run. */
+  | { readonly kind: 'ready'; readonly entry: WaitQueueEntry<Mailbox> }
+  /** The first letter has met a transient error, and is retried at intervals. */
+  | { readonly kind: 'waiting'; readonly entry: WaitQueueEntry<Mailbox> }
+  /** The first letter waits for the turn of the user that has caused it. */
+  | { readonly kind: 'held'; readonly entry: WaitQueueEntry<Mailbox>; readonly user: string };
+
+/** Letters for one receiver that must run in order. */
 export class Mailbox implements Backlog {
   readonly letters = new WaitQueue<Letter>();
   count = 0;
   bytes = 0;
-  /** Whether its first letter has met a passing condition. */
-  isWaiting = false;
-  /** That condition. Not replicated: each attempt sets it again. */
+  /** Only {@link Mailboxes} changes the place. It is `undefined` after the last letter has been removed. */
+  place: MailboxPlace | undefined;
+  /** The reason why the first letter cannot run, for operators. Snapshots omit it: the next attempt sets it again. */
   reason: MessageError | undefined;
-  /** The user for whose turn its first letter waits. */
-  heldFor: string | undefined;
-  /** Its place among the ready, the waiting or the held mailboxes. */
-  turn: WaitQueueEntry<Mailbox> | undefined;
 
-  /** Whether it takes the messages of all senders. */
+  get first(): Letter {
+    return this.firstEntry.item;
+  }
+
+  get firstEntry(): WaitQueueEntry<Letter> {
+    const entry = this.letters.firstEntry;
+    assertInvariant(entry !== undefined, 'a mailbox in use has a letter');
+    return entry;
+  }
+
+  get isWaiting(): boolean {
+    return this.place?.kind === 'waiting';
+  }
+
+  /** Whether this is the mailbox that takes the messages of all senders. */
   get isShared(): boolean {
-    const { isAside, message } = this.letters.first!;
+    const { isAside, message } = this.first;
     return !isAside && message.timer === undefined;
   }
 }
 
-/** The place of a letter. */
-type Place = readonly [mailbox: Mailbox, entry: WaitQueueEntry<Letter>];
+/** The position of a letter, from which it can be removed in constant time. */
+export interface LetterPlace {
+  readonly mailbox: Mailbox;
+  readonly entry: WaitQueueEntry<Letter>;
+}
 
-/** All mailboxes that have a letter. They take turns, so that no receiver holds up another. */
+/**
+ * All mailboxes of a group. After one letter, a mailbox moves to the end of its queue, so that a receiver with many
+ * letters does not delay the others.
+ */
 export class Mailboxes {
   readonly ready = new WaitQueue<Mailbox>();
   readonly waiting = new WaitQueue<Mailbox>();
-  /** By {@link Mailbox.heldFor}. */
+  /** The mailboxes that wait for the turn of a user, by its ID. No queue in this map is empty. */
   readonly held = new Map<string, WaitQueue<Mailbox>>();
-  /** Includes the dead letters. */
+  /** The letters of each user, for its quotas. `MessageState` also counts the dead letters here. */
   readonly byUser = { message: new CallsByUser(), timer: new CallsByUser() };
+  /** The letters in all mailboxes. */
   readonly total: Backlog = { count: 0, bytes: 0 };
   /** The part of {@link total} that other messages have sent. */
   readonly inChains: Backlog = { count: 0, bytes: 0 };
-  readonly #byAddress = new Map<string, Mailbox>();
-  readonly #timersByOwner = new Map<string, Map<TimerId, Place>>();
+  /** See {@link getMailboxName}. */
+  readonly #byName = new Map<string, Mailbox>();
+  /** The due timers by the address of their owner, which can still cancel them. */
+  readonly #timersByOwner = new Map<string, Map<TimerId, LetterPlace>>();
+  /** {@link inChains}, by the ID of each chain. */
   readonly #chains = new Map<number, Backlog>();
   readonly #timerCounts = new Map<MachineId, number>();
+  /** The number of letters that are set aside. It is usually 0, which spares {@link hasEarlier} a lookup. */
   #asideCount = 0;
 
+  /** Returns the shared mailbox of a receiver. */
   findMessages(receiver: Address): Mailbox | undefined {
-    return this.#byAddress.get(formatAddress(receiver));
+    return this.#byName.get(formatAddress(receiver));
   }
 
-  findTimers(owner: Address): ReadonlyMap<TimerId, Place> | undefined {
-    return this.countTimers(owner.machine) > 0 ? this.#timersByOwner.get(formatAddress(owner)) : undefined;
+  /** Returns the due timers of a machine or entity that have not run yet. */
+  findTimers(owner: Address): ReadonlyMap<TimerId, LetterPlace> | undefined {
+    if (this.countTimers(owner.machine) === 0) return undefined;
+    return this.#timersByOwner.get(formatAddress(owner));
   }
 
-  /** Whether a due timer, or the first message in a shared mailbox, must follow a letter in another mailbox. */
+  /** Returns the number of due timers of a machine, or of all its entities, that have not run yet. */
+  countTimers(machine: MachineId): number {
+    return this.#timerCounts.get(machine) ?? 0;
+  }
+
+  /** Returns the pending messages of a chain, without its first. */
+  findChain(chain: number): Backlog | undefined {
+    return this.#chains.get(chain);
+  }
+
+  /**
+   * Whether running a message now would overtake a letter that has to run before it. For a timer that has just
+   * become due, that is an earlier timer of the same owner and user. For the first message of a shared mailbox, it is
+   * a message of the same sender that was set aside.
+   */
   hasEarlier(message: Message): boolean {
-    const count = message.timer === undefined ? this.#asideCount : this.countTimers(message.machine);
-    return count > 0 && this.#byAddress.has(toName({ message, isAside: true }));
+    const candidates = message.timer === undefined ? this.#asideCount : this.countTimers(message.machine);
+    return candidates > 0 && this.#byName.has(getMailboxName({ message, isAside: true }));
   }
 
   listHeld(): Mailbox[] {
     return [...this.held.values()].flatMap((queue) => queue.toArray());
   }
 
-  /** Returns the mailboxes that are not ready. */
+  /** Returns the waiting and the held mailboxes. */
   listStopped(): Mailbox[] {
     return [...this.waiting.toArray(), ...this.listHeld()];
   }
 
-  countTimers(machine: MachineId): number {
-    return this.#timerCounts.get(machine) ?? 0;
-  }
-
-  /** Returns the pending messages that follow from one message. */
-  findChain(chain: number): Backlog | undefined {
-    return this.#chains.get(chain);
-  }
-
-  /** Appends a letter. A new mailbox is ready. */
+  /** Appends a letter to its mailbox, and returns that mailbox. A new mailbox is ready. */
   add(letter: Letter): Mailbox {
-    const { message } = letter;
-    const name = toName(letter);
-    let mailbox = this.#byAddress.get(name);
+    const name = getMailboxName(letter);
+    let mailbox = this.#byName.get(name);
     if (!mailbox) {
-      this.#byAddress.set(name, (mailbox = new Mailbox()));
-      this.requeue(mailbox, false);
+      mailbox = new Mailbox();
+      this.#byName.set(name, mailbox);
+      this.requeue(mailbox, 'ready');
     }
     const entry = mailbox.letters.add(letter);
-    if (message.timer !== undefined) {
-      const timers = this.#timersByOwner.get(formatAddress(message)) ?? new Map<TimerId, Place>();
-      this.#timersByOwner.set(formatAddress(message), timers.set(message.timer, [mailbox, entry]));
-    }
+    const { message } = letter;
+    if (message.timer !== undefined) this.#indexTimer(message, message.timer, { mailbox, entry });
     this.#tally(mailbox, letter, 1);
     return mailbox;
   }
 
-  /** Removes the first letter. The next one gets a turn after the other mailboxes. */
+  /** Removes the first letter of a mailbox. Its next letter runs after those of the other ready mailboxes. */
   shift(mailbox: Mailbox): void {
-    this.remove(mailbox, mailbox.letters.firstEntry!);
-    if (mailbox.count > 0) this.requeue(mailbox, false);
+    this.remove({ mailbox, entry: mailbox.firstEntry });
+    if (mailbox.count > 0) this.requeue(mailbox, 'ready');
   }
 
   /** Removes a letter, and its mailbox if that is empty then. */
-  remove(mailbox: Mailbox, entry: WaitQueueEntry<Letter>): void {
-    const { message } = entry.item;
-    // The next letter may belong to another user.
-    if (mailbox.heldFor !== undefined && entry === mailbox.letters.firstEntry) this.requeue(mailbox, false);
+  remove({ entry, mailbox }: LetterPlace): void {
+    const letter = entry.item;
+    const { message } = letter;
+    // A mailbox is held for the user of its first letter. The next letter may belong to another user.
+    if (mailbox.place?.kind === 'held' && entry === mailbox.firstEntry) this.requeue(mailbox, 'ready');
     mailbox.letters.remove(entry);
-    const timers = message.timer === undefined ? undefined : this.#timersByOwner.get(formatAddress(message));
-    if (timers?.delete(message.timer!) && timers.size === 0)
-      this.#timersByOwner.delete(formatAddress(message));
-    this.#tally(mailbox, entry.item, -1);
+    if (message.timer !== undefined) this.#forgetTimer(message, message.timer);
+    this.#tally(mailbox, letter, -1);
     if (mailbox.count > 0) return;
     this.#dequeue(mailbox);
-    this.#byAddress.delete(toName(entry.item));
+    this.#byName.delete(getMailboxName(letter));
   }
 
-  /** Removes the selected letters of these mailboxes, and returns them in order. */
+  /** Removes the selected letters of these mailboxes, and returns them, mailbox after mailbox. */
   extract(mailboxes: readonly Mailbox[], isSelected: (letter: Letter) => boolean): Letter[] {
     const selected: Letter[] = [];
     for (const mailbox of mailboxes) {
-      for (let entry = mailbox.letters.firstEntry, next; entry; entry = next) {
-        next = entry.after;
-        if (!isSelected(entry.item)) continue;
-        selected.push(entry.item);
-        this.remove(mailbox, entry);
+      let entry = mailbox.letters.firstEntry;
+      while (entry) {
+        // Removing an entry clears its link to the next one.
+        const next = entry.after;
+        if (isSelected(entry.item)) {
+          selected.push(entry.item);
+          this.remove({ mailbox, entry });
+        }
+        entry = next;
       }
     }
     return selected;
   }
 
   /** Moves a mailbox to the end of the ready or the waiting ones. */
-  requeue(mailbox: Mailbox, isWaiting: boolean): void {
+  requeue(mailbox: Mailbox, kind: 'ready' | 'waiting'): void {
     this.#dequeue(mailbox);
-    mailbox.isWaiting = isWaiting;
-    mailbox.turn = (isWaiting ? this.waiting : this.ready).add(mailbox);
+    mailbox.place = { kind, entry: this[kind].add(mailbox) };
   }
 
-  /** Moves the first letter of a shared mailbox to a mailbox for its sender, so that it delays no other sender. */
+  /**
+   * Moves the first letter of a shared mailbox to a mailbox for its sender, so that it delays no other sender.
+   *
+   * @returns The mailbox of that sender.
+   */
   setAside(shared: Mailbox): Mailbox {
-    const letter = shared.letters.first!;
+    const letter = shared.first;
     this.shift(shared);
     return this.add({ ...letter, isAside: true });
   }
 
-  /** Stops a mailbox until the turn of the user that has caused its first letter. */
-  hold(mailbox: Mailbox): void {
-    const { id: user } = mailbox.letters.first!.message.principal!;
+  /** Stops a mailbox until the turn of the user that has caused its first letter. Returns that user. */
+  hold(mailbox: Mailbox): LoggedPrincipal {
+    const { principal } = mailbox.first.message;
+    assertInvariant(principal !== undefined, 'only the letters of a user wait for a turn');
     this.#dequeue(mailbox);
-    if (!this.held.has(user)) this.held.set(user, new WaitQueue());
-    Object.assign(mailbox, { isWaiting: false, heldFor: user, turn: this.held.get(user)!.add(mailbox) });
+    const queue = this.held.get(principal.id) ?? new WaitQueue<Mailbox>();
+    this.held.set(principal.id, queue);
+    mailbox.place = { kind: 'held', entry: queue.add(mailbox), user: principal.id };
+    return principal;
   }
 
-  /** Makes some held mailboxes of a user ready. Returns whether it has more. */
+  /** Makes up to `limit` held mailboxes of a user ready. Returns whether the user has more. */
   resume(user: string, limit: number): boolean {
-    for (let left = limit; left > 0 && this.held.has(user); left--)
-      this.requeue(this.held.get(user)!.first!, false);
+    const queue = this.held.get(user);
+    for (let left = limit; left > 0 && queue?.first; left--) this.requeue(queue.first, 'ready');
     return this.held.has(user);
   }
 
   #dequeue(mailbox: Mailbox): void {
-    const { heldFor, isWaiting, turn } = mailbox;
-    const held = heldFor === undefined ? undefined : this.held.get(heldFor);
-    if (turn) (held ?? (isWaiting ? this.waiting : this.ready)).remove(turn);
-    if (held?.size === 0) this.held.delete(heldFor!);
-    mailbox.heldFor = undefined;
+    const { place } = mailbox;
+    mailbox.place = undefined;
+    if (place?.kind === 'held') {
+      const queue = this.held.get(place.user);
+      queue?.remove(place.entry);
+      if (queue?.size === 0) this.held.delete(place.user);
+    } else if (place) {
+      this[place.kind].remove(place.entry);
+    }
   }
 
+  #indexTimer(owner: Address, id: TimerId, place: LetterPlace): void {
+    const address = formatAddress(owner);
+    const timers = this.#timersByOwner.get(address) ?? new Map<TimerId, LetterPlace>();
+    timers.set(id, place);
+    this.#timersByOwner.set(address, timers);
+  }
+
+  #forgetTimer(owner: Address, id: TimerId): void {
+    const address = formatAddress(owner);
+    const timers = this.#timersByOwner.get(address);
+    timers?.delete(id);
+    if (timers?.size === 0) this.#timersByOwner.delete(address);
+  }
+
+  /** Adds a letter to all counts that include it, or subtracts it. */
   #tally(mailbox: Mailbox, { isAside, message }: Letter, change: 1 | -1): void {
     const { chain, hops, machine, timer } = message;
     tally(mailbox, message, change);
@@ -178,15 +251,16 @@ export class Mailboxes {
     if (isAside) this.#asideCount += change;
     this.byUser[getKind(message)].count(message, change);
     if (hops === 0) return;
-    const backlog = this.#chains.get(chain) ?? { count: 0, bytes: 0 };
-    tally(backlog, message, change);
+    const ofChain = this.#chains.get(chain) ?? { count: 0, bytes: 0 };
+    tally(ofChain, message, change);
     tally(this.inChains, message, change);
-    if (backlog.count > 0) this.#chains.set(chain, backlog);
+    if (ofChain.count > 0) this.#chains.set(chain, ofChain);
     else this.#chains.delete(chain);
   }
 }
 
-function toName({ isAside, message }: Omit<Letter, 'id'>): string {
+/** Returns a text that is equal for the letters of one mailbox. A shared mailbox has the address of its receiver. */
+function getMailboxName({ isAside, message }: Omit<Letter, 'id'>): string {
   const address = formatAddress(message);
   if (message.timer !== undefined) return JSON.stringify({ address, user: getUser(message.principal) });
   return isAside ? JSON.stringify({ address, sender: message.sender }) : address;

@@ -1,113 +1,149 @@
+/**
+ * The replicated state of messages, and its form in snapshots. The head of the section has three counters. Each
+ * chunk begins with its {@link CHUNK} kind, and then lists letters, or the errors of dead letters, after their IDs.
+ */
 import { ByteReader, ByteWriter, type ErrorCode } from '../../../base/index.js';
 import type { MessageError } from '../../../protocol/index.js';
-import type { Backlog } from './delivery.js';
+import { PIECE_BYTES } from '../../state/state-source.js';
 import { assertUncorrupted } from '../snapshot/replica-snapshot.js';
 import type { SectionData } from '../snapshot/sections.js';
-import { PIECE_BYTES } from '../../state/state-source.js';
+import type { Backlog } from './delivery.js';
 import { type Mailbox, Mailboxes } from './mailboxes.js';
 import { getKind, type Letter, readMessage, tally, writeMessage } from './message.js';
 
-/** A message or timer whose command has thrown. */
-export interface DeadLetter extends Letter {
+/** A message or timer that cannot run, with the reason. */
+export interface StoppedLetter extends Letter {
+  /** See `MessageRecord.error`. */
   readonly error: MessageError | undefined;
 }
 
-/** The first byte of a chunk, which says what its items are. */
-const [READY, WAITING, HELD, FAILED, ERRORS] = [1, 2, 3, 4, 5];
+/** The first byte of a chunk. The first three kinds name the queue in which the mailboxes of its letters stand. */
+const CHUNK = { ready: 1, waiting: 2, held: 3, deadLetters: 4, errors: 5 } as const;
 
-/** The replicated state of messages, and its form in snapshots. */
 export class MessageState {
+  /** The highest ID that a letter has received. */
   lastId = 0;
+  /** The highest ID that a chain has received. */
   lastChain = 0;
-  /** The log time of the next attempts for waiting mailboxes. */
+  /** The log time at which the waiting mailboxes are tried again. */
   retryMs = 0;
   readonly mailboxes = new Mailboxes();
-  readonly deadLetters = new Map<number, DeadLetter>();
+  /** The messages and timers whose command has thrown, by ID. */
+  readonly deadLetters = new Map<number, StoppedLetter>();
+  /** The number and size of the dead letters. */
   readonly failed: Backlog = { count: 0, bytes: 0 };
 
-  /** Throws for invalid data. */
+  /** Reads the result of {@link save}. Throws for invalid data. */
   static decode({ chunks = [], head }: SectionData): MessageState {
-    const [state, reader] = [new MessageState(), new ByteReader(head)];
-    [state.lastId, state.lastChain, state.retryMs] = [reader.u53(), reader.u53(), reader.f64()];
+    const state = new MessageState();
+    const reader = new ByteReader(head);
+    state.lastId = reader.u53();
+    state.lastChain = reader.u53();
+    state.retryMs = reader.f64();
     reader.end();
     for (const chunk of chunks) state.#readChunk(new ByteReader(chunk));
     return state;
   }
 
-  addDeadLetter(letter: DeadLetter): void {
+  addDeadLetter(letter: StoppedLetter): void {
     this.deadLetters.set(letter.id, letter);
-    tally(this.failed, letter.message, 1);
-    this.mailboxes.byUser[getKind(letter.message)].count(letter.message, 1);
+    this.#tallyDeadLetter(letter, 1);
   }
 
-  removeDeadLetter({ id, message }: Letter): void {
-    this.deadLetters.delete(id);
-    tally(this.failed, message, -1);
-    this.mailboxes.byUser[getKind(message)].count(message, -1);
+  removeDeadLetter(letter: Letter): void {
+    this.deadLetters.delete(letter.id);
+    this.#tallyDeadLetter(letter, -1);
   }
 
+  /** Returns `undefined` if the group has never had a message. */
   save(): SectionData | undefined {
-    if (this.lastId + this.lastChain === 0) return undefined;
+    if (this.lastId === 0 && this.lastChain === 0) return undefined;
+    // The snapshot reads the chunks while later entries change the mailboxes, so the lists are copied now.
     const ready = listLetters(this.mailboxes.ready.toArray());
     const waiting = listLetters(this.mailboxes.waiting.toArray());
     const held = listLetters(this.mailboxes.listHeld());
-    const failed = [...this.deadLetters.values()];
+    const deadLetters = [...this.deadLetters.values()];
     function* writeLetters(): Iterable<Uint8Array> {
-      yield* writeChunks(READY, ready, writeLetter);
-      yield* writeChunks(WAITING, waiting, writeLetter);
-      yield* writeChunks(HELD, held, writeLetter);
-      yield* writeChunks(FAILED, failed, writeLetter);
+      yield* writeChunks(CHUNK.ready, ready, writeLetter);
+      yield* writeChunks(CHUNK.waiting, waiting, writeLetter);
+      yield* writeChunks(CHUNK.held, held, writeLetter);
+      yield* writeChunks(CHUNK.deadLetters, deadLetters, writeLetter);
     }
     return {
       head: new ByteWriter().u53(this.lastId).u53(this.lastChain).f64(this.retryMs).finish(),
       chunks: writeLetters(),
-      texts: writeChunks(ERRORS, failed, (writer, { error }) =>
-        writer.text(error!.code).text(error!.message),
-      ),
+      // Replicas do not compare the errors, whose texts may depend on the version of Node.js.
+      texts: writeChunks(CHUNK.errors, deadLetters.filter(hasError), writeError),
     };
+  }
+
+  /** A dead letter still counts towards the quota of its user, until an operator retries or discards it. */
+  #tallyDeadLetter({ message }: Letter, change: 1 | -1): void {
+    tally(this.failed, message, change);
+    this.mailboxes.byUser[getKind(message)].count(message, change);
   }
 
   #readChunk(reader: ByteReader): void {
     const kind = reader.u8();
-    assertUncorrupted(kind >= READY && kind <= ERRORS, `a chunk has the unknown kind ${kind}`);
+    assertUncorrupted(kind >= CHUNK.ready && kind <= CHUNK.errors, `a chunk has the unknown kind ${kind}`);
     while (reader.remaining > 0) {
       const id = reader.u53();
-      if (kind === ERRORS) this.#readError(id, reader);
-      else if (kind === FAILED) this.addDeadLetter({ ...readLetter(id, reader), error: undefined });
-      else if (kind === HELD) this.mailboxes.hold(this.mailboxes.add(readLetter(id, reader)));
-      else this.mailboxes.requeue(this.mailboxes.add(readLetter(id, reader)), kind === WAITING);
+      if (kind === CHUNK.errors) this.#readError(id, reader);
+      else this.#restoreLetter(kind, readLetter(id, reader));
     }
+  }
+
+  #restoreLetter(kind: number, letter: Letter): void {
+    // The error of a dead letter follows in a later chunk.
+    if (kind === CHUNK.deadLetters) return this.addDeadLetter({ ...letter, error: undefined });
+    const mailbox = this.mailboxes.add(letter);
+    if (kind === CHUNK.held) this.mailboxes.hold(mailbox);
+    else this.mailboxes.requeue(mailbox, kind === CHUNK.waiting ? 'waiting' : 'ready');
   }
 
   #readError(id: number, reader: ByteReader): void {
     const letter = this.deadLetters.get(id);
     assertUncorrupted(letter !== undefined, `an error belongs to the missing dead letter ${id}`);
-    this.deadLetters.set(id, {
-      ...letter,
-      error: { code: reader.text() as ErrorCode, message: reader.text() },
-    });
+    const error = { code: reader.text() as ErrorCode, message: reader.text() };
+    this.deadLetters.set(id, { ...letter, error });
   }
 }
 
-const listLetters = (mailboxes: readonly Mailbox[]): Letter[] =>
-  mailboxes.flatMap(({ letters }) => letters.toArray());
+function listLetters(mailboxes: readonly Mailbox[]): Letter[] {
+  return mailboxes.flatMap(({ letters }) => letters.toArray());
+}
 
-const writeLetter = (writer: ByteWriter, { isAside, message }: Letter): ByteWriter =>
-  writeMessage(writer.u8(isAside ? 1 : 0), message);
+function writeLetter(writer: ByteWriter, { isAside, message }: Letter): void {
+  writer.u8(isAside ? 1 : 0);
+  writeMessage(writer, message);
+}
 
 function readLetter(id: number, reader: ByteReader): Letter {
   return { id, isAside: reader.u8() === 1, message: readMessage(reader) };
 }
 
+function hasError(letter: StoppedLetter): letter is Letter & { readonly error: MessageError } {
+  return letter.error !== undefined;
+}
+
+function writeError(writer: ByteWriter, { error }: { readonly error: MessageError }): void {
+  writer.text(error.code).text(error.message);
+}
+
+/** Yields chunks of about `PIECE_BYTES`, with the ID of each letter and what `write` adds. */
 function* writeChunks<Item extends Letter>(
   kind: number,
-  items: readonly Item[],
-  write: (writer: ByteWriter, item: Item) => unknown,
+  letters: readonly Item[],
+  write: (writer: ByteWriter, letter: Item) => void,
 ): Iterable<Uint8Array> {
-  for (let at = 0; at < items.length;) {
-    const writer = new ByteWriter(1_024).u8(kind);
-    for (; at < items.length && writer.length < PIECE_BYTES; at++)
-      write(writer.u53(items[at]!.id), items[at]!);
+  let writer: ByteWriter | undefined;
+  for (const letter of letters) {
+    writer ??= new ByteWriter(1_024).u8(kind);
+    writer.u53(letter.id);
+    write(writer, letter);
+    if (writer.length < PIECE_BYTES) continue;
     yield writer.finish();
+    writer = undefined;
   }
+  if (writer) yield writer.finish();
 }

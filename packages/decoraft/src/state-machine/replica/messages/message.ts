@@ -1,3 +1,4 @@
+/** The size and the encoding of one message. */
 import type { ByteReader, ByteWriter } from '../../../base/index.js';
 import {
   type Call,
@@ -10,22 +11,25 @@ import {
 } from '../../../protocol/index.js';
 import type { Address, Backlog, Message } from './delivery.js';
 
-/** The heap that a message takes in addition to its arguments. */
+/** The estimated heap that a message takes in addition to its arguments and names. */
 const OVERHEAD_BYTES = 512;
 
-/** A message in this group. Never changes, so a snapshot can read it later. */
+/**
+ * A message or due timer with the ID that it has in this group. A letter never changes, so a snapshot can encode it
+ * while later entries are applied.
+ */
 export interface Letter {
   /** See `MessageRecord.id`. */
   readonly id: number;
   readonly message: Message;
-  /** Whether it has left the mailbox that all senders share: see `Mailboxes.setAside`. */
+  /** Whether the letter has moved from the shared mailbox to one of its sender: see `Mailboxes.setAside`. */
   readonly isAside?: boolean;
 }
 
 export const getKind = ({ timer }: Message): MessageRecord['kind'] =>
   timer === undefined ? 'message' : 'timer';
 
-/** Returns the size that counts towards the limit `messageBytes`. */
+/** Returns the size of a backlog as the limit `messageBytes` counts it. */
 export const weigh = ({ bytes, count }: Backlog): number => bytes + count * OVERHEAD_BYTES;
 
 /** Adds a message to a backlog, or subtracts it. */
@@ -41,15 +45,20 @@ export function tally(
 }
 
 export function writeMessage(writer: ByteWriter, message: Message): ByteWriter {
-  const { chain, hops, principal, reply, sender, timeMs, timer = 0 } = message;
-  writeCall(writer, message).u8(reply ? 1 : 0);
+  const { chain, hops, principal, reply, sender, timeMs, timer } = message;
+  writeCall(writer, message);
+  writer.u8(reply ? 1 : 0);
   if (reply) writeCall(writer, reply);
-  writer.text(sender);
-  writer.f64(timeMs).u53(timer).u53(chain).u53(hops);
-  return principal ? writePrincipal(writer.u8(1), principal) : writer.u8(0);
+  writer.text(sender).f64(timeMs);
+  // No timer has the ID 0, so that number stands for a message.
+  writer.u53(timer ?? 0);
+  writer.u53(chain).u53(hops);
+  writer.u8(principal ? 1 : 0);
+  if (principal) writePrincipal(writer, principal);
+  return writer;
 }
 
-/** The result shares no memory with the reader. */
+/** Reads a message. Its arguments are copies, so the message does not keep the reader's buffer in memory. */
 export function readMessage(reader: ByteReader): Message {
   return Object.assign(readCall(reader), {
     reply: reader.u8() === 1 ? readCall(reader) : undefined,

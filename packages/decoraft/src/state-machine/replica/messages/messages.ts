@@ -1,17 +1,31 @@
 /**
  * # Messages
  *
- * A message, or a timer that is due, has one of three outcomes:
+ * A command can send a message to another machine or entity, and can schedule a timer. Both run a command later,
+ * without a client that would repeat it after an error. So the group must never drop one. This folder treats a
+ * timer that is due like a message from its owner to itself, and calls either a **letter** while it is stored.
  *
- * 1. It **runs**, once. Messages run at the end of the entry that has sent them, or at the next entries.
- * 2. It **waits** for a passing condition, with the later ones for its receiver (`mailboxes.ts`), and is tried
- *    again. `capacity.ts` pushes back on clients long before it makes a message wait. A message that waits
- *    for the turn of its user steps aside, and only delays the later ones of its sender.
- * 3. Its command throws, and it stays as a **dead letter** until an operator retries or discards it
- *    (`selection.ts`). Without room for another dead letter, it waits.
+ * An attempt to run a letter ends in one of four ways:
  *
- * A message may request a reply: another message, which carries its result or error back. That error is then the
- * concern of its sender, and leaves no dead letter.
+ * 1. The command **succeeds**, and the letter is removed. Messages run at the end of the entry that has sent them,
+ *    or at later entries if there are many.
+ * 2. The command meets a transient error, such as a full queue. The letter **waits**, and so do the later letters in
+ *    its mailbox, which keeps their order. It is tried again four times a second.
+ * 3. The user that has caused the letter has used up its share of time. The letter is **held** until that user's
+ *    next turn: see `quotas/user-quotas.ts`. It only delays later messages of the same sender.
+ * 4. The command throws. The letter becomes a **dead letter**, which stays until an operator retries or discards
+ *    it. If there is no room for another dead letter, it waits instead.
+ *
+ * A message may request a **reply**: a further message that carries its result or error back to the sender.
+ * Workflows use that. The sender then handles the error, so there is no dead letter.
+ *
+ * Read in this order:
+ *
+ * - `delivery.ts`: the types of a message and of its outcome. `message.ts` has its size and encoding.
+ * - `mailboxes.ts`: the order in which letters run.
+ * - This file: accepts letters, runs them, and acts on their outcomes.
+ * - `capacity.ts`: the limits on sending.
+ * - `message-state.ts`: snapshots. `selection.ts`: the lists for operators.
  *
  * The numbers in this folder are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
@@ -24,40 +38,51 @@ import type {
   TimerId,
 } from '../../../protocol/index.js';
 import { encodeStableError } from '../calls/replies.js';
-import type { DeliveryFailure } from '../calls/run-command.js';
+import type { PausableWork } from '../pausable.js';
+import type { UserQuotas } from '../quotas/user-quotas.js';
+import type { ReplicaContext } from '../replica-context.js';
+import type { Section } from '../snapshot/sections.js';
+import type { Timer } from '../timers.js';
+import { Capacity, MAX_ERROR_LENGTH } from './capacity.js';
 import type {
   Address,
   Backlog,
   CommandCause,
   Delivery,
+  DeliveryFailure,
+  DeliveryOutcome,
   Message,
   NewMessage,
 } from './delivery.js';
-import type { PausableWork } from '../pausable.js';
-import type { ReplicaCore } from '../replica-core.js';
-import type { EntryHandlers, Feature } from '../seams.js';
-import type { Section } from '../snapshot/sections.js';
-import type { Timer } from '../timers.js';
-import { Capacity, MAX_ERROR_LENGTH } from './capacity.js';
 import type { Mailbox } from './mailboxes.js';
 import { getKind, type Letter } from './message.js';
 import { MessageState } from './message-state.js';
-import { createFilter, getCommand, listMessages, shorten } from './selection.js';
+import { createFilter, formatCommand, listMessages, shorten } from './selection.js';
 
-/** An entry runs this many further messages for each that it has added, so that clients cannot outrun them. */
+/**
+ * For each message that an entry has added, it may run this many more letters than other entries. Otherwise clients
+ * could add messages faster than the group runs them.
+ */
 const RUNS_PER_ADDED = 100;
+/** The most ready letters that one entry runs. */
 const MAX_RUNS = 4_000;
-/** A chain continues at the next entry after this many hops, so an endless one delays no client. */
+/** After this many hops, a chain continues at the next entry. So an endless chain cannot delay the commands of clients. */
 const HOPS_PER_ENTRY = 16;
+/** The log time between two rounds of retries for the waiting mailboxes. */
 const RETRY_INTERVAL_MS = 250;
-/** A round of retries ends when this many mailboxes still have to wait. */
+/** A round of retries ends early when this many mailboxes have been tried and still have to wait. */
 const MAX_FUTILE_RETRIES = 100;
-/** With this many waiting timers, the others of that machine stay where they are, which may be on disk. */
+/** The most due timers of one machine in the mailboxes, which are in the heap. Those of entities can stay on disk. */
 const MAX_WAITING_TIMERS = 50_000;
+/** A machine without rollback may fill this multiple of the room for dead letters: see `Messages.#attempt`. */
+const RESERVE_WITHOUT_ROLLBACK = 2;
 
-const NO_ROOM: MessageError = {
-  code: 'Overloaded',
-  message: 'there is no room for more dead letters; retry or discard some, or raise the limit `messageBytes`',
+const NO_ROOM: DeliveryFailure = {
+  kind: 'transient',
+  error: {
+    code: 'Overloaded',
+    message: 'there is no room for more dead letters; retry or discard some, or raise the limit `messageBytes`',
+  },
 };
 
 const NO_TURN: MessageError = {
@@ -69,16 +94,22 @@ const DISCARDED: MessageError = { code: 'Unavailable', message: 'an operator has
 
 /** Counts of messages and due timers. */
 export interface MessageStatus {
-  /** In mailboxes, including the waiting ones. */
+  /** The letters in all mailboxes. */
   readonly pending: number;
+  /** The part of {@link pending} that a transient error stops. */
   readonly waiting: number;
-  /** Dead letters. */
+  /** The dead letters. */
   readonly failed: number;
 }
 
-export class Messages implements Feature, Delivery {
-  readonly delivery: Delivery = this;
-  readonly entries: EntryHandlers = { 'resolve-messages': (proposal) => this.#resolve(proposal) };
+interface Core extends ReplicaContext {
+  /** See `CommandRunner.deliver`. */
+  readonly commands: { deliver(message: Message): DeliveryOutcome };
+  readonly quotas: UserQuotas;
+}
+
+/** Keeps the messages and due timers of one group, and runs each of them once. */
+export class Messages implements Delivery {
   readonly section: Section = {
     name: 'messages',
     save: () => this.state.save(),
@@ -89,121 +120,92 @@ export class Messages implements Feature, Delivery {
     convertForRestore: (head) => head,
   };
   readonly capacity: Capacity;
-  /** Only `apply` and a restore may change it. */
+  /** The replicated state. Only applying an entry or restoring a snapshot may change it. */
   state = new MessageState();
-  readonly #core: ReplicaCore;
+  readonly #core: Core;
+  /** The message or timer whose command is running. */
   #running: Message | undefined;
-  /** The letters that the entry with this index has added. */
+  /** The latest entry that has added messages, and their number: see {@link RUNS_PER_ADDED}. */
   #added = { index: 0, count: 0 };
-  /** Whether the last entry has left more than the next hops of chains. Only a hint for the leader. */
+  /** Whether the last entry has reached its limit of runs. Not replicated: only {@link nextDueMs} reads it. */
   #isBehind = false;
 
-  constructor(core: ReplicaCore) {
+  constructor(core: Core) {
     this.#core = core;
     this.capacity = new Capacity(core, this);
   }
 
-  get status(): MessageStatus {
-    const { failed, mailboxes } = this.state;
-    const waiting = mailboxes.waiting.toArray().reduce((sum, { count }) => sum + count, 0);
-    return { pending: mailboxes.total.count, waiting, failed: failed.count };
-  }
-
-  /** The leader appends an entry at once for a time in the past, and at its next tick for the present. */
-  get nextDueMs(): number {
-    const { mailboxes, retryMs } = this.state;
-    if (mailboxes.ready.size > 0) return this.#isBehind ? 0 : this.#core.time;
-    return mailboxes.waiting.size > 0 ? retryMs : Infinity;
-  }
-
-  list(selection: MessageSelection): MessageList {
-    return listMessages(this.#core, this.state, selection);
-  }
-
+  /** Replaces the state; by default, with one that has no letters. */
   reset(state = new MessageState()): void {
     this.state = state;
     this.#added = { index: 0, count: 0 };
   }
 
+  // Accepting messages and timers
+
   assertRoom(receiver: Address, uncommitted: Backlog, cause: CommandCause): void {
     if (cause === 'client') this.capacity.admitFromClient(receiver, uncommitted);
     else if (this.#running) this.capacity.admitFromAccepted(this.#running, receiver, uncommitted);
+    // `sessionEnded()` has no limit, because it cannot wait: see `getAllowance`.
   }
 
+  /** @param cause The letter whose command has sent the messages, if any. */
   send(messages: readonly NewMessage[], from: Address, cause = this.#running): void {
-    const [sender, timeMs] = [this.#format(from), this.#core.time];
+    const sender = this.#formatAddress(from);
+    // Only a message continues a chain. Each message of a client or timer begins its own.
     const previous = cause?.timer === undefined ? cause : undefined;
-    const hops = previous ? previous.hops + 1 : 0;
     for (const { args, key, machine, operation, principal, reply } of messages) {
-      const chain = previous?.chain ?? ++this.state.lastChain;
-      // A copy, because a view would keep the encoder's whole buffer.
-      const copy = new Uint8Array(args);
+      // The arguments are copied, because they are views that would keep the encoder's whole buffer in memory.
       this.post({
         machine,
         operation,
-        args: copy,
+        args: new Uint8Array(args),
         key,
         sender,
-        timeMs,
+        timeMs: this.#core.time,
         timer: undefined,
-        chain,
-        hops,
+        chain: previous ? previous.chain : ++this.state.lastChain,
+        hops: previous ? previous.hops + 1 : 0,
         principal,
         reply: reply && { ...reply, args: new Uint8Array(reply.args) },
       });
     }
   }
 
-  /** Adds an accepted message to its mailbox, or passes it on to the group of its receiver. */
+  /** Adds an accepted message to its mailbox, or forwards it if its receiver is in another part of a split group. */
   post(message: Message): void {
     const { features, visibleIndex: index } = this.#core;
-    const route = features.ownership.findRoute(message.key);
-    if (route !== undefined) return features.ownership.forward(route, message);
-    this.state.mailboxes.add(this.#toLetter(message));
+    const neighbour = features.ownership.findRoute(message.key);
+    if (neighbour !== undefined) return features.ownership.forward(neighbour, message);
+    this.state.mailboxes.add(this.#createLetter(message));
     if (this.#added.index !== index) this.#added = { index, count: 0 };
     this.#added.count += 1;
   }
 
-  /** Removes the pending messages and timers of some instances, and returns them in order. */
-  extract(isSelected: (key: string) => boolean): readonly Message[] {
-    const { mailboxes } = this.state;
-    const all = [...mailboxes.ready.toArray(), ...mailboxes.listStopped()];
-    return mailboxes
-      .extract(all, ({ message: { key } }) => key !== undefined && isSelected(key))
-      .toSorted((left, right) => left.id - right.id)
-      .map(({ message }) => message);
-  }
-
+  /** Whether {@link fire} accepts more timers of a machine. Until it does, they stay with their owners. */
   takesTimers(machine: MachineId): boolean {
     return this.state.mailboxes.countTimers(machine) < MAX_WAITING_TIMERS;
   }
 
-  fire({ args, dueMs: timeMs, id: timer, machine, operation, principal }: Timer, key?: string): void {
+  /**
+   * Runs a timer that is due. Most timers succeed at once and never enter a mailbox.
+   *
+   * @param key The entity that owns the timer, unless a single machine does.
+   */
+  fire(timer: Timer, key?: string): void {
     const { mailboxes } = this.state;
-    const sender = this.#format({ machine, key });
-    const message = {
-      machine,
-      operation,
-      args,
-      key,
-      sender,
-      timeMs,
-      timer,
-      chain: 0,
-      hops: 0,
-      principal,
-      reply: undefined,
-    };
-    const isFirst = !mailboxes.hasEarlier(message) && this.#core.features.users.mayRun(principal, 'calls');
-    const failure = isFirst ? this.#attempt(message) : undefined;
-    if (isFirst && !failure) return;
-    const letter = this.#toLetter({ ...message, args: new Uint8Array(args) });
-    const mailbox = mailboxes.add(letter);
+    const message = this.#toMessage(timer, key);
+    const mayRunNow = !mailboxes.hasEarlier(message) && this.#core.quotas.mayRun(timer.principal, 'calls');
+    const failure = mayRunNow ? this.#attempt(message) : undefined;
+    if (mayRunNow && !failure) return;
+    // The arguments are copied, because they may be a view of a much larger buffer.
+    const mailbox = mailboxes.add(this.#createLetter({ ...message, args: new Uint8Array(message.args) }));
     if (failure) this.#handleFailure(mailbox, failure);
   }
 
   findTimer(owner: Address, id: TimerId): Message | undefined {
-    const message = this.state.mailboxes.findTimers(owner)?.get(id)?.[1].item.message;
+    const message = this.state.mailboxes.findTimers(owner)?.get(id)?.entry.item.message;
+    // A running timer is still in its mailbox, but it is too late to cancel it.
     return message === this.#running ? undefined : message;
   }
 
@@ -211,114 +213,165 @@ export class Messages implements Feature, Delivery {
     const { mailboxes } = this.state;
     const timers = mailboxes.findTimers(owner);
     if (!timers) return;
-    for (const each of id === undefined ? timers.keys() : [id])
-      if (this.findTimer(owner, each)) mailboxes.remove(...timers.get(each)!);
+    const places = id === undefined ? timers.values() : [timers.get(id)];
+    for (const place of places)
+      if (place && place.entry.item.message !== this.#running) mailboxes.remove(place);
   }
 
-  *runLast(limit: number): PausableWork {
-    const { count, index } = this.#added;
-    const added = index === this.#core.visibleIndex ? count : 0;
+  /** Removes the pending letters of the entities that move to another group, and returns them, the oldest first. */
+  extract(isSelected: (key: string) => boolean): readonly Message[] {
+    const { mailboxes } = this.state;
+    const all = [...mailboxes.ready.toArray(), ...mailboxes.listStopped()];
+    const letters = mailboxes.extract(all, ({ message: { key } }) => key !== undefined && isSelected(key));
+    return letters.toSorted((left, right) => left.id - right.id).map(({ message }) => message);
+  }
+
+  // Running them
+
+  /**
+   * The log time at which {@link runPending} has work. For a time in the past, the leader appends an entry at once.
+   * For the present time, it waits until its next tick, which slows down an endless chain.
+   */
+  get nextDueMs(): number {
+    const { mailboxes, retryMs } = this.state;
+    if (mailboxes.ready.size > 0) return this.#isBehind ? 0 : this.#core.time;
+    return mailboxes.waiting.size > 0 ? retryMs : Infinity;
+  }
+
+  /**
+   * Runs letters at the end of an entry: first the waiting ones if their retry is due, then the ready ones.
+   *
+   * @param limit The number of runs for each of these two, if the entry has added no messages.
+   */
+  *runPending(limit: number): PausableWork {
+    const addedCount = this.#added.index === this.#core.visibleIndex ? this.#added.count : 0;
     if (this.state.retryMs <= this.#core.time) yield* this.#retryWaiting(limit);
-    yield* this.#runReady(Math.min(limit + RUNS_PER_ADDED * added, MAX_RUNS));
+    yield* this.#runReady(Math.min(limit + RUNS_PER_ADDED * addedCount, MAX_RUNS));
   }
 
   *#runReady(limit: number): PausableWork {
-    const { lastId, mailboxes } = this.state;
-    let [left, skipped] = [limit, 0];
-    for (; left > 0 && skipped < mailboxes.ready.size; left--) {
+    const { mailboxes } = this.state;
+    const lastIdBefore = this.state.lastId;
+    let left = limit;
+    // When all ready mailboxes were skipped in a row, only chains that must pause are left.
+    let skippedInARow = 0;
+    for (; left > 0 && skippedInARow < mailboxes.ready.size; left--) {
       yield;
-      const mailbox = mailboxes.ready.first!;
-      const { id, message } = mailbox.letters.first!;
-      const isPaused = id > lastId && message.hops % HOPS_PER_ENTRY === 0;
-      skipped = isPaused ? skipped + 1 : 0;
-      if (isPaused) mailboxes.requeue(mailbox, false);
-      else this.#runFirst(mailbox);
+      const mailbox = mailboxes.ready.first;
+      if (!mailbox) break;
+      const { id, message } = mailbox.first;
+      const isNew = id > lastIdBefore;
+      if (isNew && message.hops % HOPS_PER_ENTRY === 0) {
+        skippedInARow += 1;
+        mailboxes.requeue(mailbox, 'ready');
+      } else {
+        skippedInARow = 0;
+        this.#runFirst(mailbox);
+      }
     }
     this.#isBehind = left === 0;
   }
 
+  /** Tries the first letter of each waiting mailbox again. A mailbox that still has to wait moves to the end. */
   *#retryWaiting(limit: number): PausableWork {
     const { waiting } = this.state.mailboxes;
+    let left = limit;
     let futile = 0;
-    for (let left = limit; futile < Math.min(waiting.size, MAX_FUTILE_RETRIES);) {
-      // The next entry continues the round.
+    while (futile < Math.min(waiting.size, MAX_FUTILE_RETRIES)) {
+      // `retryMs` stays in the past, so the next entry continues this round.
       if (left === 0) return;
       yield;
-      if (this.#runFirst(waiting.first!)) left--;
-      else futile++;
+      if (!waiting.first) break;
+      const failure = this.#runFirst(waiting.first);
+      if (failure?.kind === 'transient') futile += 1;
+      else left -= 1;
     }
     this.state.retryMs = this.#core.time + RETRY_INTERVAL_MS;
   }
 
-  /** Returns false if the letter has to wait. It stays first meanwhile, before any that it sends to itself. */
-  #runFirst(mailbox: Mailbox): boolean {
+  /**
+   * Runs the first letter of a mailbox, unless another letter or its user's turn must come first.
+   *
+   * @returns The failure, if the letter was tried and has failed.
+   */
+  #runFirst(mailbox: Mailbox): DeliveryFailure | undefined {
     const { mailboxes } = this.state;
-    const { message } = mailbox.letters.first!;
-    let failure: DeliveryFailure | undefined;
-    if (mailbox.isShared && mailboxes.hasEarlier(message)) mailboxes.setAside(mailbox);
-    else if (!this.#core.features.users.mayRun(message.principal, 'calls')) this.#hold(mailbox);
-    else if ((failure = this.#attempt(message))) this.#handleFailure(mailbox, failure);
+    const { message } = mailbox.first;
+    if (mailbox.isShared && mailboxes.hasEarlier(message)) {
+      // An earlier message of the same sender was set aside, so this one queues after it.
+      mailboxes.setAside(mailbox);
+      return undefined;
+    }
+    if (!this.#core.quotas.mayRun(message.principal, 'calls')) {
+      this.#holdFirst(mailbox);
+      return undefined;
+    }
+    // The letter stays in its mailbox during the attempt. If it has to wait, it is still ahead of all later ones.
+    const failure = this.#attempt(message);
+    if (failure) this.#handleFailure(mailbox, failure);
     else mailboxes.shift(mailbox);
-    return !failure?.isPassing;
+    return failure;
   }
 
-  /** Lets the first letter of a mailbox wait for the turn of its user. */
-  #hold(mailbox: Mailbox): void {
-    const { mailboxes } = this.state;
-    const own = mailbox.isShared ? mailboxes.setAside(mailbox) : mailbox;
-    own.reason = NO_TURN;
-    mailboxes.hold(own);
-    this.#core.features.users.hold(own.letters.first!.message.principal!);
-  }
-
+  /** Runs the command of a letter, and sends its reply. Returns `undefined` if that has finished the letter. */
   #attempt(message: Message): DeliveryFailure | undefined {
-    const { commands, features, machines } = this.#core;
-    const used = this.capacity.deadLetterFraction;
-    // A command that is not rolled back cannot wait after it has thrown. It has a reserve, and then waits before.
-    const hasReserve = used >= 1 && machines.find(message.machine)?.active.isTransactional === false;
-    if (hasReserve && used >= 2) return { error: NO_ROOM, isPassing: true };
+    const { commands, machines, quotas } = this.#core;
+    // Without room for a dead letter, a command that throws normally waits, and runs again later. A machine without
+    // rollback cannot run a command twice. So it has a reserve for dead letters, and beyond that waits before it runs.
+    const usedFraction = this.capacity.deadLetterFraction;
+    const usesReserve = usedFraction >= 1 && machines.find(message.machine)?.active.isTransactional === false;
+    const hasRoom = usedFraction < (usesReserve ? RESERVE_WITHOUT_ROLLBACK : 1);
+    if (usesReserve && !hasRoom) return NO_ROOM;
+
     this.#running = message;
-    const outcome = features.users.runDeferred(message.principal, 'calls', () => commands.deliver(message));
+    const outcome = quotas.runDeferred(message.principal, 'calls', () => commands.deliver(message));
     this.#running = undefined;
-    if (outcome instanceof Uint8Array) return this.#reply(message, 'value', outcome);
-    if (outcome.isPassing) return outcome;
-    // A quota says nothing about the command, which its sender may rely on to undo an earlier one.
-    if (message.reply && !outcome.isAboveQuota)
-      return this.#reply(
-        message,
-        'error',
-        encodeStableError(this.#core, outcome.thrown, getCommand(this.#core, message)),
-      );
-    return used >= 1 && !hasReserve ? { error: NO_ROOM, isPassing: true } : outcome;
+
+    if (outcome.kind === 'succeeded') {
+      this.#reply(message, 'value', outcome.result);
+      return undefined;
+    }
+    if (outcome.kind === 'transient') return outcome;
+    // An exceeded quota is not sent as a reply, because the command itself has not failed. It may be the step that
+    // undoes an earlier one, such as a refund, so it stays where an operator can retry it.
+    if (outcome.kind === 'failed' && message.reply) {
+      const error = encodeStableError(this.#core, outcome.thrown, formatCommand(this.#core, message));
+      this.#reply(message, 'error', error);
+      return undefined;
+    }
+    return hasRoom ? outcome : NO_ROOM;
   }
 
-  /** A reply takes the place of its message, so it needs no room. */
-  #reply(message: Message, kind: 'value' | 'error', outcome: Uint8Array): undefined {
+  /**
+   * Sends the outcome of a message to its sender, if that has requested a reply. The limits are not checked, because
+   * the reply takes the place of the message.
+   */
+  #reply(message: Message, kind: 'value' | 'error', outcome: Uint8Array): void {
     if (!message.reply) return;
     const { codec } = this.#core;
     const { key, machine, operation } = message.reply;
-    const args = codec.encode([...(codec.decode(message.reply.args) as unknown[]), kind, outcome]);
-    this.send(
-      [{ machine, operation, args, key, principal: message.principal, reply: undefined }],
-      message,
-      message,
-    );
+    const ownArguments = codec.decode(message.reply.args) as unknown[];
+    const args = codec.encode([...ownArguments, kind, outcome]);
+    const reply = { machine, operation, args, key, principal: message.principal, reply: undefined };
+    // The reply comes from the receiver of the message, and continues its chain.
+    this.send([reply], message, message);
   }
 
-  /** Lets the first letter of a mailbox wait, or keeps it as a dead letter. */
+  /** Makes the first letter of a mailbox wait, holds it, or keeps it as a dead letter. */
   #handleFailure(mailbox: Mailbox, failure: DeliveryFailure): void {
     const { state } = this;
-    const letter = mailbox.letters.first!;
+    const letter = mailbox.first;
     const error = { code: failure.error.code, message: shorten(failure.error.message, MAX_ERROR_LENGTH) };
-    if (failure.isAboveQuota && letter.message.principal?.id !== this.#core.principal?.id) {
-      // The quota may have been raised since. Only an entry of the user shows that.
-      this.#hold(mailbox);
-    } else if (failure.isPassing) {
+    if (failure.kind === 'transient') {
       if (!mailbox.isWaiting) this.#report('waits', letter, error);
       mailbox.reason = error;
-      state.mailboxes.requeue(mailbox, true);
+      state.mailboxes.requeue(mailbox, 'waiting');
+    } else if (failure.kind === 'above-quota' && this.#mayHaveOldQuotas(letter.message)) {
+      // The turn of the user is an entry with its current quotas. If the letter exceeds those too, it fails there.
+      this.#holdFirst(mailbox);
     } else {
-      // A new ID, so that a range of IDs never gains a letter that the operator has not seen.
+      // The dead letter gets a new, highest ID. An operator who has listed a range of IDs can then discard that
+      // range, and never removes a letter that has failed in the meantime.
       const dead = { id: ++state.lastId, message: letter.message, error };
       this.#report('failed', dead, error);
       state.addDeadLetter(dead);
@@ -326,38 +379,90 @@ export class Messages implements Feature, Delivery {
     }
   }
 
-  #resolve({ action, selection }: ResolveMessagesProposal): Uint8Array {
-    const { state } = this;
-    const isSelected = createFilter(this.#core, selection);
-    let selected: readonly Letter[] = [];
-    if (selection.state === 'failed') {
-      selected = [...state.deadLetters.values()].filter(isSelected);
-      for (const letter of selected) state.removeDeadLetter(letter);
-      // A timer has fired: its owner can no longer cancel it, and may have reused its ID.
-      if (action === 'retry') for (const { message } of selected) this.post({ ...message, timer: undefined });
-    } else if (action === 'discard') {
-      selected = state.mailboxes.extract(state.mailboxes.listStopped(), isSelected);
-    }
-    if (action === 'discard')
-      for (const { message } of selected) this.#reply(message, 'error', this.#core.codec.encode(DISCARDED));
-    return this.#core.codec.encode(selected.length);
+  /**
+   * A message carries the quotas that its user had when it was sent. An operator may have raised them since, which a
+   * replica only sees in an entry of that same user.
+   */
+  #mayHaveOldQuotas({ principal }: Message): boolean {
+    return principal !== undefined && principal.id !== this.#core.principal?.id;
   }
 
+  /** Makes the first letter of a mailbox wait for the turn of its user, without delaying other senders. */
+  #holdFirst(mailbox: Mailbox): void {
+    const { mailboxes } = this.state;
+    const own = mailbox.isShared ? mailboxes.setAside(mailbox) : mailbox;
+    own.reason = NO_TURN;
+    const user = mailboxes.hold(own);
+    this.#core.quotas.hold(user);
+  }
+
+  // Serving operators
+
+  get status(): MessageStatus {
+    const { failed, mailboxes } = this.state;
+    const waiting = mailboxes.waiting.toArray().reduce((sum, { count }) => sum + count, 0);
+    return { pending: mailboxes.total.count, waiting, failed: failed.count };
+  }
+
+  list(selection: MessageSelection): MessageList {
+    return listMessages(this.#core, this.state, selection);
+  }
+
+  /** Retries or discards the letters that an operator has selected. Returns their number. */
+  resolve({ action, selection }: ResolveMessagesProposal): number {
+    // Waiting letters are retried anyway.
+    if (action === 'retry' && selection.state === 'waiting') return 0;
+    const letters = this.#removeSelected(selection);
+    for (const { message } of letters) {
+      // A failed timer is retried as a message. It has fired, so its owner can no longer cancel it, and may have
+      // reused its ID.
+      if (action === 'retry') this.post({ ...message, timer: undefined });
+      else this.#reply(message, 'error', this.#core.codec.encode(DISCARDED));
+    }
+    return letters.length;
+  }
+
+  #removeSelected(selection: MessageSelection): readonly Letter[] {
+    const { state } = this;
+    const isSelected = createFilter(this.#core, selection);
+    if (selection.state === 'waiting') return state.mailboxes.extract(state.mailboxes.listStopped(), isSelected);
+    const selected = [...state.deadLetters.values()].filter(isSelected);
+    for (const letter of selected) state.removeDeadLetter(letter);
+    return selected;
+  }
+
+  /** Reports to the node, for its log and metrics, that a letter has begun to wait or has failed. */
   #report(outcome: 'failed' | 'waits', { id, message }: Letter, error: MessageError): void {
     const { effects, visibleIndex: index } = this.#core;
     const { key, principal, sender } = message;
-    const command = getCommand(this.#core, message);
-    effects.addEffects([
-      { kind: `${getKind(message)}-${outcome}`, index, id, sender, command, key, principal, ...error },
-    ]);
+    const kind = `${getKind(message)}-${outcome}` as const;
+    const command = formatCommand(this.#core, message);
+    effects.addEffects([{ kind, index, id, sender, command, key, principal, ...error }]);
   }
 
-  #toLetter(message: Message): Letter {
+  #createLetter(message: Message): Letter {
     return { id: ++this.state.lastId, message };
   }
 
-  #format({ key, machine }: Address): string {
-    const name = this.#core.machines.findName(machine)!;
+  #toMessage({ args, dueMs, id, machine, operation, principal }: Timer, key: string | undefined): Message {
+    return {
+      machine,
+      operation,
+      args,
+      key,
+      sender: this.#formatAddress({ machine, key }),
+      timeMs: dueMs,
+      timer: id,
+      chain: 0,
+      hops: 0,
+      principal,
+      reply: undefined,
+    };
+  }
+
+  /** Returns `machine`, or `machine/key` for an entity. */
+  #formatAddress({ key, machine }: Address): string {
+    const name = this.#core.machines.findName(machine) ?? `#${machine}`;
     return key === undefined ? name : `${name}/${key}`;
   }
 }

@@ -1,28 +1,39 @@
-/** Selects and describes letters for an operator. */
+/** Finds the dead and waiting letters that an operator has selected, and describes them. */
 import {
   MAX_LISTED_MESSAGES,
   type MessageList,
+  type MessageRecord,
   type MessageSelection,
   toJson,
 } from '../../../protocol/index.js';
+import type { ReplicaContext } from '../replica-context.js';
 import type { Message } from './delivery.js';
-import type { ReplicaCore } from '../replica-core.js';
 import { getKind, type Letter } from './message.js';
-import type { DeadLetter, MessageState } from './message-state.js';
+import type { MessageState, StoppedLetter } from './message-state.js';
 
-/** The length of the arguments in a list, and in a single record. */
-const [LISTED_LENGTH, SINGLE_LENGTH] = [2_048, 1_000_000];
+/** The most characters that a record shows of its arguments, if the list has several records. */
+const MAX_ARGUMENTS_LENGTH = 2_048;
+/** The most characters that a record shows of its arguments, if the operator has selected only this one. */
+const MAX_SINGLE_ARGUMENTS_LENGTH = 1_000_000;
+/** A list sorts and cuts its candidates whenever it has this many, because the heap may be nearly full of letters. */
+const MAX_CANDIDATES = 10 * MAX_LISTED_MESSAGES;
 
-/** Returns `machine.method`, with the activated names, which are equal on all replicas. */
-export function getCommand({ machines }: ReplicaCore, { machine, operation }: Message): string {
+/**
+ * Returns the command of a message as `machine.method`. The names are those that the group has activated, not those
+ * of this build, so they are equal on all replicas.
+ */
+export function formatCommand({ machines }: ReplicaContext, { machine, operation }: Message): string {
   const table = machines.findTable(machine);
-  return `${table?.name ?? `#${machine}`}.${table?.operations.get(operation)?.name ?? `#${operation}`}`;
+  const machineName = table?.name ?? `#${machine}`;
+  const methodName = table?.operations.get(operation)?.name ?? `#${operation}`;
+  return `${machineName}.${methodName}`;
 }
 
-export function createFilter(core: ReplicaCore, selection: MessageSelection): (letter: Letter) => boolean {
+/** Returns the test for all conditions of a selection, except for its `state`. */
+export function createFilter(core: ReplicaContext, selection: MessageSelection): (letter: Letter) => boolean {
   const { command, from = 0, key, to = Infinity } = selection;
   const hasCommand = (message: Message): boolean =>
-    command === core.machines.findTable(message.machine)?.name || command === getCommand(core, message);
+    command === core.machines.findTable(message.machine)?.name || command === formatCommand(core, message);
   return ({ id, message }) =>
     id >= from &&
     id <= to &&
@@ -30,47 +41,65 @@ export function createFilter(core: ReplicaCore, selection: MessageSelection): (l
     (command === undefined || hasCommand(message));
 }
 
+/** Counts the selected letters, and describes those with the lowest IDs. */
 export function listMessages(
-  core: ReplicaCore,
+  core: ReplicaContext,
   state: MessageState,
   selection: MessageSelection,
 ): MessageList {
   const isSelected = createFilter(core, selection);
-  let [first, count, lastId] = [[] as DeadLetter[], 0, 0];
-  // Keeps few of them, because the heap may be full of messages.
-  for (const letter of selection.state === 'failed' ? state.deadLetters.values() : listWaiting(state)) {
+  const letters = selection.state === 'failed' ? state.deadLetters.values() : listWaiting(state);
+  let candidates: StoppedLetter[] = [];
+  let count = 0;
+  let lastId = 0;
+  for (const letter of letters) {
     if (!isSelected(letter)) continue;
     count += 1;
     lastId = Math.max(lastId, letter.id);
-    if (first.push(letter) === 10 * MAX_LISTED_MESSAGES) first = keepFirst(first);
+    candidates.push(letter);
+    if (candidates.length === MAX_CANDIDATES) candidates = keepLowestIds(candidates);
   }
-  const maxLength = count === 1 ? SINGLE_LENGTH : LISTED_LENGTH;
-  const records = keepFirst(first).map(({ error, id, message }) => {
-    const { args, key, principal, sender, timeMs } = message;
-    const values = (core.codec.decode(args) as unknown[]).slice(key === undefined ? 0 : 1);
-    const call = {
-      command: getCommand(core, message),
-      key,
-      args: shorten(toJson(values).slice(1, -1), maxLength),
-    };
-    return { id, kind: getKind(message), sender, ...call, principal: principal?.id, timeMs, error };
-  });
+  const maxLength = count === 1 ? MAX_SINGLE_ARGUMENTS_LENGTH : MAX_ARGUMENTS_LENGTH;
+  const records = keepLowestIds(candidates).map((letter) => toRecord(core, letter, maxLength));
   return { count, lastId, records };
 }
 
-function keepFirst(letters: readonly DeadLetter[]): DeadLetter[] {
+function keepLowestIds(letters: readonly StoppedLetter[]): StoppedLetter[] {
   return letters.toSorted((left, right) => left.id - right.id).slice(0, MAX_LISTED_MESSAGES);
 }
 
-function* listWaiting({ mailboxes }: MessageState): Iterable<DeadLetter> {
+/** Yields the letters of all stopped mailboxes. Each has the error that stops the first letter of its mailbox. */
+function* listWaiting({ mailboxes }: MessageState): Iterable<StoppedLetter> {
   for (const { letters, reason } of mailboxes.listStopped()) {
     for (let entry = letters.firstEntry; entry; entry = entry.after)
       yield { id: entry.item.id, message: entry.item.message, error: reason };
   }
 }
 
-/** Copies, because a slice keeps the whole text in memory and may split a surrogate pair. */
+function toRecord(core: ReplicaContext, letter: StoppedLetter, maxArgumentsLength: number): MessageRecord {
+  const { error, id, message } = letter;
+  const { key, principal, sender, timeMs } = message;
+  const values = core.codec.decode(message.args) as unknown[];
+  // The first argument of a message to an entity is its key, which the record has already.
+  const array = toJson(key === undefined ? values : values.slice(1));
+  const withoutBrackets = array.slice(1, -1);
+  return {
+    id,
+    kind: getKind(message),
+    sender,
+    command: formatCommand(core, message),
+    key,
+    args: shorten(withoutBrackets, maxArgumentsLength),
+    principal: principal?.id,
+    timeMs,
+    error,
+  };
+}
+
+/** Cuts a text to `maxLength` characters, including an ellipsis. */
 export function shorten(text: string, maxLength: number): string {
   const start = text.length > maxLength ? `${text.slice(0, maxLength - 1)}…` : text;
+  // The detour through UTF-8 copies the text, because a slice would keep all of the original in memory. It also
+  // replaces half of a surrogate pair that the cut has left.
   return new TextDecoder().decode(new TextEncoder().encode(start));
 }

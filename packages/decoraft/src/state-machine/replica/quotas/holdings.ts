@@ -1,30 +1,14 @@
-/** The seam for the quotas of users. A user is a principal that the leader has logged with quotas. */
+/** The things that count towards the quotas of a user: a principal that the leader has logged with quotas. */
 import { DecoraftError, type LoggedPrincipal } from '../../../base/index.js';
-import type { CommandPosition } from '../calls/running-command.js';
 
 /** The things that count for a user while the group keeps them. */
 export type Holding = 'entities' | 'storedBytes' | 'timers' | 'messages';
 
-/** The runs in each lane between two turns of a user. A change needs a new `SEMANTICS_VERSION`. */
+/** The holdings of one user in some entities. */
+export type Usage = Record<Exclude<Holding, 'messages'>, number>;
+
+/** The runs of each kind of deferred work between two turns of a user. A change needs a new `SEMANTICS_VERSION`. */
 export const RUNS_PER_TURN = 32;
-
-/** Timers and messages are `calls`. `sessionEnded()` has its own lane, or endless calls would keep locks. */
-export type Lane = 'calls' | 'releases';
-
-export interface Users {
-  /** Whether deferred work of the principal may run now. Otherwise it must wait for the user's turn. */
-  mayRun(principal: LoggedPrincipal | undefined, lane: Lane): boolean;
-  /** Stops the timers and messages of a user until its turn. */
-  hold(user: LoggedPrincipal): void;
-  /** Runs a timer, a message or `sessionEnded()` at the expense of the principal that has caused it. */
-  runDeferred<Result>(principal: LoggedPrincipal | undefined, lane: Lane, work: () => Result): Result;
-  /** Names the principal that pays for the time from now on. Has no influence on the state. */
-  bill(principal: LoggedPrincipal | undefined): void;
-  /** Returns the part of its quota that the principal would fill with `added` more: 1 is full. */
-  getFraction(principal: LoggedPrincipal | undefined, holding: Holding, added: number): number;
-  /** @throws QuotaError If the command may not add this much. */
-  assertRoom(command: CommandPosition, holding: Holding, added: number): void;
-}
 
 export class QuotaError extends DecoraftError {
   constructor(user: string, quota: Holding, limit: number) {

@@ -12,31 +12,37 @@
  *
  * The numbers in this file are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
-import { ByteReader, ByteWriter, type LoggedPrincipal, type StoredQuotas } from '../../../base/index.js';
+import { ByteReader, ByteWriter, type LoggedPrincipal } from '../../../base/index.js';
 import { readMany, readPrincipal, writePrincipal } from '../../../protocol/index.js';
 import type { CommandPosition } from '../calls/running-command.js';
-import type { ReplicaCore } from '../replica-core.js';
-import type { EntryHandlers, Feature } from '../seams.js';
+import type { MessageState } from '../messages/message-state.js';
+import type { ReplicaContext } from '../replica-context.js';
+import type { Sessions } from '../sessions.js';
 import type { Section, SectionData } from '../snapshot/sections.js';
-import { type Holding, type Lane, QuotaError, RUNS_PER_TURN, type Users } from './holdings.js';
-import type { EntityStores } from '../../features/entities/feature.js';
-import type { Messages } from '../messages/messages.js';
+import type { Timers } from '../timers.js';
+import { type Holding, QuotaError, RUNS_PER_TURN } from './holdings.js';
 
 /** The part of a quota that each cause may fill. Accepted work needs room to finish: see `getAllowance`. */
 const STOPS_AT = { client: 1, message: 2, timer: 2, 'session-end': Infinity } as const;
 
+/**
+ * The kinds of work that a user causes for later. `calls` are its timers and messages. `releases` are the runs of
+ * `sessionEnded()`: they count separately, because a user with endless timers would otherwise keep its locks.
+ */
+type DeferredWork = 'calls' | 'releases';
+
 /** The deferred work of a user since its last turn. */
-export interface UserRuns extends Record<Lane, number> {
+export interface UserRuns extends Record<DeferredWork, number> {
   readonly principal: LoggedPrincipal;
 }
 
-type Core = ReplicaCore & { readonly entities: EntityStores; readonly messages: Messages };
+interface Core extends ReplicaContext {
+  readonly sessions: Sessions;
+  readonly timers: Timers;
+  readonly messages: { readonly state: MessageState };
+}
 
-export class UserQuotas implements Feature, Users {
-  readonly users: Users = this;
-  readonly entries: EntryHandlers = {
-    'user-turns': ({ users }) => users.forEach((id) => this.#beginTurn(id)),
-  };
+export class UserQuotas {
   readonly section: Section = {
     name: 'quotas',
     save: () => this.#save(),
@@ -56,17 +62,20 @@ export class UserQuotas implements Feature, Users {
     this.#core = core;
   }
 
-  mayRun(principal: LoggedPrincipal | undefined, lane: Lane): boolean {
-    return !principal?.quotas || (this.active.get(principal.id)?.[lane] ?? 0) < RUNS_PER_TURN;
+  /** Whether deferred work of the principal may run now. Otherwise it must wait for the user's turn. */
+  mayRun(principal: LoggedPrincipal | undefined, kind: DeferredWork): boolean {
+    return !principal?.quotas || (this.active.get(principal.id)?.[kind] ?? 0) < RUNS_PER_TURN;
   }
 
+  /** Stops the timers and messages of a user until its turn. */
   hold(user: LoggedPrincipal): void {
     this.#count(user, 'calls', RUNS_PER_TURN);
   }
 
-  runDeferred<Result>(principal: LoggedPrincipal | undefined, lane: Lane, work: () => Result): Result {
+  /** Runs a timer, a message or `sessionEnded()` at the expense of the principal that has caused it. */
+  runDeferred<Result>(principal: LoggedPrincipal | undefined, kind: DeferredWork, work: () => Result): Result {
     const before = this.#payer;
-    if (principal?.quotas) this.#count(principal, lane, 1);
+    if (principal?.quotas) this.#count(principal, kind, 1);
     this.bill(principal);
     try {
       return work();
@@ -75,6 +84,7 @@ export class UserQuotas implements Feature, Users {
     }
   }
 
+  /** Names the principal that pays for the time from now on. Has no influence on the state. */
   bill(principal: LoggedPrincipal | undefined): void {
     const payer = principal?.quotas && principal;
     if (payer !== this.#payer) this.onPayer?.(payer);
@@ -83,46 +93,54 @@ export class UserQuotas implements Feature, Users {
 
   /** Returns how much the group keeps for a user. */
   getUsed(user: string, holding: Holding): number {
-    const { entities, messages, timers } = this.#core;
+    const { machines, messages, timers } = this.#core;
     const { byUser } = messages.state.mailboxes;
     if (holding === 'messages') return byUser.message.get(user);
     let used = holding === 'timers' ? timers.byUser.get(user) + byUser.timer.get(user) : 0;
-    for (const store of entities.stores.values()) used += store.getUsage(user)[holding];
+    for (const keys of machines.keyed) used += keys.getUsage(user)[holding];
     return used;
   }
 
+  /** Returns the part of its quota that the principal would fill with `added` more: 1 is full. */
   getFraction(principal: LoggedPrincipal | undefined, holding: Holding, added: number): number {
-    const quotas = this.#getQuotas(principal);
-    return quotas ? (this.getUsed(principal!.id, holding) + added) / quotas[holding] : 0;
+    if (!principal?.quotas) return 0;
+    return (this.getUsed(principal.id, holding) + added) / this.#getLimit(principal, holding);
   }
 
+  /** @throws QuotaError If the command may not add this much. */
   assertRoom({ cause, principal }: CommandPosition, holding: Holding, added: number): void {
-    // Earlier messages have overdrawn these. Further ones would be accepted, and then fail.
-    for (const each of holding === 'messages' && cause === 'client'
-      ? (['entities', 'storedBytes'] as const)
-      : [])
-      if (this.getFraction(principal, each, 0) > 1)
-        throw new QuotaError(principal!.id, each, this.#getQuotas(principal)![each]);
-    if (added > 0 && this.getFraction(principal, holding, added) > STOPS_AT[cause])
-      throw new QuotaError(principal!.id, holding, this.#getQuotas(principal)![holding]);
+    if (!principal?.quotas) return;
+    if (holding === 'messages' && cause === 'client') {
+      // Messages may overdraw the quotas of entities. If they have, further ones would be accepted and then fail.
+      this.#assertBelow(1, principal, 'entities', 0);
+      this.#assertBelow(1, principal, 'storedBytes', 0);
+    }
+    if (added > 0) this.#assertBelow(STOPS_AT[cause], principal, holding, added);
   }
 
-  /** An entry of the user has newer quotas than the work that it has deferred. */
-  #getQuotas(principal: LoggedPrincipal | undefined): StoredQuotas | undefined {
-    const { principal: ofEntry } = this.#core;
-    return principal?.quotas && (ofEntry?.id === principal.id ? ofEntry : principal).quotas;
+  #assertBelow(maxFraction: number, user: LoggedPrincipal, holding: Holding, added: number): void {
+    if (this.getFraction(user, holding, added) > maxFraction)
+      throw new QuotaError(user.id, holding, this.#getLimit(user, holding));
   }
 
-  #count(principal: LoggedPrincipal, lane: Lane, runs: number): void {
+  /** Prefers the quotas in the current entry, if it is the user's: deferred work has inherited older ones. */
+  #getLimit(user: LoggedPrincipal, holding: Holding): number {
+    const ofEntry = this.#core.principal;
+    const { quotas } = ofEntry?.id === user.id ? ofEntry : user;
+    return quotas?.[holding] ?? Infinity;
+  }
+
+  #count(principal: LoggedPrincipal, kind: DeferredWork, runs: number): void {
     const user = this.active.get(principal.id) ?? { principal, calls: 0, releases: 0 };
-    user[lane] = Math.min(user[lane] + runs, RUNS_PER_TURN);
+    user[kind] = Math.min(user[kind] + runs, RUNS_PER_TURN);
     this.active.set(principal.id, user);
     // Early, so that a user within its quota seldom waits.
-    if (2 * user[lane] >= RUNS_PER_TURN || this.#core.messages.state.mailboxes.held.has(principal.id))
+    if (2 * user[kind] >= RUNS_PER_TURN || this.#core.messages.state.mailboxes.held.has(principal.id))
       this.urgent.add(user);
   }
 
-  #beginTurn(id: string): void {
+  /** Applies the turn of a user: its deferred work may run again. */
+  beginTurn(id: string): void {
     const { messages, sessions } = this.#core;
     const user = this.active.get(id);
     if (!user) return;

@@ -1,17 +1,13 @@
-/** The seam through which calls reach the fields that `table()` declares. */
+/** The tables of an instance, as the code that runs its commands and queries uses them. */
 import type { AnyTable } from '../../api/table.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 
-/** Runs a check that may pass later. Its error makes a message or timer wait. */
+/** Runs a check whose error is transient: see `calls/transient-errors.ts`. */
 export type Demand = (check: () => void) => void;
 
-export interface Tables {
+export interface TableOpener {
   /** Returns `undefined` if the class has no table. Valid until anything else changes the state. */
   open(machine: RegisteredMachine): OpenTables | undefined;
-  /** Runs a query or an access rule, which may read the tables of its instance. */
-  read<Result>(machine: RegisteredMachine, work: () => Result): Result;
-  /** Empties the tables of an instance that a command has destroyed. */
-  destroy(machine: RegisteredMachine): void;
 }
 
 /** The tables of one instance. Nothing else sees their changes before {@link commit}, so they need no rollback. */

@@ -3,7 +3,7 @@ import type { MachineId } from '../../../protocol/index.js';
 import { type MachineRows, toPrefixRange } from '../../../rows/index.js';
 import type { WatchedRows } from '../calls/live-queries.js';
 import type { VersionedMachine } from '../machines/versioned-machine.js';
-import type { ReplicaCore } from '../replica-core.js';
+import type { ReplicaContext } from '../replica-context.js';
 import { decodeDirectory, encodeDirectory, GARBAGE, OWNERS, readOwner, toTablePrefix } from './layout.js';
 import { createSummary } from './summary.js';
 
@@ -19,9 +19,9 @@ export class TableStore {
   /** Like {@link rows}, for reads on which a live query depends. */
   readonly watched: WatchedRows;
   summary = createSummary();
-  readonly #core: ReplicaCore;
+  readonly #core: ReplicaContext;
 
-  constructor(core: ReplicaCore, id: MachineId) {
+  constructor(core: ReplicaContext, id: MachineId) {
     const rows = core.rows.forMachine(id);
     this.#core = core;
     this.id = id;

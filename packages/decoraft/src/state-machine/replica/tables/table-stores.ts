@@ -26,11 +26,9 @@ import { type ActivatedOperations, toActivatedOperations } from '../machines/mac
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { VersionedMachine } from '../machines/versioned-machine.js';
 import type { PausableWork } from '../pausable.js';
-import type { ReplicaCore } from '../replica-core.js';
-import type { Feature } from '../seams.js';
+import type { ReplicaContext } from '../replica-context.js';
 import type { ReplicaSnapshotHeader } from '../snapshot/replica-snapshot.js';
 import type { Section, SectionData } from '../snapshot/sections.js';
-import type { Tables } from './open-tables.js';
 import { CallTables, type RowListener } from './call-tables.js';
 import { Draft } from './draft.js';
 import { GARBAGE, readEntityKey, readOwner } from './layout.js';
@@ -42,8 +40,7 @@ const DELETED_PER_STEP = 1_000;
 const STEP_INTERVAL_MS = 20;
 
 /** The tables of all machines. */
-export class TableStores implements Feature, Tables {
-  readonly tableFields: Tables = this;
+export class TableStores {
   readonly section: Section = {
     name: 'tables',
     save: () => this.#save(),
@@ -51,17 +48,17 @@ export class TableStores implements Feature, Tables {
     convertForRestore: (head) => head,
   };
   beforeRowChange: RowListener | undefined;
-  readonly #core: ReplicaCore;
+  readonly #core: ReplicaContext;
   /** Sorted by machine ID. Replicas may differ in those without rows. */
   #stores: readonly TableStore[] = [];
   #dueMs = 0;
 
-  constructor(core: ReplicaCore) {
+  constructor(core: ReplicaContext) {
     this.#core = core;
   }
 
-  /** Makes the node load the engine. */
-  host(machine: VersionedMachine): undefined {
+  /** Called when a machine is registered. If it has tables, the node loads the storage engine now, not in a call. */
+  prepare(machine: VersionedMachine): void {
     if (machine.newest.tables.length > 0 || machine.hasDroppedTables) this.getStore(machine.id);
   }
 
@@ -78,16 +75,19 @@ export class TableStores implements Feature, Tables {
     return this.#stores.filter(({ hasWork, summary }) => hasWork || summary.versions.size > 0);
   }
 
+  /** Returns `undefined` if the class has no table. Valid until anything else changes the state. */
   open(machine: RegisteredMachine): CallTables | undefined {
     if (machine.tables.length === 0) return undefined;
     return new CallTables(this.getStore(machine.id), machine, this.beforeRowChange);
   }
 
+  /** Runs a query or an access rule, which may read the tables of its instance. */
   read<Result>(machine: RegisteredMachine, work: () => Result): Result {
     const tables = this.open(machine);
     return tables ? tables.run(machine.instance, work) : work();
   }
 
+  /** Empties the tables of an instance that a command has destroyed. */
   destroy(machine: RegisteredMachine): void {
     if (machine.tables.length === 0) return;
     const draft = new Draft(this.getStore(machine.id), machine);
@@ -96,6 +96,7 @@ export class TableStores implements Feature, Tables {
     draft.save();
   }
 
+  /** Called when the group has activated other code of a machine. */
   switched(before: ActivatedOperations, after: ActivatedOperations): void {
     const store = this.#stores.find(({ id }) => id === after.activated.machine);
     if (!store) return;
