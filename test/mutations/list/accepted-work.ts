@@ -45,8 +45,8 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     test: 'test/space/full.test.ts',
     title: 'although its next snapshot fails',
     file: `${SOURCES}/host/snapshots/snapshots.ts`,
-    find: 'clock.monotonicMs() >= this.#nextMeasurementMs',
-    replace: '!this.#isBackingOff',
+    find: 'this.#backoff.mayMeasure',
+    replace: '!this.#backoff.isActive',
   },
   {
     name: 'a part of main fails without ending its node',

@@ -126,7 +126,7 @@ export const SNAPSHOTS: readonly Mutation[] = [
   {
     name: 'the reports of a comparison make the next snapshot due',
     test: 'test/commands/divergence.test.ts',
-    file: 'packages/decoraft/src/host/snapshots/snapshots.ts',
+    file: 'packages/decoraft/src/host/snapshots/replay-cost.ts',
     find: ' - checker.countReportsAfter(index)',
     replace: '',
   },

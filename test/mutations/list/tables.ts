@@ -1,19 +1,19 @@
 import type { Mutation } from '../mutation.js';
 
 const FEATURES = 'packages/decoraft/src/state-machine/features';
-const TABLES = 'packages/decoraft/src/state-machine/replica/tables';
+const FOLDER = 'packages/decoraft/src/state-machine/replica/tables';
 
 export const TABLES: readonly Mutation[] = [
   {
     name: 'tables: a command that runs again keeps the rows of its first attempt',
-    file: `${TABLES}/call-tables.ts`,
+    file: `${FOLDER}/call-tables.ts`,
     find: '= [undefined, [], 0];',
     replace: '= [this.#draft, [], 0];',
     test: 'test/tables/tables.test.ts',
   },
   {
     name: 'tables: the rows of a migrated Map are stored again by each command',
-    file: `${TABLES}/call-tables.ts`,
+    file: `${FOLDER}/call-tables.ts`,
     find: 'initialRows.delete(instance);',
     replace: '',
     test: 'test/tables/upgrades.test.ts',
@@ -27,35 +27,35 @@ export const TABLES: readonly Mutation[] = [
   },
   {
     name: 'tables: a live query misses the clearing of its table',
-    file: `${TABLES}/draft.ts`,
+    file: `${FOLDER}/draft.ts`,
     find: 'this.rows.set(toTablePrefix(this.owner, head), undefined);',
     replace: 'void toTablePrefix;',
     test: 'test/tables/tables.test.ts',
   },
   {
     name: 'tables: an index of a table answers after the first step of its build',
-    file: `${TABLES}/table-rows.ts`,
+    file: `${FOLDER}/table-rows.ts`,
     find: 'if (used < limit && head.failedBehaviour === 0)',
     replace: 'if (head.failedBehaviour === 0)',
     test: 'test/tables/upgrades.test.ts',
   },
   {
     name: 'tables: a row migrates twice',
-    file: `${TABLES}/table-rows.ts`,
+    file: `${FOLDER}/table-rows.ts`,
     find: 'Math.max(row.version, this.#head!.version)',
     replace: 'this.#head!.version',
     test: 'test/tables/upgrades.test.ts',
   },
   {
     name: 'tables: a range shows rows that its command has deleted',
-    file: `${TABLES}/overlay.ts`,
+    file: `${FOLDER}/overlay.ts`,
     find: 'if (!isChanged) yield row;',
     replace: 'yield row;',
     test: 'test/tables/sqlite.slow.test.ts',
   },
   {
     name: 'tables: the garbage of a table includes its new rows',
-    file: `${TABLES}/table-store.ts`,
+    file: `${FOLDER}/table-store.ts`,
     find: 'from = toPrefixRange(to).to;',
     replace: 'from = to;',
     test: 'test/tables/tables.test.ts',

@@ -52,7 +52,7 @@ export interface RaftNodeOptions {
   readonly ports: HostPorts;
   readonly shared: SharedServerParts;
   readonly meters: GroupMeters;
-  /** See `SnapshotSchedulerOptions.limitCompaction`. */
+  /** See `LogCompactorOptions.limitCompaction`. */
   readonly limitCompaction?: ((through: number) => Promise<number>) | undefined;
   /** Returns the logger that counts towards the quota of a user; `undefined` for other principals. */
   readonly getUserLogger?: (principal: Principal) => Logger | undefined;

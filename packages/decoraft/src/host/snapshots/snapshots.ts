@@ -1,37 +1,21 @@
 import { type Clock, DecoraftError, getErrorMessage, type Logger } from '../../base/index.js';
-import type { Index, LogStore, SnapshotMetadata } from '../../raft/index.js';
 import type { GroupState, GroupStateView, YieldToEventLoop } from '../common/group-state.js';
-import { getMemberIds } from '../common/members.js';
 import type { NodeView } from '../common/node-view.js';
-import { getIntervalFactor, type HostSettings } from '../common/settings.js';
-import { AppliedBytes } from './applied-bytes.js';
 import { createSkippedError, type DivergenceChecker } from './divergence.js';
-import type { SnapshotSender } from './snapshot-transfer.js';
+import { LogCompactor, type LogCompactorOptions } from './log-compactor.js';
+import { MemberCoverage } from './member-coverage.js';
+import { getSnapshotIndex, LARGE_BYTES, ReplayCost } from './replay-cost.js';
+import { SnapshotBackoff } from './snapshot-backoff.js';
 import { SnapshotTurn } from './snapshot-turn.js';
 
 /** Errors that leave log and state unchanged. */
 const RECOVERABLE: ReadonlySet<string> = new Set(['InvalidArgument', 'Internal', 'DiskFull', 'Cancelled']);
-const RETRY_TICKS = 100;
-/** A full node cannot wait for its log to grow before it measures again: it refuses most commands. */
-const RETRY_MEASUREMENT_MS = 5_000;
-/** Number of marks within `snapshotBytes`. */
-const MARKS_PER_SNAPSHOT = 64;
-/** The entries after a snapshot in transfer are kept up to this multiple of `snapshotBytes`, or of the state. */
-const MAX_TRANSFER_TAIL_FACTOR = 2;
-/** The tail of the log has this part of the size of the rows, which a follower would have to copy instead. */
-const ROW_TAIL_FRACTION = 1 / 16;
-/** Ten times the time that a snapshot takes to encode a byte. */
-const APPLY_MS_PER_BYTE = 400 / 2 ** 20;
-/** Above this size, encoding takes long enough that a snapshot and a comparison should share it. */
-const LARGE_BYTES = 8 * 2 ** 20;
 /** A follower takes a large snapshot this much later, so that the leader's comparison usually comes first. */
 const FOLLOWER_DELAY = 1.25;
 
-export interface SnapshotSchedulerOptions {
+export interface SnapshotSchedulerOptions extends LogCompactorOptions {
   readonly node: Pick<NodeView, 'isLeader'>;
   readonly clock: Clock;
-  readonly log: LogStore;
-  readonly settings: HostSettings;
   readonly logger: Logger;
   readonly yieldToEventLoop: YieldToEventLoop;
   readonly group: Pick<
@@ -40,60 +24,48 @@ export interface SnapshotSchedulerOptions {
   >;
   readonly rows: Pick<GroupState['replica']['rows'], 'bytes' | 'isOnDisk'>;
   readonly checker: Pick<DivergenceChecker, 'countAhead' | 'countReportsAfter' | 'viewToCompare'>;
-  readonly transfers: Pick<SnapshotSender, 'oldestSent'>;
   /** See `ApplyLoop.whenBetweenEntries`. */
   readonly whenBetweenEntries: () => Promise<void> | undefined;
-  /** Returns the last index to remove instead of `through`, to keep entries for a backup. Never rejects. */
-  readonly limitCompaction?: ((through: number) => Promise<number>) | undefined;
   /** Called after a disk error. */
   readonly onFatal: (error: unknown) => void;
 }
 
 /**
- * Takes snapshots of the applied state while further entries are applied, and compacts the log (§7). Keeps a
- * tail of entries, so that a follower that lags slightly does not need the whole state.
+ * Takes snapshots of the applied state, one at a time, while further entries are applied (§7). Its parts make the
+ * other decisions:
+ *
+ * - `ReplayCost` and `MemberCoverage`: whether a snapshot is due.
+ * - `SnapshotTurn` and `SnapshotBackoff`: whether it must wait, for other members or after a failure.
+ * - `LogCompactor`: which entries the log drops afterwards.
  */
 export class SnapshotScheduler {
   readonly #options: SnapshotSchedulerOptions;
-  #holds = 0;
-  readonly #bytes: AppliedBytes;
+  readonly #cost: ReplayCost;
+  readonly #coverage = new MemberCoverage();
   readonly #turn: SnapshotTurn;
+  readonly #backoff: SnapshotBackoff;
+  readonly #compactor: LogCompactor;
+  /** Resolves with the index of the snapshot in progress. */
   #taking: Promise<number> | undefined;
   /** The view of the latest comparison that began during a snapshot. It becomes the next one. */
   #next: GroupStateView | undefined;
   /** Number of cancellations. A change aborts the snapshot in progress. */
   #cancelled = 0;
-  #members: readonly string[] = [];
-  /** The last snapshot that was found to include them. */
-  #withAllMembers: SnapshotMetadata | undefined;
-  /** The newest snapshot, and the progress since, when the last attempt failed. */
-  #failure: { readonly index: number; readonly progress: number } | undefined;
-  #ticksSinceFailure = 0;
-  #nextMeasurementMs = 0;
   /** See {@link requireCoverage}. */
   #requiredIndex = 0;
-  /** Since the last snapshot, see {@link applied}. */
-  #batchedCommands = 0;
-  /** The batched commands that the snapshot in progress covers. */
-  #coveredCommands = 0;
-  /** The average between the last two snapshots. The tail is that much shorter in entries. */
-  #commandsPerEntry = 1;
-  /** The time spent applying since the last snapshot began. */
-  #applyMs = 0;
 
   constructor(options: SnapshotSchedulerOptions) {
+    const cost = new ReplayCost(options);
     this.#options = options;
-    this.#bytes = new AppliedBytes(Math.ceil(options.settings.snapshotBytes / MARKS_PER_SNAPSHOT));
-    this.#turn = new SnapshotTurn({ ...options, getProgress: (index) => this.#getProgress(index) });
+    this.#cost = cost;
+    this.#turn = new SnapshotTurn({ ...options, getProgress: (index) => cost.getProgress(index) });
+    this.#backoff = new SnapshotBackoff({ ...options, cost });
+    this.#compactor = new LogCompactor(options, cost);
   }
 
-  /**
-   * Sets the current members. A new member needs a snapshot that includes it, because servers do not install
-   * any other.
-   */
+  /** Sets the current members. A snapshot is due if the newest one lacks any of them. */
   setMembers(members: readonly string[]): void {
-    this.#members = members;
-    this.#withAllMembers = undefined;
+    this.#coverage.setMembers(members);
   }
 
   /** Requires a snapshot at or after this entry, so that no restart replays the entries before it. */
@@ -109,9 +81,7 @@ export class SnapshotScheduler {
    *   an entry.
    */
   applied(bytes: number, batchedCommands = 0, durationMs = 0): void {
-    this.#applyMs += durationMs;
-    this.#batchedCommands += batchedCommands;
-    this.#bytes.applied(this.#options.group.appliedIndex, bytes);
+    this.#cost.add(bytes, batchedCommands, durationMs);
     this.#turn.update();
     this.#maybeTake();
   }
@@ -128,20 +98,17 @@ export class SnapshotScheduler {
 
   /** Takes a snapshot to learn its size. Starts no comparison, whose entries would make the next one due. */
   async measure(): Promise<void> {
-    const { clock, group, log } = this.#options;
+    const { group, log } = this.#options;
     if (this.#taking) await this.take();
-    else if (
-      clock.monotonicMs() >= this.#nextMeasurementMs &&
-      group.appliedIndex > (log.snapshot()?.index ?? 0)
-    )
+    else if (this.#backoff.mayMeasure && group.appliedIndex > getSnapshotIndex(log))
       await this.take(group.view()).catch((error: unknown) => this.#failed(error));
   }
 
   /** Saves the view of a comparison as a snapshot, if that spares encoding a large state twice. */
   adopt(view: GroupStateView): boolean {
     const { index } = view.metadata;
-    const newest = this.#options.log.snapshot()?.index ?? 0;
-    if (!this.#isLarge || this.#isBackingOff || index <= newest) return false;
+    const newest = getSnapshotIndex(this.#options.log);
+    if (!this.#isLarge || this.#backoff.isActive || index <= newest) return false;
     // Later changes of rows wait in memory until then. The snapshot reports a failure.
     view.rows.checkpoint(this.#options.yieldToEventLoop).catch(() => undefined);
     if (this.#taking) this.#replaceNext(view);
@@ -161,9 +128,8 @@ export class SnapshotScheduler {
    * Must be called on the leader at each tick. Repeats a failed snapshot that a new member is waiting for.
    */
   tick(): void {
-    if (!this.#isBackingOff || ++this.#ticksSinceFailure < RETRY_TICKS) return;
-    if (!this.#lacksMember) return;
-    this.#failure = undefined;
+    if (!this.#backoff.tick() || !this.#coverage.lacksMember(this.#options.log.snapshot())) return;
+    this.#backoff.end();
     this.#maybeTake();
   }
 
@@ -174,7 +140,8 @@ export class SnapshotScheduler {
   #startNext(): void {
     const { group, yieldToEventLoop } = this.#options;
     const next = this.#next;
-    this.#taking = this.#next = undefined;
+    this.#taking = undefined;
+    this.#next = undefined;
     // The checker reports the hashes, or their error, when the view has been read.
     if (next && !this.adopt(next))
       group.readInTurn(() => next.hashes(yieldToEventLoop)).catch(() => undefined);
@@ -205,64 +172,36 @@ export class SnapshotScheduler {
     return this.#taking !== undefined && !this.#turn.isWaiting;
   }
 
-  /** Number of commands and other entries that a restart would replay now. */
+  /** See `ReplayCost.replayLength`. */
   get replayLength(): number {
-    const { group, log } = this.#options;
-    return group.appliedIndex - (log.snapshot()?.index ?? 0) + this.#batchedCommands + this.#coveredCommands;
+    return this.#cost.replayLength;
   }
 
-  /** An estimate without the rows: the state may have grown by the size of the entries since the last snapshot. */
+  /** See `ReplayCost.maxStateBytes`. */
   get maxBytes(): number {
-    const { group, log } = this.#options;
-    return group.snapshotBytes + this.#bytes.since(log.snapshot()?.index ?? 0);
+    return this.#cost.maxStateBytes;
   }
 
-  get #isLarge(): boolean {
-    return this.maxBytes >= LARGE_BYTES;
-  }
-
-  /**
-   * Returns the size of the log since the snapshot at `index`, where 1 makes the next one due. It must be
-   * large relative to the last snapshot, so that the cost per command is constant (thesis §5.1.2).
-   */
-  #getProgress(index: number): number {
-    const { checker, group, settings } = this.#options;
-    // The leader's snapshot starts a comparison. If its reports made the next one due, that would never end.
-    const commands = group.appliedIndex - index - checker.countReportsAfter(index) + this.#batchedCommands;
-    if (commands === 0) return 0;
-    const encodedBytes = group.snapshotBytes + group.encodedRowBytes;
-    return Math.max(
-      commands / (settings.snapshotEntries * getIntervalFactor(encodedBytes)),
-      this.#bytes.since(index) / Math.max(settings.snapshotBytes, encodedBytes),
-      this.#applyMs / Math.max(settings.snapshotApplyMs, APPLY_MS_PER_BYTE * encodedBytes),
-    );
-  }
-
-  /** A failed snapshot is retried when the log has grown by another interval. */
-  get #isBackingOff(): boolean {
-    if (!this.#failure) return false;
-    const { index, progress } = this.#failure;
-    return index === (this.#options.log.snapshot()?.index ?? 0) && this.#getProgress(index) < progress + 1;
+  /** See `LogCompactor.hold`. */
+  holdLog(): () => void {
+    return this.#compactor.hold();
   }
 
   get #isDue(): boolean {
     const { group, log, node, rows, settings } = this.#options;
-    const { appliedIndex } = group;
-    const index = log.snapshot()?.index ?? 0;
-    if (this.#isBackingOff || appliedIndex <= index) return false;
+    const newest = log.snapshot();
+    const index = newest?.index ?? 0;
+    if (this.#backoff.isActive || group.appliedIndex <= index) return false;
     if (index < this.#requiredIndex) return true;
-    // Each restart would import the rows of a backup again.
+    // After a restore from a backup, the snapshot holds the rows as bytes, which each restart would import again.
     if (group.encodedRowBytes > 0 && rows.isOnDisk) return true;
-    const delay = !node.isLeader && settings.stateCheckEntries > 0 && this.#isLarge ? FOLLOWER_DELAY : 1;
-    return this.#getProgress(index) >= delay || this.#lacksMember;
+    const waitsForComparison = !node.isLeader && settings.stateCheckEntries > 0 && this.#isLarge;
+    const threshold = waitsForComparison ? FOLLOWER_DELAY : 1;
+    return this.#cost.getProgress(index) >= threshold || this.#coverage.lacksMember(newest);
   }
 
-  get #lacksMember(): boolean {
-    const newest = this.#options.log.snapshot();
-    if (!newest || newest === this.#withAllMembers) return false;
-    const known = getMemberIds(newest.configuration);
-    if (this.#members.every((id) => known.includes(id))) this.#withAllMembers = newest;
-    return newest !== this.#withAllMembers;
+  get #isLarge(): boolean {
+    return this.#cost.maxStateBytes >= LARGE_BYTES;
   }
 
   /**
@@ -270,13 +209,10 @@ export class SnapshotScheduler {
    * stays valid, and grows until a snapshot succeeds.
    */
   #failed(error: unknown): void {
-    const { clock, log, logger, onFatal } = this.#options;
+    const { logger, onFatal } = this.#options;
     if (!(error instanceof DecoraftError && RECOVERABLE.has(error.code))) return onFatal(error);
     if (error.code === 'Cancelled') return;
-    const index = log.snapshot()?.index ?? 0;
-    this.#failure = { index, progress: this.#getProgress(index) };
-    this.#ticksSinceFailure = 0;
-    this.#nextMeasurementMs = clock.monotonicMs() + RETRY_MEASUREMENT_MS;
+    this.#backoff.begin();
     logger.log('error', 'could not take a snapshot; the log grows until one succeeds', {
       reason: getErrorMessage(error),
     });
@@ -290,24 +226,22 @@ export class SnapshotScheduler {
     if (cancelled === this.#cancelled) view ??= group.view();
     if (!view) return 0;
     const { metadata } = view;
-    const entries = metadata.index - (log.snapshot()?.index ?? 0);
-    if (entries > 0) this.#commandsPerEntry = 1 + this.#batchedCommands / entries;
-    [this.#coveredCommands, this.#batchedCommands] = [this.#batchedCommands, 0];
-    this.#applyMs = 0;
+    this.#cost.snapshotBegan(metadata.index);
     try {
       if (turn) await turn;
-      if (metadata.index > (log.snapshot()?.index ?? 0)) {
+      if (metadata.index > getSnapshotIndex(log)) {
         const rows = await view.rows.checkpoint(yieldToEventLoop);
         await group.readInTurn(() => log.saveSnapshot(metadata, this.#chunks(view, cancelled), rows));
       }
+      this.#cost.snapshotEnded('saved');
     } catch (thrown) {
-      this.#batchedCommands += this.#coveredCommands;
+      this.#cost.snapshotEnded('failed');
       throw thrown;
     } finally {
-      this.#coveredCommands = 0;
       view.close();
     }
-    await this.#compact();
+    const cancelledBefore = this.#cancelled;
+    await this.#compactor.compact(() => cancelledBefore !== this.#cancelled);
     return metadata.index;
   }
 
@@ -321,39 +255,6 @@ export class SnapshotScheduler {
     const { group, rows } = this.#options;
     group.encodedRowBytes = rows.isOnDisk ? 0 : view.rows.totals.bytes;
     group.snapshotBytes = bytes - group.encodedRowBytes;
-  }
-
-  /** Keeps all entries that the log has now, and later ones, until the result is called. */
-  holdLog(): () => void {
-    this.#holds++;
-    return () => void this.#holds--;
-  }
-
-  async #compact(): Promise<void> {
-    const { limitCompaction, log } = this.#options;
-    const newest = log.snapshot()?.index ?? 0;
-    this.#bytes.forget(log.firstIndex() - 1);
-    let through = this.#compactThrough(newest);
-    if (limitCompaction && through >= log.firstIndex()) {
-      const cancelled = this.#cancelled;
-      through = await limitCompaction(through);
-      if (cancelled !== this.#cancelled) return;
-    }
-    if (through >= log.firstIndex() && this.#holds === 0) await log.compact(through as Index);
-  }
-
-  /** Returns the last index to remove. Keeps at most half of `snapshotBytes`, so that the log shrinks. */
-  #compactThrough(newest: number): number {
-    const { group, rows, settings, transfers } = this.#options;
-    const { snapshotBytes, snapshotTailEntries } = settings;
-    const reachBack = (bytes: number): number => this.#bytes.reachingBack(newest, bytes);
-    const byEntries = newest - Math.floor(snapshotTailEntries / this.#commandsPerEntry);
-    const byRows = rows.bytes < LARGE_BYTES ? newest : reachBack(ROW_TAIL_FRACTION * rows.bytes);
-    const through = Math.max(Math.min(byEntries, byRows), reachBack(snapshotBytes / 2));
-    const earliest = reachBack(
-      MAX_TRANSFER_TAIL_FACTOR * Math.max(snapshotBytes, group.snapshotBytes + rows.bytes),
-    );
-    return Math.min(through, Math.max(transfers.oldestSent ?? Infinity, earliest));
   }
 }
 

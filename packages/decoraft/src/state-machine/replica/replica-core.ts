@@ -151,7 +151,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   #payer: LoggedPrincipal | undefined;
 
   constructor(codec: ValueCodec, options = {} as Options) {
-    const { effects, features, indexes, limits, live, messages, quotas, sessions, tables, timers, views } = this;
+    const { effects, features, indexes, limits, live, messages, quotas, sessions, tables, timers, views } =
+      this;
     const machines = new MachineRegistry({
       features,
       views,
@@ -170,7 +171,15 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.dispatcher = dispatcher;
     this.checker = new CallChecker({ ...common, sessions });
     this.pins = new PinnedCode(machines);
-    this.commands = new CommandRunner({ ...common, pins: this.pins, timers, messages, quotas, views, listeners: options });
+    this.commands = new CommandRunner({
+      ...common,
+      pins: this.pins,
+      timers,
+      messages,
+      quotas,
+      views,
+      listeners: options,
+    });
     this.queries = new QueryRunner({ ...common, checker: this.checker, indexes, rows: this.rows });
     this.upgrades = new Upgrades(common);
     machines.register(SEMANTICS_NAME, new Semantics());
@@ -532,7 +541,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.quotas.bill(undefined);
     // If the proposal has called `viewAtEndOfEntry`, that view shows the whole entry: nothing may change after it.
     const hasEnded = this.#applied >= entry.index;
-    if (wasReady && !hasEnded && this.messages.nextDueMs <= this.#time) yield* this.messages.runPending(limit);
+    if (wasReady && !hasEnded && this.messages.nextDueMs <= this.#time)
+      yield* this.messages.runPending(limit);
     this.#applied = entry.index;
     return this.effects.attachTo(applied);
   }

@@ -99,7 +99,8 @@ export class MachineTimerScheduler implements TimerScheduler {
       messages.findTimer(this.#address, id);
     if (!timer) return false;
     (this.#cancelled ??= new Set()).add(id);
-    if (getUser(timer.principal) === getUser(getRun().position.principal)) this.#timerWeight -= weighCall(timer);
+    if (getUser(timer.principal) === getUser(getRun().position.principal))
+      this.#timerWeight -= weighCall(timer);
     return true;
   }
 
@@ -175,7 +176,9 @@ export class MachineTimerScheduler implements TimerScheduler {
     const missing = (): never => refuse(`machine ${name} has no @cmd ${method}`);
     // The receiver may get the command with a release that is not active yet.
     const operation =
-      table.operations.get(id ?? missing()) ?? findCommand(table, method) ?? demand(this.#group.getRun(), missing);
+      table.operations.get(id ?? missing()) ??
+      findCommand(table, method) ??
+      demand(this.#group.getRun(), missing);
     if (operation.kind !== 'cmd') missing();
     const where = `${name}.${operation.name}`;
     const all = key === undefined ? args : [key, ...args];

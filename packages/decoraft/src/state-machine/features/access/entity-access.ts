@@ -10,7 +10,8 @@ import {
   createRefusal,
   DecoraftError,
   forbidContext,
-  isTrusted, type Principal,
+  isTrusted,
+  type Principal,
 } from '../../../base/index.js';
 import { type Call, LIST_KEYS, type Operation, type SubscribeProposal } from '../../../protocol/index.js';
 import { getRoles } from '../../api/decorators.js';

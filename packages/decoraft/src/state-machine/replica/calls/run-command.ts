@@ -181,9 +181,12 @@ export class CommandRunner {
     } catch (thrown) {
       const reason = position.transientError ?? thrown;
       const error = toErrorOutcome(codec, reason);
-      if (reason instanceof QuotaError && bound?.machine.isTransactional) return { kind: 'above-quota', error };
+      if (reason instanceof QuotaError && bound?.machine.isTransactional)
+        return { kind: 'above-quota', error };
       // A valid call only fails before its start if its instance cannot run yet.
-      const isTransient = hasStarted ? position.transientError !== undefined : bound?.accepts(message.args) === true;
+      const isTransient = hasStarted
+        ? position.transientError !== undefined
+        : bound?.accepts(message.args) === true;
       if (isTransient) return { kind: 'transient', error };
       listeners.onCommand?.(message, position, error);
       return { kind: 'failed', error, thrown };
@@ -267,7 +270,18 @@ export class CommandRunner {
   nextPosition(session?: SessionId, principal?: Principal, cause: CommandCause = 'client'): CommandPosition {
     const { index, ordinals, seed, term, time } = this.#entry;
     const ordinal = this.#count++;
-    return { index, ordinal, ordinals, term, time, cause, seed, session, principal, transientError: undefined };
+    return {
+      index,
+      ordinal,
+      ordinals,
+      term,
+      time,
+      cause,
+      seed,
+      session,
+      principal,
+      transientError: undefined,
+    };
   }
 
   /** Returns a position that no command has had, because commands derive new keys from it. */

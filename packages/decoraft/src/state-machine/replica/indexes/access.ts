@@ -1,5 +1,11 @@
 /** Enforces `IndexOptions.access`. It decides on the prefix alone, which no other option of a range can widen. */
-import { copyPrincipal, createRefusal, isTrusted, type KeyPart, type Principal } from '../../../base/index.js';
+import {
+  copyPrincipal,
+  createRefusal,
+  isTrusted,
+  type KeyPart,
+  type Principal,
+} from '../../../base/index.js';
 import type { IndexRange } from '../../../protocol/index.js';
 import { findIndexTag, type IndexOptions } from '../../api/decorators.js';
 import type { RegisteredMachine } from '../machines/registration.js';

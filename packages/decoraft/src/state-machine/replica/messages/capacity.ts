@@ -68,7 +68,8 @@ export class Capacity {
 
     // In a split group, the queue to each neighbour has its own limit on the number of messages.
     const neighbour = features.ownership.findRoute(receiver.key);
-    const queued = neighbour === undefined ? this.#outsideOfChains : features.ownership.getOutgoing(neighbour);
+    const queued =
+      neighbour === undefined ? this.#outsideOfChains : features.ownership.getOutgoing(neighbour);
     if (queued.count + added.count > maxCount) {
       const target = neighbour ? `the group ${neighbour}` : 'this group';
       refuse(`more than ${maxCount} messages would wait for ${target}`, 'messages');

@@ -10,7 +10,12 @@
  *
  * A mailbox exists while it has a letter. It stands in exactly one queue of mailboxes: see {@link MailboxPlace}.
  */
-import { assertInvariant, type LoggedPrincipal, WaitQueue, type WaitQueueEntry } from '../../../base/index.js';
+import {
+  assertInvariant,
+  type LoggedPrincipal,
+  WaitQueue,
+  type WaitQueueEntry,
+} from '../../../base/index.js';
 import type { MachineId, MessageError, TimerId } from '../../../protocol/index.js';
 import { CallsByUser, getUser } from '../quotas/holdings.js';
 import type { Address, Backlog, Message } from './delivery.js';

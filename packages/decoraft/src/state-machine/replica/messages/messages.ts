@@ -81,7 +81,8 @@ const NO_ROOM: DeliveryFailure = {
   kind: 'transient',
   error: {
     code: 'Overloaded',
-    message: 'there is no room for more dead letters; retry or discard some, or raise the limit `messageBytes`',
+    message:
+      'there is no room for more dead letters; retry or discard some, or raise the limit `messageBytes`',
   },
 };
 
@@ -425,7 +426,8 @@ export class Messages implements Delivery {
   #removeSelected(selection: MessageSelection): readonly Letter[] {
     const { state } = this;
     const isSelected = createFilter(this.#core, selection);
-    if (selection.state === 'waiting') return state.mailboxes.extract(state.mailboxes.listStopped(), isSelected);
+    if (selection.state === 'waiting')
+      return state.mailboxes.extract(state.mailboxes.listStopped(), isSelected);
     const selected = [...state.deadLetters.values()].filter(isSelected);
     for (const letter of selected) state.removeDeadLetter(letter);
     return selected;

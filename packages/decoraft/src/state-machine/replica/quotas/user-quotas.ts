@@ -73,7 +73,11 @@ export class UserQuotas {
   }
 
   /** Runs a timer, a message or `sessionEnded()` at the expense of the principal that has caused it. */
-  runDeferred<Result>(principal: LoggedPrincipal | undefined, kind: DeferredWork, work: () => Result): Result {
+  runDeferred<Result>(
+    principal: LoggedPrincipal | undefined,
+    kind: DeferredWork,
+    work: () => Result,
+  ): Result {
     const before = this.#payer;
     if (principal?.quotas) this.#count(principal, kind, 1);
     this.bill(principal);
