@@ -15,7 +15,7 @@ export class BookingClient extends WorkflowClient {
   /** Only a type: call these on the result of `entities()`. */
   static readonly indexes?: {
     /**
-     * Lists runs by their state, then by the time of their start. Needs the secret, or the role `backend`.
+     * Lists runs by their state, then by the time of their start. The caller needs the secret, or the role `backend`.
      * @see {@link Booking.byState}
      */
     readonly byState: IndexQuery<{ key: [state: RunState, startedMs: number] } | undefined>;
@@ -36,9 +36,9 @@ export class BookingClient extends WorkflowClient {
 
   /**
    * Makes the current or next `sleep`, `receive` or cancellable service call throw `Cancelled`, once. The workflow can
-   * then compensate. Other calls are never interrupted, so a run without such a step ends as usual.
+   * then compensate. Other calls are never interrupted, so a run that reaches no such step ends as usual.
    *
-   * @returns False unless the run was running.
+   * @returns Whether the run was running.
    * @see {@link Booking.cancel}
    */
   cancel(): Promise<boolean> {
@@ -46,12 +46,15 @@ export class BookingClient extends WorkflowClient {
   }
 
   /**
-   * For operators: decides on a pending step.
+   * Lets an operator end or retry a pending step, such as a service call that keeps failing.
    *
-   * @param step Its number, from 0, as the console shows it.
-   * @param action `fail` makes any step throw `Indeterminate`. The others are for a service call: `retry` ends its pause,
-   *   and `complete` and `reject` record what you have found in the outside system.
-   * @param outcome For `complete`, the result, whose type is not checked. For `reject`, the `code` of the error.
+   * @param step The number of the step, from 0, as the console shows it.
+   * @param action `fail` makes a step of any kind throw `Indeterminate`. The other actions are only for a service call.
+   *   `retry` ends the pause before its next attempt. `complete` and `reject` record an outcome that you have looked up
+   *   in the outside system.
+   * @param outcome For `complete`, the result of the step, whose type is not checked. For `reject`, the `code` of the
+   *   error.
+   * @throws DecoraftError `CommandRejected` if the run has no such pending step, or the action does not fit its kind.
    * @see {@link Booking.resolveStep}
    */
   resolveStep(

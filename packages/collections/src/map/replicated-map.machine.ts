@@ -2,16 +2,15 @@ import {
   cmd,
   createDashboard,
   DecoraftError,
-  dependOnKey,
   derived,
   event,
-  invalidateKey,
   qry,
   type SessionId,
   StateMachine,
   sub,
   type TimerId,
 } from 'decoraft';
+import { dependOnKey, invalidateKey } from 'decoraft/generated/server';
 import {
   checkKey,
   getPageKeys,

@@ -3,14 +3,13 @@ import {
   cmd,
   createDashboard,
   DecoraftError,
-  dependOnKey,
   derived,
-  invalidateKey,
   event,
   qry,
   StateMachine,
   sub,
 } from 'decoraft';
+import { dependOnKey, invalidateKey } from 'decoraft/generated/server';
 import { getPageKeys, getPageLimit, takePage } from '../support/checks.js';
 import type { Data } from '../support/data.js';
 import { getFirst, REMOVAL_INTERVAL_MS, MAX_REMOVED_PER_COMMAND } from '../support/removal.js';

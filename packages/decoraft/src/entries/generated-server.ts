@@ -5,3 +5,5 @@
  */
 export { defineService } from '../service/index.js';
 export { defineOperations, type Release } from '../state-machine/index.js';
+// For the built-in collections and their release files: see `state-machine/replica/machines/without-rollback.ts`.
+export { dependOnKey, invalidateKey } from '../state-machine/index.js';

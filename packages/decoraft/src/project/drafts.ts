@@ -43,12 +43,10 @@ const MAIN_EXPORTS = {
   createDashboard,
   CURRENT_MEMBER,
   DecoraftError,
-  dependOnKey,
   derived,
   event,
   field,
   index,
-  invalidateKey,
   IS_LEADER,
   isRejected,
   qry,
@@ -66,7 +64,7 @@ const MAIN_EXPORTS = {
 /** The modules of Decoraft that drafts import. Under tsx or a bundler, `require` would load a second copy. */
 export const OWN_MODULES = new Map<string, object>([
   ['decoraft', MAIN_EXPORTS],
-  ['decoraft/generated/server', { defineOperations, defineService }],
+  ['decoraft/generated/server', { defineOperations, defineService, dependOnKey, invalidateKey }],
 ]);
 
 const classesByPath = new Map<string, MachineClass>();

@@ -54,7 +54,7 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': '2290adbc',
     '../map-index.ts': '5fb654b8',
-    '../replicated-map.machine.ts': '8be49239',
+    '../replicated-map.machine.ts': 'e499055e',
   },
 });
 export type ReplicatedMap = Source;

@@ -30,7 +30,7 @@ export const ReplicatedSet: typeof Source = defineOperations(Source, TABLE, {
   sources: {
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': '2290adbc',
-    '../replicated-set.machine.ts': 'e0cc1c48',
+    '../replicated-set.machine.ts': '88221257',
   },
 });
 export type ReplicatedSet = Source;

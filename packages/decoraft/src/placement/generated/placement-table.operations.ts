@@ -38,7 +38,7 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../placement-table.machine.ts': '41401822',
+    '../placement-table.machine.ts': 'd6c47e93',
     '../splits.ts': '6649591b',
   },
 });
