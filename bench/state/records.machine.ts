@@ -79,7 +79,7 @@ export class LinedNote extends StateMachine {
 
 /** A list that only grows, with an index whose entries are spread over the whole table. */
 export class Journal extends StateMachine {
-  private lines = table<number, { author: string; text: string }>({
+  private lines = table<number, { author: string; text: string }, 'author'>({
     indexes: { author: ({ author }) => author },
   });
 

@@ -6,7 +6,7 @@ import { type Definitions, resolveType, type TypeModel } from './type-model.js';
 
 const KEY = 'string | number | boolean | (string | number | boolean)[]';
 const RANGE = parseSchema(
-  `{ prefix?: ${KEY}; startsWith?: string; min?: ${KEY}; max?: ${KEY}; after?: string; reverse?: boolean; allowIncomplete?: boolean; limit: number }`,
+  `{ prefix?: ${KEY}; startsWith?: string; min?: ${KEY}; max?: ${KEY}; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean; limit: number }`,
 );
 
 export function createIndexQuery({ result }: MemberModel, schemas: Schemas): Omit<Operation, 'id' | 'name'> {

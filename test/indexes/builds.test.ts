@@ -99,6 +99,44 @@ describe('an index', () => {
     expect([log.list(), log.query('total', 's3')]).toEqual([[1, 3, 4], 3]);
   });
 
+  it('is built over a long stored string', () => {
+    class Titled extends Ranked {
+      override ranking() {
+        return { key: 'title '.repeat(100 * this.total()) as never };
+      }
+    }
+    defineRelease(Titled, Score);
+    const log = new ScoreLog(Titled, Score, 2);
+    log.deploy(Titled);
+    log.sweep();
+    log.call('add', 's1', 5);
+    expect(log.query('total', 's1')).toBe(6);
+    expect(log.list()).toHaveLength(2);
+  });
+
+  it.each(['before', 'after'])(
+    'refuses no command of an entity that it has never covered, %s its build',
+    (when) => {
+      class Wordy extends Ranked {
+        override ranking() {
+          return { key: this.total(), value: 'x'.repeat(this.total() > 1 ? 2_000 : 1) };
+        }
+      }
+      defineRelease(Wordy, Score);
+      const log = new ScoreLog(Wordy, Score, 150);
+      log.deploy(Wordy);
+      if (when === 'after') log.sweep();
+      log.call('add', 's99', 1);
+      expect(log.query('total', 's99')).toBe(100);
+      expect(log.call('add', 'new', 2)).toContain('the limit is 1000');
+      log.sweep();
+      expect(log.list(true)).toEqual([1, 'incomplete']);
+      log.call('add', 's99', -100);
+      expect(log.list(true)).toEqual([0, 1, 'incomplete']);
+      expect(log.call('add', 's99', 2)).toContain('the limit is 1000');
+    },
+  );
+
   it('cannot change the state, or use the context', () => {
     class Meddling extends Ranked {
       override ranking() {

@@ -54,10 +54,33 @@ describe('an index', () => {
     expect(() => orders.get('a').note('gift', 'x'.repeat(1_000))).toThrow(
       /Order.byCustomer .* the limit is 1000/,
     );
-    expect(() => orders.get('a').place('x'.repeat(400), 1)).toThrow('more than 400 bytes');
     expect(() => orders.get('new').place('ann', NaN)).toThrow('got NaN');
     orders.$advance(1_000);
     expect(read()).toEqual(before);
+  });
+
+  it.each([false, true])('keeps a page between two cursors, whatever changes (reverse: %s)', (reverse) => {
+    const orders = createOrders();
+    const border = orders.byStatus({ reverse, limit: 2 }).next;
+    orders.get('d').remove();
+    orders.get('e').place('eve', -9);
+    orders.get('f').place('fay', 99);
+    const first = orders.byStatus({ ...ALL, reverse, through: border });
+    const second = orders.byStatus({ ...ALL, reverse, after: border });
+    expect([first, second].map((page) => listEntities(page)?.join(''))).toEqual(
+      reverse ? ['fca', 'be'] : ['eb', 'acf'],
+    );
+    expect(first.next).toBeUndefined();
+  });
+
+  it('takes long strings in its keys, and tells them apart', () => {
+    const orders = testMachine(entities(Order));
+    const start = 'é'.repeat(300);
+    for (const key of 'abc') orders.get(key).place(start + (key === 'b' ? 'one' : 'other'), 1);
+    const first = orders.byCustomer({ prefix: [`${start}other`], limit: 1 });
+    const second = orders.byCustomer({ prefix: [`${start}other`], limit: 9, after: first.next });
+    expect([first, second].map(listEntities)).toEqual([['a'], ['c']]);
+    expect(first.items[0]?.key).toEqual(['é'.repeat(200), 1]);
   });
 
   it('refuses invalid ranges, and a single machine', () => {
@@ -65,6 +88,8 @@ describe('an index', () => {
     expect(() => orders.byStatus({ limit: 1_001 })).toThrow('from 1 to 1000');
     for (const after of ['', '?', orders.byCustomer({ limit: 1 }).next])
       expect(() => orders.byStatus({ ...ALL, after })).toThrow('start at the first page');
+    expect(() => orders.byStatus({ ...ALL, prefix: undefined as never })).toThrow('prefix is undefined');
+    expect(() => orders.byStatus({ ...ALL, equals: 'open' } as never)).toThrow('unknown option equals');
     expect(() => testMachine(new Order())).toThrow('entities(Order)');
   });
 });

@@ -5,7 +5,7 @@ import { type IndexQuery, MachineClient } from 'decoraft/generated/client';
 import { defineRelease } from '../support/releases.js';
 
 export const PLAIN = 'machine Score\ncmd add(points: number): void\ncmd clear(): void\nqry total(): number\n';
-export const RANKED = `${PLAIN}qry ranking($range: { after?: string; reverse?: boolean; limit: number }): unknown\n`;
+export const RANKED = `${PLAIN}qry ranking($range: { after?: string; through?: string; reverse?: boolean; limit: number }): unknown\n`;
 
 export class Score extends StateMachine {
   protected points: number[] = [];

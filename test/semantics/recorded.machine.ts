@@ -91,7 +91,7 @@ export class Purse extends StateMachine {
 
   protected sum = 0;
 
-  protected gains = table<number, number>({ indexes: { amount: (amount) => amount } });
+  protected gains = table<number, number, 'amount'>({ indexes: { amount: (amount) => amount } });
   @sub onPaid = event<() => number>();
 
   override sessionEnded(): void {

@@ -153,6 +153,7 @@ describe('sendFile', () => {
   it('reports a source that is missing, is a directory or shrinks', async () => {
     const { cluster } = await start();
     await expect(sendFile(cluster, 'nothing')).rejects.toThrow('NotFound: nothing does not exist');
+    await expect(sendFile(cluster, source, { to: undefined as never })).rejects.toThrow('to is undefined');
     await expect(sendFile(cluster, directory)).rejects.toThrow('is not a file');
     const sending = sendFile(cluster, source, { onProgress: () => truncateSync(source, 10) });
     await expect(sending).rejects.toThrow('became shorter');

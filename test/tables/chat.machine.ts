@@ -3,6 +3,7 @@ import {
   cmd,
   index,
   type KeyRange,
+  type PageRequest,
   qry,
   StateMachine,
   table,
@@ -16,7 +17,7 @@ export interface Message {
 
 export class Chat extends StateMachine {
   private next = 0;
-  private messages = table<number, Message>({ indexes: { author: (m) => m.author } });
+  private messages = table<number, Message, 'author'>({ indexes: { author: (m) => m.author } });
 
   @cmd post(message: Message): void {
     this.messages.set(this.next++, message);
@@ -28,6 +29,37 @@ export class Chat extends StateMachine {
 
   @qry by(author: string) {
     return this.messages.index('author').range({ equals: author, limit: 50 });
+  }
+}
+
+export type Json = string | number | boolean | null | Json[] | { [key: string]: Json };
+
+/** A list of notes that a test can change anywhere. */
+export class Board extends StateMachine {
+  private notes = table<number, { topic: string; data: Json }, 'topic'>({
+    indexes: { topic: ({ topic }) => topic },
+  });
+  private isLocked = false;
+
+  @cmd put(places: number[], topic: string, data: Json): void {
+    for (const place of places) this.notes.set(place, { topic, data });
+  }
+
+  @cmd remove(places: number[]): void {
+    for (const place of places) this.notes.delete(place);
+  }
+
+  @cmd lock(isLocked: boolean): void {
+    this.isLocked = isLocked;
+  }
+
+  @qry list(reverse: boolean, page: PageRequest) {
+    if (this.isLocked) throw new Error('the board is locked');
+    return this.notes.page({ ...page, reverse });
+  }
+
+  @qry about(topic: string, page: PageRequest) {
+    return this.notes.index('topic').page({ ...page, equals: topic });
   }
 }
 
@@ -71,7 +103,7 @@ export type Step =
 
 /** Runs the steps that its caller chooses. */
 export class Depot extends StateMachine {
-  private items = table<ItemKey, Item>({
+  private items = table<ItemKey, Item, 'colour' | 'price'>({
     indexes: {
       colour: ({ colour }) => colour,
       price: ({ price }, [shelf]) => (price === null ? undefined : [shelf, price]),

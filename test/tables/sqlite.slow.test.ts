@@ -37,9 +37,18 @@ const drawNumber = (): number => (Math.floor(random() * 40) - 20) / 2;
 const drawKey = (): ItemKey => [drawText(), drawNumber()];
 const drawPrefix = (): ItemKey | [string] => (random() < 0.7 ? [drawText()] : drawKey());
 
+/** Returns an object with one filter, or without any. A filter must not be `undefined`. */
+function maybeFilter<Name extends string, Value>(name: Name, draw: () => Value): { [Key in Name]?: Value } {
+  return random() < 0.2 ? ({ [name]: draw() } as Record<Name, Value>) : {};
+}
+
 function drawRange<Key>(draw: () => Key) {
-  const [prefix, min, max] = [maybe(draw), maybe(draw), maybe(draw)];
-  return { prefix, min, max, reverse: random() < 0.5, limit: choose(random, [1, 1, 3, 10, 10, 100]) };
+  const filters = {
+    ...maybeFilter('prefix', draw),
+    ...maybeFilter('min', draw),
+    ...maybeFilter('max', draw),
+  };
+  return { ...filters, reverse: random() < 0.5, limit: choose(random, [1, 1, 3, 10, 10, 100]) };
 }
 
 function drawRead(): Read {
@@ -48,13 +57,17 @@ function drawRead(): Read {
   if (kind === 'size') return { kind };
   if (kind === 'range') {
     const range = { ...drawRange(drawPrefix), after: maybe(drawKey) };
-    return { kind, range: range.prefix ? range : { ...range, startsWith: maybe(drawText) } };
+    return { kind, range: range.prefix ? range : { ...range, ...maybeFilter('startsWith', drawText) } };
   }
   const draw: () => OrderedKey = kind === 'colour' ? drawText : drawKey;
   const range = drawRange(kind === 'colour' ? draw : drawPrefix);
   return {
     kind,
-    range: { ...range, equals: maybe(draw), after: maybe(() => ({ indexKey: draw(), key: drawKey() })) },
+    range: {
+      ...range,
+      ...maybeFilter('equals', draw),
+      after: maybe(() => ({ indexKey: draw(), key: drawKey() })),
+    },
   };
 }
 

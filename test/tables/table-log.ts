@@ -58,7 +58,7 @@ export function define<Class extends new () => Scripted>(type: Class, ...tables:
 export class Words extends Scripted {
   count = 0;
   kept: unknown = {};
-  words = table<number, string>({ indexes: { word: (word) => word.slice(0, 10) } });
+  words = table<number, string, 'word'>({ indexes: { word: (word) => word.slice(0, 10) } });
   values = table<string, unknown>();
 
   add(count: number, word = 'word'): void {

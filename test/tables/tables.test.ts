@@ -3,7 +3,7 @@ import type { SessionId } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { describe, expect, it } from 'vitest';
-import { Chat, Club } from './generated/operations.js';
+import { Board, Chat, Club } from './generated/operations.js';
 import { define, Scripted, TableLog, Words } from './table-log.js';
 
 const KINDS = {
@@ -91,7 +91,7 @@ describe.each(Object.entries(KINDS))('in %s', (_kind, create) => {
     expect(() => log.read(({ words }) => words.clear())).toThrow(
       'only a command may change the table things.words',
     );
-    expect(() => log.read(({ words }) => words.index('toString').range({ limit: 1 }))).toThrow(
+    expect(() => log.read(({ words }) => words.index('toString' as 'word').range({ limit: 1 }))).toThrow(
       'does not exist',
     );
   });
@@ -189,6 +189,63 @@ it('limits a row, a range, and the writes of a command', () => {
   for (const count of [16, 1]) log.run((self) => self.add(count, MEGABYTE));
   expect(log.read(({ words }) => words.range({ limit: 16 }).length)).toBe(16);
   expect(() => log.read(({ words }) => words.range({ limit: 17 }))).toThrow('lower its limit');
+});
+
+it('refuses a filter that is undefined, and an unknown option', () => {
+  const log = new TableLog(() => new Words());
+  log.run((self) => self.add(2));
+  for (const method of ['range', 'page'] as const) {
+    const readTable = (range: object) => () => log.read(({ words }) => words[method]({ ...range, limit: 9 }));
+    const readIndex = (range: object) => () =>
+      log.read(({ words }) => words.index('word')[method]({ ...range, limit: 9 }));
+    for (const read of [readTable, readIndex]) {
+      for (const name of ['prefix', 'startsWith', 'min', 'max'])
+        expect(read({ [name]: undefined })).toThrow(`${name} is undefined`);
+      expect(read({ from: 1 })).toThrow('unknown option from');
+      expect(read({ after: undefined, reverse: undefined })()).toEqual(read({})());
+    }
+    expect(readIndex({ equals: undefined })).toThrow("things.words.index('word'): equals is undefined");
+    expect(readTable({ equals: 1 })).toThrow('unknown option equals');
+  }
+});
+
+describe('a page', () => {
+  const listKeys = ({ items }: { items: { key: number }[] }) => items.map(({ key }) => key);
+
+  it.each([
+    [false, [5, 10, 15], [25, 30, 40]],
+    [true, [40, 30], [25, 15, 10, 5]],
+  ])('stays between two cursors, whatever changes (reverse: %s)', (reverse, ...expected) => {
+    const board = testMachine(new Board());
+    board.put([10, 20, 30, 40], 'a', null);
+    const border = board.list(reverse, { limit: 2 }).next;
+    board.remove([20]);
+    board.put([5, 15, 25], 'a', null);
+    const pages = [{ through: border }, { after: border }].map((cursor) =>
+      board.list(reverse, { ...cursor, limit: 4 }),
+    );
+    expect(pages.map(listKeys)).toEqual(expected);
+    expect(pages.map(({ next }) => next)).toEqual([undefined, undefined]);
+  });
+
+  it('of an index continues among equal keys, and refuses the cursor of another order', () => {
+    const board = testMachine(new Board());
+    const data = { to: ['ada', { copies: [1, null] }] };
+    board.put([1, 3, 5], 'a', data);
+    board.put([2], 'b', null);
+    const { next } = board.about('a', { limit: 2 });
+    expect(board.about('a', { after: next, limit: 2 })).toEqual({
+      items: [{ indexKey: 'a', key: 5, value: { topic: 'a', data } }],
+    });
+    expect(() => board.list(false, { through: next, limit: 1 })).toThrow('start at the first page');
+  });
+
+  it('ends at 1 MB', () => {
+    const board = testMachine(new Board());
+    board.put([1, 2, 3], 'a', 'x'.repeat(600_000));
+    const first = board.list(false, { limit: 9 });
+    expect([first, board.list(false, { after: first.next, limit: 9 })].map(listKeys)).toEqual([[1, 2], [3]]);
+  });
 });
 
 it('a live query runs again only after a write to the rows that it has read', () => {

@@ -88,7 +88,7 @@ export class Shop extends StateMachine { ${members} @qry ping(): void {} }`,
     `static override readonly migrateRows: RowMigrations<ShopState2, ShopState3> = { items: (old) => (${body}) };`;
   const inCents = (
     key: string,
-  ) => `items = table<string, { cents: number }>({ indexes: { by: ({ cents }) => ${key} } });
+  ) => `items = table<string, { cents: number }, 'by'>({ indexes: { by: ({ cents }) => ${key} } });
     @qry list() { return this.items.index('by').range({ limit: 9 }); }`;
   expect(await edit(migrate, 1)).toContain('field-dropped');
   expect(await edit(onDisk.replace('string', 'number') + rows('old'), 1)).toContain('cannot change the keys');

@@ -10,7 +10,7 @@ class InHeap extends Scripted {
 }
 
 class OnDisk extends Scripted {
-  prices = table<number, number>({ indexes: { price: (price) => price } });
+  prices = table<number, number, 'price'>({ indexes: { price: (price) => price } });
 
   override migrate({ prices }: InHeap): object {
     return { prices };
@@ -21,7 +21,9 @@ class OnDisk extends Scripted {
 }
 
 class Indexed extends Scripted {
-  prices = table<number, number>({ indexes: { price: (price) => price, falling: (price) => -price } });
+  prices = table<number, number, 'price' | 'falling'>({
+    indexes: { price: (price) => price, falling: (price) => -price },
+  });
 
   override sessionEnded(): void {
     this.prices.delete(findHighest(this));
@@ -34,7 +36,7 @@ class InCents extends Scripted {
     cents: (price: number) => (price < 0 ? Symbol('odd') : 100 * price),
   };
 
-  cents = table<number, number>({ indexes: { price: (price) => price } });
+  cents = table<number, number, 'price'>({ indexes: { price: (price) => price } });
 
   override migrate(): object {
     return {};
@@ -117,6 +119,20 @@ describe.each([
     log.settle();
     expect(log.read(findHighest)).toBe(0);
     expect(log.read(({ prices }) => prices.index('falling').range({ limit: 1_000 }).length)).toBe(498);
+  });
+
+  it('a new index is built over long stored strings, and returns them whole', () => {
+    const toTitle = (price: number): string => `${'long title '.repeat(99)}${price % 2}`;
+    class Titled extends Scripted {
+      prices = table<number, number, 'title'>({ indexes: { title: toTitle } });
+    }
+    defineMigration(define(Titled, 'prices'), OnDisk);
+    const log = upgrade(OnDisk, Titled, 3) as unknown as TableLog<Titled>;
+    log.run(({ prices }) => prices.set(4, 4));
+    const after = { indexKey: toTitle(0), key: 0 };
+    expect(
+      log.read(({ prices }) => prices.index('title').range({ equals: toTitle(0), after, limit: 9 })),
+    ).toEqual([2, 4].map((key) => ({ indexKey: toTitle(0), key, value: key })));
   });
 
   it('a small table has a new index at once', () => {

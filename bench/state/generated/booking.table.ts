@@ -10,19 +10,19 @@ cmd cancel(): boolean
 cmd resolveStep(step: number, action: "retry" | "fail" | "complete" | "reject", outcome?: unknown): void
 qry byState($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
   min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; reverse?: boolean; allowIncomplete?: boolean;
+  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
   limit: number }): { items: { entity: string; key: [RunState, number] }[]; next?: string;
   isIncomplete?: true }
 internal cmd $resume(uuid?: string, step?: number, kind?: "value" | "error" | "failure",
   data?: Uint8Array): void
 qry $calls($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
   min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; reverse?: boolean; allowIncomplete?: boolean;
+  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
   limit: number }): { items: { entity: string; key: [string, number]; value: string | undefined }[];
   next?: string; isIncomplete?: true }
 qry $running($range: { prefix?: string | number | boolean | (string | number | boolean)[];
   startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; reverse?: boolean;
+  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
   allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, string, number] }[];
   next?: string; isIncomplete?: true }
 type RunError = { code: string; message: string; data?: unknown }

@@ -25,7 +25,7 @@ export const Customers: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../records.machine.ts': 'b96ded9a',
+    '../records.machine.ts': '88cc20bf',
   },
 });
 export type Customers = Source;

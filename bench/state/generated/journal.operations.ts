@@ -22,7 +22,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../records.machine.ts': 'b96ded9a',
+    '../records.machine.ts': '88cc20bf',
   },
 });
 export type Journal = Source;

@@ -23,7 +23,7 @@ export const Note: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../records.machine.ts': 'b96ded9a',
+    '../records.machine.ts': '88cc20bf',
   },
 });
 export type Note = Source;

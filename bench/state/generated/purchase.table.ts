@@ -6,7 +6,7 @@ export const TABLE = `
 machine Purchase
 qry byStatus($range: { prefix?: string | number | boolean | (string | number | boolean)[];
   startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; reverse?: boolean;
+  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
   allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: (number | string)[];
   value: { title: string } }[]; next?: string; isIncomplete?: true }
 cmd set(status: string, number: number): void

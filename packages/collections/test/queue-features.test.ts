@@ -6,9 +6,9 @@ import { runScenario, useProductionMode } from './support/scenario.js';
 const receiveAll = async (queue: Queue, waitMs = 0) =>
   (await queue.receive({ max: 100, waitMs })).map(({ item }) => item);
 
-async function listItems(queue: Queue, state?: PendingState): Promise<unknown[]> {
+async function listItems(queue: Queue, ...filter: [] | [PendingState]): Promise<unknown[]> {
   const items = [];
-  for await (const { item } of queue.items(state)) items.push(item);
+  for await (const { item } of queue.items(...filter)) items.push(item);
   return items;
 }
 

@@ -4,6 +4,7 @@
  * Hooks for React 18 and 19. They take the methods of generated clients, so they need no provider. Create a
  * client outside of components, or in `useMemo`.
  */
+import type { PageRequest } from 'decoraft';
 import {
   type Cluster,
   type ConnectionStatus,
@@ -13,9 +14,20 @@ import {
   type LiveSnapshot,
   type Unsubscribe,
 } from 'decoraft/client';
-import { useCallback, useEffect, useInsertionEffect, useRef, useState, useSyncExternalStore } from 'react';
+import {
+  useCallback,
+  useEffect,
+  useInsertionEffect,
+  useMemo,
+  useRef,
+  useState,
+  useSyncExternalStore,
+} from 'react';
 import { Hold, isServer } from './hold.js';
+import { type ListPage, LiveList, type LiveListState, LOADING_LIST } from './live-list.js';
 import { joinEvent } from './shared-event.js';
+
+export type { LiveListState } from './live-list.js';
 
 type Method<Args extends readonly unknown[], Result> = (...args: Args) => Promise<Result>;
 
@@ -59,6 +71,33 @@ export function useSuspenseLive<Args extends readonly unknown[], Value>(
   }
   hold?.use();
   return value;
+}
+
+/**
+ * Returns a live list that grows page by page, and neither loses nor repeats items at the borders of its pages.
+ * Arguments are compared by value; other ones start a new list. The status is `loading` on a server.
+ *
+ * @param query An `@index`, or a query that passes its last argument to `page` of a table.
+ * @param args The last one has the `limit`: the number of items that are loaded at first, and by each `loadMore()`.
+ * @throws DecoraftError `InvalidArgument` unless `query` is a query of a generated client.
+ * @example
+ * ```ts
+ * const { items, hasMore, loadMore } = useLiveList(orders.byStatus, { prefix: ['paid'], limit: 50 });
+ * ```
+ */
+export function useLiveList<Args extends readonly [...unknown[], PageRequest], Item>(
+  query: Method<Args, ListPage<Item>>,
+  ...args: NoInfer<Args>
+): LiveListState<Item> {
+  const key = JSON.stringify(args, toComparable);
+  const { getSnapshot, subscribe } = useMemo(() => {
+    const leading = args.slice(0, -1);
+    const first = args.at(-1) as PageRequest;
+    return new LiveList(first, (request) =>
+      getLiveQuery(query)(...([...leading, { ...first, ...request }] as unknown as Args)),
+    );
+  }, [query, key]);
+  return useSyncExternalStore(subscribe, getSnapshot, () => LOADING_LIST);
 }
 
 /** Shows a changed copy of a live query's value until the result of the command has arrived. */
@@ -160,6 +199,9 @@ function useLatest<Value>(value: Value): { readonly current: Value } {
 /** Converts the values that JSON lacks. */
 function toComparable(_key: string, value: unknown): unknown {
   if (value instanceof Map || value instanceof Set) return [...value];
-  const isLost = typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value));
+  const isLost =
+    value === undefined ||
+    typeof value === 'bigint' ||
+    (typeof value === 'number' && !Number.isFinite(value));
   return isLost ? { [typeof value]: `${value}` } : value;
 }

@@ -6,17 +6,17 @@ export const TABLE = `
 machine Order
 qry byStatus($range: { prefix?: string | number | boolean | (string | number | boolean)[];
   startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; reverse?: boolean;
+  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
   allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [Status, number];
   value: string }[]; next?: string; isIncomplete?: true }
 qry byCustomer($range: { prefix?: string | number | boolean | (string | number | boolean)[];
   startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; reverse?: boolean;
+  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
   allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, number];
   value: Map<string, string[]> }[]; next?: string; isIncomplete?: true }
 qry forClerks($range: { prefix?: string | number | boolean | (string | number | boolean)[];
   startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; reverse?: boolean;
+  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
   allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: Status }[]; next?: string;
   isIncomplete?: true }
 cmd place(customer: string, total: number): void

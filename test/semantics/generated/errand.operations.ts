@@ -22,7 +22,7 @@ export const Errand: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': '80b1d56d',
+    '../recorded.machine.ts': '348f47f6',
   },
 });
 export type Errand = Source;

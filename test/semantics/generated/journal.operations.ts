@@ -33,7 +33,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': '80b1d56d',
+    '../recorded.machine.ts': '348f47f6',
   },
 });
 export type Journal = Source;

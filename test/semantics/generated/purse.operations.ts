@@ -28,7 +28,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': '80b1d56d',
+    '../recorded.machine.ts': '348f47f6',
   },
 });
 export type Purse = Source;

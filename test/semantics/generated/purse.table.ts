@@ -11,7 +11,7 @@ cmd pay(count: number): void
 cmd close(): void
 qry bySum($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
   min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; reverse?: boolean; allowIncomplete?: boolean;
+  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
   limit: number }): { items: { entity: string; key: number }[]; next?: string; isIncomplete?: true }
 qry getSum(): number
 `;

@@ -13,7 +13,7 @@ const FULL = 30;
 /** Keeps the same numbers in a field and in a table. */
 class Diary extends StateMachine {
   private numbers: number[] = [];
-  private rows = table<number, number>({ indexes: { falling: (number) => -number } });
+  private rows = table<number, number, 'falling'>({ indexes: { falling: (number) => -number } });
 
   /** Returns the difference from before the change, which the change could hide. */
   @cmd change(way: string): string {

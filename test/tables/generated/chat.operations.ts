@@ -26,7 +26,7 @@ export const Chat: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../chat.machine.ts': '70d0841d',
+    '../chat.machine.ts': 'e72f30dd',
   },
 });
 export type Chat = Source;

@@ -22,7 +22,7 @@ export const Club: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../chat.machine.ts': '70d0841d',
+    '../chat.machine.ts': 'e72f30dd',
   },
 });
 export type Club = Source;

@@ -16,7 +16,7 @@ export const Depot: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'ec8b4435b64a',
+    id: '4a1ede0daae2',
     release: 1,
     fingerprint: {
       'command run': '613bd1df2b2e',
@@ -29,7 +29,7 @@ export const Depot: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../chat.machine.ts': '70d0841d',
+    '../chat.machine.ts': 'e72f30dd',
   },
 });
 export type Depot = Source;

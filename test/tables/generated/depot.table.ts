@@ -6,22 +6,22 @@ export const TABLE = `
 machine Depot
 qry byCount($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
   min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; reverse?: boolean; allowIncomplete?: boolean;
+  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
   limit: number }): { items: { entity: string; key: number }[]; next?: string; isIncomplete?: true }
 cmd run(steps: Step[], end: "commit" | "throw" | "destroy"): unknown[]
 qry read(step: Read): unknown
 type Item = { colour: string; price: number | null }
 type ItemKey = [string, number]
 type KeyPart = string | number | boolean
-type KeyRange<ItemKey> = { prefix?: [] | [string, number] | [string]; startsWith?: string | undefined;
-  min?: [] | [string, number] | [string]; max?: [] | [string, number] | [string]; after?: ItemKey;
-  reverse?: boolean | undefined; limit: number }
+type KeyRange<ItemKey> = { prefix?: [] | [string, number] | [string]; startsWith?: string; min?: [] | [string,
+  number] | [string]; max?: [] | [string, number] | [string]; after?: ItemKey; reverse?: boolean | undefined;
+  limit: number }
 type OrderedKey = KeyPart | KeyPart[]
 type Read = { kind: "get"; key: ItemKey } | { kind: "size" } | { kind: "range"; range: KeyRange<ItemKey> } |
   { kind: "colour" | "price"; range: TableIndexRange<ItemKey> }
 type Step = Read | { kind: "set"; key: ItemKey; item: Item } | { kind: "delete"; key: ItemKey } |
   { kind: "clear" }
-type TableIndexRange<ItemKey> = { prefix?: OrderedKey; startsWith?: string | undefined; min?: OrderedKey;
+type TableIndexRange<ItemKey> = { prefix?: OrderedKey; startsWith?: string; min?: OrderedKey;
   max?: OrderedKey; after?: { indexKey: OrderedKey; key: ItemKey }; reverse?: boolean | undefined;
-  limit: number; equals?: OrderedKey | undefined }
+  limit: number; equals?: OrderedKey }
 `;

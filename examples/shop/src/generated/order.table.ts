@@ -6,12 +6,12 @@ export const TABLE = `
 machine Order
 qry byBuyer($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
   min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
-  number | boolean)[]; after?: string; reverse?: boolean; allowIncomplete?: boolean;
+  number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
   limit: number }): { items: { entity: string; key: [string, number]; value: OrderDetails }[]; next?: string;
   isIncomplete?: true }
 qry byStatus($range: { prefix?: string | number | boolean | (string | number | boolean)[];
   startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
-  number | boolean | (string | number | boolean)[]; after?: string; reverse?: boolean;
+  number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
   allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [OrderStatus, number];
   value: OrderDetails }[]; next?: string; isIncomplete?: true }
 internal cmd open(show: string, seats: string[], cents: number): void

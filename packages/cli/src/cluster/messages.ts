@@ -27,7 +27,12 @@ export const messagesCommand = defineClusterCommand({
   async run(invocation) {
     const { options, positionals } = invocation;
     const { group, ...range } = parseId(positionals[0]);
-    const filter = { ...range, command: options['command'], key: options['key'] } as Filter;
+    const { command, key } = options;
+    const filter = {
+      ...range,
+      ...(command !== undefined && { command }),
+      ...(key !== undefined && { key }),
+    } as Filter;
     const action = parseAction(options, filter);
     const groups = group === undefined ? await listGroups(invocation) : [group];
     if (!action) return show(invocation, groups, filter);
@@ -56,7 +61,7 @@ function parseAction(options: Invocation['options'], filter: Filter): 'retry' | 
   if (other) throw new UsageError('pass either --retry or --discard');
   if (action === 'retry' && options['waiting'])
     throw new UsageError('messages that wait are retried by themselves; omit --waiting');
-  if (action && !options['all'] && Object.values(filter).every((value) => value === undefined))
+  if (action && !options['all'] && Object.keys(filter).length === 0)
     throw new UsageError(`--${action} needs an ID, --command, --key or --all`);
   return action;
 }

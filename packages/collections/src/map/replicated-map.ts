@@ -1,4 +1,5 @@
 import type { CallOptions, Cluster, Subscription, SubscriptionStatus, Unsubscribe } from 'decoraft/client';
+import { checkFilter, checkOptionNames } from '../support/calls.js';
 import type { PageOptions } from '../support/checks.js';
 import type { Data } from '../support/data.js';
 import { withoutSignal } from '../support/holding.js';
@@ -8,6 +9,11 @@ import { ReplicatedMapClient as Calls } from './generated/replicated-map.client.
 import type { KeyPage, MapChange, MapEntry, MapPage, SetOptions } from './map-index.js';
 
 const QUERIES = ['get', 'getEntry', 'has', 'size', 'entriesPage', 'keysPage'] as const;
+
+function checkPageOptions(map: string, options: PageOptions): void {
+  checkOptionNames(`map ${map}`, options, ['prefix', 'after', 'limit']);
+  checkFilter(`map ${map}`, options, 'prefix');
+}
 
 /** Starts and ends the watch of a prefix. */
 interface PrefixWatcher {
@@ -169,7 +175,8 @@ export class ReplicatedMapClient<Value = Data> {
   constructor(cluster: Cluster, name: string, options?: CallOptions) {
     this.#arguments = [cluster, name, options];
     this.#calls = new Calls(cluster, name, options);
-    adoptQueries(this, this.#calls, QUERIES);
+    const checkPage = (page: PageOptions = {}): void => checkPageOptions(name, page);
+    adoptQueries(this, this.#calls, QUERIES, { entriesPage: checkPage, keysPage: checkPage });
   }
 
   /** Returns a client with additional options for its calls. */

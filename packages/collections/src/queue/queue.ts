@@ -1,5 +1,5 @@
 import { type CallOptions, type Cluster, DecoraftError, type Subscription } from 'decoraft/client';
-import { checkOptionNames, hasCode, rethrow, unwrapRejection } from '../support/calls.js';
+import { checkFilter, checkOptionNames, hasCode, rethrow, unwrapRejection } from '../support/calls.js';
 import { copyWith } from '../support/copy-with.js';
 import { type Data, StaleReceipt, truncateReason } from '../support/data.js';
 import { withoutSignal } from '../support/holding.js';
@@ -257,8 +257,12 @@ export class Queue<Item = Data> {
   /**
    * Yields the ready, delayed and delivered items, or those in one `state`, in order of their IDs. Each page
    * of up to 1,000 items is a linearizable read.
+   *
+   * @throws DecoraftError `InvalidArgument` for a `state` that is passed but `undefined`.
    */
-  async *items(state?: PendingState): AsyncIterable<PendingItem<Item>> {
+  async *items(...filter: [] | [state: PendingState]): AsyncIterable<PendingItem<Item>> {
+    const [state] = filter;
+    if (filter.length > 0) checkFilter(`queue ${this.name}`, { state }, 'state');
     for (let after = 0; ;) {
       const page = await this.#queues.list(this.name, after, state);
       if (page.length === 0) return;

@@ -1,4 +1,5 @@
 import type { CallOptions, Cluster, Subscription, Unsubscribe } from 'decoraft/client';
+import { checkOptionNames } from '../support/calls.js';
 import type { Data } from '../support/data.js';
 import { adoptQueries, type LiveQueries } from '../support/typed-queries.js';
 import { ReplicatedSetClient as Calls } from './generated/replicated-set.client.js';
@@ -41,7 +42,9 @@ export class ReplicatedSetClient<Value = Data> {
   constructor(cluster: Cluster, name: string, options?: CallOptions) {
     this.#arguments = [cluster, name, options];
     this.#calls = new Calls(cluster, name, options);
-    adoptQueries(this, this.#calls, QUERIES);
+    adoptQueries(this, this.#calls, QUERIES, {
+      valuesPage: (page: ValuePageOptions = {}) => checkOptionNames(`set ${name}`, page, ['after', 'limit']),
+    });
   }
 
   /** Returns a client with additional options for its calls. */

@@ -88,6 +88,18 @@ export function checkOptionNames(what: string, options: object, known: readonly 
 }
 
 /**
+ * Refuses a filter that is present but `undefined`. It would select everything, for example after a failed lookup.
+ * A client must check this, because the encoding of a call drops such an option.
+ */
+export function checkFilter(what: string, options: object, name: string): void {
+  if (!(name in options) || Reflect.get(options, name) !== undefined) return;
+  throw new DecoraftError(
+    'InvalidArgument',
+    `${what}: ${name} is undefined; pass a value, or omit the option to select without it`,
+  );
+}
+
+/**
  * Runs a command, and again in a new session if the session has expired. The command must tolerate a
  * repetition.
  */

@@ -39,7 +39,7 @@ export function isSameData(left: Data | undefined, right: Data | undefined): boo
 
 /** Selects a page of keys or entries. */
 export interface PageOptions {
-  /** Only keys with this prefix; all by default. */
+  /** Only keys with this prefix. Omit it for all keys: `undefined` is refused. */
   readonly prefix?: string;
   /** Only keys after this one: `next` of the previous page. From the first key by default. */
   readonly after?: string;

@@ -7,14 +7,35 @@ export type LiveQueries<Client, Name extends keyof Client> = {
     : never;
 };
 
+type Query = (...args: never[]) => unknown;
+
 /**
- * Copies the queries of a generated client to its typed client. They must stay the same functions, because
- * the React hooks find a live query through them.
+ * Copies the queries of a generated client to its typed client.
+ *
+ * @param checks For some queries, a function that throws for invalid arguments. It also precedes the live query.
  */
 export function adoptQueries<Calls extends { readonly live: object }>(
   client: object,
   calls: Calls,
   names: readonly (keyof Calls)[],
+  checks: { readonly [Name in keyof Calls]?: Query } = {},
 ): void {
-  Object.assign(client, Object.fromEntries(names.map((name) => [name, calls[name]])), { live: calls.live });
+  const live = { ...calls.live } as Record<keyof Calls, Query>;
+  Object.assign(client, Object.fromEntries(names.map((name) => [name, calls[name]])), { live });
+  for (const name of names) {
+    const check = checks[name];
+    if (!check) continue;
+    const query = addCheck(check, calls[name] as Query);
+    const rejectingQuery = async (...args: never[]): Promise<unknown> => query(...args);
+    live[name] = addCheck(check, live[name]);
+    // `getLiveQuery`, and so each React hook, finds the live twin of a query through these two properties.
+    Object.assign(client, { [name]: Object.assign(rejectingQuery, { client, operation: name }) });
+  }
+}
+
+function addCheck(check: Query, query: Query): Query {
+  return (...args) => {
+    check(...args);
+    return query(...args);
+  };
 }

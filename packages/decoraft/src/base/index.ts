@@ -114,4 +114,12 @@ export {
   SHUTDOWN_TIMEOUT_MS,
   type Workers,
 } from './workers.js';
-export type { KeyPart, KeyPrefix, KeyRange, OrderedKey } from './key-range.js';
+export {
+  KEY_FILTERS,
+  type KeyPart,
+  type KeyPrefix,
+  type KeyRange,
+  type OrderedKey,
+  type PageRequest,
+} from './key-range.js';
+export { checkFilters, checkSelection, type SelectionOptions } from './selection.js';

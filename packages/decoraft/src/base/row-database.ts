@@ -1,6 +1,6 @@
 /** The port to the engine that keeps rows outside of the heap. See `rows/index.ts`. */
 
-/** Up to 2,000 bytes, one per character, so that `<` compares keys as the engine does. */
+/** Up to 4,000 bytes, one per character, so that `<` compares keys as the engine does. */
 export type RowKey = string;
 
 /** No holder of a value may change it. */

@@ -1,3 +1,4 @@
+import { checkSelection } from '../base/index.js';
 import { checkEntityKey, MAX_LISTED_KEYS } from '../protocol/index.js';
 
 export interface EntityClientsOptions<Client> {
@@ -49,8 +50,12 @@ export class EntityClients<Client extends object> {
    * key that is added or removed meanwhile may be missed. Needs the secret, or the role `backend`.
    *
    * @param options Only keys that start with `prefix`, and that follow `after`.
+   * @throws DecoraftError `InvalidArgument` for an unknown option, and for a `prefix` that is `undefined`.
    */
-  async *keys(options: { readonly prefix?: string; readonly after?: string } = {}): AsyncIterable<string> {
+  async *keys(
+    options: { readonly prefix?: string; readonly after?: string | undefined } = {},
+  ): AsyncIterable<string> {
+    checkSelection(`${this.#options.machine}.keys`, options, { filters: ['prefix'], others: ['after'] });
     for (let { after = '' } = options; ;) {
       const page = await this.#options.listKeys(options.prefix ?? '', after);
       yield* page;

@@ -1,5 +1,6 @@
 import { ByteWriter, DecoraftError, type Logger, type Resolvers } from '../base/index.js';
 import {
+  checkIndexRange,
   type ChildGroup,
   compareKeys,
   type Consistency,
@@ -73,7 +74,7 @@ export class GroupClient {
       createRouter(({ live }) => live),
       (sink, call, given) =>
         call.isIndex
-          ? new LivePages(this.#toPageSource(call, given), call.args[0] as IndexRange, sink)
+          ? new LivePages(this.#toPageSource(call, given), getIndexRange(call), sink)
           : this.live.watch(sink, call, given),
     );
     this.events = new EventDispatcher({
@@ -137,8 +138,8 @@ export class GroupClient {
 
   async #readPage(call: MachineCall, options: CallOptions): Promise<IndexPage> {
     // A copy, because the caller may change the range before the children are called.
-    const args = decodeValue(encodeValue(call.args)) as [IndexRange];
-    return mergePages(await this.#readParts({ ...call, args }, options), args[0], decodeValue);
+    const range = decodeValue(encodeValue(getIndexRange(call))) as IndexRange;
+    return mergePages(await this.#readParts({ ...call, args: [range] }, options), range, decodeValue);
   }
 
   async #readParts(call: MachineCall, options: CallOptions): Promise<readonly PartPage[]> {
@@ -199,4 +200,10 @@ export class GroupClient {
     this.#children.push({ ...child, client });
     return client;
   }
+}
+
+/** Returns the argument of a call of an index. @throws DecoraftError `InvalidArgument` */
+function getIndexRange({ args: [range], machine, name }: MachineCall): IndexRange {
+  checkIndexRange(range, `${machine}.${name}`);
+  return range;
 }

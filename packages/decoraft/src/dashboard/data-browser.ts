@@ -142,7 +142,7 @@ function showTable(
   { after, limit, path, search }: DashboardRequest,
 ): Page {
   const prefix = parseKey(search);
-  const selection = prefix === undefined && search !== '' ? { startsWith: search } : { prefix };
+  const selection = prefix === undefined && search !== '' ? { startsWith: search } : { prefix: prefix ?? [] };
   const rows: DashboardRow<AnyMachine>[] = [];
   for (let hasMore = true; hasMore && rows.length <= limit;) {
     const next = table.range({

@@ -17,6 +17,7 @@ export {
   IS_LEADER,
   type KeyRange,
   type OrderedKey,
+  type PageRequest,
   type Principal,
   type VectorClock,
   vectorClock,
@@ -69,6 +70,7 @@ export {
   type TableIndex,
   type TableIndexRange,
   type TableOptions,
+  type TablePage,
   Workflow,
   workflow,
 } from '../state-machine/index.js';

@@ -1,6 +1,7 @@
 import {
   amendError,
   backoff,
+  checkFilters,
   DecoraftError,
   hasCode,
   is,
@@ -61,6 +62,7 @@ const BACKOFF = { baseMs: 20, maxMs: 1_000 };
  */
 export async function sendFile(cluster: Cluster, path: string, given: SendFileOptions = {}): Promise<string> {
   const options = parseOptions('sendFile', OPTIONS, given);
+  checkFilters('sendFile', given, ['to']);
   const { signal } = options;
   const { to = await listAddresses(cluster, signal) } = options;
   if (to.length === 0) throw new DecoraftError('InvalidArgument', 'sendFile: to is empty; name a node');

@@ -243,6 +243,7 @@ export {
   writeMessageSelection,
 } from './messages.js';
 export * from './indexes.js';
+export * from './pages.js';
 export {
   fromRunError,
   isEngineIndex,

@@ -2,7 +2,18 @@
  * An index over entities is a query whose only parameter is a range. Each part of a split group replies with a
  * {@link PartPage}, and the caller merges them into the declared result.
  */
-import { compareText, DecoraftError, getDetail, type KeyRange, type OrderedKey } from '../base/index.js';
+import {
+  checkSelection,
+  compareText,
+  DecoraftError,
+  getDetail,
+  KEY_FILTERS,
+  type KeyRange,
+  type OrderedKey,
+  type PageRequest,
+  type SelectionOptions,
+} from '../base/index.js';
+import { formatCursor } from './pages.js';
 import type { Operation } from './schema.js';
 import type { ChildGroup } from './splits.js';
 
@@ -20,16 +31,20 @@ type AnyEntry = { readonly key: unknown } | undefined;
 export type IndexRange<Entry extends AnyEntry = { key: OrderedKey }> = KeyRange<
   NonNullable<Entry>['key'],
   string
-> & {
-  /** Accepts a page with {@link IndexPage.isIncomplete}. By default, the call fails instead. */
-  readonly allowIncomplete?: boolean | undefined;
-};
+> &
+  PageRequest & {
+    /** Accepts a page with {@link IndexPage.isIncomplete}. By default, the call fails instead. */
+    readonly allowIncomplete?: boolean | undefined;
+  };
 
 /** Entries in the order of their keys, then of their entities. */
 export interface IndexPage<Entry extends AnyEntry = IndexEntry<OrderedKey, unknown>> {
-  /** May be fewer than the limit although more follow: above 1 MB, and shortly after a split. */
+  /**
+   * May be fewer than the limit although more follow: above 1 MB, and shortly after a split. A `key` has only the
+   * first 400 bytes of a longer string.
+   */
   readonly items: readonly (NonNullable<Entry> & { readonly entity: string })[];
-  /** Pass it as `after` for the next page. Absent on the last one. */
+  /** The end of this page, if the range continues. Pass it as `after` for the next page. */
   readonly next?: string;
   /** Set while the index lacks an entity, in any range, because its code threw when the index was built. */
   readonly isIncomplete?: true;
@@ -39,7 +54,7 @@ export interface IndexPage<Entry extends AnyEntry = IndexEntry<OrderedKey, unkno
  * Returns a page of an index.
  *
  * @throws DecoraftError `Unavailable` while the index is being built; `PermissionDenied`; `InvalidArgument` for
- *   an invalid range, or an `after` from before a release has changed the index; `Internal` if it lacks an entity,
+ *   an invalid range, or a cursor from before a release has changed the index; `Internal` if it lacks an entity,
  *   unless the range has `allowIncomplete`.
  */
 export type IndexQuery<Entry extends AnyEntry> = (range: IndexRange<Entry>) => Promise<IndexPage<Entry>>;
@@ -61,6 +76,21 @@ export interface PartPage {
 
 export function isIndex({ parameters }: Pick<Operation, 'parameters'>): boolean {
   return parameters[0]?.name === INDEX_RANGE;
+}
+
+const RANGE_OPTIONS: SelectionOptions = {
+  filters: KEY_FILTERS,
+  others: ['after', 'through', 'reverse', 'limit', 'allowIncomplete'],
+};
+
+/**
+ * Refuses unknown options, and filters that are `undefined`. A client must call this before it encodes the range,
+ * because the encoding drops both.
+ *
+ * @throws DecoraftError `InvalidArgument`
+ */
+export function checkIndexRange(range: unknown, place: string): asserts range is IndexRange {
+  checkSelection(place, range, RANGE_OPTIONS);
 }
 
 export function createBuildingError(problem: string): DecoraftError {
@@ -92,15 +122,7 @@ export function mergePages(
   const last = items.length > limit ? items[limit - 1]![0] : end;
   return {
     items: items.slice(0, limit).map(([, entity, key, value]) => ({ entity, key, value: decode(value) })),
-    ...(last !== undefined && { next: btoa(parts[0]!.id + last) }),
+    ...(last !== undefined && { next: formatCursor(parts[0]!.id, last) }),
     ...(isIncomplete && { isIncomplete }),
   };
-}
-
-/** Returns the position in {@link IndexPage.next}. @throws DecoraftError `InvalidArgument` */
-export function parseCursor(after: string, id: string, place: string): string {
-  const isReadable = after.length <= 2_000 && after.length % 4 === 0 && /^[A-Za-z\d+/]+={0,2}$/.test(after);
-  if (isReadable && atob(after).startsWith(id)) return atob(after).slice(id.length);
-  const problem = 'after is not the `next` of a page, or a release has changed the index since';
-  throw new DecoraftError('InvalidArgument', `${place}: ${problem}; start at the first page`);
 }

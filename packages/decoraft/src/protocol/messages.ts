@@ -1,10 +1,17 @@
 /** The operator's view of messages and timers that have not run. `state-machine/replica/messages/` holds them. */
-import { type ByteReader, type ByteWriter, type ErrorCode, is, parseOptions } from '../base/index.js';
+import {
+  type ByteReader,
+  type ByteWriter,
+  checkFilters,
+  type ErrorCode,
+  is,
+  parseOptions,
+} from '../base/index.js';
 
 /** The most records of one list. */
 export const MAX_LISTED_MESSAGES = 100;
 
-/** Selects messages and timers in one part of a group. All given conditions apply. */
+/** Selects messages and timers in one part of a group. All given conditions apply, and none may be `undefined`. */
 export interface MessageSelection {
   /**
    * - `failed`: dead letters, whose command has thrown.
@@ -12,12 +19,12 @@ export interface MessageSelection {
    */
   readonly state: 'failed' | 'waiting';
   /** The lowest and the highest {@link MessageRecord.id}. */
-  readonly from?: number | undefined;
-  readonly to?: number | undefined;
+  readonly from?: number;
+  readonly to?: number;
   /** `machine`, or `machine.method`. */
-  readonly command?: string | undefined;
+  readonly command?: string;
   /** The key of the receiver. */
-  readonly key?: string | undefined;
+  readonly key?: string;
 }
 
 /** A message or timer that has failed or waits. */
@@ -69,7 +76,7 @@ export interface ResolveMessagesProposal {
   readonly selection: MessageSelection;
 }
 
-/** @throws DecoraftError `InvalidArgument`: a misspelt condition must not select more. */
+/** @throws DecoraftError `InvalidArgument`: a misspelt or undefined condition must not select more. */
 export function writeMessageSelection(writer: ByteWriter, selection: MessageSelection): ByteWriter {
   const type = is.options<MessageSelection>(
     {
@@ -82,6 +89,7 @@ export function writeMessageSelection(writer: ByteWriter, selection: MessageSele
     ['state'],
   );
   parseOptions('selection', type, selection);
+  checkFilters('selection', selection, ['from', 'to', 'command', 'key']);
   const { command = '', from = 0, key = '', state, to = Number.MAX_SAFE_INTEGER } = selection;
   return writer
     .u8(Number(state === 'failed'))
@@ -92,11 +100,10 @@ export function writeMessageSelection(writer: ByteWriter, selection: MessageSele
 }
 
 export function readMessageSelection(reader: ByteReader): MessageSelection {
-  return {
-    state: reader.u8() === 1 ? 'failed' : 'waiting',
-    from: reader.u53(),
-    to: reader.u53(),
-    command: reader.text() || undefined,
-    key: reader.text() || undefined,
-  };
+  const state = reader.u8() === 1 ? 'failed' : 'waiting';
+  const from = reader.u53();
+  const to = reader.u53();
+  const command = reader.text();
+  const key = reader.text();
+  return { state, from, to, ...(command !== '' && { command }), ...(key !== '' && { key }) };
 }

@@ -21,7 +21,14 @@ export { Intervals } from './intervals.js';
 export { ALL_ROWS, decodeText, encodeText, encodeUint32, toPrefixRange } from './keys.js';
 export type { DeferredRow } from './layer.js';
 export { createSortedMap, MemoryDatabase, scanMap } from './memory-database.js';
-export { decodeKey, encodeKey, toRowRange } from './ordered-keys.js';
+export {
+  decodeKey,
+  encodeKey,
+  type KeyKind,
+  type KeySpace,
+  mayBeShortened,
+  toRowRange,
+} from './ordered-keys.js';
 export type { RowImport } from './row-import.js';
 export type { RowView } from './row-view.js';
 export { RowTotals } from './totals.js';

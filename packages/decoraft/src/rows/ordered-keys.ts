@@ -1,10 +1,14 @@
 /**
  * The keys of tables and indexes as bytes with the same order: each part with a tag, then an end mark. No
  * encoded key starts with another, so more bytes may follow it in the key of a row.
+ *
+ * An index must accept every string that is already stored, such as a long title. So it keeps only the start of a
+ * long string, followed by a hash of all of it. Equal strings still have equal keys, and others have different ones.
  */
 import {
   bytesToKey,
   DecoraftError,
+  hash128,
   type KeyPart,
   type KeyRange,
   keyToBytes,
@@ -14,12 +18,22 @@ import {
 } from '../base/index.js';
 import { decodeText, encodeText, toPrefixRange } from './keys.js';
 
-/** Two of them and the key of an entity fit into the key of a row. */
+/** The limit of the key of a table, and of each string in the key of an index. */
 const MAX_KEY_BYTES = 400;
+/** Enough for a tuple with four shortened strings. */
+const MAX_INDEX_KEY_BYTES = 2_000;
 const MAX_RANGE_LIMIT = 1_000;
 const [SCALAR_END, TUPLE_END, FALSE, TRUE, NUMBER, STRING] = ['\0', '\x01', '\x02', '\x03', '\x04', '\x05'];
+/** Separates the start of a shortened string from its hash. UTF-8 never has this byte. */
+const HASH_MARK = '\xff';
+const HASH = /\xff[\da-f]{32}/;
+/** The first bytes of a character or of an escape, at the end of a shortened string. */
+// oxlint-disable-next-line no-control-regex -- The byte 1 starts an escape.
+const INCOMPLETE_END = /(?:\x01|[\xc0-\xdf]|[\xe0-\xef][\x80-\xbf]?|[\xf0-\xf7][\x80-\xbf]{0,2})$/;
 const LONE_SURROGATE = /\p{Surrogate}/u;
-const RANGE_OPTIONS = ['prefix', 'startsWith', 'min', 'max', 'after', 'reverse', 'limit'];
+
+/** The keys of tables are stored exactly. The keys of indexes may have shortened strings. */
+export type KeyKind = 'table' | 'index';
 
 const numberBytes = new Uint8Array(8);
 const numberView = new DataView(numberBytes.buffer);
@@ -28,8 +42,13 @@ const numberView = new DataView(numberBytes.buffer);
  * @param place Names the table or index in errors.
  * @throws DecoraftError `InvalidArgument` unless `key` is an {@link OrderedKey}.
  */
-export function encodeKey(key: unknown, place: string): RowKey {
-  return encodeParts(key, place) + (Array.isArray(key) ? TUPLE_END : SCALAR_END);
+export function encodeKey(key: unknown, place: string, kind: KeyKind = 'table'): RowKey {
+  return encodeParts(key, place, kind) + (Array.isArray(key) ? TUPLE_END : SCALAR_END);
+}
+
+/** Whether {@link decodeKey} may return only the start of a string. Rarely true for other keys too. */
+export function mayBeShortened(encoded: RowKey): boolean {
+  return HASH.test(encoded);
 }
 
 /** Returns the key that starts at `start`, and the position after it. */
@@ -44,68 +63,121 @@ export function decodeKey(row: RowKey, start: number): readonly [key: OrderedKey
   }
 }
 
+/** Rows that consist of `base`, an encoded key and any suffix. The position of a row is its key without `base`. */
+export interface KeySpace {
+  readonly base: RowKey;
+  readonly kind: KeyKind;
+  /** Names the table or index in errors. */
+  readonly place: string;
+}
+
+/** The positions after which a page starts, and at which it ends. */
+export interface Borders {
+  readonly after: RowKey | undefined;
+  readonly through?: RowKey | undefined;
+}
+
+type Filter = KeyRange<OrderedKey, unknown> & { readonly equals?: OrderedKey };
+
 /**
- * Returns the rows that a range selects among those that consist of `base`, an encoded key and any suffix.
+ * Returns the rows that a range selects. The caller checks the names of its options with `checkSelection`, and
+ * converts its cursors to borders.
  *
- * @param encodeAfter Returns all that follows `base` in the row that `after` stands for.
- * @throws DecoraftError `InvalidArgument` for invalid options, including the limit.
+ * @throws DecoraftError `InvalidArgument` for invalid values, including the limit.
  */
-export function toRowRange<After>(
-  base: RowKey,
-  range: KeyRange<OrderedKey, After>,
-  place: string,
-  encodeAfter: (after: After, place: string) => RowKey = encodeKey,
+export function toRowRange(
+  { base, kind, place }: KeySpace,
+  range: Filter,
+  { after, through }: Borders,
 ): RowRange {
-  checkRange(range, place);
-  const { after, max, min, prefix = [], reverse = false, startsWith } = range;
-  const openString = startsWith === undefined ? '' : encodeParts(startsWith, place).slice(0, -1);
-  let { from, to } = toPrefixRange(base + encodeParts(prefix, place) + openString);
+  checkValues(range, place);
+  const { equals, max, min, prefix = [], reverse = false, startsWith } = range;
+  const openString = startsWith === undefined ? '' : encodeOpenString(startsWith, place);
+  let { from, to } = toPrefixRange(base + encodeParts(prefix, place, kind) + openString);
   const raise = (row: RowKey): void => void (from = row > from ? row : from);
   const lower = (row: RowKey): void => void (to = row < to ? row : to);
-  if (min !== undefined) raise(base + encodeParts(min, place));
-  if (max !== undefined) lower(toPrefixRange(base + encodeParts(max, place)).to);
-  if (after !== undefined && reverse) lower(base + encodeAfter(after, place));
-  if (after !== undefined && !reverse) raise(`${base}${encodeAfter(after, place)}\0`);
+  if (min !== undefined) raise(base + encodeParts(min, place, kind));
+  if (max !== undefined) lower(toPrefixRange(base + encodeParts(max, place, kind)).to);
+  if (equals !== undefined) {
+    const equalRows = toPrefixRange(base + encodeKey(equals, place, kind));
+    raise(equalRows.from);
+    lower(equalRows.to);
+  }
+  // `to` is exclusive. Appending a zero byte gives the first possible row after a position.
+  if (reverse) {
+    if (after !== undefined) lower(base + after);
+    if (through !== undefined) raise(base + through);
+  } else {
+    if (after !== undefined) raise(`${base}${after}\0`);
+    if (through !== undefined) lower(`${base}${through}\0`);
+  }
   return { from, to, isReversed: reverse };
 }
 
-function checkRange(range: KeyRange<OrderedKey, unknown> | undefined, place: string): void {
-  const { limit, reverse = false, startsWith = '' } = range ?? {};
-  if (limit === undefined || !Number.isInteger(limit) || limit < 1 || limit > MAX_RANGE_LIMIT)
+function checkValues({ limit, reverse = false, startsWith = '' }: Filter, place: string): void {
+  if (!Number.isInteger(limit) || limit < 1 || limit > MAX_RANGE_LIMIT)
     refuse(place, `limit must be an integer from 1 to ${MAX_RANGE_LIMIT}, got ${limit}`);
   if (typeof reverse !== 'boolean') refuse(place, `reverse must be true or false, got ${typeof reverse}`);
   if (typeof startsWith !== 'string') refuse(place, `startsWith must be a string, got ${typeof startsWith}`);
-  for (const name in range)
-    if (!RANGE_OPTIONS.includes(name))
-      refuse(place, `a range has no option ${name}; use ${RANGE_OPTIONS.join(', ')}`);
 }
 
-function encodeParts(key: unknown, place: string): RowKey {
+function encodeParts(key: unknown, place: string, kind: KeyKind): RowKey {
+  const maxBytes = kind === 'table' ? MAX_KEY_BYTES : MAX_INDEX_KEY_BYTES;
   let encoded = '';
   for (const part of Array.isArray(key) ? key : [key]) {
-    encoded += encodePart(part, place);
-    if (encoded.length > MAX_KEY_BYTES)
-      refuse(place, `a key takes more than ${MAX_KEY_BYTES} bytes; shorten it, or use a hash of it`);
+    encoded += encodePart(part, place, kind);
+    if (encoded.length > maxBytes)
+      refuse(place, `a key takes more than ${maxBytes} bytes; shorten it, or use a hash of it`);
   }
   return encoded;
 }
 
-function encodePart(part: unknown, place: string): RowKey {
+function encodePart(part: unknown, place: string, kind: KeyKind): RowKey {
   if (typeof part === 'boolean') return part ? TRUE : FALSE;
   if (typeof part === 'number' && !Number.isNaN(part)) return NUMBER + encodeNumber(part);
   if (typeof part !== 'string') {
     const given = part === null || typeof part === 'number' ? part : typeof part;
     refuse(place, `a key must be a string, a number, a boolean or an array of those, got ${given}`);
   }
-  // The caller refuses it for its length.
-  if (part.length > MAX_KEY_BYTES) return part;
-  if (LONE_SURROGATE.test(part))
+  const start = encodeStart(part);
+  const isExact = start.length <= MAX_KEY_BYTES && !LONE_SURROGATE.test(part);
+  if (!isExact && kind === 'index')
+    return `${STRING}${start.slice(0, MAX_KEY_BYTES)}${HASH_MARK}${hashString(part)}\0`;
+  // `encodeParts` refuses a longer string.
+  if (!isExact && start.length <= MAX_KEY_BYTES)
     refuse(place, `the key ${JSON.stringify(part)} has a lone surrogate; call toWellFormed() on it`);
-  return `${STRING}${encodeText(part).replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01')}\0`;
+  return `${STRING}${start}\0`;
 }
 
-function decodeString(escaped: RowKey): string {
-  return decodeText(escaped.replaceAll('\x01\x01', '\0').replaceAll('\x01\x02', '\x01'));
+/** Returns the bytes with which all keys begin whose string starts with `text`. */
+function encodeOpenString(text: string, place: string): RowKey {
+  const start = encodeStart(text);
+  if (start.length > MAX_KEY_BYTES)
+    refuse(place, `startsWith takes more than ${MAX_KEY_BYTES} bytes; shorten it`);
+  if (LONE_SURROGATE.test(text))
+    refuse(place, `startsWith ${JSON.stringify(text)} has a lone surrogate; call toWellFormed() on it`);
+  return STRING + start;
+}
+
+/**
+ * Returns the UTF-8 of a string, in which the bytes 0 and 1 are escaped, because 0 ends a string. Stops somewhere
+ * after {@link MAX_KEY_BYTES}.
+ */
+function encodeStart(text: string): RowKey {
+  const bytes = encodeText(text.slice(0, MAX_KEY_BYTES + 1));
+  return bytes.replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01');
+}
+
+/** Hashes the JSON of a string, which keeps lone surrogates apart. UTF-8 would replace them all by U+FFFD. */
+function hashString(text: string): string {
+  return hash128(new TextEncoder().encode(JSON.stringify(text)));
+}
+
+function decodeString(encoded: RowKey): string {
+  const markAt = encoded.indexOf(HASH_MARK);
+  if (markAt < 0) return decodeText(encoded.replaceAll('\x01\x01', '\0').replaceAll('\x01\x02', '\x01'));
+  const start = encoded.slice(0, markAt).replaceAll('\x01\x01', '\0');
+  return decodeString(start.replace(INCOMPLETE_END, ''));
 }
 
 function encodeNumber(number: number): RowKey {

@@ -9,6 +9,7 @@ import {
   checkArguments,
   encodeProposal,
   encodeTimestampedProposal,
+  checkIndexRange,
   type IndexPage,
   type IndexRange,
   isIndex,
@@ -246,8 +247,10 @@ class MachineDriver implements TestMachineControls {
         ]),
       );
     if (!machine.entityOptions) return createMethods();
-    const bindIndex = (index: Operation) => (range: IndexRange) =>
-      mergePages([this.#call(machine, index, [range]) as PartPage], range, decodeValue);
+    const bindIndex = (index: Operation) => (range: unknown) => {
+      checkIndexRange(range, `${machine.name}.${index.name}`);
+      return mergePages([this.#call(machine, index, [range]) as PartPage], range, decodeValue);
+    };
     return {
       get: (key: string) => createMethods(key),
       keys: () => this.#call(machine, LIST_KEYS, ['', '']),

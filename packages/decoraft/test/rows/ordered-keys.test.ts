@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
-import type { KeyPart } from '../../src/base/index.js';
+import type { KeyPart, KeyRange } from '../../src/base/index.js';
 import { compareKeys } from '../../src/protocol/index.js';
 import { decodeKey, encodeKey, Intervals, toRowRange } from '../../src/rows/index.js';
 
@@ -39,12 +39,40 @@ it.each([[NaN], [null], [[[1]]], ['\ud800'], ['é'.repeat(200)]])(
   },
 );
 
+it('the key of an index takes any string, and keeps the order of its first 400 bytes', () => {
+  const long = fc
+    .tuple(fc.integer({ min: 394, max: 401 }), text)
+    .map(([length, end]) => 'a'.repeat(length) + end);
+  const property = fc.property(long, long, (one, other) => {
+    const encoded = encodeKey([one, 7], 'here', 'index');
+    const otherEncoded = encodeKey([other, 7], 'here', 'index');
+    const [[start, number], end] = decodeKey(encoded, 0) as [[string, number], number];
+    expect([one.startsWith(start), start.length >= 394, number, end]).toEqual([
+      true,
+      true,
+      7,
+      encoded.length,
+    ]);
+    expect(encoded === otherEncoded).toBe(one === other);
+    if (start === one || !other.startsWith(start))
+      expect(encoded < otherEncoded).toBe(compareKeys(one, other) < 0);
+  });
+  fc.assert(property, { numRuns: 500 });
+  expect(new Set(['\ud800', '\ud801', '\ufffd'].map((each) => encodeKey(each, 'here', 'index'))).size).toBe(
+    3,
+  );
+});
+
 it('a range selects the keys that meet all its options', () => {
   const bounds = { min: maybe(key), max: maybe(key), after: maybe(key) };
   const ranges = fc.record({ ...bounds, prefix: maybe(key), startsWith: maybe(text), reverse: fc.boolean() });
   const property = fc.property(ranges, key, (range, end) => {
     const { after, max = [], min = [], prefix = [], reverse, startsWith } = range;
-    const { from, to } = toRowRange('base', { ...range, limit: 1 }, 'here');
+    const { from, to } = toRowRange(
+      { base: 'base', kind: 'table', place: 'here' },
+      { ...range, limit: 1 } as KeyRange,
+      { after: after && encodeKey(after, 'here') },
+    );
     for (const each of [prefix, min, max, after ?? []].flatMap((start) => [start, [...start, ...end]])) {
       const [row, next] = [`base${encodeKey(each, 'here')}`, each[prefix.length]];
       const conditions = [

@@ -35,8 +35,8 @@ type MessageError = { code: ErrorCode; message: string }
 type MessageList = { count: number; lastId: number; records: MessageRecord[] }
 type MessageRecord = { id: number; kind: "message" | "timer"; sender: string; command: string; key: string |
   undefined; args: string; principal: string | undefined; timeMs: number; error: MessageError | undefined }
-type MessageSelection = { state: "failed" | "waiting"; from?: number | undefined; to?: number | undefined;
-  command?: string | undefined; key?: string | undefined }
+type MessageSelection = { state: "failed" | "waiting"; from?: number; to?: number; command?: string;
+  key?: string }
 type MethodRecord = { name: string; kind: "cmd" | "qry" | "rpc"; count: number; failures: number | undefined;
   buckets: { boundMs: number; count: number }[] }
 type MethodSample = { atMs: number; methods: MethodRecord[] }

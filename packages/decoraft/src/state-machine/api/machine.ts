@@ -17,12 +17,22 @@ type Opaque =
   | ArrayBuffer
   | ArrayBufferView;
 
-/** The type of copied arguments: the receiver may change the copy even if the original was readonly. */
-export type DeepMutable<Value> = unknown extends Value
+/**
+ * The type of copied arguments: the receiver may change the copy even if the original was readonly.
+ *
+ * @typeParam Tuples Counts directly nested tuples. The compiler expands them at once, so a recursive one needs a limit.
+ */
+export type DeepMutable<Value, Tuples extends readonly 1[] = []> = unknown extends Value
   ? Value
   : Value extends Opaque
     ? Value
-    : { -readonly [Key in keyof Value]: DeepMutable<Value[Key]> };
+    : Value extends readonly (infer Item)[]
+      ? Item[] extends Value
+        ? DeepMutable<Item>[]
+        : Tuples['length'] extends 5
+          ? Value
+          : { -readonly [At in keyof Value]: DeepMutable<Value[At], [...Tuples, 1]> }
+      : { -readonly [Key in keyof Value]: DeepMutable<Value[Key]> };
 
 /** The context of a running command; the same on every replica. */
 export interface CommandContext {

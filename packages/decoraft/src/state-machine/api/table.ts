@@ -1,4 +1,4 @@
-import { DecoraftError, type KeyRange, type OrderedKey } from '../../base/index.js';
+import { DecoraftError, type KeyRange, type OrderedKey, type PageRequest } from '../../base/index.js';
 
 /** A value of a table. It is a copy, so only `set` changes the table. */
 export type DeepReadonly<Value> = unknown extends Value
@@ -9,25 +9,52 @@ export type DeepReadonly<Value> = unknown extends Value
       ? ReadonlyMap<DeepReadonly<Key>, DeepReadonly<Item>>
       : Value extends ReadonlySet<infer Item>
         ? ReadonlySet<DeepReadonly<Item>>
-        : { readonly [Name in keyof Value]: DeepReadonly<Value[Name]> };
+        : Value extends readonly (infer Item)[]
+          ? Item[] extends Value
+            ? readonly DeepReadonly<Item>[]
+            : { readonly [At in keyof Value]: ReadonlyElement<Value[At]> }
+          : { readonly [Name in keyof Value]: DeepReadonly<Value[Name]> };
 
-export interface TableOptions<Key, Value> {
+// The compiler expands a mapped array or tuple at once, which never ends for a recursive type. So `DeepReadonly`
+// writes arrays as `Item[]`, which is expanded on demand, and does not descend into a tuple within a tuple.
+export type ReadonlyElement<Element> = Element extends readonly (infer Item)[]
+  ? Item[] extends Element
+    ? readonly DeepReadonly<Item>[]
+    : Readonly<Element>
+  : DeepReadonly<Element>;
+
+type GetIndexKey<Key, Value> = (value: DeepReadonly<Value>, key: Key) => OrderedKey | undefined;
+
+/** Makes the compiler's error say what is missing. */
+export interface UndeclaredIndexes<Key, Value> extends Record<string, GetIndexKey<Key, Value>> {
+  readonly "the names of the indexes, as in table<Key, Value, 'author' | 'time'>": never;
+}
+
+export interface TableOptions<Key, Value, Index extends string = never> {
   /**
    * Further orders of the rows, by names of at most 100 characters. A function returns the key of a row in its
    * index, or `undefined` to leave the row out. It may only use its arguments. Rows may share such a key.
    */
-  readonly indexes?: Readonly<
-    Record<string, (value: DeepReadonly<Value>, key: Key) => OrderedKey | undefined>
-  >;
+  readonly indexes: [Index] extends [never]
+    ? UndeclaredIndexes<Key, Value>
+    : Readonly<Record<Index, GetIndexKey<Key, Value>>>;
+}
+
+/** A part of a list that a client reads page by page. */
+export interface TablePage<Item> {
+  /** May be fewer than the limit although more follow, above 1 MB. */
+  readonly items: Item[];
+  /** The end of this page, if the range continues. Pass it as `after` for the next page. */
+  readonly next?: string;
 }
 
 /** Selects rows by their keys in an index. For `after`, pass the last row of the previous page. */
-export interface TableIndexRange<Key> extends KeyRange<
-  OrderedKey,
-  { readonly indexKey: OrderedKey; readonly key: Key }
-> {
+export interface TableIndexRange<
+  Key,
+  After = { readonly indexKey: OrderedKey; readonly key: Key },
+> extends KeyRange<OrderedKey, After> {
   /** Only rows with exactly this key in the index. */
-  readonly equals?: OrderedKey | undefined;
+  readonly equals?: OrderedKey;
 }
 
 export interface TableIndex<Key, Value> {
@@ -38,6 +65,10 @@ export interface TableIndex<Key, Value> {
    *   and `sessionEnded()` wait for it. `Internal` if a stored row cannot be migrated or indexed.
    */
   range(range: TableIndexRange<Key>): { indexKey: OrderedKey; key: Key; value: DeepReadonly<Value> }[];
+  /** Like {@link Table.page}, in the order and with the errors of {@link range}. */
+  page(
+    range: TableIndexRange<Key, string> & PageRequest,
+  ): TablePage<{ indexKey: OrderedKey; key: Key; value: DeepReadonly<Value> }>;
 }
 
 /**
@@ -45,7 +76,7 @@ export interface TableIndex<Key, Value> {
  * commands, queries and access rule of their own machine. Only commands may write: 10,000 rows and 16 MiB each.
  * Reading a row that `StateMachine.migrateRows` cannot convert throws `Internal`.
  */
-export interface Table<Key extends OrderedKey, Value> {
+export interface Table<Key extends OrderedKey, Value, Index extends string = never> {
   /** The number of rows. Reads none of them. */
   readonly size: number;
   /** Returns a copy of the value, whose objects and arrays are frozen. */
@@ -64,11 +95,24 @@ export interface Table<Key extends OrderedKey, Value> {
   /**
    * Returns rows in the order of their keys. Fewer than `limit` means that there are no more.
    *
-   * @throws DecoraftError `InvalidArgument` for invalid options, and if the rows take more than 16 MiB.
+   * @throws DecoraftError `InvalidArgument` for invalid or unknown options, for a filter that is `undefined`, and
+   *   if the rows take more than 16 MiB.
    */
   range(range: KeyRange<Key>): { key: Key; value: DeepReadonly<Value> }[];
+  /**
+   * Like {@link range}, with cursors, for lists that a client reads page by page or shows with `useLiveList`.
+   *
+   * @example
+   * ```ts
+   * @qry newest(page: PageRequest) {
+   *   return this.messages.page({ ...page, reverse: true });
+   * }
+   * ```
+   * @throws DecoraftError `InvalidArgument` for invalid or unknown options, and for a filter that is `undefined`.
+   */
+  page(range: KeyRange<Key, string> & PageRequest): TablePage<{ key: Key; value: DeepReadonly<Value> }>;
   /** @param name One of {@link TableOptions.indexes}. */
-  index(name: string): TableIndex<Key, Value>;
+  index(name: Index): TableIndex<Key, Value>;
 }
 
 /** The type of `StateMachine.migrateRows`, from the generated types of two versions. */
@@ -84,16 +128,20 @@ type OldRow<Rows> = Rows extends Map<infer _Key, infer Value> ? DeepReadonly<Val
  * Declares a field whose rows stay on disk, for data that grows. A command only pays for the rows that it touches.
  * It must be the initial value of a field, in a class without its own `snapshot()`.
  *
+ * @typeParam Index The names of the indexes, if any. TypeScript cannot infer them next to `Key` and `Value`.
  * @example
  * ```ts
- * private messages = table<number, Message>({ indexes: { author: (message) => message.author } });
+ * private messages = table<number, Message, 'author'>({ indexes: { author: (message) => message.author } });
  * ```
  */
-export function table<Key extends OrderedKey, Value>(options?: TableOptions<Key, Value>): Table<Key, Value> {
-  return new TableField(options as TableOptions<OrderedKey, unknown>) as unknown as Table<Key, Value>;
+export function table<Key extends OrderedKey, Value, Index extends string = never>(
+  options?: TableOptions<Key, Value, Index>,
+): Table<Key, Value, Index> {
+  return new TableField(options?.indexes as AnyIndexes | undefined) as unknown as Table<Key, Value, Index>;
 }
 
-export type AnyTable = Table<OrderedKey, unknown>;
+export type AnyTable = Table<OrderedKey, unknown, string>;
+type AnyIndexes = TableOptions<OrderedKey, unknown, string>['indexes'];
 
 /** Returns the rows of a field, if that belongs to the running call. */
 type FindRows = (field: TableField) => AnyTable | undefined;
@@ -113,9 +161,9 @@ export function withTables<Result>(find: FindRows | undefined, work: () => Resul
 
 /** The value of a field. It holds no rows: the running call has them. */
 export class TableField implements AnyTable {
-  readonly indexes: NonNullable<TableOptions<OrderedKey, unknown>['indexes']>;
+  readonly indexes: AnyIndexes;
 
-  constructor({ indexes = {} }: TableOptions<OrderedKey, unknown> = {}) {
+  constructor(indexes: AnyIndexes = {}) {
     this.indexes = indexes;
   }
 
@@ -147,8 +195,15 @@ export class TableField implements AnyTable {
     return this.#rows.range(range);
   }
 
+  page(range: KeyRange<OrderedKey, string> & PageRequest): ReturnType<AnyTable['page']> {
+    return this.#rows.page(range);
+  }
+
   index(name: string): TableIndex<OrderedKey, unknown> {
-    return { range: (range) => this.#rows.index(name).range(range) };
+    return {
+      range: (range) => this.#rows.index(name).range(range),
+      page: (range) => this.#rows.index(name).page(range),
+    };
   }
 
   get #rows(): AnyTable {

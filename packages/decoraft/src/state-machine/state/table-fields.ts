@@ -81,7 +81,7 @@ export function encodeRow({ indexes }: TableField, key: RowKey, given: unknown, 
   const entries = Object.entries(indexes).flatMap(([name, getKey]) => {
     const place = `${where}.index('${name}')`;
     const indexKey = callPure(place, () => getKey(copy, decodeKey(key, 0)[0]));
-    return indexKey === undefined ? [] : encodeKey(name, place) + encodeKey(indexKey, place);
+    return indexKey === undefined ? [] : encodeKey(name, place) + encodeKey(indexKey, place, 'index');
   });
   return { key, entries, value };
 }

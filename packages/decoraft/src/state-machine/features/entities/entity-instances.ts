@@ -51,14 +51,16 @@ export function createEntityInstances(
         });
       const { indexer } = store;
       const { entries: before } = header;
+      const stored = entity.exists ? before : undefined;
       let entries = NO_ENTRIES;
       const inspect = (self: RegisteredMachine): void => {
-        const read = hasHooks || indexer.id === '' ? NO_ENTRIES : indexer.read(self);
+        const read = hasHooks || indexer.id === '' ? NO_ENTRIES : indexer.read(self, stored);
         // The checks of development also run a copy.
         if (self === machine) entries = read;
       };
       const verify = (changed: OpenTables | undefined): void => {
-        header.entries = hasHooks && indexer.id !== '' ? indexer.read(store.copyAwake(entity)) : entries;
+        header.entries =
+          hasHooks && indexer.id !== '' ? indexer.read(store.copyAwake(entity), stored) : entries;
         metered?.verify(changed?.bytes);
         if (hasHooks) store.verify(entity);
         header.meter = metered?.meter;

@@ -1,5 +1,12 @@
 import { areEqualBytes, ByteReader, ByteWriter, type RowKey } from '../../../base/index.js';
-import { type IndexRange, parseCursor, type PartItem, type PartPage } from '../../../protocol/index.js';
+import {
+  checkIndexRange,
+  type IndexRange,
+  MAX_PAGE_BYTES,
+  parseCursors,
+  type PartItem,
+  type PartPage,
+} from '../../../protocol/index.js';
 import { decodeKey, decodeText, encodeText, toPrefixRange, toRowRange } from '../../../rows/index.js';
 import type { WatchedRows } from '../calls/live-queries.js';
 import type { Ownership } from '../seams.js';
@@ -12,7 +19,6 @@ export const FAILED = '\xff';
 
 /** Entities that have moved stay stored until they are purged. A page ends after this many of them. */
 const MAX_SKIPPED = 4_000;
-const MAX_PAGE_BYTES = 1_000_000;
 
 /** The entries of the indexes of one machine, sorted. */
 export class IndexRows {
@@ -54,7 +60,8 @@ export class IndexRows {
   }
 
   /** @throws DecoraftError `InvalidArgument` for an invalid range. */
-  readPage(id: string, { allowIncomplete: _allowed, ...range }: IndexRange, place: string): PartPage {
+  readPage(id: string, range: IndexRange, place: string): PartPage {
+    checkIndexRange(range, place);
     const { children } = this.#ownership;
     return {
       id,
@@ -67,7 +74,7 @@ export class IndexRows {
   #readItems(id: string, range: IndexRange, place: string): Pick<PartPage, 'end' | 'items'> {
     const base = ENTRY + id;
     const items: PartItem[] = [];
-    let rest = toRowRange(base, range, place, (after) => parseCursor(after, id, place));
+    let rest = toRowRange({ base, kind: 'index', place }, range, parseCursors(id, range, place));
     for (let [skipped, bytes] = [0, 0]; this.#ownership.holdsAnyKey;) {
       const wanted = range.limit + 1 - items.length + skipped;
       const rows = this.#rows.list(rest, wanted);

@@ -78,12 +78,24 @@ export class MachineIndexes {
     );
   }
 
-  /** Runs the index methods, which cannot change `entity`. @throws DecoraftError `CommandRejected` */
-  read(entity: RegisteredMachine): Entries {
-    return this.#active.indexes.map(({ id, name }) => ({
-      index: id,
-      ...readEntry(entity, name, this.#core.codec),
-    }));
+  /**
+   * Runs the index methods after a command. They cannot change `entity`.
+   *
+   * @param stored The entries before the command; `undefined` if the command creates the entity.
+   * @throws DecoraftError `CommandRejected` if a method fails for a new entity, or for one that its index covers.
+   */
+  read(entity: RegisteredMachine, stored: Entries | undefined): Entries {
+    return this.#active.indexes.map(({ id, name }) => {
+      try {
+        return { index: id, ...readEntry(entity, name, this.#core.codec) };
+      } catch (thrown) {
+        // The state of an existing entity may be older than the index, and never have had a valid entry. The
+        // command is not to blame then, and refusing it would refuse all commands of that entity.
+        const hadValidEntry = stored?.some((entry) => entry.index === id && entry.key !== FAILED);
+        if (stored === undefined || hadValidEntry) throw thrown;
+        return { index: id, key: FAILED, value: NO_BYTES };
+      }
+    });
   }
 
   /** Like {@link read}, for a sweep: errors become part of the result. `entity` is missing if it cannot wake. */

@@ -34,7 +34,7 @@ export function readEntry(entity: RegisteredMachine, name: string, codec: ValueC
 
 function encodeEntry(entry: ReturnType<IndexMethod>, codec: ValueCodec): Entry {
   if (entry === undefined) return { key: '', value: NO_BYTES };
-  const key = encodeKey(entry.key, 'its key is invalid');
+  const key = encodeKey(entry.key, 'its key is invalid', 'index');
   const value = codec.encode(copyGraph(entry.value));
   // A copy, because the codec's buffer is much larger.
   if (value.length <= MAX_VALUE_BYTES) return { key, value: new Uint8Array(value) };

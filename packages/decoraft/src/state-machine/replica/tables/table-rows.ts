@@ -3,16 +3,17 @@ import {
   type KeyRange,
   NO_BYTES,
   type OrderedKey,
+  type PageRequest,
   type Row,
   type RowKey,
   type RowRange,
 } from '../../../base/index.js';
-import { decodeKey, encodeKey, toPrefixRange, toRowRange } from '../../../rows/index.js';
-import type { AnyTable, TableField, TableIndex, TableIndexRange } from '../../api/table.js';
+import { decodeKey, encodeKey, mayBeShortened } from '../../../rows/index.js';
+import type { AnyTable, TableField, TableIndex, TablePage } from '../../api/table.js';
 import { listConversions } from '../machines/row-migration.js';
 import type { Demand } from './open-tables.js';
 import { decodeState } from '../../state/decoder.js';
-import { type EncodedRow, encodeRow, getTable } from '../../state/table-fields.js';
+import { callPure, type EncodedRow, encodeRow, getTable } from '../../state/table-fields.js';
 import type { Draft } from './draft.js';
 import {
   decodeStoredRow,
@@ -23,9 +24,9 @@ import {
   toTablePrefix,
   VALUES,
 } from './layout.js';
+import { type FoundRow, readPage, readRange, type RowOrder } from './ranges.js';
 import { STEP_BYTES } from './table-store.js';
 
-const MAX_RANGE_BYTES = 16 * 2 ** 20;
 /** The weight of a row or entry without its keys and value. */
 const ROW_BYTES = 32;
 /** The rows that one step writes again. A call does that itself for a smaller table, instead of waiting. */
@@ -42,6 +43,8 @@ export interface Writer {
   /** Must precede the write. Throws at a limit. */
   admit(write: Write, bytes: number): void;
 }
+
+type KeyedValue = { key: OrderedKey; value: unknown };
 
 /** One table of a draft. */
 export class TableRows implements AnyTable {
@@ -98,31 +101,17 @@ export class TableRows implements AnyTable {
     this.#draft.removeHead(this.#name);
   }
 
-  range(range: KeyRange): ReturnType<AnyTable['range']> {
-    const read = this.#createReader();
-    const rows = this.#scan(VALUES, toRowRange(VALUES, range, this.#where), range.limit);
-    return Array.from(rows, ([key, row]) => read(key, decodeStoredRow(row)));
+  range(range: KeyRange): KeyedValue[] {
+    return readRange(this.#getKeyOrder(), range);
+  }
+
+  page(range: KeyRange<OrderedKey, string> & PageRequest): TablePage<KeyedValue> {
+    return readPage(this.#getKeyOrder(), range);
   }
 
   index(name: string): TableIndex<OrderedKey, unknown> {
-    const place = `${this.#where}.index('${name}')`;
-    if (!Object.hasOwn(this.#field.indexes, name))
-      throw new DecoraftError(
-        'InvalidArgument',
-        `${place} does not exist; add it to the indexes of the table`,
-      );
-    const base = ENTRIES + encodeKey(name, place);
-    return {
-      range: (range) => {
-        const [read, entries] = [this.#createReader(), toEntryRange(base, range, place)];
-        if (this.#writer) this.#writer.demand(() => this.#assertBuilt(name, place));
-        else this.#assertBuilt(name, place);
-        return Array.from(this.#scan(base, entries, range.limit), ([entry]) => {
-          const [indexKey, end] = decodeKey(entry, 0);
-          return { indexKey, ...read(entry.slice(end), this.#find(entry.slice(end))!) };
-        });
-      },
-    };
+    const order = this.#getIndexOrder(name);
+    return { range: (range) => readRange(order, range), page: (range) => readPage(order, range) };
   }
 
   /** Like {@link set}, without a limit. */
@@ -199,14 +188,57 @@ export class TableRows implements AnyTable {
     return { key, value };
   }
 
-  /** Returns a function that decodes the rows of one range, up to the limit of their size. */
-  #createReader(): (key: RowKey, row: StoredRow) => { key: OrderedKey; value: unknown } {
-    let bytes = 0;
-    return (key, row) => {
-      if ((bytes += row.value.length) <= MAX_RANGE_BYTES) return this.#decode(key, row);
-      const problem = `the rows of a range take more than ${MAX_RANGE_BYTES} bytes`;
-      throw new DecoraftError('InvalidArgument', `${this.#where}: ${problem}; lower its limit`);
+  #getKeyOrder(): RowOrder<KeyedValue, OrderedKey> {
+    const place = this.#where;
+    const scan = this.#scan.bind(this);
+    return {
+      kind: 'table',
+      place,
+      base: VALUES,
+      toPosition: (key) => encodeKey(key, place),
+      *scan(range, limit) {
+        for (const [position, bytes] of scan(VALUES, range, limit))
+          yield { position, row: decodeStoredRow(bytes) };
+      },
+      toItem: ({ position, row }) => this.#decode(position, row),
     };
+  }
+
+  #getIndexOrder(
+    name: string,
+  ): RowOrder<KeyedValue & { indexKey: OrderedKey }, { indexKey: OrderedKey; key: OrderedKey }> {
+    const place = `${this.#where}.index('${name}')`;
+    const getIndexKey = Object.hasOwn(this.#field.indexes, name) ? this.#field.indexes[name] : undefined;
+    if (!getIndexKey)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${place} does not exist; add it to the indexes of the table`,
+      );
+    const base = ENTRIES + encodeKey(name, place);
+    return {
+      kind: 'index',
+      place,
+      base,
+      toPosition: ({ indexKey, key }) => encodeKey(indexKey, place, 'index') + encodeKey(key, place),
+      scan: (range, limit) => {
+        if (this.#writer) this.#writer.demand(() => this.#assertBuilt(name, place));
+        else this.#assertBuilt(name, place);
+        return this.#scanEntries(base, range, limit);
+      },
+      toItem: ({ position, row }) => {
+        const [storedKey, keyStart] = decodeKey(position, 0);
+        const { key, value } = this.#decode(position.slice(keyStart), row);
+        const wholeKey = mayBeShortened(position)
+          ? callPure(place, () => getIndexKey(value, key))
+          : undefined;
+        return { indexKey: wholeKey ?? storedKey, key, value };
+      },
+    };
+  }
+
+  *#scanEntries(base: RowKey, range: RowRange, limit: number): Iterable<FoundRow> {
+    for (const [position] of this.#scan(base, range, limit))
+      yield { position, row: this.#find(position.slice(decodeKey(position, 0)[1]))! };
   }
 
   #replace(key: RowKey, before: StoredRow | undefined, after: StoredRow | undefined): void {
@@ -250,20 +282,4 @@ export class TableRows implements AnyTable {
   #dependOn(key: RowKey): void {
     if (!this.#writer) this.#draft.store.watched.get(key);
   }
-}
-
-function toEntryRange(
-  base: RowKey,
-  { equals, ...range }: TableIndexRange<OrderedKey>,
-  place: string,
-): RowRange {
-  const rows = toRowRange(
-    base,
-    range,
-    place,
-    ({ indexKey, key }) => encodeKey(indexKey, place) + encodeKey(key, place),
-  );
-  if (equals === undefined) return rows;
-  const { from, to } = toPrefixRange(base + encodeKey(equals, place));
-  return { ...rows, from: from > rows.from ? from : rows.from, to: to < rows.to ? to : rows.to };
 }

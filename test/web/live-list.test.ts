@@ -1,0 +1,196 @@
+import { type LiveListState, useLiveList } from '@decoraft/react';
+import type { StateMachine } from 'decoraft';
+import type { Cluster } from 'decoraft/client';
+import { entities } from 'decoraft/server';
+import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
+import { Order } from '../indexes/generated/operations.js';
+import { OrderClient } from '../indexes/generated/order.client.js';
+import type { Status } from '../indexes/order.machine.js';
+import { Inverted, Ranked, ScoreClient } from '../indexes/scores.js';
+import { type RenderedHook, renderHook } from '../support/render-hook.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
+import { BoardClient } from '../tables/generated/board.client.js';
+import { Board } from '../tables/generated/operations.js';
+
+type List<Props = never> = RenderedHook<Props, LiveListState<{ readonly key: unknown }>>;
+
+const range = (from: number, to: number, step = 1): number[] =>
+  Array.from({ length: (to - from) / step + 1 }, (_, at) => from + at * step);
+const listKeys = ({ items }: List['current']): unknown[] => items.map(({ key }) => [key].flat().at(-1));
+
+async function start(machines: () => Record<string, StateMachine>) {
+  const cluster = await VirtualCluster.start({}, { machines });
+  onTestFinished(() => cluster.close());
+  const connection = await cluster.connect();
+  async function expectShown(list: List, keys: readonly number[]): Promise<void> {
+    const isShown = ({ current } = list): boolean =>
+      current.status === 'live' && !current.isLoadingMore && listKeys(current).join() === keys.join();
+    await cluster.until(`the list shows ${keys.join()}`, isShown);
+  }
+  return { cluster, connection, expectShown };
+}
+
+async function startBoard(places: number[]) {
+  const started = await start(() => ({ board: new Board() }));
+  const board = new BoardClient(started.connection, 'board');
+  await started.cluster.during(board.put(places, 'a', null));
+  return { ...started, board };
+}
+
+/** Returns a function that counts the live queries of the connection that run. */
+function watchQueries(connection: Cluster): () => number {
+  const { results } = vi.spyOn(connection, 'live').mock;
+  return () =>
+    new Set(results.map(({ value }) => value).filter((query) => query.getSnapshot().status === 'live')).size;
+}
+
+/** The same list over a table and over entities. */
+const SOURCES = {
+  'a table': (connection: Cluster) => {
+    const board = new BoardClient(connection, 'board');
+    return {
+      put: (keys: number[]) => board.put(keys, 'a', null),
+      remove: (keys: number[]) => board.remove(keys),
+      useList: (reverse: boolean): List['current'] => useLiveList(board.list, reverse, { limit: 3 }),
+    };
+  },
+  'an index over entities': (connection: Cluster) => {
+    const orders = OrderClient.entities(connection, 'orders');
+    return {
+      put: (keys: number[]) => Promise.all(keys.map((key) => orders.get(`${key}`).place('ann', key))),
+      remove: (keys: number[]) => Promise.all(keys.map((key) => orders.get(`${key}`).remove())),
+      useList: (reverse: boolean): List['current'] =>
+        useLiveList(orders.byStatus, { prefix: ['open'], reverse, limit: 3 }),
+    };
+  },
+};
+
+describe.each(Object.entries(SOURCES))('a live list of %s', (_name, createSource) => {
+  it.each([false, true])('neither loses nor repeats rows at its borders (reverse: %s)', async (reverse) => {
+    const { cluster, connection, expectShown } = await start(() => ({
+      board: new Board(),
+      orders: entities(Order),
+    }));
+    const source = createSource(connection);
+    // Negative keys in reverse have the same course.
+    const sign = (keys: number[]): number[] => keys.map((key) => (reverse ? -key : key));
+    const put = (keys: number[]) => cluster.during<unknown>(source.put(sign(keys)));
+    await put(range(100, 800, 100));
+    const list = renderHook(source.useList, reverse);
+    expect(list.current).toMatchObject({ status: 'loading', items: [], hasMore: false });
+    await expectShown(list, sign([100, 200, 300]));
+    list.current.loadMore();
+    list.current.loadMore();
+    await expectShown(list, sign(range(100, 600, 100)));
+    expect(list.results.some(({ isLoadingMore }) => isLoadingMore)).toBe(true);
+
+    list.results.splice(0, list.results.length - 1);
+    await put([50]);
+    await expectShown(list, sign([50, ...range(100, 600, 100)]));
+    await cluster.during<unknown>(source.remove(sign([50, 100, 300])));
+    await expectShown(list, sign([200, 400, 500, 600]));
+    // The first page outgrows its limit several times.
+    await put(range(1, 20));
+    await expectShown(list, sign([...range(1, 20), 200, 400, 500, 600]));
+    list.current.loadMore();
+    await expectShown(list, sign([...range(1, 20), 200, ...range(400, 800, 100)]));
+    expect(list.current.hasMore).toBe(false);
+
+    for (const result of list.results) {
+      const keys = listKeys(result);
+      expect([result.status, new Set(keys).size]).toEqual(['live', keys.length]);
+      expect(keys).toEqual(expect.arrayContaining(sign([200, 400, 500, 600])));
+    }
+  });
+});
+
+it('a list has few queries while rows come and go, and none after its unmount', async () => {
+  const { board, cluster, connection, expectShown } = await startBoard(range(1, 8));
+  const countQueries = watchQueries(connection);
+  const list = renderHook(() => useLiveList(board.list, true, { limit: 4 }), undefined);
+  await expectShown(list, [8, 7, 6, 5]);
+  list.current.loadMore();
+  await expectShown(list, range(1, 8).toReversed());
+  for (const newest of range(9, 24)) {
+    await cluster.during(board.put([newest], 'a', null));
+    await expectShown(list, range(1, newest).toReversed());
+  }
+  expect(countQueries()).toBe(5);
+  await cluster.during(board.remove(range(3, 24)));
+  await expectShown(list, [2, 1]);
+  await cluster.until('the empty pages are joined', () => countQueries() === 1);
+  list.unmount();
+  expect(countQueries()).toBe(0);
+});
+
+it('equal arguments keep a list, and other ones start a new one', async () => {
+  const { board, cluster, expectShown } = await startBoard([1, 2, 3]);
+  await cluster.during(board.put([7], 'b', null));
+  const list = renderHook((topic: string) => useLiveList(board.about, topic, { limit: 2 }), 'a');
+  await expectShown(list, [1, 2]);
+  list.current.loadMore();
+  await expectShown(list, [1, 2, 3]);
+  const before = list.current;
+  list.render('a');
+  expect(list.current).toBe(before);
+  list.render('b');
+  expect(list.current).toMatchObject({ status: 'loading', items: [] });
+  await expectShown(list, [7]);
+  list.render('none');
+  await expectShown(list, []);
+});
+
+it('a list is stale without a node, and then loads what was requested meanwhile', async () => {
+  const { board, cluster, expectShown } = await startBoard(range(1, 9));
+  const list = renderHook(() => useLiveList(board.list, false, { limit: 2 }), undefined);
+  await expectShown(list, [1, 2]);
+  list.current.loadMore();
+  await expectShown(list, range(1, 4));
+  await cluster.closeNode('a', 'b', 'c');
+  await cluster.until('the list is stale', () => list.current.status === 'stale');
+  list.current.loadMore();
+  await cluster.until('the list waits', () => list.current.isLoadingMore);
+  expect(listKeys(list.current)).toEqual(range(1, 4));
+  for (const id of 'abc') await cluster.startNode(id);
+  await expectShown(list, range(1, 6));
+});
+
+it('a list fails with its query, and recovers with all its pages', async () => {
+  const { board, cluster, expectShown } = await startBoard([1, 2, 3]);
+  const list = renderHook(() => useLiveList(board.list, false, { limit: 2 }), undefined);
+  await expectShown(list, [1, 2]);
+  list.current.loadMore();
+  await expectShown(list, [1, 2, 3]);
+  await cluster.during(board.lock(true));
+  await cluster.until('the list fails', () => list.current.status === 'failed');
+  expect(list.current).toMatchObject({ items: [], error: { plainMessage: 'the board is locked' } });
+  await cluster.during(board.lock(false));
+  await expectShown(list, [1, 2, 3]);
+});
+
+it('a list fails when a filter becomes undefined', async () => {
+  const { cluster, connection, expectShown } = await start(() => ({ orders: entities(Order) }));
+  const orders = OrderClient.entities(connection, 'orders');
+  const list = renderHook((filter: object) => useLiveList(orders.byStatus, { ...filter, limit: 2 }), {});
+  await expectShown(list, []);
+  expectTypeOf(list.current.items).items.toHaveProperty('key').toEqualTypeOf<[Status, number]>();
+  list.render({ prefix: undefined });
+  await cluster.until('the list fails', () => list.current.status === 'failed');
+  expect(list.current.error?.message).toContain('orders.byStatus: prefix is undefined');
+});
+
+it('a list starts over when a release has changed its index', async () => {
+  let type = Ranked;
+  const { cluster, connection, expectShown } = await start(() => ({ scores: entities(type) }));
+  const scores = ScoreClient.entities(connection, 'scores');
+  await cluster.during(Promise.all(range(1, 5).map((points) => scores.get(`${points}`).add(points))));
+  const list = renderHook(() => useLiveList(scores.ranking, { limit: 2 }), undefined);
+  await expectShown(list, [1, 2]);
+  list.current.loadMore();
+  await expectShown(list, range(1, 4));
+  await cluster.closeNode('a', 'b', 'c');
+  type = Inverted;
+  for (const id of 'abc') await cluster.startNode(id);
+  await expectShown(list, [-5, -4]);
+  expect(list.results.filter(({ error }) => error)).toEqual([]);
+});
