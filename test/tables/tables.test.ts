@@ -272,7 +272,7 @@ it('a live query runs again only after a write to the rows that it has read', ()
 it.each<[string, (self: Words) => void]>([
   ['clear()', ({ words }) => words.clear()],
   ['destroy()', (self) => self.remove()],
-])('%s takes effect at once, and frees the rows in steps', (_name, empty) => {
+])('%s takes effect at once, and frees the rows in the background', (_name, empty) => {
   const log = new TableLog(() => entities(Words));
   log.run((self) => self.add(1_200));
   log.run(empty);

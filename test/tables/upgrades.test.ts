@@ -109,7 +109,7 @@ describe.each([
     expect(log.read(({ prices }) => prices.size)).toBe(2);
   });
 
-  it('a new index is built in steps, and never answers with a part of the rows', () => {
+  it('a new index is built in several rounds, and never answers with a part of the rows', () => {
     const log = upgrade(OnDisk, Indexed, 500);
     log.settle(1);
     log.run(({ prices }) => [prices.set(0, 999), prices.delete(1), prices.delete(400)]);

@@ -45,6 +45,13 @@ export const INDEXES: readonly Mutation[] = [
     replace: 'void before;',
   },
   {
+    name: 'indexes: an entity that a new index cannot cover refuses all commands',
+    test: 'test/indexes/builds.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/indexes/machine-indexes.ts',
+    find: 'if (stored === undefined || hadValidEntry) throw thrown;',
+    replace: 'if (hadValidEntry !== null) throw thrown;',
+  },
+  {
     name: 'indexes: a live page fails while its index is built',
     test: 'test/indexes/cluster.test.ts',
     file: 'packages/decoraft/src/client/reads/live-pages.ts',

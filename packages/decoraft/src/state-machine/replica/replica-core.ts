@@ -550,7 +550,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   /** Does the work that is due before the entry's proposal. */
   *#runDue(limit: number, isIdle: boolean): PausableWork {
     yield* this.#fireTimers(limit);
-    if (this.tables.nextDueMs <= this.#time) yield* this.tables.runDue(limit, isIdle);
+    if (this.tables.nextDueMs <= this.#time) yield* this.tables.runDue(isIdle);
     for (const feature of this.features.all) {
       if ((feature.nextDueMs ?? Infinity) <= this.#time) yield* feature.runDue?.(limit, isIdle) ?? [];
     }

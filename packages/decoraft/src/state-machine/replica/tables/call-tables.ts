@@ -1,28 +1,35 @@
 import { DecoraftError, type OrderedKey } from '../../../base/index.js';
 import { decodeKey } from '../../../rows/index.js';
 import { withTables } from '../../api/table.js';
-import type { RegisteredMachine } from '../machines/registration.js';
-import type { Demand, OpenTables } from './open-tables.js';
 import { decodeState } from '../../state/decoder.js';
 import { getTable, initialRows } from '../../state/table-fields.js';
+import type { RegisteredMachine } from '../machines/registration.js';
 import { Draft } from './draft.js';
-import { TableRows, type Write, type Writer } from './table-rows.js';
+import { type Command, OpenTable, type Write } from './open-table.js';
+import type { Demand, OpenTables } from './open-tables.js';
+import { TableRows } from './table-rows.js';
 import type { TableStore } from './table-store.js';
 
+/** The limits of one command, across all its tables. Its writes stay in memory until it has succeeded. */
 const MAX_WRITES = 10_000;
 const MAX_WRITTEN_BYTES = 16 * 2 ** 20;
 
-/** Called before a command changes a row. Must not throw. */
+/** Called before the change of a row is stored, so that `decoraft replay` can read the old value. Must not throw. */
 export type RowListener = (machine: RegisteredMachine, table: string, key: OrderedKey) => void;
 
-/** The tables of one instance during one call. Reads nothing before the call uses one. */
+/**
+ * The tables of one instance during one call. The draft is created when the call first uses a table, so a call that
+ * uses none reads nothing.
+ */
 export class CallTables implements OpenTables {
   readonly #store: TableStore;
   readonly #machine: RegisteredMachine;
   readonly #listener: RowListener | undefined;
-  readonly #tables = new Map<string, TableRows>();
+  /** The tables that the call has used, by the names of their fields. */
+  readonly #tables = new Map<string, OpenTable>();
   #draft: Draft | undefined;
-  #writer: Writer | undefined;
+  /** Set by {@link attempt}. Without it, the tables refuse writes. */
+  #command: Command | undefined;
   #writes: Write[] = [];
   #writtenBytes = 0;
 
@@ -33,26 +40,30 @@ export class CallTables implements OpenTables {
   }
 
   get bytes(): number {
-    return [...this.#open().heads.values()].reduce((sum, { bytes }) => sum + bytes, 0);
+    let bytes = 0;
+    for (const head of this.#getDraft().heads.values()) bytes += head.bytes;
+    return bytes;
   }
 
   get writes(): unknown {
-    const byTable: Record<string, unknown[]> = {};
-    for (const { entries, key, table, value } of this.#writes)
-      (byTable[table] ??= []).push({
-        key: key && decodeKey(key, 0)[0],
-        value: value && decodeState(value),
-        entries,
-      });
-    return byTable;
+    const writesByTable: Record<string, unknown[]> = {};
+    for (const { entries, key, table, value } of this.#writes) {
+      const writes = writesByTable[table] ?? [];
+      writes.push({ key: key && decodeKey(key, 0)[0], value: value && decodeState(value), entries });
+      writesByTable[table] = writes;
+    }
+    return writesByTable;
   }
 
-  get(name: string): TableRows {
-    if (!this.#tables.has(name)) this.#tables.set(name, new TableRows(this.#open(), name, this.#writer));
-    return this.#tables.get(name)!;
+  get(name: string): OpenTable {
+    const known = this.#tables.get(name);
+    if (known) return known;
+    const table = new OpenTable(new TableRows(this.#getDraft(), name), this.#command);
+    this.#tables.set(name, table);
+    return table;
   }
 
-  /** Connects the fields of `instance` with these tables, while its code runs. */
+  /** Runs the user's code. Meanwhile, the table fields of `instance`, and no others, use these tables. */
   run<Result>(instance: object, work: () => Result): Result {
     return withTables((field) => {
       const name = this.#machine.tables.find((each) => getTable(instance, each) === field);
@@ -61,9 +72,11 @@ export class CallTables implements OpenTables {
   }
 
   attempt<Result>(instance: object, demand: Demand, command: () => Result): Result {
-    [this.#draft, this.#writes, this.#writtenBytes] = [undefined, [], 0];
-    this.#writer = { demand, admit: (write, bytes) => this.#admit(write, bytes) };
+    this.#draft = undefined;
     this.#tables.clear();
+    this.#writes = [];
+    this.#writtenBytes = 0;
+    this.#command = { demand, admitWrite: (write, bytes) => this.#admitWrite(write, bytes) };
     return this.run(instance, command);
   }
 
@@ -76,21 +89,31 @@ export class CallTables implements OpenTables {
     if (this.#writes.length === 0 && !initialRows.has(instance)) return;
     for (const { key, table } of this.#writes)
       if (key) this.#listener?.(this.#machine, table, decodeKey(key, 0)[0]);
-    this.#open().save();
+    this.#getDraft().save();
     initialRows.delete(instance);
   }
 
-  #open(): Draft {
-    if (this.#draft) return this.#draft;
+  #getDraft(): Draft {
+    this.#draft ??= this.#createDraft();
+    return this.#draft;
+  }
+
+  /**
+   * A `migrate()` may have turned a Map into a table. That can happen in a query, which must not store anything. So
+   * those rows stay in `initialRows`, and are added to each new draft until a command or the sweep has stored them.
+   */
+  #createDraft(): Draft {
     const draft = new Draft(this.#store, this.#machine);
     for (const [name, rows] of initialRows.get(this.#machine.instance) ?? []) {
+      // A live query finds these rows in the draft, where its reads are not tracked. Storing them writes the directory.
+      this.#store.watched.get(draft.owner);
       const table = new TableRows(draft, name);
       for (const row of rows) table.put(row);
     }
-    return (this.#draft = draft);
+    return draft;
   }
 
-  #admit(write: Write, bytes: number): void {
+  #admitWrite(write: Write, bytes: number): void {
     if (this.#writes.length === MAX_WRITES || this.#writtenBytes + bytes > MAX_WRITTEN_BYTES) {
       const problem = `a command may write ${MAX_WRITES} rows and ${MAX_WRITTEN_BYTES} bytes`;
       const remedy = 'divide the work, for example with this.schedule(0, …)';

@@ -1,27 +1,35 @@
 import { areEqualBytes, type RowKey } from '../../../base/index.js';
 import { carryFields, toTableIndexPart } from '../../../protocol/index.js';
+import { getTable } from '../../state/table-fields.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { listConversions, type MigrationStep } from '../machines/row-migration.js';
-import { getTable } from '../../state/table-fields.js';
 import {
   decodeDirectory,
   type Directory,
   encodeDirectory,
-  type Head,
+  type TableHead,
   toOwner,
   toTablePrefix,
 } from './layout.js';
 import { Overlay } from './overlay.js';
-import { getStart } from './summary.js';
+import { getConstruction } from './summary.js';
 import type { TableStore } from './table-store.js';
 
-/** The directory and the rows of one instance, adapted to its code, with changes that are not stored yet. */
+/**
+ * A working copy of the tables of one instance: its directory, and an overlay on its rows. Nothing is stored until
+ * {@link save}, so discarding a draft is the rollback.
+ *
+ * The stored directory may be older than the machine's code. A new draft adapts its copy to that code at once, so
+ * calls need not wait until the sweep has reached their instance.
+ */
 export class Draft {
   readonly store: TableStore;
   readonly machine: RegisteredMachine;
+  /** The key of the directory, with which all other rows of the instance begin. */
   readonly owner: RowKey;
   readonly rows: Overlay;
-  readonly #stored: Uint8Array | undefined;
+  /** The directory as it is stored, so that an unchanged one is not written again. */
+  readonly #storedDirectory: Uint8Array | undefined;
   readonly #directory: Directory;
 
   constructor(store: TableStore, machine: RegisteredMachine) {
@@ -29,79 +37,103 @@ export class Draft {
     this.machine = machine;
     this.owner = toOwner(machine.key);
     this.rows = new Overlay(store.watched);
-    this.#stored = store.rows.get(this.owner);
-    this.#directory = this.#stored
-      ? decodeDirectory(this.#stored)
+    this.#storedDirectory = store.rows.get(this.owner);
+    this.#directory = this.#storedDirectory
+      ? decodeDirectory(this.#storedDirectory)
       : { version: machine.version, nextGeneration: 0, hasGarbage: false, heads: new Map() };
-    this.#upgrade();
+    this.#adaptToCode();
   }
 
-  get heads(): ReadonlyMap<string, Head> {
+  /** The tables that have rows, by the names of their fields. */
+  get heads(): ReadonlyMap<string, TableHead> {
     return this.#directory.heads;
   }
 
-  addHead(name: string): Head {
-    const declared = this.#listIndexes(name);
-    const head = {
+  /** Creates the head of a table that receives its first row. Without older rows, all its indexes are built. */
+  addHead(table: string): TableHead {
+    const indexes = this.#listIndexes(table);
+    const head: TableHead = {
       generation: this.#directory.nextGeneration++,
       size: 0,
       bytes: 0,
       version: this.machine.version,
-      declared,
-      built: declared,
-      rewritten: undefined,
+      declaredIndexes: indexes,
+      builtIndexes: indexes,
+      rewriteAfter: undefined,
       failedBehaviour: 0,
     };
-    this.#directory.heads.set(name, head);
+    this.#directory.heads.set(table, head);
     return head;
   }
 
-  /** Turns the rows of a table into garbage. */
-  removeHead(name: string): void {
-    const head = this.heads.get(name);
+  /** Empties a table in constant time. Its rows become garbage, which the background work deletes. */
+  removeHead(table: string): void {
+    const head = this.heads.get(table);
     if (!head) return;
-    this.#directory.heads.delete(name);
-    this.#directory.hasGarbage ||= head.size > 0;
-    // No row has this key, but each live query of the table has read it.
+    this.#directory.heads.delete(table);
+    if (head.size > 0) this.#directory.hasGarbage = true;
+    // The live queries of the table must run again, although none of its rows is written. Each of them has read
+    // the bare prefix of the table for this purpose (see `OpenTable`), so deleting that absent row notifies them.
     this.rows.set(toTablePrefix(this.owner, head), undefined);
   }
 
-  /** See `Head.declared`. */
+  /** Returns the name of an index with the hash of its function. A changed function thus counts as a new index. */
   identifyIndex(table: string, index: string): string {
-    return `${index} ${this.machine.table.code?.fingerprint[toTableIndexPart(table, index)] ?? ''}`;
+    const hash = this.machine.table.code?.fingerprint[toTableIndexPart(table, index)] ?? '';
+    return `${index} ${hash}`;
   }
 
-  getMigrations(version: number): readonly MigrationStep[] {
+  /** Returns the migrations from a version of the machine to the active one, in order. */
+  getMigrationsSince(version: number): readonly MigrationStep[] {
     const { machine, summary } = this.store;
-    return machine.getMigrations(getStart(summary, version), machine.active);
+    return machine.getMigrations(getConstruction(summary, version), machine.active);
   }
 
   save(): void {
     const directory = encodeDirectory(this.#directory);
     for (const [key, value] of this.rows.changes) this.store.write(key, value);
-    if (!directory || !areEqualBytes(directory, this.#stored)) this.store.write(this.owner, directory);
+    const isUnchanged = directory !== undefined && areEqualBytes(directory, this.#storedDirectory);
+    if (!isUnchanged) this.store.write(this.owner, directory);
   }
 
-  /** Renames and drops tables, and finds those whose rows must be written again. */
-  #upgrade(): void {
-    const [directory, { tables, version }] = [this.#directory, this.machine];
-    const steps = directory.heads.size > 0 ? this.getMigrations(directory.version) : [];
-    for (const step of steps) {
-      for (const name of step.dropped ?? []) this.removeHead(name);
-      directory.heads = new Map(Object.entries(carryFields(Object.fromEntries(directory.heads), step)));
+  /** Applies the releases since the directory was stored. Changes only heads, and reads no row. */
+  #adaptToCode(): void {
+    const directory = this.#directory;
+    const migrations = directory.heads.size > 0 ? this.getMigrationsSince(directory.version) : [];
+    for (const migration of migrations) this.#dropAndRename(migration);
+    directory.version = this.machine.version;
+    for (const [table, head] of directory.heads)
+      if (this.machine.tables.includes(table)) this.#adaptHead(table, head, migrations);
+  }
+
+  #dropAndRename(migration: MigrationStep): void {
+    for (const table of migration.dropped ?? []) this.removeHead(table);
+    const renamed = carryFields(Object.fromEntries(this.#directory.heads), migration);
+    this.#directory.heads = new Map(Object.entries(renamed));
+  }
+
+  /**
+   * Starts a rewrite of the table if it needs one.
+   *
+   * @param newMigrations The migrations since the directory was stored.
+   */
+  #adaptHead(table: string, head: TableHead, newMigrations: readonly MigrationStep[]): void {
+    const indexes = this.#listIndexes(table);
+    const haveIndexesChanged = indexes.join() !== head.declaredIndexes.join();
+    const haveValuesChanged = listConversions(newMigrations, table).length > 0;
+    const mayRepairFailure = head.failedBehaviour !== 0 && head.failedBehaviour !== this.store.behaviour;
+    if (haveIndexesChanged || haveValuesChanged || mayRepairFailure) {
+      // A migrated value may have another key in any index, so a migration of the values invalidates all indexes.
+      head.builtIndexes = haveValuesChanged
+        ? []
+        : head.builtIndexes.filter((index) => indexes.includes(index));
+      head.declaredIndexes = indexes;
+      head.rewriteAfter = '';
+      head.failedBehaviour = 0;
     }
-    directory.version = version;
-    for (const [name, head] of directory.heads) {
-      if (!tables.includes(name)) continue;
-      const declared = this.#listIndexes(name);
-      const isConverted = listConversions(steps, name).length > 0;
-      const mayRetry = head.failedBehaviour !== 0 && head.failedBehaviour !== this.store.behaviour;
-      if (isConverted || mayRetry || declared.join() !== head.declared.join()) {
-        const built = isConverted ? [] : head.built.filter((index) => declared.includes(index));
-        Object.assign(head, { built, declared, rewritten: '', failedBehaviour: 0 });
-      }
-      if (listConversions(this.getMigrations(head.version), name).length === 0) head.version = version;
-    }
+    // If no migration converts these rows, they already fit the active version, and need no earlier release.
+    const pendingConversions = listConversions(this.getMigrationsSince(head.version), table);
+    if (pendingConversions.length === 0) head.version = this.machine.version;
   }
 
   #listIndexes(table: string): readonly string[] {

@@ -1,15 +1,21 @@
 /**
- * The rows of tables. The rows of one instance share a prefix, the owner. It starts with the slot of the instance's
- * key, so a split moves one range.
+ * How tables are stored in the sorted rows of a group.
  *
- * | key                                               | value                  |
- * | ------------------------------------------------- | ---------------------- |
- * | owner                                             | a {@link Directory}    |
- * | owner, generation, `VALUES`, key                  | a {@link StoredRow}    |
- * | owner, generation, `ENTRIES`, index, its key, key | empty                  |
- * | `GARBAGE`, owner                                  | empty                  |
+ * All rows of one instance (a single machine, or one entity) begin with the same bytes, which are called its
+ * *owner*. The owner starts with the slot of the entity's key, so a split can move the tables of many entities as one
+ * range of rows.
  *
- * A change needs a new `SEMANTICS_VERSION`.
+ * | key                                                        | value               |
+ * | ---------------------------------------------------------- | ------------------- |
+ * | owner                                                      | a {@link Directory} |
+ * | owner, generation, `VALUES`, key                           | a {@link StoredRow} |
+ * | owner, generation, `ENTRIES`, index name, index key, key   | empty               |
+ * | `GARBAGE`, owner                                           | empty               |
+ *
+ * The third kind of row is called an *entry* of an index. The fourth marks an owner that has rows to delete, so that
+ * the background work finds those without reading every directory.
+ *
+ * A change of this layout needs a new `SEMANTICS_VERSION`.
  */
 import {
   ByteReader,
@@ -24,115 +30,161 @@ import { getSlot, readMany, SLOT_COUNT, type SlotRange } from '../../../protocol
 import { decodeText, encodeText, encodeUint32 } from '../../../rows/index.js';
 import type { EncodedRow } from '../../state/table-fields.js';
 
-const FORMAT = 1;
-export const [OWNERS, GARBAGE] = ['\x10', '\x11'];
-export const [VALUES, ENTRIES] = ['\x01', '\x02'];
-const KEY_START = 5;
+const DIRECTORY_FORMAT = 1;
 
-/** The tables of one instance that have rows. */
+/** The first byte of every owner. */
+export const OWNERS = '\x10';
+/** The first byte of a garbage mark. It directly follows `OWNERS`, so it is also the end of all owners. */
+export const GARBAGE = '\x11';
+/** Within a table, the first byte of its rows. */
+export const VALUES = '\x01';
+/** Within a table, the first byte of its index entries. It directly follows `VALUES`. */
+export const ENTRIES = '\x02';
+
+/** In an owner, the key of the entity follows `OWNERS` and the four bytes of its slot. */
+const ENTITY_KEY_START = 5;
+
+/** Lists the tables of one instance. An empty table has no head, and so needs no space. */
 export interface Directory {
-  /** The version of the machine that has these names. */
+  /** The version of the machine whose field names `heads` uses. A later version may rename or drop tables. */
   version: number;
+  /** The {@link TableHead.generation} of the next table that receives its first row. */
   nextGeneration: number;
-  /** Whether rows of generations without a head are still stored. */
+  /** Whether rows of a removed head are still stored. The owner has a garbage mark then. */
   hasGarbage: boolean;
-  heads: Map<string, Head>;
+  /** By the name of the field. */
+  heads: Map<string, TableHead>;
 }
 
-export interface Head {
-  /** Stands for the table in the keys of its rows. So neither a rename nor `clear()` touches a row. */
+/** Describes one table that has rows. */
+export interface TableHead {
+  /**
+   * Identifies the table in the keys of its rows, in place of its name. So a rename changes no row. `clear()` changes
+   * none either: it removes the head, and later rows get a new generation.
+   */
   readonly generation: number;
+  /** The number of rows. */
   size: number;
-  /** The sum of {@link StoredRow.weight}. */
+  /** The sum of {@link StoredRow.weight} of all rows. */
   bytes: number;
-  /** No row needs the migrations before this version. */
+  /** All rows fit at least this version of the machine, even those whose own `version` is lower. */
   version: number;
-  /** The indexes in which new rows get entries, each as its name and the hash of its code. */
-  declared: readonly string[];
-  /** The part of them that covers all rows. */
-  built: readonly string[];
-  /** Set while the rows are written again, to migrate or index them: the last key, or empty at the start. */
-  rewritten: RowKey | undefined;
-  /** `hashBehaviour` of the code that has failed to write a row again; 0 if none. Only other code tries again. */
+  /** The indexes that the class declares, as `Draft.identifyIndex` names them. Each written row is added to these. */
+  declaredIndexes: readonly string[];
+  /** The declared indexes that also contain all older rows. Only these may be read. */
+  builtIndexes: readonly string[];
+  /**
+   * The progress of a rewrite (see `rewrite.ts`): it continues after this key. Empty before the first row, and
+   * `undefined` if no rewrite is pending.
+   */
+  rewriteAfter: RowKey | undefined;
+  /**
+   * If the rewrite of a row has failed, the `hashBehaviour` of the code that threw; otherwise 0. The same code would
+   * fail again, so the rewrite is only repeated after a release with another hash.
+   */
   failedBehaviour: number;
 }
 
-/** It lists its entries, so removing them runs no code of the user. */
+/** One row of a table. It lists its index entries, so deleting the row needs none of the user's index functions. */
 export interface StoredRow extends Omit<EncodedRow, 'key'> {
+  /** The version of the machine that has written the value. Later migrations apply when the row is read. */
   readonly version: number;
-  /** Its size when a command set it. No user pays for a later migration or index. */
+  /**
+   * The bytes that quotas count for the row. They are measured when a command sets it, and a rewrite keeps them: a
+   * user should not pay for a migration or an index that a release adds.
+   */
   readonly weight: number;
 }
 
-/** The key of an entity is not empty, and has no control characters. */
-export const toOwner = (key = ''): RowKey => `${OWNERS}${encodeUint32(getSlot(key))}${encodeText(key)}\0`;
-
-export const readOwner = (row: RowKey): RowKey => row.slice(0, row.indexOf('\0', KEY_START) + 1);
-
-export const readEntityKey = (owner: RowKey): string | undefined =>
-  decodeText(owner.slice(KEY_START, -1)) || undefined;
-
-export const toTablePrefix = (owner: RowKey, { generation }: Head): RowKey =>
-  owner + encodeUint32(generation / 2 ** 32) + encodeUint32(generation);
-
-const toBound = (slot: number): RowKey => (slot < SLOT_COUNT ? OWNERS + encodeUint32(slot) : GARBAGE);
-
-/** Returns the rows of the entities in some slots. */
-export function toSlotRows({ from, to }: SlotRange): RowRange {
-  return { from: toBound(from), to: toBound(to) };
+/**
+ * Returns the bytes with which all rows of an instance begin. The key of an entity is never empty and has no control
+ * characters, so the final zero byte is unambiguous.
+ *
+ * @param entityKey `undefined` for a single machine.
+ */
+export function toOwner(entityKey = ''): RowKey {
+  return `${OWNERS}${encodeUint32(getSlot(entityKey))}${encodeText(entityKey)}\0`;
 }
 
-/** Returns `undefined` if the directory needs no row. */
-export function encodeDirectory({
-  hasGarbage,
-  heads,
-  nextGeneration,
-  version,
-}: Directory): Uint8Array | undefined {
+/** Returns the owner with which the key of a row begins. */
+export function readOwner(rowKey: RowKey): RowKey {
+  return rowKey.slice(0, rowKey.indexOf('\0', ENTITY_KEY_START) + 1);
+}
+
+/** The inverse of {@link toOwner}. */
+export function readEntityKey(owner: RowKey): string | undefined {
+  return decodeText(owner.slice(ENTITY_KEY_START, -1)) || undefined;
+}
+
+/** Returns the bytes with which the rows and index entries of one table begin. The generation takes 64 bits. */
+export function toTablePrefix(owner: RowKey, { generation }: TableHead): RowKey {
+  return owner + encodeUint32(generation / 2 ** 32) + encodeUint32(generation);
+}
+
+/** Returns the range with the tables of all entities in some slots. */
+export function toSlotRows({ from, to }: SlotRange): RowRange {
+  return { from: toSlotStart(from), to: toSlotStart(to) };
+}
+
+function toSlotStart(slot: number): RowKey {
+  return slot < SLOT_COUNT ? OWNERS + encodeUint32(slot) : GARBAGE;
+}
+
+/** Returns `undefined` for a directory without tables or garbage. Its row is deleted then. */
+export function encodeDirectory(directory: Directory): Uint8Array | undefined {
+  const { hasGarbage, heads, nextGeneration, version } = directory;
   if (heads.size === 0 && !hasGarbage) return undefined;
   const writer = new ByteWriter(128)
-    .u8(FORMAT)
+    .u8(DIRECTORY_FORMAT)
     .u32(version)
     .u53(nextGeneration)
     .u8(Number(hasGarbage))
     .u32(heads.size);
-  for (const [name, head] of heads) {
-    writer
-      .text(name)
-      .u53(head.generation)
-      .u53(head.size)
-      .u53(head.bytes)
-      .u32(head.version)
-      .u32(head.failedBehaviour);
-    for (const texts of [head.declared, head.built, head.rewritten === undefined ? [] : [head.rewritten]]) {
-      writer.u32(texts.length);
-      for (const text of texts) writer.text(text);
-    }
-  }
+  for (const [name, head] of heads) writeHead(writer.text(name), head);
   return writer.finish();
 }
 
+/** @throws DecoraftError `Corrupted` for an unknown format. */
 export function decodeDirectory(bytes: Uint8Array): Directory {
   const reader = new ByteReader(bytes);
   const format = reader.u8();
-  if (format !== FORMAT) throw new DecoraftError('Corrupted', `a table has the unknown format ${format}`);
-  const readTexts = () => readMany(reader, () => reader.text());
-  const readHead = (): Head => ({
+  if (format !== DIRECTORY_FORMAT)
+    throw new DecoraftError('Corrupted', `a table has the unknown format ${format}`);
+  return {
+    version: reader.u32(),
+    nextGeneration: reader.u53(),
+    hasGarbage: reader.u8() === 1,
+    heads: new Map(readMany(reader, () => [reader.text(), readHead(reader)] as const)),
+  };
+}
+
+function writeHead(writer: ByteWriter, head: TableHead): void {
+  writer.u53(head.generation).u53(head.size).u53(head.bytes).u32(head.version).u32(head.failedBehaviour);
+  writeTexts(writer, head.declaredIndexes);
+  writeTexts(writer, head.builtIndexes);
+  writeTexts(writer, head.rewriteAfter === undefined ? [] : [head.rewriteAfter]);
+}
+
+function readHead(reader: ByteReader): TableHead {
+  return {
     generation: reader.u53(),
     size: reader.u53(),
     bytes: reader.u53(),
     version: reader.u32(),
     failedBehaviour: reader.u32(),
-    declared: readTexts(),
-    built: readTexts(),
-    rewritten: readTexts()[0],
-  });
-  return {
-    version: reader.u32(),
-    nextGeneration: reader.u53(),
-    hasGarbage: reader.u8() === 1,
-    heads: new Map(readMany(reader, () => [reader.text(), readHead()] as const)),
+    declaredIndexes: readTexts(reader),
+    builtIndexes: readTexts(reader),
+    rewriteAfter: readTexts(reader)[0],
   };
+}
+
+function writeTexts(writer: ByteWriter, texts: readonly string[]): void {
+  writer.u32(texts.length);
+  for (const text of texts) writer.text(text);
+}
+
+function readTexts(reader: ByteReader): readonly string[] {
+  return readMany(reader, () => reader.text());
 }
 
 export function encodeStoredRow({ entries, value, version, weight }: StoredRow): Uint8Array {

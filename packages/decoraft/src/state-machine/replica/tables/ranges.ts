@@ -6,15 +6,14 @@ import {
   type KeyRange,
   type OrderedKey,
   type PageRequest,
-  type RowKey,
-  type RowRange,
   type SelectionOptions,
 } from '../../../base/index.js';
 import { formatCursor, MAX_PAGE_BYTES, parseCursors } from '../../../protocol/index.js';
-import { type KeyKind, type KeySpace, toRowRange } from '../../../rows/index.js';
+import { type KeyKind, toRowRange } from '../../../rows/index.js';
 import type { TablePage } from '../../api/table.js';
-import type { StoredRow } from './layout.js';
+import type { RowOrder } from './orders.js';
 
+/** Limits the memory of one call of `range`: 1,000 rows of the largest size would take a gigabyte. */
 const MAX_RANGE_BYTES = 16 * 2 ** 20;
 
 const INDEX_FILTERS = [...KEY_FILTERS, 'equals'];
@@ -26,26 +25,6 @@ const PAGE_OPTIONS: Readonly<Record<KeyKind, SelectionOptions>> = {
   table: { filters: KEY_FILTERS, others: ['after', 'through', 'reverse', 'limit'] },
   index: { filters: INDEX_FILTERS, others: ['after', 'through', 'reverse', 'limit'] },
 };
-
-/** A row that a scan has found. Its value is not decoded yet. */
-export interface FoundRow {
-  /** The place of the row in the order: its encoded key, which in an index follows its key there. */
-  readonly position: RowKey;
-  readonly row: StoredRow;
-}
-
-/**
- * The rows of a table in one order: by their own keys, or by their keys in an index.
- *
- * @typeParam Item A row as the user receives it.
- * @typeParam After The type of the option `after` of `range`.
- */
-export interface RowOrder<Item, After> extends KeySpace {
-  toPosition(after: After): RowKey;
-  /** Yields at most `limit` rows. Throws if the order is an index that is not built. */
-  scan(range: RowRange, limit: number): Iterable<FoundRow>;
-  toItem(found: FoundRow): Item;
-}
 
 /** Implements `Table.range`. It throws instead of ending early, because a short result means that no row follows. */
 export function readRange<Item, After>(
@@ -80,7 +59,7 @@ export function readPage<Item, After>(
   const items: Item[] = [];
   let bytes = 0;
   let lastPosition = '';
-  // One row beyond the limit shows that the range continues.
+  // The scan reads one row more than the limit. If that row exists, the page needs a `next`.
   for (const found of order.scan(selected, range.limit + 1)) {
     const isFull = items.length === range.limit || bytes >= MAX_PAGE_BYTES;
     if (isFull) return { items, next: formatCursor(base, lastPosition) };

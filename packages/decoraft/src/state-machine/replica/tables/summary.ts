@@ -1,47 +1,64 @@
 import type { ByteReader, ByteWriter, RowKey } from '../../../base/index.js';
 import { type OperationTable, readMany } from '../../../protocol/index.js';
 
-type Start = Required<Pick<OperationTable, 'arguments' | 'version'>>;
+/** A version of a machine, and the arguments that its constructor received. */
+type Construction = Required<Pick<OperationTable, 'arguments' | 'version'>>;
 
-/** The state of a store in addition to its rows. */
+/**
+ * Facts about all tables of one machine, across its entities. Snapshots contain the summary, so a node finds its
+ * pending work and the releases that it needs without reading any directory.
+ */
 export interface Summary {
-  /** The number of tables by `Head.version`. */
-  readonly versions: Map<number, number>;
-  /** The arguments with which the classes of earlier versions were constructed. Loading a migration needs them. */
-  readonly starts: Start[];
+  /** For each `TableHead.version`, the number of tables that have it. Empty if no table has rows. */
+  readonly tablesByVersion: Map<number, number>;
+  /** The constructor arguments of earlier versions. Migrating an old row needs an instance of its old class. */
+  readonly constructions: Construction[];
+  /** The number of tables with a row that could not be migrated or indexed. */
   failedTables: number;
+  /** The number of directories with `hasGarbage`. */
   ownersWithGarbage: number;
-  /** The owners from here on may not fit the active code. Empty if all do. */
-  unswept: RowKey;
+  /** The key at which the sweep continues with the next directory; `undefined` if no sweep is in progress. */
+  sweepFrom: RowKey | undefined;
 }
 
-export const createSummary = (): Summary => ({
-  versions: new Map(),
-  starts: [],
-  failedTables: 0,
-  ownersWithGarbage: 0,
-  unswept: '',
-});
+export function createSummary(): Summary {
+  return {
+    tablesByVersion: new Map(),
+    constructions: [],
+    failedTables: 0,
+    ownersWithGarbage: 0,
+    sweepFrom: undefined,
+  };
+}
 
-export const getStart = ({ starts }: Summary, version: number): Start =>
-  starts.find((start) => start.version === version) ?? { version, arguments: [] };
+/** Returns the oldest version of the machine that a row may still have; `Infinity` if there are no rows. */
+export function getOldestVersion({ tablesByVersion }: Summary): number {
+  return Math.min(...tablesByVersion.keys());
+}
 
-export function writeSummary(
-  writer: ByteWriter,
-  { failedTables, ownersWithGarbage, starts, unswept, versions }: Summary,
-): void {
-  writer.text(JSON.stringify(starts.filter(({ version }) => version >= Math.min(...versions.keys()))));
-  writer.u53(failedTables).u53(ownersWithGarbage).text(unswept).u32(versions.size);
-  for (const [version, count] of [...versions].toSorted(([one], [other]) => one - other))
-    writer.u32(version).u53(count);
+/** Returns how to construct the class of an earlier version. A version that is not recorded had no arguments. */
+export function getConstruction({ constructions }: Summary, version: number): Construction {
+  return constructions.find((construction) => construction.version === version) ?? { version, arguments: [] };
+}
+
+export function writeSummary(writer: ByteWriter, summary: Summary): void {
+  const { constructions, failedTables, ownersWithGarbage, sweepFrom = '', tablesByVersion } = summary;
+  const oldestVersion = getOldestVersion(summary);
+  const neededConstructions = constructions.filter(({ version }) => version >= oldestVersion);
+  writer.text(JSON.stringify(neededConstructions));
+  writer.u53(failedTables).u53(ownersWithGarbage).text(sweepFrom);
+  // The versions are sorted because replicas compare these bytes, and the order of the Map depends on its history.
+  const counts = [...tablesByVersion].toSorted(([one], [other]) => one - other);
+  writer.u32(counts.length);
+  for (const [version, count] of counts) writer.u32(version).u53(count);
 }
 
 export function readSummary(reader: ByteReader): Summary {
   return {
-    starts: JSON.parse(reader.text()) as Start[],
+    constructions: JSON.parse(reader.text()) as Construction[],
     failedTables: reader.u53(),
     ownersWithGarbage: reader.u53(),
-    unswept: reader.text(),
-    versions: new Map(readMany(reader, () => [reader.u32(), reader.u53()] as const)),
+    sweepFrom: reader.text() || undefined,
+    tablesByVersion: new Map(readMany(reader, () => [reader.u32(), reader.u53()] as const)),
   };
 }

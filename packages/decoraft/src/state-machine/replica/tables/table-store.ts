@@ -1,22 +1,31 @@
-import { NO_BYTES, type RowKey } from '../../../base/index.js';
+import { assertInvariant, NO_BYTES, type RowKey } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import { type MachineRows, toPrefixRange } from '../../../rows/index.js';
 import type { WatchedRows } from '../calls/live-queries.js';
 import type { VersionedMachine } from '../machines/versioned-machine.js';
 import type { ReplicaContext } from '../replica-context.js';
-import { decodeDirectory, encodeDirectory, GARBAGE, OWNERS, readOwner, toTablePrefix } from './layout.js';
+import {
+  decodeDirectory,
+  type Directory,
+  encodeDirectory,
+  GARBAGE,
+  OWNERS,
+  readOwner,
+  toTablePrefix,
+} from './layout.js';
 import { createSummary } from './summary.js';
 
-/** A step of background work ends at this size of its rows. */
-export const STEP_BYTES = 2 ** 20;
-/** Visiting a directory costs as much as this many rows. */
-export const DIRECTORY_ROWS = 4;
+/** One round of background work ends when its rows reach this size, even if it could take more rows. */
+export const BYTES_PER_ROUND = 2 ** 20;
+/** Background work has a budget in rows. Visiting a directory uses as much of it as this many rows. */
+export const DIRECTORY_COST = 4;
 
-/** The rows of all tables of one machine. Runs no code of the user. */
+/** The stored rows of all tables of one machine, across its entities. Runs no code of the user. */
 export class TableStore {
   readonly id: MachineId;
+  /** Reads rows without making a running live query depend on them. */
   readonly rows: Pick<MachineRows, 'get' | 'list'>;
-  /** Like {@link rows}, for reads on which a live query depends. */
+  /** Reads the same rows. A running live query runs again when a row that it has read here is written. */
   readonly watched: WatchedRows;
   summary = createSummary();
   readonly #core: ReplicaContext;
@@ -30,69 +39,98 @@ export class TableStore {
   }
 
   get machine(): VersionedMachine {
-    return this.#core.machines.find(this.id)!;
+    const machine = this.#core.machines.find(this.id);
+    assertInvariant(machine !== undefined, 'a machine with tables is registered');
+    return machine;
   }
 
-  /** `hashBehaviour` of the code that the group has activated. */
+  /** The `hashBehaviour` of the machine's code that the group has activated; 0 before the first activation. */
   get behaviour(): number {
     return this.#core.machines.activations.of(this.id)?.behaviour ?? 0;
   }
 
+  /** Whether there is garbage to delete, or a sweep to continue. */
   get hasWork(): boolean {
-    return this.summary.ownersWithGarbage > 0 || this.summary.unswept !== '';
+    return this.summary.ownersWithGarbage > 0 || this.summary.sweepFrom !== undefined;
   }
 
-  /** Sets or deletes a row of an owner. Every change passes here, also those of a split. */
+  /**
+   * Sets a row that begins with an owner, or deletes it if `value` is `undefined`. Every such change must use this
+   * method, also one that a split makes: it keeps the summary and the garbage marks in line with the directories.
+   */
   write(key: RowKey, value: Uint8Array | undefined): void {
-    if (key === readOwner(key)) {
-      const [hadGarbage, hasGarbage] = [this.#count(this.rows.get(key), -1), this.#count(value, 1)];
-      if (hasGarbage && !hadGarbage) this.watched.set(GARBAGE + key, NO_BYTES);
-      if (hadGarbage && !hasGarbage) this.watched.delete(GARBAGE + key);
-    }
+    const isDirectory = key === readOwner(key);
+    if (isDirectory) this.#noteDirectoryChange(key, value);
     if (value) this.watched.set(key, value);
     else this.watched.delete(key);
     this.#core.features.ownership.noteRowChange(this.id, key);
   }
 
+  /** Starts a sweep at the first owner, also if one is in progress. Does nothing if no table has rows. */
   beginSweep(): void {
-    if (this.summary.versions.size > 0) this.summary.unswept = OWNERS;
+    if (this.summary.tablesByVersion.size > 0) this.summary.sweepFrom = OWNERS;
   }
 
-  /** Deletes the first rows from `from` up to `to`. Returns their number, or `limit` if they fill a step. */
-  deleteSome(from: RowKey, to: RowKey, limit: number): number {
-    const rows = this.rows.list({ from, to }, limit, 4 * STEP_BYTES);
+  /**
+   * Deletes the first rows from `from` up to, not including, `to`.
+   *
+   * @param budget The most rows to delete.
+   * @returns The part of the budget that is used: the number of rows, or all of it if the rows were large.
+   */
+  deleteSome(from: RowKey, to: RowKey, budget: number): number {
+    // The limit of `list` counts memory, which is more than the values. The factor lets the values fill a round.
+    const rows = this.rows.list({ from, to }, budget, 4 * BYTES_PER_ROUND);
     for (const [key] of rows) this.write(key, undefined);
-    return rows.reduce((sum, [, value]) => sum + value.length, 0) >= STEP_BYTES ? limit : rows.length;
+    const deletedBytes = rows.reduce((sum, [, value]) => sum + value.length, 0);
+    return deletedBytes >= BYTES_PER_ROUND ? budget : rows.length;
   }
 
-  /** Deletes about `limit` rows of tables that were cleared, dropped or destroyed. */
-  collectGarbage(limit: number): void {
-    let left = limit;
-    for (const [mark] of this.rows.list(toPrefixRange(GARBAGE), limit / DIRECTORY_ROWS)) {
+  /** Deletes about `budget` rows of tables that were cleared or dropped, or whose instance was destroyed. */
+  collectGarbage(budget: number): void {
+    let remaining = budget;
+    for (const [mark] of this.rows.list(toPrefixRange(GARBAGE), budget / DIRECTORY_COST)) {
       const owner = mark.slice(GARBAGE.length);
-      const directory = decodeDirectory(this.rows.get(owner)!);
-      const kept = Array.from(directory.heads.values(), (head) => toTablePrefix(owner, head));
-      let from = `${owner}\0`;
-      for (const to of [...kept.toSorted(), toPrefixRange(owner).to]) {
-        if ((left -= this.deleteSome(from, to, left)) <= 0) return;
-        from = toPrefixRange(to).to;
+      const directory = this.#readDirectory(owner);
+      // The garbage is all rows of the owner before, between and after the tables that still have a head.
+      const livePrefixes = Array.from(directory.heads.values(), (head) => toTablePrefix(owner, head));
+      const gapEnds = [...livePrefixes.toSorted(), toPrefixRange(owner).to];
+      let gapStart = `${owner}\0`;
+      for (const gapEnd of gapEnds) {
+        remaining -= this.deleteSome(gapStart, gapEnd, remaining);
+        if (remaining <= 0) return;
+        gapStart = toPrefixRange(gapEnd).to;
       }
       this.write(owner, encodeDirectory({ ...directory, hasGarbage: false }));
-      left -= DIRECTORY_ROWS;
+      remaining -= DIRECTORY_COST;
     }
   }
 
-  /** Returns whether the directory has garbage. */
-  #count(directory: Uint8Array | undefined, sign: 1 | -1): boolean {
-    if (!directory) return false;
-    const [{ summary }, { hasGarbage, heads }] = [this, decodeDirectory(directory)];
+  #readDirectory(owner: RowKey): Directory {
+    const bytes = this.rows.get(owner);
+    assertInvariant(bytes !== undefined, 'an owner with a garbage mark has a directory');
+    return decodeDirectory(bytes);
+  }
+
+  /** Updates the summary and the garbage mark of an owner. Must be called before its directory is replaced. */
+  #noteDirectoryChange(owner: RowKey, newBytes: Uint8Array | undefined): void {
+    const oldBytes = this.rows.get(owner);
+    const before = oldBytes && decodeDirectory(oldBytes);
+    const after = newBytes && decodeDirectory(newBytes);
+    if (before) this.#addToSummary(before, -1);
+    if (after) this.#addToSummary(after, 1);
+    if (after?.hasGarbage && !before?.hasGarbage) this.watched.set(GARBAGE + owner, NO_BYTES);
+    if (before?.hasGarbage && !after?.hasGarbage) this.watched.delete(GARBAGE + owner);
+  }
+
+  /** Adds a directory to the counts of the summary, or with -1 subtracts it. */
+  #addToSummary({ hasGarbage, heads }: Directory, sign: 1 | -1): void {
+    const { summary } = this;
     if (hasGarbage) summary.ownersWithGarbage += sign;
     for (const { failedBehaviour, version } of heads.values()) {
       if (failedBehaviour !== 0) summary.failedTables += sign;
-      const count = (summary.versions.get(version) ?? 0) + sign;
-      if (count > 0) summary.versions.set(version, count);
-      else summary.versions.delete(version);
+      const count = (summary.tablesByVersion.get(version) ?? 0) + sign;
+      if (count > 0) summary.tablesByVersion.set(version, count);
+      else summary.tablesByVersion.delete(version);
     }
-    return hasGarbage;
   }
 }

@@ -1,17 +1,35 @@
 /**
  * # Tables
  *
- * Fields whose contents are rows of the group. A call works on a draft, which only a successful command saves.
+ * A field that is declared with `table()` holds no data. Its rows are in the sorted key-value store of the group (see
+ * `rows/`), outside of the heap, so a command only pays for the rows that it touches. `api/table.ts` is the user's view.
  *
- * - `layout.ts`: the rows. `table-store.ts` writes them, and deletes those of cleared tables in steps.
- * - `summary.ts`: the counts that a snapshot has in addition to the rows.
- * - `overlay.ts`, `draft.ts`: the unsaved changes of one instance.
- * - `table-rows.ts`: the methods of a table. `call-tables.ts` connects them with a call.
+ * **Storage.** Each instance, which is a single machine or one entity, has a *directory*. It has a *head* for each
+ * table with rows: the counts of the table, and the *generation* with which the keys of its rows begin. An index is
+ * a further set of rows, its *entries*, whose keys sort in the order of the index.
  *
- * After a release, each draft adapts the directory, and rows migrate when they are read. A sweep makes that
- * permanent and builds indexes, both by writing each row again. It wakes no entity.
+ * **A call** works on a *draft*: a copy of the directory, and an overlay that collects the changed rows. A command
+ * that succeeds saves its draft. Any other draft is discarded, which is all that a rollback needs.
  *
- * The numbers in this folder are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
+ * **Background work** does what would take too long for one command. It runs in *rounds* of limited size. Each round
+ * is part of applying a log entry, so all replicas do the same work at the same index. There are two kinds:
+ *
+ * - `clear()` and `destroy()` only remove heads. The rows that they leave behind are *garbage*, and are deleted later.
+ * - After a release, rows may need a migration or entries in a new index. The *sweep* visits each directory, and
+ *   *rewrites* such rows. Until then, a row is migrated whenever it is read, and a new index refuses reads.
+ *
+ * Read the files in this order:
+ *
+ * 1. `layout.ts`: the keys and values of directories, rows and entries.
+ * 2. `overlay.ts` and `draft.ts`: the unsaved changes of one instance.
+ * 3. `table-rows.ts`: one table in a draft. It keeps the entries and the head in line with the rows.
+ * 4. `open-table.ts`: the methods that the user calls. `orders.ts` and `ranges.ts` implement `range` and `page`.
+ * 5. `call-tables.ts`: connects the fields of an instance with a draft, for one call. `open-tables.ts` is its interface.
+ * 6. `table-store.ts`: stores the rows of one machine, and deletes garbage. `summary.ts` counts its tables.
+ * 7. `rewrite.ts`: the sweep.
+ * 8. This file: what the replica calls. It schedules the rounds, and adds the summaries to snapshots.
+ *
+ * The limits and budgets in this folder decide what a log entry does, so a change needs a new `SEMANTICS_VERSION`.
  */
 import {
   ByteReader,
@@ -21,7 +39,6 @@ import {
   type OrderedKey,
 } from '../../../base/index.js';
 import { isTableIndexPart, type MachineId, readMany } from '../../../protocol/index.js';
-import { toPrefixRange } from '../../../rows/index.js';
 import { type ActivatedOperations, toActivatedOperations } from '../machines/machine-versions.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { VersionedMachine } from '../machines/versioned-machine.js';
@@ -31,27 +48,47 @@ import type { ReplicaSnapshotHeader } from '../snapshot/replica-snapshot.js';
 import type { Section, SectionData } from '../snapshot/sections.js';
 import { CallTables, type RowListener } from './call-tables.js';
 import { Draft } from './draft.js';
-import { GARBAGE, readEntityKey, readOwner } from './layout.js';
-import { createSummary, getStart, readSummary, writeSummary } from './summary.js';
-import { REWRITTEN_PER_STEP, TableRows } from './table-rows.js';
-import { DIRECTORY_ROWS, TableStore } from './table-store.js';
+import { continueSweep } from './rewrite.js';
+import {
+  createSummary,
+  getConstruction,
+  getOldestVersion,
+  readSummary,
+  type Summary,
+  writeSummary,
+} from './summary.js';
+import type { TableRows } from './table-rows.js';
+import { TableStore } from './table-store.js';
 
-const DELETED_PER_STEP = 1_000;
-const STEP_INTERVAL_MS = 20;
+/** The rows of garbage that one round deletes, for each machine. */
+const DELETED_ROWS_PER_ROUND = 1_000;
+/** The pause between two rounds of background work, in log time. */
+const ROUND_INTERVAL_MS = 20;
 
-/** The tables of all machines. */
+/** The part of a snapshot that tables need in addition to their rows. */
+interface SavedState {
+  readonly nextRoundMs: number;
+  readonly summaries: ReadonlyMap<MachineId, Summary>;
+}
+
+/** The tables of all machines of a replica. */
 export class TableStores {
   readonly section: Section = {
     name: 'tables',
     save: () => this.#save(),
-    decode: (data, snapshot) => this.#decode(data, snapshot),
+    decode: (data, snapshot) => this.#prepareRestore(data, snapshot),
     convertForRestore: (head) => head,
   };
+  /** Set by `decoraft replay`, which shows the rows that each command has changed. */
   beforeRowChange: RowListener | undefined;
   readonly #core: ReplicaContext;
-  /** Sorted by machine ID. Replicas may differ in those without rows. */
+  /**
+   * Sorted by machine ID. A replica also creates an empty store for a machine that only its own build has, so
+   * replicated state must only depend on {@link listUsed}.
+   */
   #stores: readonly TableStore[] = [];
-  #dueMs = 0;
+  /** The earliest log time of the next round. 0 after the last round, so that new work starts at once. */
+  #nextRoundMs = 0;
 
   constructor(core: ReplicaContext) {
     this.#core = core;
@@ -62,6 +99,7 @@ export class TableStores {
     if (machine.newest.tables.length > 0 || machine.hasDroppedTables) this.getStore(machine.id);
   }
 
+  /** Returns the store of a machine, and creates it on first use. */
   getStore(id: MachineId): TableStore {
     const known = this.#stores.find((store) => store.id === id);
     if (known) return known;
@@ -70,12 +108,12 @@ export class TableStores {
     return store;
   }
 
-  /** Returns the stores with rows or work, which are the same on every replica. */
+  /** Returns the stores that have rows or background work. These are the same on every replica. */
   listUsed(): readonly TableStore[] {
-    return this.#stores.filter(({ hasWork, summary }) => hasWork || summary.versions.size > 0);
+    return this.#stores.filter(({ hasWork, summary }) => hasWork || summary.tablesByVersion.size > 0);
   }
 
-  /** Returns `undefined` if the class has no table. Valid until anything else changes the state. */
+  /** Returns `undefined` if the class has no table. Use the result only until anything else changes the state. */
   open(machine: RegisteredMachine): CallTables | undefined {
     if (machine.tables.length === 0) return undefined;
     return new CallTables(this.getStore(machine.id), machine, this.beforeRowChange);
@@ -96,34 +134,43 @@ export class TableStores {
     draft.save();
   }
 
-  /** Called when the group has activated other code of a machine. */
+  /** Called when the group has activated other code of a machine. Starts a sweep if stored rows may need one. */
   switched(before: ActivatedOperations, after: ActivatedOperations): void {
     const store = this.#stores.find(({ id }) => id === after.activated.machine);
     if (!store) return;
-    const { version } = before.activated;
-    if (before.arguments && version < after.activated.version)
-      store.summary.starts.push({ version, arguments: before.arguments });
-    if (describeLayout(before) !== describeLayout(after) || store.summary.failedTables > 0)
+    const { summary } = store;
+    const oldVersion = before.activated.version;
+    if (before.arguments && oldVersion < after.activated.version)
+      summary.constructions.push({ version: oldVersion, arguments: before.arguments });
+    // Any new code may repair a row that has failed, even if the version and the indexes are the same.
+    if (describeRowFormat(before) !== describeRowFormat(after) || summary.failedTables > 0)
       store.beginSweep();
-    // Stores the rows that a single machine has received from `migrate()`.
+    // A single machine has just run `migrate()`. If that has turned a Map into a table, this stores its rows.
     this.open(store.machine.active)?.commit();
   }
 
+  /** The log time at which {@link runDue} has work; `Infinity` if there is none. */
   get nextDueMs(): number {
-    for (const store of this.#stores) if (store.hasWork) return this.#dueMs;
+    for (const store of this.#stores) if (store.hasWork) return this.#nextRoundMs;
     return Infinity;
   }
 
-  *runDue(_limit: number, isIdle: boolean): PausableWork {
+  /**
+   * Runs one round of background work.
+   *
+   * @param isIdle Whether the current entry only advances the time. In other entries, a round would delay commands.
+   */
+  *runDue(isIdle: boolean): PausableWork {
     if (!isIdle) return;
     for (const store of this.#stores.filter(({ hasWork }) => hasWork)) {
-      store.collectGarbage(DELETED_PER_STEP);
-      yield* this.#sweepSome(store);
+      store.collectGarbage(DELETED_ROWS_PER_ROUND);
+      yield* continueSweep(store, (table, key, thrown) => this.#reportFailedRow(table, key, thrown));
     }
-    this.#dueMs = this.nextDueMs === Infinity ? 0 : this.#core.time + STEP_INTERVAL_MS;
+    const hasMoreWork = this.nextDueMs !== Infinity;
+    this.#nextRoundMs = hasMoreWork ? this.#core.time + ROUND_INTERVAL_MS : 0;
   }
 
-  /** Returns a line for operators about each machine with rows that the active code refuses. */
+  /** Returns a line for operators about each machine with rows that the active code cannot migrate or index. */
   describeFailed(): readonly string[] {
     return this.#stores
       .filter(({ summary }) => summary.failedTables > 0)
@@ -133,73 +180,63 @@ export class TableStores {
       );
   }
 
-  *#sweepSome(store: TableStore): PausableWork {
-    const { summary } = store;
-    for (let left = REWRITTEN_PER_STEP; left > 0 && summary.unswept !== ''; left -= DIRECTORY_ROWS) {
-      yield;
-      const [next] = store.rows.list({ from: summary.unswept, to: GARBAGE }, 1);
-      if (!next) {
-        summary.unswept = '';
-        return;
-      }
-      const machine = { ...store.machine.active, key: readEntityKey(readOwner(next[0])) };
-      const draft = new Draft(store, machine);
-      for (const name of machine.tables)
-        if (left > 0)
-          left -= new TableRows(draft, name).rewriteSome(left, (...failure) =>
-            this.#report(machine, name, ...failure),
-          );
-      draft.save();
-      summary.unswept = left > 0 ? toPrefixRange(draft.owner).to : draft.owner;
-    }
-  }
-
-  #report(
-    { key = '', name: machine }: RegisteredMachine,
-    table: string,
-    row: OrderedKey,
-    thrown: unknown,
-  ): void {
+  /** Makes the leader log the error of a row that the sweep could not rewrite. */
+  #reportFailedRow(table: TableRows, rowKey: OrderedKey, thrown: unknown): void {
     const { effects, visibleIndex: index } = this.#core;
+    const { key = '', name: machine } = table.draft.machine;
     const { code } = DecoraftError.from(thrown);
-    const message = `${table}.get(${JSON.stringify(row)}): ${getErrorMessageWithoutCode(thrown)}`;
+    const message = `${table.name}.get(${JSON.stringify(rowKey)}): ${getErrorMessageWithoutCode(thrown)}`;
     effects.addEffects([{ kind: 'row-failed', index, machine, key, code, message }]);
   }
 
+  /** Returns `undefined` if there is nothing to save, so that a group without rows has no such section. */
   #save(): SectionData | undefined {
     const stores = this.listUsed();
-    if (stores.length === 0 && this.#dueMs === 0) return undefined;
-    const writer = new ByteWriter().f64(this.#dueMs).u32(stores.length);
+    if (stores.length === 0 && this.#nextRoundMs === 0) return undefined;
+    const writer = new ByteWriter().f64(this.#nextRoundMs).u32(stores.length);
     for (const { id, summary } of stores) writeSummary(writer.u32(id), summary);
     return { head: writer.finish() };
   }
 
-  /** @throws DecoraftError `SchemaMismatch` unless this build can migrate all rows. */
-  #decode(data: SectionData | undefined, { activated }: ReplicaSnapshotHeader): () => void {
+  /**
+   * Decodes and checks the section of a snapshot, and returns the function that installs it.
+   *
+   * @throws DecoraftError `SchemaMismatch` if this build lacks a release that some rows need for their migration.
+   */
+  #prepareRestore(data: SectionData | undefined, { activated }: ReplicaSnapshotHeader): () => void {
     const { machines } = this.#core;
-    const reader = data && new ByteReader(data.head);
-    const dueMs = reader?.f64() ?? 0;
-    const summaries = new Map(
-      reader && readMany(reader, () => [reader.u32() as MachineId, readSummary(reader)] as const),
-    );
+    const { nextRoundMs, summaries } = decodeSavedState(data);
     for (const definition of activated) {
-      const summary = summaries.get(definition.machine) ?? createSummary();
-      const version = Math.min(...summary.versions.keys());
-      if (version < definition.version)
-        machines
-          .find(definition.machine)
-          ?.getMigrations(getStart(summary, version), machines.select(toActivatedOperations(definition)));
+      const summary = summaries.get(definition.machine);
+      const machine = machines.find(definition.machine);
+      if (!summary || !machine) continue;
+      const oldestVersion = getOldestVersion(summary);
+      if (oldestVersion >= definition.version) continue;
+      // Loading the migrations throws if a release is missing. That must happen now, not when a call reads an old row.
+      const active = machines.select(toActivatedOperations(definition));
+      machine.getMigrations(getConstruction(summary, oldestVersion), active);
     }
     return () => {
-      this.#dueMs = dueMs;
+      this.#nextRoundMs = nextRoundMs;
       for (const store of this.#stores) store.summary = createSummary();
       for (const [id, summary] of summaries) this.getStore(id).summary = summary;
     };
   }
 }
 
-/** A release that keeps this needs no sweep. */
-function describeLayout({ activated, code }: ActivatedOperations): string {
+function decodeSavedState(data: SectionData | undefined): SavedState {
+  if (!data) return { nextRoundMs: 0, summaries: new Map() };
+  const reader = new ByteReader(data.head);
+  const nextRoundMs = reader.f64();
+  const summaries = readMany(reader, () => [reader.u32() as MachineId, readSummary(reader)] as const);
+  return { nextRoundMs, summaries: new Map(summaries) };
+}
+
+/**
+ * Returns the parts of a release on which stored rows depend, as text: the version of the machine, and the code of its
+ * tables' indexes. A release that changes neither needs no sweep.
+ */
+function describeRowFormat({ activated, code }: ActivatedOperations): string {
   const indexes = Object.entries(code?.fingerprint ?? {}).filter(([part]) => isTableIndexPart(part));
   return JSON.stringify([activated.version, indexes]);
 }

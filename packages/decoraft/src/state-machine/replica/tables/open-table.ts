@@ -1,0 +1,135 @@
+import {
+  DecoraftError,
+  type KeyRange,
+  type OrderedKey,
+  type PageRequest,
+  type RowKey,
+} from '../../../base/index.js';
+import { encodeKey } from '../../../rows/index.js';
+import type { AnyTable, TableIndex, TablePage } from '../../api/table.js';
+import { type EncodedRow, encodeRow } from '../../state/table-fields.js';
+import { toTablePrefix } from './layout.js';
+import type { Demand } from './open-tables.js';
+import { IndexOrder, KeyOrder } from './orders.js';
+import { readPage, readRange } from './ranges.js';
+import { REWRITTEN_ROWS_PER_ROUND, rewriteRows } from './rewrite.js';
+import type { DecodedRow, TableRows } from './table-rows.js';
+
+/** One call of `set`, `delete` or `clear`. A `delete` has only the key of its row, and a `clear` has no key. */
+export interface Write extends Partial<EncodedRow> {
+  readonly table: string;
+}
+
+/** The running command, as its tables see it. */
+export interface Command {
+  readonly demand: Demand;
+  /** Records a write before it is made. @throws DecoraftError `InvalidArgument` above the limits of a command. */
+  admitWrite(write: Write, bytes: number): void;
+}
+
+/** One table as the user's code sees it during one call. The interface `Table` documents the methods. */
+export class OpenTable implements AnyTable {
+  readonly #rows: TableRows;
+  /** `undefined` in a query or an access rule, which may only read. */
+  readonly #command: Command | undefined;
+
+  constructor(rows: TableRows, command: Command | undefined) {
+    this.#rows = rows;
+    this.#command = command;
+    // A live query depends on the rows that it reads, but two changes write none of those. `clear()` only writes the
+    // prefix of the table. The first row of an empty table has a prefix that is not known yet, but it also changes
+    // the directory.
+    const { draft, head } = rows;
+    this.#dependOn(head ? toTablePrefix(draft.owner, head) : draft.owner);
+  }
+
+  get size(): number {
+    this.#dependOn(this.#rows.draft.owner);
+    return this.#rows.head?.size ?? 0;
+  }
+
+  /** The size of all rows, as quotas count it. */
+  get bytes(): number {
+    return this.#rows.head?.bytes ?? 0;
+  }
+
+  get(key: OrderedKey): unknown {
+    const encodedKey = this.#encodeKey(key);
+    const row = this.#rows.find(encodedKey);
+    return row && this.#rows.decode(encodedKey, row).value;
+  }
+
+  has(key: OrderedKey): boolean {
+    return this.#rows.find(this.#encodeKey(key)) !== undefined;
+  }
+
+  set(key: OrderedKey, value: unknown): void {
+    const rows = this.#rows;
+    const row = encodeRow(rows.field, this.#encodeKey(key), value, rows.place);
+    this.#admitWrite(row, rows.weigh(row));
+    rows.put(row);
+  }
+
+  delete(key: OrderedKey): boolean {
+    const encodedKey = this.#encodeKey(key);
+    this.#admitWrite({ key: encodedKey }, 0);
+    const before = this.#rows.find(encodedKey);
+    if (before) this.#rows.replace(encodedKey, before, undefined);
+    return before !== undefined;
+  }
+
+  clear(): void {
+    this.#admitWrite({}, 0);
+    this.#rows.draft.removeHead(this.#rows.name);
+  }
+
+  range(range: KeyRange): DecodedRow[] {
+    return readRange(new KeyOrder(this.#rows), range);
+  }
+
+  page(range: KeyRange<OrderedKey, string> & PageRequest): TablePage<DecodedRow> {
+    return readPage(new KeyOrder(this.#rows), range);
+  }
+
+  index(name: string): TableIndex<OrderedKey, unknown> {
+    const order = new IndexOrder(this.#rows, name, (place) => {
+      // Through `demand`, a timer or message waits for the index instead of failing.
+      if (this.#command) this.#command.demand(() => this.#assertBuilt(name, place));
+      else this.#assertBuilt(name, place);
+    });
+    return { range: (range) => readRange(order, range), page: (range) => readPage(order, range) };
+  }
+
+  #encodeKey(key: OrderedKey): RowKey {
+    return encodeKey(key, this.#rows.place);
+  }
+
+  #admitWrite(row: Partial<EncodedRow>, bytes: number): void {
+    const { name, place } = this.#rows;
+    if (!this.#command)
+      throw new DecoraftError('InvalidArgument', `only a command may change the table ${place}; use a @cmd`);
+    this.#command.admitWrite({ table: name, ...row }, bytes);
+  }
+
+  /**
+   * Throws unless an index contains all rows. If the table is small, this builds the index in the draft, so that the
+   * call need not wait for the sweep.
+   */
+  #assertBuilt(name: string, place: string): void {
+    const { draft, head } = this.#rows;
+    const index = draft.identifyIndex(this.#rows.name, name);
+    if (!head || head.builtIndexes.includes(index)) return;
+    // Reading `size` also makes a live query depend on the directory, so it runs again when the index is built.
+    if (this.size < REWRITTEN_ROWS_PER_ROUND) rewriteRows(this.#rows, REWRITTEN_ROWS_PER_ROUND);
+    if (head.builtIndexes.includes(index)) return;
+    if (head.failedBehaviour === 0)
+      throw new DecoraftError('Unavailable', `${place} is being built; retry later`);
+    const remedy = 'find its error in the log of the leader, and deploy a release that accepts it';
+    throw new DecoraftError('Internal', `${place} cannot be built, because a row has failed; ${remedy}`);
+  }
+
+  /** If a live query is running, makes it run again when the row with this key is written. */
+  #dependOn(key: RowKey): void {
+    if (!this.#command) this.#rows.draft.store.watched.get(key);
+  }
+}

@@ -1,0 +1,109 @@
+/** The two orders in which the rows of a table can be read: by their own keys, and by their keys in an index. */
+import { DecoraftError, type OrderedKey, type RowKey, type RowRange } from '../../../base/index.js';
+import { decodeKey, encodeKey, type KeySpace, mayBeShortened } from '../../../rows/index.js';
+import { callPure } from '../../state/table-fields.js';
+import { decodeStoredRow, ENTRIES, type StoredRow, VALUES } from './layout.js';
+import type { DecodedRow, TableRows } from './table-rows.js';
+
+/** A row that a scan has found. Its value is not decoded yet, so the reader can check its size first. */
+export interface FoundRow {
+  /** The place of the row in its order: its encoded key, which in an index follows the encoded index key. */
+  readonly position: RowKey;
+  readonly row: StoredRow;
+}
+
+/**
+ * The rows of a table in one order. Each order of a table has another `base`.
+ *
+ * @typeParam Item A row as the user's code receives it.
+ * @typeParam After The type of the option `after` of `range`.
+ */
+export interface RowOrder<Item, After> extends KeySpace {
+  toPosition(after: After): RowKey;
+  /** Yields the first `limit` rows of a range. */
+  scan(range: RowRange, limit: number): Iterable<FoundRow>;
+  toItem(found: FoundRow): Item;
+}
+
+export class KeyOrder implements RowOrder<DecodedRow, OrderedKey> {
+  readonly kind = 'table';
+  readonly base = VALUES;
+  readonly place: string;
+  readonly #rows: TableRows;
+
+  constructor(rows: TableRows) {
+    this.place = rows.place;
+    this.#rows = rows;
+  }
+
+  toPosition(key: OrderedKey): RowKey {
+    return encodeKey(key, this.place);
+  }
+
+  *scan(range: RowRange, limit: number): Iterable<FoundRow> {
+    for (const [position, bytes] of this.#rows.scan(this.base, range, limit))
+      yield { position, row: decodeStoredRow(bytes) };
+  }
+
+  toItem({ position, row }: FoundRow): DecodedRow {
+    return this.#rows.decode(position, row);
+  }
+}
+
+interface IndexedRow extends DecodedRow {
+  readonly indexKey: OrderedKey;
+}
+
+type IndexPosition = Pick<IndexedRow, 'indexKey' | 'key'>;
+
+export class IndexOrder implements RowOrder<IndexedRow, IndexPosition> {
+  readonly kind = 'index';
+  readonly base: RowKey;
+  readonly place: string;
+  readonly #rows: TableRows;
+  readonly #getIndexKey: (value: unknown, key: OrderedKey) => OrderedKey | undefined;
+  readonly #assertBuilt: (place: string) => void;
+
+  /**
+   * @param assertBuilt Called before each scan. Throws if the index lacks rows.
+   * @throws DecoraftError `InvalidArgument` if the table has no index with this name.
+   */
+  constructor(rows: TableRows, name: string, assertBuilt: (place: string) => void) {
+    const place = `${rows.place}.index('${name}')`;
+    const { indexes } = rows.field;
+    const getIndexKey = Object.hasOwn(indexes, name) ? indexes[name] : undefined;
+    if (!getIndexKey)
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${place} does not exist; add it to the indexes of the table`,
+      );
+    this.base = ENTRIES + encodeKey(name, place);
+    this.place = place;
+    this.#rows = rows;
+    this.#getIndexKey = getIndexKey;
+    this.#assertBuilt = assertBuilt;
+  }
+
+  toPosition({ indexKey, key }: IndexPosition): RowKey {
+    return encodeKey(indexKey, this.place, 'index') + encodeKey(key, this.place);
+  }
+
+  *scan(range: RowRange, limit: number): Iterable<FoundRow> {
+    this.#assertBuilt(this.place);
+    for (const [position] of this.#rows.scan(this.base, range, limit)) {
+      const [, keyStart] = decodeKey(position, 0);
+      const row = this.#rows.find(position.slice(keyStart));
+      if (!row) throw new DecoraftError('Internal', `${this.place} has an entry without a row`);
+      yield { position, row };
+    }
+  }
+
+  toItem({ position, row }: FoundRow): IndexedRow {
+    const [storedIndexKey, keyStart] = decodeKey(position, 0);
+    const { key, value } = this.#rows.decode(position.slice(keyStart), row);
+    if (!mayBeShortened(position)) return { indexKey: storedIndexKey, key, value };
+    // An entry has only the start of a long string. The user needs all of it, for example to pass it as `after`.
+    const indexKey = callPure(this.place, () => this.#getIndexKey(value, key));
+    return { indexKey: indexKey ?? storedIndexKey, key, value };
+  }
+}

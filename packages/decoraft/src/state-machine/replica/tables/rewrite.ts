@@ -1,0 +1,115 @@
+/**
+ * Brings stored rows up to date after a release.
+ *
+ * A *rewrite* reads each row of one table, and writes it again with the active code. That stores the migrated value,
+ * and adds the entries of new indexes. The *sweep* visits the directories of all instances of a machine, and does the
+ * rewrites that they need. Both stop when their budget is used, and keep their progress in replicated state.
+ */
+import type { OrderedKey, Row, RowKey } from '../../../base/index.js';
+import { decodeKey, toPrefixRange } from '../../../rows/index.js';
+import { encodeRow } from '../../state/table-fields.js';
+import type { PausableWork } from '../pausable.js';
+import { Draft } from './draft.js';
+import { decodeStoredRow, ENTRIES, GARBAGE, readEntityKey, readOwner, VALUES } from './layout.js';
+import { TableRows } from './table-rows.js';
+import { BYTES_PER_ROUND, DIRECTORY_COST, type TableStore } from './table-store.js';
+
+/** The budget of the sweep for one round of background work. A large row counts as several. */
+export const REWRITTEN_ROWS_PER_ROUND = 200;
+
+/** Receives the error of the user's migration or index function, for the first row of a table that has failed. */
+export type FailureListener = (table: TableRows, key: OrderedKey, thrown: unknown) => void;
+
+/** Continues the sweep of a store for one round, if one is in progress. Wakes no entity. */
+export function* continueSweep(store: TableStore, onFailure: FailureListener): PausableWork {
+  const { summary } = store;
+  let budget = REWRITTEN_ROWS_PER_ROUND;
+  while (budget > 0 && summary.sweepFrom !== undefined) {
+    yield;
+    const [firstRow] = store.rows.list({ from: summary.sweepFrom, to: GARBAGE }, 1);
+    if (!firstRow) {
+      summary.sweepFrom = undefined;
+      return;
+    }
+    const owner = readOwner(firstRow[0]);
+    budget -= rewriteInstance(store, owner, budget, onFailure);
+    // If the budget is used up, this instance may have further rows, so the next round visits it again.
+    summary.sweepFrom = budget > 0 ? toPrefixRange(owner).to : owner;
+    budget -= DIRECTORY_COST;
+  }
+}
+
+/** Continues the rewrites of the tables of one instance, and returns the part of the budget that they have used. */
+function rewriteInstance(
+  store: TableStore,
+  owner: RowKey,
+  budget: number,
+  onFailure: FailureListener,
+): number {
+  // Index functions and migrations of rows read no field, so the instance of the active class serves for all entities.
+  const machine = { ...store.machine.active, key: readEntityKey(owner) };
+  const draft = new Draft(store, machine);
+  let used = 0;
+  for (const name of machine.tables)
+    if (used < budget) used += rewriteRows(new TableRows(draft, name), budget - used, onFailure);
+  draft.save();
+  return used;
+}
+
+/**
+ * Continues the rewrite of a table, if one is pending.
+ *
+ * @param onFailure With it, a row for which the user's code throws stays as it is, and the rewrite continues. The
+ *   new indexes of the table then stay unavailable. Without it, this function throws that error.
+ * @returns The part of the budget that is used. A large last row may exceed the budget.
+ */
+export function rewriteRows(table: TableRows, budget: number, onFailure?: FailureListener): number {
+  const { draft, head } = table;
+  if (head?.rewriteAfter === undefined) return 0;
+  const { rows, used, stoppedAt } = takeRows(table, head.rewriteAfter, budget);
+  for (const [key, bytes] of rows) {
+    const before = decodeStoredRow(bytes);
+    try {
+      const row = encodeRow(table.field, key, table.decode(key, before).value, table.place);
+      table.replace(key, before, { ...row, version: draft.machine.version, weight: before.weight });
+    } catch (thrown) {
+      if (!onFailure) throw thrown;
+      const isFirstFailure = head.failedBehaviour === 0;
+      if (isFirstFailure) onFailure(table, decodeKey(key, 0)[0], thrown);
+      head.failedBehaviour = draft.store.behaviour;
+    }
+  }
+  head.rewriteAfter = stoppedAt;
+  const hasReachedEnd = stoppedAt === undefined;
+  if (hasReachedEnd && head.failedBehaviour === 0) {
+    head.builtIndexes = head.declaredIndexes;
+    head.version = draft.machine.version;
+  }
+  return used;
+}
+
+interface TakenRows {
+  readonly rows: readonly Row[];
+  /** The part of the budget that the rows cost. */
+  readonly used: number;
+  /** The key of the row that has used up the budget; `undefined` if the table has ended before. */
+  readonly stoppedAt: RowKey | undefined;
+}
+
+/** Collects the rows that follow a key. They are read first, because no row may be written during a scan. */
+function takeRows(table: TableRows, after: RowKey, budget: number): TakenRows {
+  const rows: Row[] = [];
+  let used = 0;
+  for (const row of table.scan(VALUES, { from: `${VALUES}${after}\0`, to: ENTRIES }, Infinity)) {
+    const [key, bytes] = row;
+    rows.push(row);
+    used += getRewriteCost(bytes);
+    if (used >= budget) return { rows, used, stoppedAt: key };
+  }
+  return { rows, used, stoppedAt: undefined };
+}
+
+/** Returns 1 for a small row. A large row costs more, so that a round rewrites about {@link BYTES_PER_ROUND}. */
+function getRewriteCost(storedRow: Uint8Array): number {
+  return Math.ceil((REWRITTEN_ROWS_PER_ROUND * storedRow.length) / BYTES_PER_ROUND);
+}
