@@ -13,7 +13,7 @@ const EQUAL_LIMIT_MS = 60_000;
 /** Small, so that a few seconds include snapshots, compaction and followers that need a snapshot. */
 const SETTINGS = {
   snapshotEntries: 1_000,
-  snapshotTailEntries: 200,
+  snapshotBytes: 65_536,
   stateCheckEntries: 500,
   leaseReads: true,
 };

@@ -1,9 +1,10 @@
 /** A node of `disk.ts`. Takes a snapshot on SIGUSR2. */
 import { createFunctionService } from 'decoraft/parts';
-import { entities, startNode } from 'decoraft/server';
+import { entities } from 'decoraft/server';
 import { machineId, operationId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Room } from '../entities/generated/operations.js';
+import { startTunedNode } from '../support/tuned-node.js';
 
 const [id = '', dataDir = '', peers = ''] = process.argv.slice(2);
 
@@ -14,7 +15,7 @@ function listLocally(key: string): unknown {
 }
 
 process.on('SIGUSR2', () => void node.raft.takeSnapshot().then(() => console.log('SNAPSHOT')));
-const node = await startNode({
+const node = await startTunedNode({
   id,
   dataDir,
   peers: JSON.parse(peers) as Record<string, string>,

@@ -2,13 +2,14 @@
 import { connect } from 'decoraft/client';
 import { noopLogger, seededRandom } from 'decoraft/internal/base';
 import { inspectDirectory } from 'decoraft/internal/storage';
-import { entities, restoreBackup, startNode, takeBackup } from 'decoraft/server';
+import { entities, restoreBackup, takeBackup } from 'decoraft/server';
 import { createHash } from 'node:crypto';
 import { cp, mkdtemp, readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeAll, expect, it } from 'vitest';
 import { freePeers } from '../support/node-process.js';
+import { startTunedNode } from '../support/tuned-node.js';
 import { Room } from './generated/operations.js';
 import { RoomClient } from './generated/room.client.js';
 
@@ -39,7 +40,7 @@ async function withNode<Result>(
   const failure = new Promise<never>((_, reject) => (onFatal = reject));
   failure.catch(() => undefined);
   const options = { id: 'a', peers, onFatal, logger: noopLogger, settings: { snapshotTailEntries: 0 } };
-  const node = await startNode({
+  const node = await startTunedNode({
     ...options,
     dataDir: join(root, folder),
     machines: { rooms: entities(Room, { cacheBytes: 0 }) },

@@ -1,5 +1,5 @@
 import { entities } from 'decoraft/server';
-import { simulate } from 'decoraft/testing';
+import { simulateWith } from 'decoraft/internal/testing';
 import { expect, it } from 'vitest';
 import { defineRelease } from '../support/releases.js';
 import { seeds } from '../support/seeds.js';
@@ -22,7 +22,7 @@ it.each(seeds(1).flatMap((seed) => builds.map(([name, later]) => [name, later, s
   'transfers by message neither create nor lose money, with %s: %$',
   async (_name, later, seed) => {
     let balances: readonly number[] = [];
-    await simulate({
+    await simulateWith({
       seed,
       machines: { accounts: () => entities(Account) },
       deployments: later.map((type) => ({

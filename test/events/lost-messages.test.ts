@@ -1,5 +1,7 @@
-import { seededRandom, sleep } from 'decoraft/internal/base';
-import { type Dialer, type Frame, splitFrames } from 'decoraft/internal/rpc';
+import { Cluster } from 'decoraft/client';
+import { noopLogger, seededRandom, sleep } from 'decoraft/internal/base';
+import { DEFAULT_WINDOW } from 'decoraft/internal/client';
+import { ChannelPool, type Dialer, type Frame, splitFrames } from 'decoraft/internal/rpc';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { GreeterClient } from '../services/generated/greeter.client.js';
@@ -7,6 +9,25 @@ import { Greeter } from '../services/generated/operations.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 type Swallows = (kind: Frame['kind']) => boolean;
+
+/** Assembles a client that grants credit after a few events. `connect` has a constant window of 256 KiB. */
+function createClientWithSmallWindow(cluster: VirtualCluster, transport: Dialer): Cluster {
+  const { clock, random } = cluster;
+  const client = new Cluster({
+    addresses: ['a', 'b', 'c'].map((id) => cluster.address(id)),
+    pool: new ChannelPool({ clock, random, transport, limits: { streamWindowBytes: 256 } }),
+    clock,
+    random,
+    logger: noopLogger,
+    sessionTimeoutMs: 30_000,
+    onSessionExpired: 'fail',
+    window: DEFAULT_WINDOW,
+    interceptors: [],
+    keepsStandbys: false,
+  });
+  onTestFinished(() => cluster.during(client.close()));
+  return client;
+}
 
 /** Connects through a proxy that swallows the messages, in both directions, that have a selected frame. */
 async function connectThrough(swallows: Swallows) {
@@ -25,7 +46,7 @@ async function connectThrough(swallows: Swallows) {
     },
   };
   const writer = new CounterClient(await cluster.connect(), 'counter');
-  const proxied = await cluster.connect({ transport, limits: { streamWindowBytes: 256 } });
+  const proxied = createClientWithSmallWindow(cluster, transport);
   return { cluster, proxied, writer };
 }
 

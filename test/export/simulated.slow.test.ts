@@ -1,6 +1,7 @@
 import { type Cluster, DecoraftError, NamedSubscription } from 'decoraft/client';
 import { entities } from 'decoraft/server';
-import { simulate, type Workload } from 'decoraft/testing';
+import { simulateWith } from 'decoraft/internal/testing';
+import { type Workload } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { seeds } from '../support/seeds.js';
 import { LedgerClient } from './generated/ledger.client.js';
@@ -67,7 +68,7 @@ it.each(seeds(2))(
         () => (random() < 0.8 ? ledger.book('now') : ledger.bookLater(50, 'later')) as Promise<unknown>,
       );
     };
-    await simulate({
+    await simulateWith({
       seed,
       machines: { ledgers: () => entities(Ledger) },
       workload,

@@ -7,7 +7,8 @@ import {
   NamedSubscription,
 } from 'decoraft/client';
 import type { WhenFull } from 'decoraft/internal/client';
-import { entities, type GroupLimits } from 'decoraft/server';
+import type { GroupLimits } from 'decoraft/internal/server';
+import { entities } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 import { LedgerClient } from './generated/ledger.client.js';

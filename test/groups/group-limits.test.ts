@@ -1,6 +1,5 @@
 import type { DecoraftError } from 'decoraft/client';
-import { DEFAULT_GROUP_LIMITS } from 'decoraft/internal/server';
-import type { GroupLimits } from 'decoraft/server';
+import { DEFAULT_GROUP_LIMITS, type GroupLimits } from 'decoraft/internal/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
@@ -119,8 +118,8 @@ describe('a group at its limit', () => {
     'delays a client with too many commands in flight, and keeps their order',
     { tags: 'slow' },
     async () => {
-      cluster = await VirtualCluster.start();
-      await configure({ cachedReplies: 10 });
+      cluster = await VirtualCluster.start({}, { limits: () => ({ cachedReplies: 10 }) });
+      await cluster.until('the group has its limits', () => cluster.node('a').limits.cachedReplies === 10);
       const busy = (await counter()).with({ timeoutMs: 60_000 });
       const answers = await cluster.during(Promise.all(Array.from({ length: 1_000 }, () => busy.add(1))));
       expect(answers).toEqual(Array.from({ length: 1_000 }, (_, at) => at + 1));

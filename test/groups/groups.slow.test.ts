@@ -220,7 +220,9 @@ describe('an invalid group is rejected by name', () => {
     ['group x: segmentBytes must be an integer of at least 4096', withOptions({ segmentBytes: 4_095 })],
     ['startNode: segmentBytes must be an integer of at least 4096', { segmentBytes: 1.5 }],
     ['group x: machines must be', { groups: { x: () => ({}) } }],
-    ['tickMs', withOptions({ settings: { tickMs: -1 } })],
+    ['electionTicks', withOptions({ settings: { electionTicks: -1 } })],
+    ['settings: unknown option tickMs', withOptions({ settings: { tickMs: 10 } })],
+    ['groupLimits: unknown option cachedReplies', withOptions({ groupLimits: { cachedReplies: 10 } })],
     ['timers', withOptions({ groupLimits: { timers: -1 } })],
     [
       'membership is already registered',

@@ -147,7 +147,7 @@ it('restores a continuous backup onto one node, from which its placed group spre
 it('passes on more streams than one connection of a client may open', async () => {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());
-  await cluster.startAll({ ...placing, limits: { maxStreams: 2 } }, ['a', 'b', 'c', 'd']);
+  await cluster.startAll({ ...placing, tuning: { limits: { maxStreams: 2 } } }, ['a', 'b', 'c', 'd']);
   const node = cluster.nodes.get('a')!;
   await node.createGroup('tenant-1');
   const readGroup = async () => (await node.getPlacement()).groups[0];

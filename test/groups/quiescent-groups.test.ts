@@ -1,5 +1,4 @@
-import { DEFAULT_SETTINGS } from 'decoraft/internal/server';
-import type { HostSettings } from 'decoraft/server';
+import { DEFAULT_SETTINGS, type HostSettings } from 'decoraft/internal/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';

@@ -1,6 +1,6 @@
 import { Locks, Value } from '@decoraft/collections';
 import type { ConnectOptions } from 'decoraft/client';
-import type { HostSettings } from 'decoraft/server';
+import type { HostSettings } from 'decoraft/internal/server';
 import { onTestFinished } from 'vitest';
 import { FaultyLinks } from '../support/faulty-links.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';

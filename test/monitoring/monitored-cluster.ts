@@ -2,7 +2,7 @@ import { type Clock, createDeferred, type Deferred, sleep } from 'decoraft/inter
 import type { Disk } from 'decoraft/internal/storage';
 import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
 import { durableStorage, type Monitor } from 'decoraft/parts';
-import type { HostSettings } from 'decoraft/server';
+import type { HostSettings } from 'decoraft/internal/server';
 import { onTestFinished } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster, type VirtualOptions } from '../support/virtual-cluster.js';

@@ -30,7 +30,7 @@ async function createSite() {
         ...describeGroup(),
         groups: Object.fromEntries(further.map((group) => [group, describeGroup])),
         backup: { to: pathToFileURL(from).href, intervalMs: 10 },
-        settings: { tickMs: 10 },
+        settings: { electionTicks: 3 },
         logger: noopLogger,
       });
       await using cluster = await connect([address]);

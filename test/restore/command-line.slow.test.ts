@@ -134,7 +134,7 @@ describe('decoraft replay', () => {
     const build = () => ({ machines: { rooms: entities(Room) }, membership: true });
     const { replay, run, workspace } = createWorkspace({ node: build });
     const [peers, secret] = [await freePeers(['a']), createSecret()];
-    const [dataDir, settings] = [workspace.path('a'), { tickMs: 10 }];
+    const [dataDir, settings] = [workspace.path('a'), { electionTicks: 3 }];
     const node = await startNode({
       ...build(),
       id: 'a',

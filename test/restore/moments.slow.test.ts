@@ -134,7 +134,7 @@ describe('a restore', () => {
       ([earlier, own, later]: number[]) => earlier! <= own! && own! <= later!,
     );
 
-    const settings = { tickMs: 10 };
+    const settings = { electionTicks: 3 };
     const node = await startNode({
       id: 'r',
       peers,

@@ -29,7 +29,7 @@ async function start(dataDir: string, more: object = {}) {
   const options = {
     logger: noopLogger,
     handleSignals: false,
-    settings: { tickMs: 10, stateCheckEntries: 5 },
+    settings: { electionTicks: 3, stateCheckEntries: 5 },
   };
   const node = await startNode({
     id: 'a',
@@ -167,7 +167,7 @@ describe('a single backup', () => {
     const to = new Bucket();
     {
       await using bank = await start(workspace.path('data'), {
-        settings: { snapshotEntries: 2, snapshotTailEntries: 0 },
+        settings: { snapshotEntries: 2, snapshotBytes: 1 },
       });
       await bank.audit();
       const put = to.put.bind(to);

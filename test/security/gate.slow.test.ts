@@ -38,7 +38,7 @@ beforeAll(async () => {
     {
       http: true,
       origins: ['https://app.example.org'],
-      limits: { maxConnections: 100, maxUserHeapBytes: 4 << 20 },
+      tuning: { limits: { maxConnections: 100, maxUserHeapBytes: 4 << 20 } },
       auth: ({ token }) => (token && !deletedKeys.has(token) ? { id: token, roles: [] } : undefined),
       authorize(_, { args: [first] }) {
         if (first === 'busy') for (const untilMs = performance.now() + 10; performance.now() < untilMs;);

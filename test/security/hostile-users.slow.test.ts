@@ -22,7 +22,7 @@ import { Replica } from 'decoraft/internal/state-machine';
 import { DecoraftError, type Principal } from 'decoraft';
 import { CONFIGURATION_NAME, ConfigurationClient } from 'decoraft/client';
 import type { TokenInfo } from 'decoraft/internal/server';
-import { createToken, type NodeOptions, restoreBackup, takeBackup } from 'decoraft/server';
+import { createToken, restoreBackup, takeBackup } from 'decoraft/server';
 import { once } from 'node:events';
 import { get } from 'node:http';
 import { connect as connectSocket } from 'node:net';
@@ -33,7 +33,7 @@ import { Workspace } from '../../packages/cli/test/command.js';
 import { Profiles } from './generated/operations.js';
 import { ProfilesClient } from './generated/profiles.client.js';
 import { createDeepFilter, createOneWayFlood, openSocket, RawUser, toCall, toQuery } from './raw-user.js';
-import { PATIENT, POLL, SecureCluster } from './secure-cluster.js';
+import { PATIENT, POLL, SecureCluster, type SecureNodeOptions } from './secure-cluster.js';
 
 const createMachines = () => ({ profiles: new Profiles(), map: new ReplicatedMap(), orders: new Counter() });
 const firstOf = (session: SessionId, sequence = 1) => ({ session, sequence, acknowledged: sequence - 1 });
@@ -44,7 +44,7 @@ function stubEnv(name: string, value: string | undefined): void {
 }
 
 /** Starts one node, whose leadership no pause can end. */
-async function start(options: Partial<NodeOptions> = {}) {
+async function start(options: SecureNodeOptions = {}) {
   const cluster = new SecureCluster();
   onTestFinished(() => cluster.close());
   await cluster.startAll({ machines: createMachines(), ...options }, ['a']);
@@ -110,7 +110,9 @@ describe('whatever a user sends, the state can be stored', () => {
   });
 
   it('keeps the log and fails the backup if a snapshot would not restore', async () => {
-    const { address, cluster, raft, signIn } = await start({ settings: { snapshotTailEntries: 0 } });
+    const { address, cluster, raft, signIn } = await start({
+      tuning: { settings: { snapshotTailEntries: 0 } },
+    });
     await (await signIn('ada')).profiles.update('ada', { name: 'Ada' });
     const view = Reflect.get(Replica.prototype, 'view');
     // Stands for a future bug: the reader rejects a subscription without its session.
@@ -297,7 +299,7 @@ describe('one user cannot take', () => {
   it('the connection between a follower and the leader', async () => {
     const cluster = new SecureCluster();
     onTestFinished(() => cluster.close());
-    await cluster.startAll({ machines: createMachines(), limits: { maxInFlightBytes: 50_000 } });
+    await cluster.startAll({ machines: createMachines(), tuning: { limits: { maxInFlightBytes: 50_000 } } });
     const { address } = [...cluster.nodes.values()].find(({ raft }) => !raft.isLeader)!;
     const dial = async (id: string) => {
       const token = await cluster.createToken(id);

@@ -4,11 +4,17 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePeers, until } from '../support/node-process.js';
+import { startTunedNode, type TunedNodeOptions } from '../support/tuned-node.js';
 import { Desk, Vault } from './generated/operations.js';
 import { VaultClient } from './generated/vault.client.js';
 
 export const PATIENT = { timeoutMs: 60_000 };
 export const POLL = { timeout: 30_000 };
+
+export interface SecureNodeOptions extends Partial<NodeOptions> {
+  /** Values that are constant in `startNode`. With them, the node is assembled by {@link startTunedNode}. */
+  readonly tuning?: Pick<TunedNodeOptions, 'limits' | 'settings'>;
+}
 
 /** Nodes in this process, with TLS sockets and files. */
 export class SecureCluster {
@@ -19,7 +25,7 @@ export class SecureCluster {
   log = '';
   readonly #clients: Cluster[] = [];
 
-  async startAll(options: Partial<NodeOptions> = {}, ids = ['a', 'b', 'c']): Promise<void> {
+  async startAll(options: SecureNodeOptions = {}, ids = ['a', 'b', 'c']): Promise<void> {
     this.peers = await freePeers(ids);
     await Promise.all(ids.map((id) => this.start(id, options)));
     await until('all nodes vote', () => [...this.nodes.values()].every(({ raft }) => raft.isServing));
@@ -27,9 +33,9 @@ export class SecureCluster {
   }
 
   /** Starts or restarts a node. */
-  async start(id: string, options: Partial<NodeOptions> = {}): Promise<DecoraftNode> {
+  async start(id: string, { tuning, ...options }: SecureNodeOptions = {}): Promise<DecoraftNode> {
     await this.nodes.get(id)?.close();
-    const node = await startNode({
+    const description = {
       id,
       peers: this.peers,
       secret: this.secret,
@@ -42,7 +48,8 @@ export class SecureCluster {
         log: (_level, message, fields) => void (this.log += `${message} ${JSON.stringify(fields)}\n`),
       },
       ...options,
-    });
+    } satisfies NodeOptions;
+    const node = await (tuning ? startTunedNode({ ...description, ...tuning }) : startNode(description));
     this.nodes.set(id, node);
     return node;
   }

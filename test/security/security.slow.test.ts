@@ -269,9 +269,8 @@ async function* noItems(): AsyncGenerator<Uint8Array> {}
 
 it('every built-in method has the documented permissions for every role', async () => {
   const cluster = createCluster();
-  await cluster.startAll({ membership: true, groups: {}, services: {}, quotas: { logLines: Infinity } }, [
-    'a',
-  ]);
+  // The test reads each refusal in the log, which would keep only ten lines of a user with quotas.
+  await cluster.startAll({ membership: true, groups: {}, services: {}, quotas: () => 'unlimited' }, ['a']);
   const { address, server } = await cluster.findLeader();
   const callers = await Promise.all(
     [
@@ -439,7 +438,7 @@ it('the command line creates secrets and tokens, backs up with them, and lists t
 
 it('the commands of a principal have their names and roles after a compaction', async () => {
   const cluster = createCluster();
-  await cluster.startAll({ settings: { snapshotTailEntries: 0 } }, ['a']);
+  await cluster.startAll({ tuning: { settings: { snapshotTailEntries: 0 } } }, ['a']);
   const { vault } = await cluster.connect({ token: await cluster.createToken('ada', 'user') });
   const { raft } = cluster.nodes.get('a')!;
   await until('the log is compacted', async () => {

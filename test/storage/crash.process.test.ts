@@ -17,7 +17,7 @@ const program = [fileURLToPath(new URL('crash/probed-node.mjs', import.meta.url)
  * snapshot.
  */
 const more = {
-  settings: { snapshotEntries: 60, snapshotTailEntries: 20, stateCheckEntries: 100 },
+  settings: { snapshotEntries: 60, snapshotBytes: 8_192, stateCheckEntries: 100 },
   storage: { segmentBytes: 16_384, cacheBytes: 8_192 },
 };
 

@@ -20,7 +20,8 @@ import {
   type ReplicaStore,
   type Storage,
 } from 'decoraft/parts';
-import type { DecoraftNode, GroupLimits, HostSettings } from 'decoraft/server';
+import type { GroupLimits, HostSettings } from 'decoraft/internal/server';
+import type { DecoraftNode } from 'decoraft/server';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import '../../examples/counter/src/generated/operations.js';
 import { createRandom } from './seeds.js';

@@ -1,5 +1,5 @@
 import { DEFAULT_SETTINGS } from 'decoraft/internal/host';
-import { FAULT_KINDS, type FaultKind, type SimulationOptions } from 'decoraft/internal/testing';
+import { FAULT_KINDS, type FaultKind, type TunedSimulationOptions } from 'decoraft/internal/testing';
 import type { Run } from './feature.js';
 
 export const drawLeaseReads = (draws: Run['draws']): boolean => draws.sometimes('leaseReads', 0.15) > 0;
@@ -11,7 +11,7 @@ export const HONEST_USERS = {
     { id: 'backend', roles: ['admin'] },
   ],
   access: { defaultRoles: ['*'], authorize: ({ id }) => id === 'ada' || id === 'backend' },
-} satisfies Partial<SimulationOptions>;
+} satisfies Partial<TunedSimulationOptions>;
 
 /** Draws the size, the timing and the faults of a world. */
 export function drawConditions({ draws, has }: Pick<Run, 'draws' | 'has'>) {
@@ -51,5 +51,5 @@ export function drawConditions({ draws, has }: Pick<Run, 'draws' | 'has'>) {
       snapshotTailEntries: draws.number('snapshotTailEntries', [0, 5, 40]),
       promotionLagEntries: draws.number('promotionLagEntries', [5, 50]),
     },
-  } satisfies Partial<SimulationOptions>;
+  } satisfies Partial<TunedSimulationOptions>;
 }

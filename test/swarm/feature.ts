@@ -4,7 +4,7 @@ import type { Random } from 'decoraft/internal/base';
 import {
   type Extension,
   InvariantViolated,
-  type SimulationOptions,
+  type TunedSimulationOptions,
   type Stage,
   type TraceEvent,
   type WorkloadContext,
@@ -40,9 +40,9 @@ export interface Run {
 /** The share of a feature in one run. Every function throws to report a violation. */
 export interface Part
   extends
-    Partial<Pick<SimulationOptions, 'checks' | 'machines' | 'membership' | 'services' | 'settings'>>,
+    Partial<Pick<TunedSimulationOptions, 'checks' | 'machines' | 'membership' | 'services' | 'settings'>>,
     Pick<Extension, 'description'> {
-  readonly security?: Pick<SimulationOptions, 'access' | 'principals'>;
+  readonly security?: Pick<TunedSimulationOptions, 'access' | 'principals'>;
   /** Called once for each client. */
   readonly use?: (context: WorkloadContext) => User;
   /** A step of the operator; called every 100 ms during the faults. */
@@ -69,7 +69,7 @@ export interface User {
 }
 
 export interface EndedRun {
-  readonly options: SimulationOptions;
+  readonly options: TunedSimulationOptions;
   readonly stage: Stage;
   /** Runs the audits of all features on a restored cluster. */
   readonly audit: (context: WorkloadContext, stage: Stage) => Promise<void>;

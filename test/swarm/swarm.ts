@@ -15,7 +15,7 @@ import {
   type Extension,
   InvariantViolated,
   SimulationFailed,
-  type SimulationOptions,
+  type TunedSimulationOptions,
   type SimulationReport,
   simulateWith,
   type Stage,
@@ -63,7 +63,7 @@ export class Swarm {
   readonly #draws: Draws;
   readonly #has: (feature: string) => boolean;
   readonly #parts: readonly Part[];
-  readonly #options: SimulationOptions;
+  readonly #options: TunedSimulationOptions;
   readonly #extension: Extension;
   readonly #activity = new Activity();
   readonly #fresh: FreshReplicas;
@@ -147,7 +147,7 @@ export class Swarm {
     await this.#audit(context, stage);
   };
 
-  #createOptions(onEvent?: (event: TraceEvent) => void): SimulationOptions {
+  #createOptions(onEvent?: (event: TraceEvent) => void): TunedSimulationOptions {
     const parts = this.#parts;
     const conditions = drawConditions({ draws: this.#draws, has: this.#has });
     const loyalForMs = (conditions.settings.tickMs * DEFAULT_SETTINGS.electionTicks) / 2;

@@ -179,7 +179,14 @@ it(
     useProductionMode();
     const [dataDir, peers] = [await mkdtemp(join(tmpdir(), 'decoraft-tables-')), await freePeers(['a'])];
     onTestFinished(() => rm(dataDir, { recursive: true }));
-    const options = { id: 'a', dataDir, peers, logger: noopLogger, insecure: true, settings: { tickMs: 10 } };
+    const options = {
+      id: 'a',
+      dataDir,
+      peers,
+      logger: noopLogger,
+      insecure: true,
+      settings: { electionTicks: 3 },
+    };
     for (let done = 0; done < OPERATIONS;) {
       const machines = { depots: entities(Depot, { cacheBytes: choose(random, [0, 1_000_000]) }) };
       await using node = await startNode({ ...options, machines });

@@ -27,7 +27,7 @@ it('backups and restores contain the rows, and replay shows their changes', asyn
     id: 'a',
     peers,
     dataDir: project.path('a'),
-    settings: { tickMs: 10 },
+    settings: { electionTicks: 3 },
     logger: noopLogger,
   };
   await using node = await startNode({ ...options, machines: { chat: new Chat() } });

@@ -10,7 +10,7 @@ const program = [fileURLToPath(new URL('lease-node.mjs', import.meta.url))];
  * Small enough that a few leases cause a snapshot. The log stays: a node that installs a snapshot misses
  * events.
  */
-const more = { settings: { snapshotEntries: 20, snapshotTailEntries: 1_000 } };
+const more = { settings: { snapshotEntries: 20 } };
 
 let cluster: ProcessCluster;
 

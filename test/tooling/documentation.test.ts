@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
-import { DEFAULT_SETTINGS } from 'decoraft/internal/host';
-import { DEFAULT_GROUP_LIMITS } from 'decoraft/internal/protocol';
-import { defaultLimits } from 'decoraft/internal/rpc';
+import { checkNodeSettings, DEFAULT_SETTINGS } from 'decoraft/internal/host';
+import { checkGroupLimitOptions, DEFAULT_GROUP_LIMITS } from 'decoraft/internal/protocol';
+import { checkConnectionLimits, defaultLimits } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
@@ -9,14 +9,6 @@ import { describe, expect, it } from 'vitest';
 import { documentedFiles, documentedLinks, PAGES, savedFiles } from '../support/documentation.js';
 
 const inRepository = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));
-
-/** The settings and limits that are marked `@internal`. */
-const INTERNAL = new Set(
-  ['host/common/settings.ts', 'rpc/limits.ts'].flatMap((file) => {
-    const source = readFileSync(inRepository(`packages/decoraft/src/${file}`), 'utf8');
-    return Array.from(source.matchAll(/@internal\s+\*\/\s+readonly (\w+)/g), ([, name]) => name);
-  }),
-);
 
 /** Returns GitHub's anchor of a heading. */
 const toAnchor = (heading: string): string =>
@@ -91,17 +83,28 @@ describe('the documentation', () => {
   });
 
   it.each([
-    ['docs/reference/options.md', { ...DEFAULT_SETTINGS, ...DEFAULT_GROUP_LIMITS, ...defaultLimits }],
-    ['docs/concepts/quotas.md', DEFAULT_QUOTAS],
-  ])('lists every public setting and limit with its default: %s', (path, defaults) => {
+    ['settings', 'docs/reference/options.md', DEFAULT_SETTINGS, checkNodeSettings],
+    ['limits', 'docs/reference/options.md', defaultLimits, checkConnectionLimits],
+    ['groupLimits', 'docs/reference/options.md', DEFAULT_GROUP_LIMITS, checkGroupLimitOptions],
+    ['quotas', 'docs/concepts/quotas.md', DEFAULT_QUOTAS, (_quotas: object) => undefined],
+  ])('lists all %s that an application may set, with their defaults', (_, path, defaults, check) => {
     const page = PAGES.get(path) ?? '';
     const wrong = Object.entries(defaults).filter(([name, value]) => {
       const row = new RegExp(`^\\| \`${name}\`[^|]*\\|([^|]*)\\|`, 'm').exec(page)?.[1] ?? '';
-      return INTERNAL.has(name) ? row !== '' : toValue(row) !== value;
+      return throws(() => check({ [name]: value })) ? row !== '' : toValue(row) !== value;
     });
     expect(wrong).toEqual([]);
   });
 });
+
+function throws(work: () => void): boolean {
+  try {
+    work();
+    return false;
+  } catch {
+    return true;
+  }
+}
 
 /** Parses a default as written in the tables: `16,384`, `64 MiB`, `false`. */
 function toValue(cell: string): unknown {

@@ -2,7 +2,8 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect } from 'decoraft/client';
-import { counterModel, linearizable, simulate } from 'decoraft/testing';
+import { simulateWith } from 'decoraft/internal/testing';
+import { counterModel, linearizable } from 'decoraft/testing';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
 import { RULES } from '../../codegen/src/lock/rules.js';
 import { freePeers, until } from '../support/node-process.js';
@@ -45,7 +46,7 @@ describe('the simulator upgrades, rolls back and upgrades three nodes under load
       const holdUpgrades = needsHold(changes);
       for (const seed of seeds(1 / 18, ALL.indexOf(changes.at(-1) as never) + 1)) {
         let ends: unknown;
-        const { operations } = await simulate({
+        const { operations } = await simulateWith({
           seed,
           machines: getFactories([]),
           deployments: [

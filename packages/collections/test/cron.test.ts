@@ -1,6 +1,7 @@
 import { seededRandom } from 'decoraft/internal/base';
 import type { Cluster } from 'decoraft/client';
-import { simulate, testMachine } from 'decoraft/testing';
+import { simulateWith } from 'decoraft/internal/testing';
+import { testMachine } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { seeds } from '../../../test/support/seeds.js';
 import { sleep } from '../src/support/calls.js';
@@ -42,7 +43,7 @@ it.each(seeds(2))(
         );
       }
     };
-    await simulate({
+    await simulateWith({
       seed,
       machines: { cron: () => new CronJobs() },
       workload: async ({ random, spawn }) => {
@@ -94,7 +95,7 @@ it.each(seeds(1))(
   { tags: 'slow' },
   async (seed) => {
     const starts: number[] = [];
-    await simulate({
+    await simulateWith({
       seed,
       machines: { cron: () => new CronJobs() },
       workload: async ({ client, spawn }) => {

@@ -1,4 +1,5 @@
-import { type Operation, simulate, type WorkloadContext } from 'decoraft/testing';
+import { simulateWith } from 'decoraft/internal/testing';
+import { type Operation, type WorkloadContext } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { Queue, StaleReceipt } from '../src/client.js';
 import { Queues } from '../src/index.js';
@@ -79,7 +80,7 @@ function nothingLost(history: readonly Operation[]): number {
 it('a queue loses no item and lets none be acknowledged twice, under faults', async () => {
   let count = 0;
   for (const seed of seeds(4)) {
-    await simulate({
+    await simulateWith({
       seed,
       machines: { queues: () => new Queues() },
       workload: useQueue,
@@ -97,7 +98,7 @@ it('a queue loses no item and lets none be acknowledged twice, under faults', as
 it('consume() handles every item, and retries those whose handler throws', async () => {
   const handled = new Map<string, number>();
   let enqueued = 0;
-  await simulate({
+  await simulateWith({
     seed: 7,
     machines: { queues: () => new Queues() },
     workload: async ({ client, name, round, sleep }) => {

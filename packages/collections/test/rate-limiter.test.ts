@@ -1,4 +1,5 @@
-import { simulate, testMachine } from 'decoraft/testing';
+import { simulateWith } from 'decoraft/internal/testing';
+import { testMachine } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { createRandom, scaled, seeds } from '../../../test/support/seeds.js';
 import { sleep } from '../src/support/calls.js';
@@ -113,7 +114,7 @@ it.each(seeds(1))(
   { tags: 'slow' },
   async (seed) => {
     let allowed = 0;
-    await simulate({
+    await simulateWith({
       seed,
       machines: { limits: () => new RateLimits() },
       workload: async ({ client, round }) => {

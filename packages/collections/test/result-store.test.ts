@@ -1,4 +1,5 @@
-import { simulate, testMachine } from 'decoraft/testing';
+import { simulateWith } from 'decoraft/internal/testing';
+import { testMachine } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { seeds } from '../../../test/support/seeds.js';
 import { sleep } from '../src/support/calls.js';
@@ -162,7 +163,7 @@ it.each(seeds(1))(
   { tags: 'slow' },
   async (seed) => {
     const results = new Map<number, number>();
-    await simulate({
+    await simulateWith({
       seed,
       machines: { store: () => new ResultStore() },
       workload: async ({ client, round }) => {

@@ -1,13 +1,13 @@
 import type { StateMachine } from 'decoraft';
 import { durableStorage } from 'decoraft/internal/storage';
 import { RaftService, RpcServer, createFunctionService } from 'decoraft/parts';
-import { type HostSettings, stderrLogger } from 'decoraft/server';
+import { type NodeSettings, stderrLogger } from 'decoraft/server';
 import type { NodeProbe, Routes } from './names.js';
 import { endWithParent } from './parent.js';
 import { rewired } from './rewired-dialer.js';
 
 interface More {
-  readonly settings: Partial<HostSettings>;
+  readonly settings: Partial<NodeSettings>;
   readonly storage: { readonly segmentBytes?: number; readonly cacheBytes?: number };
   readonly routes: Readonly<Record<string, Routes>>;
 }

@@ -118,7 +118,7 @@ check('after leader kills and the loss of all disks, only the last 2 s are missi
     const backup = { to: `s3://backups/kills-${round}`, key: randomBytes(32).toString('hex') };
     const cluster = await startCluster(context, {
       backup,
-      settings: { snapshotEntries: 5_000, snapshotTailEntries: 0 },
+      settings: { snapshotEntries: 5_000, snapshotBytes: 65_536 },
     });
     const users = await cluster.users();
     const acknowledgedMs = [];

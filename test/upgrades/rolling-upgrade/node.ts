@@ -21,7 +21,7 @@ export async function runNode(
     machines,
     services,
     // Small, so that nodes restart from snapshots as well as from logs.
-    settings: { snapshotEntries: 400, snapshotTailEntries: 100, stateCheckEntries: 20 },
+    settings: { snapshotEntries: 400, snapshotBytes: 32_768, stateCheckEntries: 20 },
   });
   console.log('STARTED');
   process.once('SIGTERM', () => void node.close().then(() => process.exit(0)));

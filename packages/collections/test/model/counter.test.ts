@@ -1,5 +1,6 @@
 import type { SessionId } from 'decoraft/internal/protocol';
-import { linearizable, sequentialModel, simulate } from 'decoraft/testing';
+import { simulateWith } from 'decoraft/internal/testing';
+import { linearizable, sequentialModel } from 'decoraft/testing';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CounterClient } from '../../src/client.js';
@@ -106,7 +107,7 @@ describe('a counter', () => {
     });
     let returned = 0;
     for (const seed of seeds(4)) {
-      const report = await simulate({
+      const report = await simulateWith({
         seed,
         machines: { visits: () => new Counter() },
         workload: async ({ client, random, record }) => {

@@ -1,5 +1,6 @@
 import { canonicalKey } from 'decoraft';
-import { linearizable, sequentialModel, simulate } from 'decoraft/testing';
+import { simulateWith } from 'decoraft/internal/testing';
+import { linearizable, sequentialModel } from 'decoraft/testing';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ReplicatedSetClient } from '../../src/client.js';
@@ -86,7 +87,7 @@ describe('a replicated set', () => {
     });
     let returned = 0;
     for (let seed = 41; seed <= 43; seed++) {
-      const report = await simulate({
+      const report = await simulateWith({
         seed,
         machines: { tags: () => new ReplicatedSet() },
         workload: async ({ client, random, record }) => {

@@ -1,5 +1,6 @@
 import { canonicalKey } from 'decoraft';
-import { linearizable, sequentialModel, simulate } from 'decoraft/testing';
+import { simulateWith } from 'decoraft/internal/testing';
+import { linearizable, sequentialModel } from 'decoraft/testing';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ValueClient } from '../../src/client.js';
@@ -96,7 +97,7 @@ describe('a value', () => {
     });
     let returned = 0;
     for (const seed of seeds(4, 11)) {
-      const report = await simulate({
+      const report = await simulateWith({
         seed,
         machines: { leader: () => new Value() },
         workload: async ({ client, name, random, record, round }) => {

@@ -137,7 +137,7 @@ const LOG_PERIOD_MS = 10_000;
 /** Drops the lines above a limit, for faults that clients can repeat. The last line of a period says so. */
 export class ThrottledLogger implements Logger {
   /** Per {@link LOG_PERIOD_MS}. */
-  maxLines: number;
+  readonly #maxLines: number;
   readonly #logger: Logger;
   readonly #clock: Clock;
   #sinceMs = -Infinity;
@@ -146,7 +146,7 @@ export class ThrottledLogger implements Logger {
   readonly #keys = new Set<string>();
 
   constructor(logger: Logger, clock: Clock, maxLines = 100) {
-    this.maxLines = maxLines;
+    this.#maxLines = maxLines;
     this.#logger = logger;
     this.#clock = clock;
   }
@@ -157,13 +157,13 @@ export class ThrottledLogger implements Logger {
   }
 
   get #isFull(): boolean {
-    return this.#lines >= this.maxLines && !this.isIdle;
+    return this.#lines >= this.#maxLines && !this.isIdle;
   }
 
   log(level: LogLevel, message: string, fields?: Readonly<Record<string, unknown>>): void {
     if (this.isIdle) this.#startPeriod();
-    if (++this.#lines < this.maxLines) return this.#logger.log(level, message, fields);
-    if (this.#lines > this.maxLines) return;
+    if (++this.#lines < this.#maxLines) return this.#logger.log(level, message, fields);
+    if (this.#lines > this.#maxLines) return;
     const throttled = `similar lines are dropped for up to ${LOG_PERIOD_MS / 1_000} s`;
     this.#logger.log(level, message, { ...fields, throttled });
   }

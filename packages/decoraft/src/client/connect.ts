@@ -16,13 +16,14 @@ import {
 import { checkGroupName, checkMaxMessageBytes, decodeToken } from '../protocol/index.js';
 import {
   ChannelPool,
+  checkConnectionLimits,
   type ClientCredentials,
+  type ConnectionLimits,
   type Dialer,
   resolveLimits,
-  type RpcLimits,
 } from '../rpc/index.js';
 import { Cluster } from './cluster.js';
-import { type InFlightLimits, WINDOW } from './commands/in-flight-window.js';
+import { DEFAULT_WINDOW, type PendingLimits, WINDOW } from './commands/in-flight-window.js';
 import type { OnSessionExpired } from './commands/session.js';
 import type { Interceptor } from './connection/interceptors.js';
 import { selectError } from './connection/nodes.js';
@@ -59,11 +60,8 @@ export interface ConnectOptions extends ClientCredentials {
    * console and the command line use them. Ignored for a principal without the role `admin`. False by default.
    */
   readonly reservedSession?: boolean;
-  /**
-   * Limits for commands in flight and queued in this client. Beyond the queue limits, commands reject with
-   * `Overloaded`.
-   */
-  readonly window?: Partial<InFlightLimits>;
+  /** Limits for the pending commands of this client. Beyond them, commands reject with `Overloaded`. */
+  readonly window?: Partial<PendingLimits>;
   /** A read token from another client's `cluster.readToken()`; see `Cluster.observeToken`. */
   readonly readToken?: string;
   /** Wrap every call made through the connection; the first is the outermost. */
@@ -75,7 +73,8 @@ export interface ConnectOptions extends ClientCredentials {
   readonly metadata?: Metadata | (() => Metadata);
   /** Opens connections; WebSockets by default. */
   readonly transport?: Dialer;
-  readonly limits?: Partial<RpcLimits>;
+  /** Limits of connections. `maxConnections` has no effect in a client. */
+  readonly limits?: Partial<ConnectionLimits>;
   readonly logger?: Logger;
   readonly clock?: Clock;
   readonly random?: Random;
@@ -93,7 +92,7 @@ type Defaulted =
   | 'sessionTimeoutMs';
 
 const OPTIONS = is.options<
-  ConnectOptions & Required<Pick<ConnectOptions, Defaulted>> & { window: InFlightLimits }
+  ConnectOptions & Required<Pick<ConnectOptions, Defaulted>> & { window: PendingLimits }
 >({
   connectTimeoutMs: is.withDefault(is.delayMs, 10_000),
   group: is.checkedLater,
@@ -129,6 +128,7 @@ const RECONNECT_BACKOFF = { baseMs: 25, maxMs: 1_000 } as const;
 export async function connect(addresses: readonly string[], options: ConnectOptions = {}): Promise<Cluster> {
   const parsed = parseOptions('connect', OPTIONS, options);
   const { clock, connectTimeoutMs, group, metadata, random, readToken, secret, signal, tls, token } = parsed;
+  checkConnectionLimits(parsed.limits);
   const limits = resolveLimits(parsed.limits);
   checkAddresses(addresses);
   checkMaxMessageBytes(limits.maxMessageBytes);
@@ -152,7 +152,13 @@ export async function connect(addresses: readonly string[], options: ConnectOpti
   });
   try {
     await reachAny(pool, addresses, clock, connectTimeoutMs, signal);
-    return new Cluster({ ...parsed, addresses, pool, keepsStandbys: (secret ?? token ?? tls) !== undefined });
+    return new Cluster({
+      ...parsed,
+      addresses,
+      pool,
+      window: { ...DEFAULT_WINDOW, ...parsed.window },
+      keepsStandbys: (secret ?? token ?? tls) !== undefined,
+    });
   } catch (thrown) {
     pool.close();
     throw thrown;

@@ -31,8 +31,8 @@ export type {
 } from '../protocol/index.js';
 export {
   type ClientCredentials,
+  type ConnectionLimits,
   type Dialer,
-  type RpcLimits,
   webSocketDialer,
   type WebSocketDialerOptions,
 } from '../rpc/index.js';
@@ -42,7 +42,7 @@ export type { ConnectionStatus, StatusChange } from './connection/connection-sta
 export type { EntityClients } from './entity-clients.js';
 export { ResumingWatcher, type WatchedEvents, type WatchedState } from './events/follow-state.js';
 export type { MachineCall } from './connection/group-call.js';
-export type { InFlightLimits } from './commands/in-flight-window.js';
+export { DEFAULT_WINDOW, type InFlightLimits, type PendingLimits } from './commands/in-flight-window.js';
 export type { ClientHandler, ClientRequest, Interceptor } from './connection/interceptors.js';
 export type { LiveQueries, LiveQuery, LiveSnapshot } from './reads/live-query.js';
 export {

@@ -88,7 +88,13 @@ export {
   PEER_SERVICE_NAME,
 } from './peers/raft-messages.js';
 export { RaftNode } from './node/raft-node.js';
-export { DEFAULT_SETTINGS, type HostSettings, resolveSettings } from './common/settings.js';
+export {
+  checkNodeSettings,
+  DEFAULT_SETTINGS,
+  type HostSettings,
+  type NodeSettings,
+  resolveSettings,
+} from './common/settings.js';
 export { createRemovedError } from './duties/removal.js';
 export { REPAIR_MESSAGES, SnapshotRepair } from './snapshots/snapshot-repair.js';
 export { SharedTicker } from './common/ticker.js';

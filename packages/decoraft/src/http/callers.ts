@@ -1,6 +1,6 @@
 /** The clients through which HTTP requests reach this node. */
 import { type Clock, createRefusal, noopLogger, type Random, type Timer } from '../base/index.js';
-import { Cluster } from '../client/index.js';
+import { Cluster, DEFAULT_WINDOW } from '../client/index.js';
 import type { SessionId } from '../protocol/index.js';
 import { type Channel, ChannelPool, type Dialer, openChannel } from '../rpc/index.js';
 import type { ApiRequest, Pass, RpcServer, Visitor } from '../rpc/server/index.js';
@@ -12,7 +12,6 @@ const SESSION_TIMEOUT_MS = 30_000;
 /** See {@link Caller.maxDetachedSessions}. */
 const MAX_DETACHED_SESSIONS = 1_000;
 const DRAIN_MS = 2_000;
-const WINDOW = { maxInFlight: 2_048, maxInFlightBytes: 4 << 20, maxOpen: 65_536, maxOpenBytes: 64 << 20 };
 
 export interface CallersOptions {
   readonly server: RpcServer;
@@ -181,7 +180,7 @@ export class Caller {
       logger: noopLogger,
       sessionTimeoutMs: SESSION_TIMEOUT_MS,
       onSessionExpired: 'renew',
-      window: WINDOW,
+      window: DEFAULT_WINDOW,
       interceptors: [],
       keepsStandbys: false,
     });

@@ -153,6 +153,9 @@ export interface GroupLimits {
   readonly messageBytes: number;
 }
 
+/** The group limits that an application may set. The limits of cached replies are constant. */
+export type GroupLimitOptions = Partial<Omit<GroupLimits, 'cachedReplies' | 'cachedReplyBytes'>>;
+
 /**
  * Apply until the group agrees on others. Never change them: replicas must interpret old logs in the same
  * way.
@@ -184,7 +187,27 @@ const LIMIT_CODE = {
 
 const LIMIT_NAMES = Object.keys(LIMIT_CODE) as readonly (keyof GroupLimits)[];
 /** Counts and lengths are stored in four bytes. */
-const LIMITS = is.numbers(DEFAULT_GROUP_LIMITS, is.integer(1, 0xffff_ffff));
+const LIMIT = is.integer(1, 0xffff_ffff);
+const LIMITS = is.numbers(DEFAULT_GROUP_LIMITS, LIMIT);
+const LIMIT_OPTIONS = is.options<GroupLimitOptions>({
+  sessions: LIMIT,
+  subscriptions: LIMIT,
+  pendingEvents: LIMIT,
+  pendingEventBytes: LIMIT,
+  timers: LIMIT,
+  messages: LIMIT,
+  messageBytes: LIMIT,
+});
+
+/**
+ * Checks limits as an application may set them. Tests and the simulator pass the others to the parts of a
+ * node, to reach them quickly.
+ *
+ * @throws DecoraftError `InvalidArgument` for an unknown limit or an invalid value.
+ */
+export function checkGroupLimitOptions(given: GroupLimitOptions = {}): void {
+  parseOptions('groupLimits', LIMIT_OPTIONS, given);
+}
 
 /**
  * Checks limits and drops undefined ones.

@@ -101,10 +101,12 @@ export {
 } from './log-entries.js';
 export * from './members.js';
 export {
+  checkGroupLimitOptions,
   checkGroupLimits,
   decodeOperationTable,
   DEFAULT_GROUP_LIMITS,
   encodeOperationTable,
+  type GroupLimitOptions,
   type GroupLimits,
   type MachineDefinition,
   readGroupLimits,

@@ -9,7 +9,7 @@ import { DecoraftError } from '../base/index.js';
  *
  * | what                                    | at most                     | what is larger                               |
  * | --------------------------------------- | --------------------------- | -------------------------------------------- |
- * | metadata of a call                      | `maxMetadataBytes`, 8 KiB   | `InvalidArgument`, not sent                  |
+ * | metadata of a call                      | 8 KiB                       | `InvalidArgument`, not sent                  |
  * | request: command, query or subscription | M of the node − 64 KiB      | `InvalidArgument`, not logged                |
  * | request of a user                       | `quotas.messageBytes`       | `InvalidArgument`, not sent                  |
  * | arguments of a user                     | `quotas.argumentBytes`      | `InvalidArgument`                            |

@@ -509,11 +509,12 @@ function getRequestRefusal(
   }
   const metadataBytes = metadata?.length ?? 0;
   if (metadataBytes > limits.maxMetadataBytes) {
-    return createTooLargeError('metadata', metadataBytes, 'maxMetadataBytes', limits.maxMetadataBytes);
+    return createTooLargeError('metadata', metadataBytes, limits.maxMetadataBytes, 'send less');
   }
   const messageBytes = payload.length + metadataBytes + FRAME_OVERHEAD_BYTES;
   if (messageBytes > limits.maxMessageBytes) {
-    return createTooLargeError('message', messageBytes, 'maxMessageBytes', limits.maxMessageBytes);
+    const remedy = "send less, or raise limits.maxMessageBytes and, for a user's token, quotas.messageBytes";
+    return createTooLargeError('message', messageBytes, limits.maxMessageBytes, remedy);
   }
   if (kind === 'call' && load.callCount >= limits.maxInFlightCalls) {
     return new DecoraftError(
@@ -541,15 +542,9 @@ export function createCancelledError(signal: AbortSignal, mayHaveHappened = fals
   return new DecoraftError('Cancelled', 'the caller cancelled', { cause: signal.reason, mayHaveHappened });
 }
 
-function createTooLargeError(
-  what: string,
-  bytes: number,
-  limit: keyof RpcLimits,
-  maxBytes: number,
-): DecoraftError {
-  const quota = limit === 'maxMessageBytes' ? " and, for a user's token, quotas.messageBytes" : '';
+function createTooLargeError(what: string, bytes: number, maxBytes: number, remedy: string): DecoraftError {
   return new DecoraftError(
     'InvalidArgument',
-    `the ${what} of ${bytes} bytes exceeds the limit of ${maxBytes} bytes; send less, or raise limits.${limit}${quota}`,
+    `the ${what} of ${bytes} bytes exceeds the limit of ${maxBytes} bytes; ${remedy}`,
   );
 }

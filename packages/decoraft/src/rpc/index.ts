@@ -29,7 +29,13 @@ export {
 } from './connection.js';
 export type { ClientCredentials, Secret, TlsFiles } from './credentials.js';
 export { type Frame, type RawFrame, readFrames, splitFrames, WHOLE_PAYLOAD_BYTES } from './frames.js';
-export { defaultLimits, resolveLimits, type RpcLimits } from './limits.js';
+export {
+  checkConnectionLimits,
+  type ConnectionLimits,
+  defaultLimits,
+  resolveLimits,
+  type RpcLimits,
+} from './limits.js';
 export { memoryNetwork, type MemoryNetwork } from './memory-transport.js';
 export { openChannel } from './open-channel.js';
 export { type Account, withoutReserve } from './security/quotas.js';

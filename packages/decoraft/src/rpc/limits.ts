@@ -1,113 +1,70 @@
 import { DecoraftError, is, MAX_INT32, parseOptions } from '../base/index.js';
 
-/**
- * Limits of each connection and of a server as a whole, so that no peer decides how much memory or time it
- * costs.
- */
-export interface RpcLimits {
+/** The option `limits` of a node or a client. */
+export interface ConnectionLimits {
   /**
    * Largest message in bytes, including payload and frame. A larger one closes the connection. All other size
    * limits derive from it: see `message-limits.ts` of `protocol/`.
    */
   readonly maxMessageBytes: number;
-  /**
-   * Encoded metadata of one call, in bytes.
-   *
-   * @internal
-   */
+  /** Open connections of a server. One more displaces an idle or unidentified one, or is closed at once. */
+  readonly maxConnections: number;
+}
+
+/**
+ * Limits of each connection and of a server as a whole, so that no peer decides how much memory or time it
+ * costs. Those declared here are constant for applications: `startNode` and `connect` refuse them. Tests pass
+ * them to servers and channels, to reach a limit quickly.
+ */
+export interface RpcLimits extends ConnectionLimits {
+  /** Encoded metadata of one call, in bytes. */
   readonly maxMetadataBytes: number;
-  /**
-   * Concurrent unary calls of one connection. More are refused with `Overloaded`.
-   *
-   * @internal
-   */
+  /** Concurrent unary calls of one connection. More are refused with `Overloaded`. */
   readonly maxInFlightCalls: number;
   /**
    * Payload bytes of all running requests of one connection. More are refused with `Overloaded`, except that
    * a single request may have any size.
-   *
-   * @internal
    */
   readonly maxInFlightBytes: number;
-  /**
-   * Concurrent streams of one connection, of all kinds. More are refused with `Overloaded`.
-   *
-   * @internal
-   */
+  /** Concurrent streams of one connection, of all kinds. More are refused with `Overloaded`. */
   readonly maxStreams: number;
-  /**
-   * Bytes of one response stream that may be in flight or unread: the credit that its reader grants.
-   *
-   * @internal
-   */
+  /** Bytes of one response stream that may be in flight or unread: the credit that its reader grants. */
   readonly streamWindowBytes: number;
   /**
    * Bytes of one request stream that may be in flight or unread: the credit that a server grants. They count
    * towards the in-flight bytes from the start of the request, even if nothing arrives.
-   *
-   * @internal
    */
   readonly callerWindowBytes: number;
-  /**
-   * Unsent bytes above which streams of both sides pause, and a server stops reading from the connection.
-   *
-   * @internal
-   */
+  /** Unsent bytes above which streams of both sides pause, and a server stops reading from the connection. */
   readonly highWaterBytes: number;
   /**
    * Unsent bytes above which calls fail with `Overloaded`, one-way messages are dropped, and a server closes
    * the connection. By default at least twice `maxMessageBytes`.
-   *
-   * @internal
    */
   readonly maxBufferedBytes: number;
   /**
    * Concurrent requests of a whole server. More are rejected with `Overloaded`. A connection never holds more
    * than the free capacity; see `FairLimiter` in `base/`.
-   *
-   * @internal
    */
   readonly maxServerCalls: number;
-  /**
-   * Payload bytes of all running requests of a server. A single request may have any size.
-   *
-   * @internal
-   */
+  /** Payload bytes of all running requests of a server. A single request may have any size. */
   readonly maxServerCallBytes: number;
   /**
    * Unsent bytes of all connections of a server, above which it closes the connection with the most unsent
    * bytes. By default at least four times `maxMessageBytes`.
-   *
-   * @internal
    */
   readonly maxServerBufferedBytes: number;
   /**
    * Heap for the decoded arguments and the HTTP bodies of all users. A node sets it to an eighth of its heap.
-   *
-   * @internal
    */
   readonly maxUserHeapBytes: number;
-  /** Open connections of a server. One more displaces an idle or unidentified one, or is closed at once. */
-  readonly maxConnections: number;
-  /**
-   * Time limit of the WebSocket handshake, and of the hello exchange after it.
-   *
-   * @internal
-   */
+  /** Time limit of the WebSocket handshake, and of the hello exchange after it. */
   readonly helloTimeoutMs: number;
-  /**
-   * A ping is sent after this time without messages. By default at most a third of `keepAliveTimeoutMs`.
-   *
-   * @internal
-   */
+  /** A ping is sent after this time without messages. By default at most a third of `keepAliveTimeoutMs`. */
   readonly keepAliveIntervalMs: number;
   /** The connection is considered dead after this time without messages. */
   readonly keepAliveTimeoutMs: number;
-  /**
-   * Time limit of the closing handshake; then the socket is destroyed.
-   *
-   * @internal
-   */
+  /** Time limit of the closing handshake; then the socket is destroyed. */
   readonly closeTimeoutMs: number;
 }
 
@@ -148,7 +105,18 @@ export function getMaxStreams({ maxServerCalls, maxStreams }: RpcLimits, isNode:
   return isNode ? Math.max(maxStreams, maxServerCalls) : maxStreams;
 }
 
-const LIMITS = is.numbers<RpcLimits>(defaultLimits, is.integer(1, MAX_INT32));
+const LIMIT = is.integer(1, MAX_INT32);
+const LIMITS = is.numbers<RpcLimits>(defaultLimits, LIMIT);
+const CONNECTION_LIMITS = is.options<ConnectionLimits>({ maxMessageBytes: LIMIT, maxConnections: LIMIT });
+
+/**
+ * Checks the option `limits` as an application may set it.
+ *
+ * @throws DecoraftError `InvalidArgument` for an unknown limit, and unless each is a positive 31-bit integer.
+ */
+export function checkConnectionLimits(given: Partial<ConnectionLimits> = {}): void {
+  parseOptions('limits', CONNECTION_LIMITS, given);
+}
 
 /**
  * Applies the defaults.

@@ -28,6 +28,7 @@ export {
   DEFAULT_SETTINGS,
   type ForcedClusterPlan,
   type HostSettings,
+  type NodeSettings,
   type NodeState,
   type Observed,
   type ObservedEvent,
@@ -40,7 +41,7 @@ export {
   type MembershipRaft,
   type MembershipServer,
 } from '../membership/server/index.js';
-export { DEFAULT_GROUP_LIMITS, type GroupLimits } from '../protocol/index.js';
+export { DEFAULT_GROUP_LIMITS, type GroupLimitOptions, type GroupLimits } from '../protocol/index.js';
 export type { GroupOverview, NodeOverview, PlacementOverview } from '../placement/index.js';
 export type { LogStore } from '../raft/index.js';
 export {
@@ -53,6 +54,7 @@ export {
 } from '../replay/index.js';
 export {
   type CallContext,
+  type ConnectionLimits,
   createFunctionService,
   type FunctionHandlers,
   type Method,

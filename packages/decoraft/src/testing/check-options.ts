@@ -1,6 +1,6 @@
 import { DecoraftError, getErrorMessage, is, isObject, parseOptions, toPrincipal } from '../base/index.js';
 import { resolveSettings } from '../host/index.js';
-import { decodeValue, encodeValue, resolveLimits } from '../rpc/index.js';
+import { checkConnectionLimits, decodeValue, encodeValue } from '../rpc/index.js';
 import type { StateMachine } from '../state-machine/index.js';
 import { getEntityOptions, Replica } from '../state-machine/index.js';
 import { FAULT_KINDS } from './faults/schedule.js';
@@ -78,7 +78,7 @@ export function checkOptions(options: SimulationOptions): void {
       'placed and splits need at least 4 nodes, and work neither with hostile nor with membership',
     );
   resolveSettings(options.settings);
-  resolveLimits(options.limits);
+  checkConnectionLimits(options.limits);
   try {
     for (const principal of principals) toPrincipal(principal);
   } catch (thrown) {

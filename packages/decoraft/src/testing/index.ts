@@ -85,6 +85,7 @@ export type {
   Machines,
   NodeProbe,
   SimulationOptions,
+  TunedSimulationOptions,
   Workload,
   WorkloadContext,
 } from './options.js';

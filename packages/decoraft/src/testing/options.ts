@@ -1,8 +1,8 @@
 import type { Principal, Random } from '../base/index.js';
 import type { Cluster, ConnectOptions } from '../client/index.js';
-import type { HostSettings } from '../host/index.js';
+import type { HostSettings, NodeSettings } from '../host/index.js';
 import type { Message } from '../raft/index.js';
-import type { RpcLimits, Service } from '../rpc/index.js';
+import type { ConnectionLimits, Service } from '../rpc/index.js';
 import type { SecurityOptions } from '../rpc/server/index.js';
 import type { RaftService } from '../server/index.js';
 import type { StateMachine } from '../state-machine/index.js';
@@ -157,10 +157,10 @@ export interface SimulationOptions {
   readonly faults?: FaultWeights | 'none';
   /** Mean time between two faults, in virtual milliseconds; 1,000 by default. */
   readonly faultEveryMs?: number;
-  /** Timing and limits of the nodes. */
-  readonly settings?: Partial<HostSettings>;
+  /** Settings of the nodes. */
+  readonly settings?: Partial<NodeSettings>;
   /** Connection limits of nodes and clients. */
-  readonly limits?: Partial<RpcLimits>;
+  readonly limits?: Partial<ConnectionLimits>;
   /**
    * Replaces one round in a hundred by a command at the size limit, an event above it, or hundreds of timers
    * that are due together. `limits.maxMessageBytes` then defaults to 1 MiB, and every second node has twice
@@ -189,4 +189,9 @@ export interface SimulationOptions {
   readonly withoutFaults?: readonly number[];
   /** Called with every event as it happens. Must not change anything. */
   readonly onEvent?: (event: TraceEvent) => void;
+}
+
+/** For Decoraft's own tests, which also change values that are constant for applications. */
+export interface TunedSimulationOptions extends SimulationOptions {
+  readonly settings?: Partial<HostSettings>;
 }

@@ -1,9 +1,10 @@
-import { DecoraftError, getErrorMessage } from '../base/index.js';
+import { DecoraftError, getErrorMessage, isObject } from '../base/index.js';
+import { checkNodeSettings } from '../host/index.js';
 import { checkOptions } from './check-options.js';
 import { Violation } from './checkers/history.js';
 import type { Extension } from './extension.js';
 import type { FaultKind } from './faults/weights.js';
-import type { SimulationOptions } from './options.js';
+import type { SimulationOptions, TunedSimulationOptions } from './options.js';
 import { Simulation } from './simulation.js';
 import { describeEvent, type TraceEvent } from './trace.js';
 
@@ -125,12 +126,17 @@ let previousRun: Promise<unknown> = Promise.resolve();
  *   threw an error that a cluster must not cause. DecoraftError `InvalidArgument` if the options are invalid,
  *   or a machine cannot be created and registered; nothing is run then.
  */
-export function simulate(options: SimulationOptions): Promise<SimulationReport> {
+export async function simulate(options: SimulationOptions): Promise<SimulationReport> {
+  // `simulateWith` reports options that are not objects.
+  if (isObject(options) && isObject(options.settings)) checkNodeSettings(options.settings);
   return simulateWith(options);
 }
 
-/** Like {@link simulate}. */
-export function simulateWith(options: SimulationOptions, extension?: Extension): Promise<SimulationReport> {
+/** Like {@link simulate}, for Decoraft's own tests. */
+export function simulateWith(
+  options: TunedSimulationOptions,
+  extension?: Extension,
+): Promise<SimulationReport> {
   const run = previousRun.then(() => runOnce(options, extension));
   previousRun = run.catch(() => undefined);
   return run;
@@ -266,7 +272,7 @@ class Search {
     this.#runsLeft -= 1;
     const options = { ...this.#options, ...changes };
     try {
-      await simulate(options);
+      await simulateWith(options);
       return false;
     } catch (error) {
       if (!(error instanceof SimulationFailed) || error.broken !== this.#failure.broken) return false;

@@ -1,7 +1,7 @@
 import { ANONYMOUS, type Principal, type Random, sleep } from '../base/index.js';
 import { type Cluster, connect, type ConnectOptions } from '../client/index.js';
 import { DEFAULT_GROUP } from '../protocol/index.js';
-import type { RpcLimits } from '../rpc/index.js';
+import type { ConnectionLimits } from '../rpc/index.js';
 import type { HistoryRecorder } from './checkers/history.js';
 import { ClientMonitor, isCertainlyNotDone, isExpected } from './client-monitor.js';
 import type { Workload } from './options.js';
@@ -19,7 +19,7 @@ export interface ClientOptions {
   readonly lastRound: Workload | undefined;
   readonly thinkMs: number;
   readonly group?: string;
-  readonly limits: Partial<RpcLimits>;
+  readonly limits: Partial<ConnectionLimits>;
   /** Current addresses of the cluster. */
   readonly addresses: () => readonly string[];
 }

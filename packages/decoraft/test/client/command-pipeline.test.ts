@@ -1,9 +1,9 @@
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { DecoraftError, parseOptions, seededRandom, VirtualClock } from '../../src/base/index.js';
+import { DecoraftError, seededRandom, VirtualClock } from '../../src/base/index.js';
 import { CommandExecutor } from '../../src/client/commands/command-executor.js';
 import { ContractNegotiator } from '../../src/client/connection/contracts.js';
-import { WINDOW } from '../../src/client/commands/in-flight-window.js';
+import { DEFAULT_WINDOW } from '../../src/client/commands/in-flight-window.js';
 import { LastSeenIndex } from '../../src/client/connection/last-seen-index.js';
 import type { CallOptions } from '../../src/client/connection/options.js';
 import type { OnSessionExpired } from '../../src/client/commands/session.js';
@@ -36,7 +36,7 @@ function prepare(seed: number, onSessionExpired: OnSessionExpired = 'fail'): voi
     contracts: new ContractNegotiator(),
     sessionTimeoutMs: 5_000,
     onSessionExpired,
-    window: parseOptions('window', WINDOW, {}),
+    window: DEFAULT_WINDOW,
     root: undefined,
     router: { find: () => commands, follow: () => undefined },
   });

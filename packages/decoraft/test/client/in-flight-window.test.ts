@@ -2,12 +2,12 @@ import { describe, expect, it } from 'vitest';
 import { parseOptions } from '../../src/base/index.js';
 import { InFlightWindow, WINDOW } from '../../src/client/commands/in-flight-window.js';
 
-const LIMITS = parseOptions('window', WINDOW, {
+const LIMITS = {
   maxInFlight: 8,
   maxInFlightBytes: 100,
   maxOpen: 10,
   maxOpenBytes: 1_000,
-});
+};
 
 it('a window halves the commands in flight on overload and grows by eight per window of replies', () => {
   const window = new InFlightWindow(LIMITS);
@@ -55,9 +55,9 @@ describe('a window admits', () => {
 });
 
 it.each<[Record<string, unknown>, string]>([
-  [{ maxInFlight: 0 }, 'window: maxInFlight must be an integer of at least 1, got 0'],
+  [{ maxOpen: 0 }, 'window: maxOpen must be an integer of at least 1, got 0'],
   [{ maxOpenBytes: Infinity }, 'window: maxOpenBytes must be an integer of at least 1, got Infinity'],
-  [{ limit: 5 }, 'window: unknown option limit; use maxInFlight'],
+  [{ limit: 5 }, 'window: unknown option limit; use maxOpen'],
 ])('invalid limits are rejected: %o', (given, message) => {
   expect(() => parseOptions('window', WINDOW, given)).toThrow(message);
 });

@@ -34,7 +34,7 @@ describe('settings', () => {
 
   it('reject an unknown name', () => {
     expect(() => resolveSettings({ maxProposals: 5 } as Partial<HostSettings>)).toThrow(
-      'settings: unknown option maxProposals; use tickMs',
+      'settings: unknown option maxProposals; use electionTicks',
     );
   });
 });

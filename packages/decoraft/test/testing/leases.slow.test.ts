@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { type Check, simulate, type WorkloadContext } from '../../src/testing/index.js';
+import { type Check, simulateWith, type WorkloadContext } from '../../src/testing/index.js';
 import { Leases, LeasesClient } from './support/leases.js';
 import { seeds } from '../../../../test/support/seeds.js';
 
@@ -40,7 +40,7 @@ function nothingWrong(report: (expired: number) => void): () => Check {
 it('leases expire in time and once on every node, under faults and without any request', async () => {
   let expired = 0;
   for (const seed of seeds(6)) {
-    await simulate({
+    await simulateWith({
       seed,
       machines: { leases: () => new Leases() },
       workload: useLeases,

@@ -34,10 +34,12 @@ describe('invalid options are rejected before the run starts', () => {
     [{ checks: [{}] }, 'checks.0 must be a function, got an object'],
     [{ onEvent: 1 }, 'onEvent must be a function, got 1'],
     [{ settings: [] }, 'settings must be an object, got an array'],
-    [{ settings: { ticks: 1 } }, 'settings: unknown option ticks; use tickMs'],
+    [{ settings: { ticks: 1 } }, 'settings: unknown option ticks; use electionTicks'],
+    [{ settings: { tickMs: 10 } }, 'settings: unknown option tickMs'],
+    [{ limits: { maxStreams: 10 } }, 'limits: unknown option maxStreams'],
     [
-      { settings: { tickMs: NaN } },
-      'settings: tickMs must be a number of milliseconds above 0 and at most 2147483647, got NaN',
+      { settings: { snapshotEntries: NaN } },
+      'settings: snapshotEntries must be an integer of at least 1, got NaN',
     ],
     [{ settings: { leaseReads: 'yes' } }, "settings: leaseReads must be true or false, got 'yes'"],
     [{ withoutFaults: ['a'] }, "withoutFaults.0 must be an integer of at least 0, got 'a'"],
@@ -71,8 +73,8 @@ describe('invalid options are rejected before the run starts', () => {
   });
 
   it('combinations of settings are checked before the run starts', async () => {
-    const run = simulate(counterRun({ faults: 'none', settings: { electionTicks: 1, heartbeatTicks: 5 } }));
-    await expect(run).rejects.toThrow('settings: electionTicks must be above heartbeatTicks');
+    const run = simulate(counterRun({ faults: 'none', settings: { electionTicks: 2 } }));
+    await expect(run).rejects.toThrow('settings: electionTicks must be an integer of at least 3');
   });
 
   it('a run after a rejected one works', async () => {

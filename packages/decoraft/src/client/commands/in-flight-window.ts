@@ -1,19 +1,7 @@
 import { is } from '../../base/index.js';
 
-/** Limits for the commands of one client. */
-export interface InFlightLimits {
-  /**
-   * Maximum number of commands in flight; 2,048 by default.
-   *
-   * @internal
-   */
-  readonly maxInFlight: number;
-  /**
-   * No further command is sent while the arguments in flight reach this many bytes; 4 MiB by default.
-   *
-   * @internal
-   */
-  readonly maxInFlightBytes: number;
+/** The option `window` of a client: how many commands it queues. */
+export interface PendingLimits {
   /**
    * Maximum number of pending commands, queued ones included; further ones reject with `Overloaded`. 65,536
    * by default.
@@ -26,10 +14,23 @@ export interface InFlightLimits {
   readonly maxOpenBytes: number;
 }
 
-export const WINDOW = is.numbers<InFlightLimits>(
-  { maxInFlight: 2_048, maxInFlightBytes: 4 << 20, maxOpen: 65_536, maxOpenBytes: 64 << 20 },
-  is.integer(1),
-);
+/** Limits for the commands of one client. */
+export interface InFlightLimits extends PendingLimits {
+  /** Maximum number of commands in flight. */
+  readonly maxInFlight: number;
+  /** No further command is sent while the arguments in flight reach this many bytes. */
+  readonly maxInFlightBytes: number;
+}
+
+const DEFAULT_PENDING_LIMITS: PendingLimits = { maxOpen: 65_536, maxOpenBytes: 64 << 20 };
+
+export const DEFAULT_WINDOW: InFlightLimits = {
+  ...DEFAULT_PENDING_LIMITS,
+  maxInFlight: 2_048,
+  maxInFlightBytes: 4 << 20,
+};
+
+export const WINDOW = is.numbers<PendingLimits>(DEFAULT_PENDING_LIMITS, is.integer(1));
 
 /**
  * The congestion window of a client, as in TCP, and its limit of pending commands. Halves when the group is

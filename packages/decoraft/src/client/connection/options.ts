@@ -4,7 +4,7 @@ import type { Consistency } from '../../protocol/index.js';
 /**
  * Metadata of a call: strings by key. Keys are 1 to 64 characters of `a-z`, `0-9`, `-`, `_` and `.`, and
  * start with a letter or digit. As in HTTP/2, upper case is rejected rather than converted. At most 64
- * entries, whose total size must fit `limits.maxMetadataBytes` on both sides, 8,192 bytes by default.
+ * entries, whose total size must not exceed 8,192 bytes.
  */
 export type Metadata = Readonly<Record<string, string>>;
 

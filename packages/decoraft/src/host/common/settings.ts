@@ -1,64 +1,25 @@
 import { DecoraftError, is, parseOptions } from '../../base/index.js';
 
-/** Timing and limits of a node. Must be the same on all nodes of a cluster. */
-export interface HostSettings {
-  /** Length of one tick in milliseconds. The Raft core measures all time in ticks. */
-  readonly tickMs: number;
-  /** Ticks without a leader before a node campaigns; randomised up to twice this value (§5.2). */
+/** The option `settings` of a node. Must be the same on all nodes of a cluster. */
+export interface NodeSettings {
+  /**
+   * Ticks of 50 ms without a leader before a node campaigns; randomised up to twice this value (§5.2). At
+   * least 3, and 10 by default.
+   */
   readonly electionTicks: number;
-  /** Ticks between heartbeats of the leader. */
-  readonly heartbeatTicks: number;
   /**
-   * Maximum number of proposals pending on this node, including those it forwards to the leader. Above it,
-   * calls fail with `Overloaded`. One client (a user, or else a connection) may hold at most as many as are
-   * still free, so a greedy client cannot lock out the others.
-   *
-   * @internal
+   * Lets reads with `lease` consistency rely on the leader's lease instead of a round of heartbeats (thesis
+   * §6.4.1). Faster, but only safe if no node's clock runs more than 10% faster than another's. Off by
+   * default: `lease` reads are then linearizable. `linearizable` reads never rely on a lease.
    */
-  readonly maxPendingProposals: number;
+  readonly leaseReads: boolean;
   /**
-   * Maximum bytes of pending proposals. If none is pending, a proposal of any size is accepted. A proposal
-   * takes about six times its size in memory while it is written and replicated.
+   * Lets a group become quiescent after an election timeout without work: it then costs no ticks and no
+   * messages except one heartbeat between two servers for all their groups. A leader that dies during
+   * quiescence is replaced up to one election timeout later than otherwise. Must be the same on all nodes.
+   * Off by default; on for the `groups` of a node.
    */
-  readonly maxPendingProposalBytes: number;
-  /**
-   * Maximum pending proposals of one client. Proposals forwarded by another node count only towards the
-   * node's limit.
-   *
-   * @internal
-   */
-  readonly maxClientProposals: number;
-  /**
-   * Maximum bytes of pending proposals of one client. If it has none pending, one of any size is accepted
-   * within the node's limit.
-   *
-   * @internal
-   */
-  readonly maxClientProposalBytes: number;
-  /**
-   * Maximum number of reads pending on this node, waiting for a leadership proof or an index. Above it, reads
-   * fail with `Overloaded`. Shared between clients like proposals.
-   *
-   * @internal
-   */
-  readonly maxPendingReads: number;
-  /**
-   * Maximum bytes of the arguments of pending reads.
-   *
-   * @internal
-   */
-  readonly maxPendingReadBytes: number;
-  /**
-   * Milliseconds that a `session` read waits for this node to catch up before it fails with `Behind`.
-   *
-   * @internal
-   */
-  readonly maxBehindMs: number;
-  /**
-   * Milliseconds without a leader after which this node refuses `session` reads with `NoLeader`, so that its
-   * clients move to a node that is not cut off. `local` reads continue.
-   */
-  readonly maxLeaderlessMs: number;
+  readonly quiesceIdleGroups: boolean;
   /**
    * Applied entries after which a node takes a snapshot and compacts its log. Each command of a batch counts
    * as one. Above 32 MiB, the number grows with the size of the last snapshot.
@@ -69,18 +30,6 @@ export interface HostSettings {
    * more. The log tail kept after it is at most about half of this.
    */
   readonly snapshotBytes: number;
-  /**
-   * Milliseconds spent applying entries after which a node takes a snapshot, which bounds the replay of a restart.
-   * At least 400 for each MiB of state in the heap, because each snapshot encodes all of that.
-   */
-  readonly snapshotApplyMs: number;
-  /**
-   * Entries to keep in the log before a snapshot's index, for followers that lag only slightly. Counted like
-   * `snapshotEntries`.
-   *
-   * @internal
-   */
-  readonly snapshotTailEntries: number;
   /**
    * Quota in bytes for the state of a group, with its rows. Above 80% of it, commands that add data fail with
    * `NoSpace`. A larger snapshot still reaches every follower.
@@ -111,10 +60,62 @@ export interface HostSettings {
    * - `stop-minority` stops the server, so that it cannot return wrong results.
    */
   readonly onDivergence: 'report' | 'stop-minority';
+}
+
+/**
+ * The settings, and the values that are constant for applications. `startNode` refuses the latter. Tests and
+ * the simulator pass them to the parts of a node, to reach a limit quickly.
+ */
+export interface HostSettings extends NodeSettings {
+  /** Length of one tick in milliseconds. The Raft core measures all time in ticks. */
+  readonly tickMs: number;
+  /** Ticks between heartbeats of the leader. */
+  readonly heartbeatTicks: number;
+  /**
+   * Maximum number of proposals pending on this node, including those it forwards to the leader. Above it,
+   * calls fail with `Overloaded`. One client (a user, or else a connection) may hold at most as many as are
+   * still free, so a greedy client cannot lock out the others.
+   */
+  readonly maxPendingProposals: number;
+  /**
+   * Maximum bytes of pending proposals. If none is pending, a proposal of any size is accepted. A proposal
+   * takes about six times its size in memory while it is written and replicated.
+   */
+  readonly maxPendingProposalBytes: number;
+  /**
+   * Maximum pending proposals of one client. Proposals forwarded by another node count only towards the
+   * node's limit.
+   */
+  readonly maxClientProposals: number;
+  /**
+   * Maximum bytes of pending proposals of one client. If it has none pending, one of any size is accepted
+   * within the node's limit.
+   */
+  readonly maxClientProposalBytes: number;
+  /**
+   * Maximum number of reads pending on this node, waiting for a leadership proof or an index. Above it, reads
+   * fail with `Overloaded`. Shared between clients like proposals.
+   */
+  readonly maxPendingReads: number;
+  /** Maximum bytes of the arguments of pending reads. */
+  readonly maxPendingReadBytes: number;
+  /**
+   * Milliseconds without a leader after which this node refuses `session` reads with `NoLeader`, so that its
+   * clients move to a node that is not cut off. `local` reads continue.
+   */
+  readonly maxLeaderlessMs: number;
+  /**
+   * Milliseconds spent applying entries after which a node takes a snapshot, which bounds the replay of a restart.
+   * At least 400 for each MiB of state in the heap, because each snapshot encodes all of that.
+   */
+  readonly snapshotApplyMs: number;
+  /**
+   * Entries to keep in the log before a snapshot's index, for followers that lag only slightly. Counted like
+   * `snapshotEntries`.
+   */
+  readonly snapshotTailEntries: number;
   /**
    * A learner is promoted to voter once it lacks at most this many committed entries and has applied the log.
-   *
-   * @internal
    */
   readonly promotionLagEntries: number;
   /**
@@ -123,48 +124,54 @@ export interface HostSettings {
    * returns.
    */
   readonly dropUnlistedMs: number;
-  /**
-   * Lets reads with `lease` consistency rely on the leader's lease instead of a round of heartbeats (thesis
-   * §6.4.1). Faster, but only safe if no node's clock runs more than 10% faster than another's. Off by
-   * default: `lease` reads are then linearizable. `linearizable` reads never rely on a lease.
-   */
-  readonly leaseReads: boolean;
-  /**
-   * Lets a group become quiescent after an election timeout without work: it then costs no ticks and no
-   * messages except one heartbeat between two servers for all their groups. A leader that dies during
-   * quiescence is replaced up to one election timeout later than otherwise. Must be the same on all nodes.
-   * Off by default; on for the `groups` of a node.
-   */
-  readonly quiesceIdleGroups: boolean;
 }
 
 const MEBIBYTE = 1 << 20;
+const HEARTBEAT_TICKS = 2;
+
+const NODE_SETTING_TYPES = {
+  electionTicks: is.withDefault(is.integer(1), 10),
+  leaseReads: is.withDefault(is.boolean, false),
+  quiesceIdleGroups: is.withDefault(is.boolean, false),
+  snapshotEntries: is.withDefault(is.integer(1), 100_000),
+  snapshotBytes: is.withDefault(is.integer(1), 256 * MEBIBYTE),
+  maxSnapshotBytes: is.withDefault(is.integer(1), 16_384 * MEBIBYTE),
+  maxHeapFraction: is.withDefault(is.number(0.01, 1), 0.5),
+  stateCheckEntries: is.withDefault(is.integer(0), 100_000),
+  onDivergence: is.withDefault(is.oneOf('report', 'stop-minority'), 'report'),
+};
+
+const NODE_SETTINGS = is.options<NodeSettings>({
+  ...NODE_SETTING_TYPES,
+  electionTicks: is.integer(HEARTBEAT_TICKS + 1),
+});
 
 const SETTINGS = is.options<HostSettings>({
+  ...NODE_SETTING_TYPES,
   tickMs: is.withDefault(is.delayMs, 50),
-  electionTicks: is.withDefault(is.integer(1), 10),
-  heartbeatTicks: is.withDefault(is.integer(1), 2),
+  heartbeatTicks: is.withDefault(is.integer(1), HEARTBEAT_TICKS),
   maxPendingProposals: is.withDefault(is.integer(1), 16_384),
   maxPendingProposalBytes: is.withDefault(is.integer(1), 32 * MEBIBYTE),
   maxClientProposals: is.withDefault(is.integer(1), 4_096),
   maxClientProposalBytes: is.withDefault(is.integer(1), 8 * MEBIBYTE),
   maxPendingReads: is.withDefault(is.integer(1), 16_384),
   maxPendingReadBytes: is.withDefault(is.integer(1), 16 * MEBIBYTE),
-  maxBehindMs: is.withDefault(is.number(0), 1_000),
   maxLeaderlessMs: is.withDefault(is.integer(1), 5_000),
-  snapshotEntries: is.withDefault(is.integer(1), 100_000),
-  snapshotBytes: is.withDefault(is.integer(1), 256 * MEBIBYTE),
   snapshotApplyMs: is.withDefault(is.integer(1), 500),
   snapshotTailEntries: is.withDefault(is.integer(0), 10_000),
-  maxSnapshotBytes: is.withDefault(is.integer(1), 16_384 * MEBIBYTE),
-  maxHeapFraction: is.withDefault(is.number(0.01, 1), 0.5),
-  stateCheckEntries: is.withDefault(is.integer(0), 100_000),
-  onDivergence: is.withDefault(is.oneOf('report', 'stop-minority'), 'report'),
   promotionLagEntries: is.withDefault(is.integer(0), 1_000),
   dropUnlistedMs: is.withDefault(is.integer(0), 30_000),
-  leaseReads: is.withDefault(is.boolean, false),
-  quiesceIdleGroups: is.withDefault(is.boolean, false),
 });
+
+/**
+ * Checks the option `settings` as an application may set it.
+ *
+ * @throws DecoraftError `InvalidArgument`, naming the setting, if a setting is unknown or its value is
+ *   invalid.
+ */
+export function checkNodeSettings(given: Partial<NodeSettings> = {}): void {
+  parseOptions('settings', NODE_SETTINGS, given);
+}
 
 /**
  * Applies the given settings over the defaults.

@@ -15,6 +15,9 @@ import type { HostSettings } from '../common/settings.js';
 import { getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { RaftNode } from '../node/raft-node.js';
 
+/** How long a `session` read waits for this node to catch up before it fails with `Behind`. */
+const MAX_BEHIND_MS = 1_000;
+
 /** Queries answered by a node since its start, by consistency level. */
 export interface ReadCounts extends Readonly<Record<Consistency, number>> {
   /** Session reads for which this node first had to catch up with its client. */
@@ -115,12 +118,12 @@ export class QueryService {
   }
 
   /**
-   * Catches up through the leader, within `maxBehindMs`: after that, another node may be faster. Errors that
-   * another node could avoid become `Behind`, which makes the client try the next node.
+   * Catches up through the leader, within {@link MAX_BEHIND_MS}: after that, another node may be faster.
+   * Errors that another node could avoid become `Behind`, which makes the client try the next node.
    */
   async #catchUp(node: RaftNode, request: QueryRequest, call: CallContext): Promise<void> {
     this.#counts.behind += request.calls.length;
-    const waitMs = Math.min(this.#settings.maxBehindMs, call.remainingMs ?? Infinity);
+    const waitMs = Math.min(MAX_BEHIND_MS, call.remainingMs ?? Infinity);
     const work = linearize(node, request, 'round', call);
     try {
       await withTimeout(this.#host.ports.clock, waitMs, work, () => createBehindError(node, request));

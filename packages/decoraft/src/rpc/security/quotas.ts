@@ -38,8 +38,6 @@ export interface Quotas extends StoredQuotas {
   readonly argumentBytes: number;
   /** Running requests and streams. */
   readonly calls: number;
-  /** Commands and other proposals that are not applied yet. */
-  readonly commands: number;
   /** Open sessions, per group. */
   readonly sessions: number;
   /** The longest timeout of a session. A longer one is shortened. */
@@ -52,8 +50,6 @@ export interface Quotas extends StoredQuotas {
   readonly keptBytes: number;
   /** Milliseconds per second that the node works for the user, averaged over about five seconds. */
   readonly workMs: number;
-  /** Lines in the node's log per ten seconds. */
-  readonly logLines: number;
 }
 
 /**
@@ -69,14 +65,12 @@ export const DEFAULT_QUOTAS: Quotas = {
   messageBytes: 1 << 20,
   argumentBytes: 64 << 10,
   calls: 512,
-  commands: 256,
   sessions: 64,
   sessionTimeoutMs: 600_000,
   subscriptions: 2_000,
   liveQueries: 2_000,
   keptBytes: 16 << 20,
   workMs: 100,
-  logLines: 10,
   entities: 10_000,
   storedBytes: 8 << 20,
   timers: 1_000,
@@ -84,14 +78,21 @@ export const DEFAULT_QUOTAS: Quotas = {
   resultBytes: 4 << 20,
 };
 
+/** Commands and other proposals of one user that are not applied yet. Its client retries further ones. */
+const MAX_COMMANDS = 256;
+/** Lines that one user can cause in the node's log per ten seconds. */
+const MAX_LOG_LINES = 10;
+
 /** Clients fill a batch of valid calls up to half of this. */
 const MIN_MESSAGE_BYTES = 256 << 10;
 
 /** The quotas of things that a user acquires and releases. */
-export type Resource = Exclude<
-  keyof Quotas,
-  keyof StoredQuotas | 'messageBytes' | 'argumentBytes' | 'sessionTimeoutMs' | 'workMs' | 'logLines'
->;
+export type Resource =
+  | Exclude<
+      keyof Quotas,
+      keyof StoredQuotas | 'messageBytes' | 'argumentBytes' | 'sessionTimeoutMs' | 'workMs'
+    >
+  | 'commands';
 
 /** A limit that a user shares with all other callers. */
 export interface SharedLimit {
@@ -137,7 +138,7 @@ export class Account {
   readonly id: string;
   /** For all lines that the user can cause. */
   readonly logger: ThrottledLogger;
-  #quotas = DEFAULT_QUOTAS;
+  quotas = DEFAULT_QUOTAS;
   readonly #clock: Clock;
   readonly #shared: UserLoad;
   readonly #held = new Map<Resource, number>();
@@ -154,16 +155,7 @@ export class Account {
     this.id = id;
     this.#shared = shared;
     this.#clock = clock;
-    this.logger = new ThrottledLogger(createChildLogger(logger, { principal: id }), clock);
-  }
-
-  get quotas(): Quotas {
-    return this.#quotas;
-  }
-
-  set quotas(quotas: Quotas) {
-    this.#quotas = quotas;
-    this.logger.maxLines = quotas.logLines;
+    this.logger = new ThrottledLogger(createChildLogger(logger, { principal: id }), clock, MAX_LOG_LINES);
   }
 
   /** Whether a new account would be equal to this one. */
@@ -193,9 +185,10 @@ export class Account {
 
   /** Throws like {@link acquire} if `total` exceeds the quota. */
   check(resource: Resource, total: number): void {
-    const quota = this.#quotas[resource];
+    const quota = resource === 'commands' ? MAX_COMMANDS : this.quotas[resource];
     if (total <= quota) return;
-    const advice = `release some, or raise quotas.${resource} in startNode`;
+    const advice =
+      resource === 'commands' ? 'retry later' : `release some, or raise quotas.${resource} in startNode`;
     throw this.#refuse(resource, `would exceed its quota of ${quota} ${resource}; ${advice}`);
   }
 
@@ -205,10 +198,10 @@ export class Account {
     const countedMs = Math.min(workMs, MAX_WORK_MS);
     // The work has happened before now, and that time has paid for a part of it.
     const startMs = nowMs - countedMs;
-    const [fromMs, costMs] = [Math.max(this.#paidMs, startMs), (countedMs * 1_000) / this.#quotas.workMs];
+    const [fromMs, costMs] = [Math.max(this.#paidMs, startMs), (countedMs * 1_000) / this.quotas.workMs];
     const inCrowdMs = Math.min(fromMs + costMs * this.#shared.price, nowMs + BURST_MS + MAX_CROWD_DELAY_MS);
     this.#paidMs = Math.max(fromMs + costMs, inCrowdMs);
-    const sliceRate = Math.max(0.5, this.#quotas.workMs / 1_000);
+    const sliceRate = Math.max(0.5, this.quotas.workMs / 1_000);
     this.#slicePaidMs = Math.max(this.#slicePaidMs, startMs) + countedMs / sliceRate;
   }
 
@@ -253,7 +246,7 @@ export class Account {
     if (delayMs >= NOTICEABLE_DELAY_MS && !this.#waiting)
       this.logger.log(
         'warn',
-        `a user waits ${delayMs} ms for its quota of ${this.#quotas.workMs} workMs; for a backend, raise it in the option quotas`,
+        `a user waits ${delayMs} ms for its quota of ${this.quotas.workMs} workMs; for a backend, raise it in the option quotas`,
       );
     // Short, so that no timer outlasts a closed server for long.
     return (this.#waiting ??= sleep(this.#clock, Math.min(delayMs, 100)).then(

@@ -1,7 +1,7 @@
 import { DecoraftError, getErrorMessage, type Logger, Semaphore, ThrottledLogger } from '../../base/index.js';
-import type { HostSettings } from '../../host/index.js';
+import type { NodeSettings } from '../../host/index.js';
 import { Membership, type RelayHeartbeat } from '../../membership/server/index.js';
-import { DEFAULT_GROUP, type GroupLimits } from '../../protocol/index.js';
+import { DEFAULT_GROUP, type GroupLimitOptions } from '../../protocol/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import type { StateMachine } from '../../state-machine/index.js';
 import type { ReplicaStore, Storage } from '../../storage/index.js';
@@ -15,9 +15,9 @@ export interface GroupDescription {
   /** Keeps a membership in this group, like the node's `membership` option in its main group. */
   readonly membership?: boolean;
   /** Overrides settings of the node. `quiesceIdleGroups` is true unless either sets it. */
-  readonly settings?: Partial<HostSettings>;
-  /** See `RaftServiceOptions.groupLimits`. */
-  readonly groupLimits?: Partial<GroupLimits>;
+  readonly settings?: Partial<NodeSettings>;
+  /** See `NodeOptions.groupLimits`. */
+  readonly groupLimits?: GroupLimitOptions;
   /** See `NodeDescription.segmentBytes`. The files of the group grow to this size from 64 KiB. */
   readonly segmentBytes?: number;
   /**

@@ -9,11 +9,13 @@ import {
   type ReadCounts,
 } from '../../host/index.js';
 import {
+  checkGroupLimitOptions,
   checkGroupLimits,
   checkGroupName,
   checkNodeName,
   DEFAULT_GROUP,
   getNodeName,
+  type GroupLimitOptions,
   type GroupLimits,
   type GroupMember,
   type Proposal,
@@ -269,7 +271,8 @@ export class RaftService extends RaftEventEmitter {
    * @throws DecoraftError `InvalidArgument` that names the invalid limit; `Unavailable` if no leader
    *   responded in time.
    */
-  async configure(limits: Partial<GroupLimits>): Promise<void> {
+  async configure(limits: GroupLimitOptions): Promise<void> {
+    checkGroupLimitOptions(limits);
     await this.#configure({ kind: 'configure', onlyFirst: false, limits: checkGroupLimits(limits) });
   }
 
@@ -369,7 +372,7 @@ export class RaftService extends RaftEventEmitter {
     return this.#lifecycle.node?.state.role ?? 'follower';
   }
 
-  /** Whether the group is idle and quiescent on this node (see `HostSettings.quiesceIdleGroups`). */
+  /** Whether the group is idle and quiescent on this node (see `NodeSettings.quiesceIdleGroups`). */
   get isQuiescent(): boolean {
     return this.#lifecycle.node?.isQuiescent ?? false;
   }

@@ -1,4 +1,7 @@
 import { is, isObject, parseOptions } from '../../base/index.js';
+import { checkNodeSettings } from '../../host/index.js';
+import { checkGroupLimitOptions } from '../../protocol/index.js';
+import { checkConnectionLimits } from '../../rpc/index.js';
 import type { JoinOptions } from '../group/join-cluster.js';
 import { GROUP_TYPES } from '../placement/declarations.js';
 import type { PlacementOptions } from '../placement/node-placement.js';
@@ -71,4 +74,7 @@ const NODE = is.options<NodeOptions>(
 /** @throws DecoraftError `InvalidArgument` that names the option. */
 export function checkNodeOptions(options: NodeOptions): void {
   parseOptions('startNode', NODE, options);
+  checkNodeSettings(options.settings);
+  checkConnectionLimits(options.limits);
+  checkGroupLimitOptions(options.groupLimits);
 }

@@ -1,7 +1,7 @@
 import type { Logger } from '../../base/index.js';
-import type { HostSettings } from '../../host/index.js';
-import type { GroupLimits } from '../../protocol/index.js';
-import type { RpcLimits, Service } from '../../rpc/index.js';
+import type { HostSettings, NodeSettings } from '../../host/index.js';
+import type { GroupLimitOptions, GroupLimits } from '../../protocol/index.js';
+import type { ConnectionLimits, RpcLimits, Service } from '../../rpc/index.js';
 import type { SecurityOptions, ServerInterceptor, ServiceOptions } from '../../rpc/server/index.js';
 import type { StateMachine } from '../../state-machine/index.js';
 import type { BackupOptions } from '../backup/continuous-backup.js';
@@ -11,7 +11,10 @@ import type { Peers } from '../group/peers.js';
 import type { PlacementOptions } from '../placement/node-placement.js';
 
 /** Options of `startNode`. */
-export interface NodeOptions extends Omit<NodeDescription, 'id' | 'peers' | 'onFatal'> {
+export interface NodeOptions extends Omit<
+  NodeDescription,
+  'id' | 'peers' | 'settings' | 'limits' | 'groupLimits' | 'onFatal'
+> {
   /** Name of this node in its cluster. Default: `DECORAFT_ID`, or the host name. */
   readonly id?: string;
   /** See {@link NodeDescription.peers}. Default: `DECORAFT_PEERS`, or a single node at `127.0.0.1:2100`. */
@@ -38,6 +41,15 @@ export interface NodeOptions extends Omit<NodeDescription, 'id' | 'peers' | 'onF
    * this computer. Default: `DECORAFT_CONSOLE`, or true.
    */
   readonly console?: boolean | 'open';
+  /** Timing, snapshots and space; must be the same on all nodes. */
+  readonly settings?: Partial<NodeSettings>;
+  /** Limits of connections. */
+  readonly limits?: Partial<ConnectionLimits>;
+  /**
+   * Initial limits of what a group keeps for its clients. The first leader proposes its own; after that, only
+   * `node.raft.configure` changes them.
+   */
+  readonly groupLimits?: GroupLimitOptions;
   readonly logger?: Logger;
   /**
    * Called when the node has stopped because its disk failed. By default, the process exits with the error:

@@ -1,10 +1,10 @@
 import { DecoraftError, hasCode, is, parseOptions } from '../../base/index.js';
-import { resolveSettings } from '../../host/index.js';
+import { checkNodeSettings, resolveSettings } from '../../host/index.js';
 import { MEMBER_REGISTRY_NAME, MemberRegistry } from '../../membership/server/index.js';
 import { findDeclaration } from '../../placement/index.js';
 import {
   assertNotChildGroup,
-  checkGroupLimits,
+  checkGroupLimitOptions,
   checkGroupName,
   DEFAULT_GROUP,
   DEFAULT_GROUP_LIMITS,
@@ -99,8 +99,9 @@ export class Declarations {
    */
   check(name: string): void {
     const group = this.describe(name);
+    checkNodeSettings(group.settings);
     resolveSettings({ ...this.#main.settings, ...group.settings });
-    checkGroupLimits(group.groupLimits ?? {});
+    checkGroupLimitOptions(group.groupLimits);
     const replica = new Replica({ encode: encodeValue, decode: decodeValue }, { project: localProject });
     for (const [machine, instance] of listMachines(group)) replica.register(machine, instance);
   }
