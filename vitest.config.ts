@@ -27,13 +27,17 @@ const FAULTS = ALL.map((pattern) => pattern.replace('.test.ts', '.{process,slow}
 
 const tags = [
   { name: 'slow', description: 'Runs in `faults`, although its file belongs to `fast`.' },
-  { name: 'sampled', description: 'Runs a few of its random cases in `fast`, and all of them in `faults`.' },
+  { name: 'sampled', description: 'Runs a few of its random cases in its tier, and all of them in `long`.' },
+  { name: 'long', description: 'Runs only in `long`, whichever tier its file belongs to.' },
 ];
 
 /** Only these files are loaded again for their tagged tests. A tag must be written out in the test file. */
-const TAGGED = globSync(ALL, { cwd: ROOT, ignore: defaultExclude }).filter((path) =>
-  /\btags: \[?'(?:slow|sampled)'/.test(readFileSync(ROOT + path, 'utf8')),
-);
+const TAGGED = { slow: findTagged('slow'), sampled: findTagged('sampled'), long: findTagged('long') };
+
+function findTagged(tag: string): string[] {
+  const paths = globSync(ALL, { cwd: ROOT, ignore: defaultExclude });
+  return paths.filter((path) => readFileSync(ROOT + path, 'utf8').includes(`tags: '${tag}'`));
+}
 
 /**
  * vitest reads decorator flags only from a tsconfig that includes the file, so they are said here as well.
@@ -83,7 +87,7 @@ const shared = {
   expect: { poll: { timeout: 60_000 } },
 };
 
-const project = (name: string, include: string[], exclude: string[], tagsFilter?: string[]) => ({
+const project = (name: string, include: string[], exclude: string[], tagsFilter: string) => ({
   oxc,
   plugins: [runBuiltFiles],
   test: {
@@ -91,7 +95,7 @@ const project = (name: string, include: string[], exclude: string[], tagsFilter?
     name,
     include,
     exclude: [...defaultExclude, ...exclude],
-    tagsFilter,
+    tagsFilter: [tagsFilter],
     provide: { taggedFiles: TAGGED },
     // The later tiers often wait for timeouts and other processes, so they have more workers than CI has
     // cores.
@@ -101,10 +105,11 @@ const project = (name: string, include: string[], exclude: string[], tagsFilter?
 });
 
 const projects = [
-  project('fast', ALL, [...PACKAGES, ...FAULTS], ['!slow']),
-  project('packages', PACKAGES, []),
-  project('faults', FAULTS, PACKAGES),
-  project('faults:tagged', TAGGED, [...PACKAGES, ...FAULTS], ['slow || sampled']),
+  project('fast', ALL, [...PACKAGES, ...FAULTS], '!slow && !long'),
+  project('packages', PACKAGES, [], '!long'),
+  project('faults', FAULTS, PACKAGES, '!long'),
+  project('faults:tagged', TAGGED.slow, [...PACKAGES, ...FAULTS], 'slow && !long'),
+  project('long', [...TAGGED.long, ...TAGGED.sampled], [], 'long || sampled'),
 ];
 
 /** Keeps the order of `projects`: the longest files start first, so that no core is idle at the end. */

@@ -6,8 +6,11 @@ import { spawnSync } from 'node:child_process';
 import { ROOT } from './workspace.mjs';
 
 const PARTS = {
+  tagged: ['node scripts/test.mjs long'],
   mutations: ['npm run mutations'],
-  seeds: ["DECORAFT_TEST_SCALE=17 npx vitest run --project=fast '--project=faults*' --testTimeout=3600000"],
+  seeds: [
+    "DECORAFT_TEST_SCALE=17 npx vitest run --project=fast '--project=faults*' --project=long --testTimeout=3600000",
+  ],
   soaks: [
     'npm run swarm -- --minutes 60',
     'npm run crash -- --rounds 500',

@@ -8,14 +8,9 @@ export default class TierReporter extends MinimalReporter {
     const { children, project, relativeModuleId: file } = module;
     const tests = [...children.allTests()];
     // No tier would run a test whose tag the search in vitest.config.ts misses.
-    if (
-      project.name === 'fast' &&
-      tests.some(({ tags }) => tags.length > 0) &&
-      !project.config.provide.taggedFiles.includes(file)
-    )
-      throw new Error(
-        `${file} has an indirect tag; write { tags: 'slow' } or { tags: 'sampled' } in that file`,
-      );
+    const { taggedFiles } = project.config.provide;
+    const missed = tests.flatMap(({ tags }) => tags).find((tag) => !taggedFiles[tag].includes(file));
+    if (missed) throw new Error(`${file} has an indirect tag; write { tags: '${missed}' } in that file`);
     const lines = tests.map((test, at) => {
       const { note, state } = test.result();
       if (state === 'skipped' && isInOtherTier(test)) return '';
@@ -31,7 +26,8 @@ export default class TierReporter extends MinimalReporter {
 }
 
 function isInOtherTier({ project, tags }) {
-  return project.name === 'fast'
-    ? tags.includes('slow')
-    : project.name === 'faults:tagged' && tags.length === 0;
+  if (project.name === 'long') return !tags.includes('long') && !tags.includes('sampled');
+  if (tags.includes('long')) return true;
+  if (project.name === 'faults:tagged') return !tags.includes('slow');
+  return project.name === 'fast' && tags.includes('slow');
 }

@@ -1,7 +1,7 @@
 /**
- * `node scripts/test.mjs TIER…`: runs the static checks and the tests of the tiers `fast`, `faults` and
- * `packages`, and prints only what fails. `vitest.config.ts` assigns the tests. The last line has the real
- * counts: each check and each test is one.
+ * `node scripts/test.mjs TIER…`: runs the static checks and the tests of the tiers `fast`, `faults`,
+ * `packages` and `long`, and prints only what fails. `vitest.config.ts` assigns the tests. The last line has
+ * the real counts: each check and each test is one.
  *
  * With `DECORAFT_TEST_RESULTS=FILE`, it appends a line of JSON with the duration of each to that file, and
  * counts the whole file. So several runs end with their total.
@@ -23,10 +23,12 @@ const CHECKS = {
   },
   faults: {},
   packages: {
-    'packed manifests and types': 'node scripts/check-packages.mjs',
     'unused code': 'npx knip',
     'TypeScript 5.9': 'node node_modules/typescript-5.9/bin/tsc -p test/tsconfig.users.json',
     'TypeScript 6': 'node node_modules/typescript/bin/tsc -p test/tsconfig.users.json',
+  },
+  long: {
+    'packed manifests and types': 'node scripts/check-packages.mjs',
   },
 };
 /** Several times the usual duration on two busy cores, so that a hanging test ends. */

@@ -16,7 +16,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        part: [mutations, seeds, soaks, drills, stacks, parity, site, release]
+        part: [tagged, mutations, seeds, soaks, drills, stacks, parity, site, release]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5

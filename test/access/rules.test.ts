@@ -87,7 +87,7 @@ it('gives a query no other part of the context', () => {
   expect(() => testMachine(new (define({}))()).when()).toThrow('a query has only the principal');
 });
 
-it('checks and fingerprints a rule with the methods that it calls', { tags: ['slow'] }, () => {
+it('checks and fingerprints a rule with the methods that it calls', { tags: 'slow' }, () => {
   const project = new MachineProject();
   const generate = (rule: string, helper: string) =>
     project.generate(`export class Room extends StateMachine {

@@ -9,6 +9,7 @@ const MINUTE_MS = 60_000;
 // The seed determines only the plan. The timing of processes varies.
 it(
   `loses nothing, repeats nothing and returns no stale reads during ${MINUTES} minutes of killed and paused processes and network faults`,
+  { tags: 'long', timeout: MINUTES * MINUTE_MS + 10 * MINUTE_MS },
   async () => {
     const report = await runBlackBox({
       seed: SEED,
@@ -28,5 +29,4 @@ it(
     }
     expect(report.commandsDone).toBeGreaterThan(30);
   },
-  MINUTES * MINUTE_MS + 10 * MINUTE_MS,
 );

@@ -48,21 +48,25 @@ it('the cluster removes expired entries that are never read', async () => {
   expect(await cluster.during(listKeys(keyv))).toEqual(['0', 'Infinity', 'undefined']);
 });
 
-it('batch methods, iterator and clear take more than the connection may have pending', async () => {
-  const keyv = createKeyv();
-  const keys = Array.from({ length: 2_500 }, (_, index) => String(10_000 + index));
-  const entries = keys.map((key, index) => ({ key, value: index < 20 ? key.repeat(20_000) : key }));
-  expect(await cluster.during(keyv.setMany(entries))).toEqual(keys.map(() => true));
-  expect(await cluster.during(keyv.getMany([...keys, 'x']))).toEqual([
-    ...entries.map(({ value }) => value),
-    undefined,
-  ]);
-  expect(await cluster.during(listKeys(keyv))).toEqual(keys);
-  expect(await cluster.during(keyv.deleteMany(keys.slice(1_300)))).toBe(true);
-  expect(await cluster.during(keyv.hasMany(keys))).toEqual(keys.map((_, index) => index < 1_300));
-  await cluster.during(keyv.clear());
-  expect(await cluster.during(listKeys(keyv))).toEqual([]);
-});
+it(
+  'batch methods, iterator and clear take more than the connection may have pending',
+  { tags: 'long' },
+  async () => {
+    const keyv = createKeyv();
+    const keys = Array.from({ length: 2_500 }, (_, index) => String(10_000 + index));
+    const entries = keys.map((key, index) => ({ key, value: index < 20 ? key.repeat(20_000) : key }));
+    expect(await cluster.during(keyv.setMany(entries))).toEqual(keys.map(() => true));
+    expect(await cluster.during(keyv.getMany([...keys, 'x']))).toEqual([
+      ...entries.map(({ value }) => value),
+      undefined,
+    ]);
+    expect(await cluster.during(listKeys(keyv))).toEqual(keys);
+    expect(await cluster.during(keyv.deleteMany(keys.slice(1_300)))).toBe(true);
+    expect(await cluster.during(keyv.hasMany(keys))).toEqual(keys.map((_, index) => index < 1_300));
+    await cluster.during(keyv.clear());
+    expect(await cluster.during(listKeys(keyv))).toEqual([]);
+  },
+);
 
 it('a key that is too long is refused, and is a miss', async () => {
   const keyv = createKeyv();

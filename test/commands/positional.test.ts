@@ -162,7 +162,7 @@ function withoutEnd(outcome: unknown): unknown {
   return args ? args.slice(0, args.findLastIndex((arg) => arg !== undefined) + 1) : outcome;
 }
 
-describe('positional encoding has the same limits as MessagePack', () => {
+describe('positional encoding has the same limits as MessagePack', { tags: 'long' }, () => {
   const taking = (schema: Schema) => ({ parameters: [{ name: 'value', schema, optional: false }] });
   const canBeValue = (args: readonly unknown[]): boolean => {
     try {

@@ -99,55 +99,63 @@ describe('the dashboard of queues', () => {
     expect(Object.keys(await metrics()).filter((name) => name.includes('mail.dead'))).toEqual([]);
   });
 
-  it('retries and removes thousands of failed items, but not those that fail afterwards', async () => {
-    useProductionMode();
-    const { act, allRows, cluster, page, queue, run, world } = await start();
-    const mail = queue('mail');
-    const failAll = async (count: number): Promise<void> => {
-      for (let left = count; left > 0;) {
-        const deliveries = await mail.receive({ max: 1_000 });
-        await Promise.all(deliveries.map(({ receipt }) => mail.reject(receipt, { isFinal: true })));
-        left -= deliveries.length;
-      }
-    };
-    await run(Promise.all(range(2_500).map((at) => mail.enqueue(String(at)))));
-    await run(failAll(2_500));
-    expect(new Set((await allRows('queues', ['mail', 'failed'])).map(({ id }) => id)).size).toBe(2_500);
-    expect(await act('queues', ['mail', 'failed'], 'retry')).toBe(2_500);
+  it(
+    'retries and removes thousands of failed items, but not those that fail afterwards',
+    { tags: 'long' },
+    async () => {
+      useProductionMode();
+      const { act, allRows, cluster, page, queue, run, world } = await start();
+      const mail = queue('mail');
+      const failAll = async (count: number): Promise<void> => {
+        for (let left = count; left > 0;) {
+          const deliveries = await mail.receive({ max: 1_000 });
+          await Promise.all(deliveries.map(({ receipt }) => mail.reject(receipt, { isFinal: true })));
+          left -= deliveries.length;
+        }
+      };
+      await run(Promise.all(range(2_500).map((at) => mail.enqueue(String(at)))));
+      await run(failAll(2_500));
+      expect(new Set((await allRows('queues', ['mail', 'failed'])).map(({ id }) => id)).size).toBe(2_500);
+      expect(await act('queues', ['mail', 'failed'], 'retry')).toBe(2_500);
 
-    await run(failAll(2_500));
-    const removeAll = (await page('queues', ['mail', 'failed'])).actions.find(
-      ({ name }) => name === 'remove',
-    )!;
-    await world.pass(100);
-    await run(failItem(mail, 'unseen', 'later'));
-    expect(await run(runAction(cluster, removeAll, MINUTE_MS))).toBe(2_500);
-    expect(await allRows('queues', ['mail', 'failed'])).toMatchObject([{ body: '"unseen"' }]);
-  });
+      await run(failAll(2_500));
+      const removeAll = (await page('queues', ['mail', 'failed'])).actions.find(
+        ({ name }) => name === 'remove',
+      )!;
+      await world.pass(100);
+      await run(failItem(mail, 'unseen', 'later'));
+      expect(await run(runAction(cluster, removeAll, MINUTE_MS))).toBe(2_500);
+      expect(await allRows('queues', ['mail', 'failed'])).toMatchObject([{ body: '"unseen"' }]);
+    },
+  );
 
-  it('finds the one problem among thousands of queues, and pages large items', async (context) => {
-    useProductionMode();
-    const { allRows, page, problems, queue, run, scrape } = await start();
-    const names = range(3_000).map((at) => `tenant-${(at * 7_919) % 3_000}`);
-    await run(Promise.all(names.map((name) => queue(name).configure({ maxAttempts: 3 }))));
-    const name = 'z'.repeat(50_000);
-    for (const at of range(3))
-      await run(failItem(queue(name), `${at}${'x'.repeat(400_000)}`, 'e'.repeat(100_000)));
+  it(
+    'finds the one problem among thousands of queues, and pages large items',
+    { tags: 'long' },
+    async (context) => {
+      useProductionMode();
+      const { allRows, page, problems, queue, run, scrape } = await start();
+      const names = range(3_000).map((at) => `tenant-${(at * 7_919) % 3_000}`);
+      await run(Promise.all(names.map((name) => queue(name).configure({ maxAttempts: 3 }))));
+      const name = 'z'.repeat(50_000);
+      for (const at of range(3))
+        await run(failItem(queue(name), `${at}${'x'.repeat(400_000)}`, 'e'.repeat(100_000)));
 
-    expect(await problems()).toEqual([`bad ${'z'.repeat(100)}…: 3 failed items`]);
-    expect((await allRows('queues')).slice(0, -1).map((row) => row['name'])).toEqual(names.toSorted());
-    expect((await page('queues', [], { search: 'ANT-299' })).table?.rows).toHaveLength(11);
-    expect((await allRows('queues', [name])).map(({ body }) => String(body).slice(0, 3))).toEqual([
-      '"0x',
-      '"1x',
-      '"2x',
-    ]);
-    const text = await scrape();
-    expect(text.match(/^decoraft_queue_failed_items/gm)).toHaveLength(200);
-    expect(text).toMatch(/^decoraft_queue_failed_items{.*queue="z{100}…\w+"} 3$/m);
-    expect(text).toContain('decoraft_dashboard_omitted_subjects{group="main",machine="queues"} 2801');
-    runPromtool(context, ['check', 'metrics'], text);
-  });
+      expect(await problems()).toEqual([`bad ${'z'.repeat(100)}…: 3 failed items`]);
+      expect((await allRows('queues')).slice(0, -1).map((row) => row['name'])).toEqual(names.toSorted());
+      expect((await page('queues', [], { search: 'ANT-299' })).table?.rows).toHaveLength(11);
+      expect((await allRows('queues', [name])).map(({ body }) => String(body).slice(0, 3))).toEqual([
+        '"0x',
+        '"1x',
+        '"2x',
+      ]);
+      const text = await scrape();
+      expect(text.match(/^decoraft_queue_failed_items/gm)).toHaveLength(200);
+      expect(text).toMatch(/^decoraft_queue_failed_items{.*queue="z{100}…\w+"} 3$/m);
+      expect(text).toContain('decoraft_dashboard_omitted_subjects{group="main",machine="queues"} 2801');
+      runPromtool(context, ['check', 'metrics'], text);
+    },
+  );
 });
 
 describe('the dashboard of schedules', () => {
@@ -179,37 +187,41 @@ describe('the dashboard of schedules', () => {
     expect(await allRows('cron')).toEqual([]);
   });
 
-  it('tells a missing process from a run that does not end, among thousands of schedules', async () => {
-    useProductionMode();
-    const { allRows, cron, problems, run, wait, world } = await start();
-    const nowMs = world.clock.now();
-    await run(
-      Promise.all(range(3_000).map((at) => cron.define(`job-${at}`, SCHEDULE, nowMs + 60 * MINUTE_MS))),
-    );
-    await run(
-      Promise.all([
-        cron.define('orphan', SCHEDULE, nowMs),
-        cron.define('stuck', SCHEDULE, nowMs),
-        cron.trigger('stuck'),
-        cron.advance('stuck'),
-      ]),
-    );
-    await wait(3 * MINUTE_MS);
-    expect(await problems()).toEqual([
-      'bad orphan: 3 min late: no process runs this schedule',
-      'warn stuck: 3 min late: the previous run started 3 min ago, and has not ended',
-    ]);
-    expect(await allRows('cron')).toHaveLength(3_002);
-    await run(
-      cron.advance('orphan', {
-        schedule: SCHEDULE,
-        dueMs: nowMs,
-        runMs: undefined,
-        nextDueMs: nowMs + 60 * MINUTE_MS,
-      }),
-    );
-    expect(await problems()).toContainEqual(expect.stringContaining('warn orphan: Skipped missed runs'));
-  });
+  it(
+    'tells a missing process from a run that does not end, among thousands of schedules',
+    { tags: 'long' },
+    async () => {
+      useProductionMode();
+      const { allRows, cron, problems, run, wait, world } = await start();
+      const nowMs = world.clock.now();
+      await run(
+        Promise.all(range(3_000).map((at) => cron.define(`job-${at}`, SCHEDULE, nowMs + 60 * MINUTE_MS))),
+      );
+      await run(
+        Promise.all([
+          cron.define('orphan', SCHEDULE, nowMs),
+          cron.define('stuck', SCHEDULE, nowMs),
+          cron.trigger('stuck'),
+          cron.advance('stuck'),
+        ]),
+      );
+      await wait(3 * MINUTE_MS);
+      expect(await problems()).toEqual([
+        'bad orphan: 3 min late: no process runs this schedule',
+        'warn stuck: 3 min late: the previous run started 3 min ago, and has not ended',
+      ]);
+      expect(await allRows('cron')).toHaveLength(3_002);
+      await run(
+        cron.advance('orphan', {
+          schedule: SCHEDULE,
+          dueMs: nowMs,
+          runMs: undefined,
+          nextDueMs: nowMs + 60 * MINUTE_MS,
+        }),
+      );
+      expect(await problems()).toContainEqual(expect.stringContaining('warn orphan: Skipped missed runs'));
+    },
+  );
 });
 
 describe('the dashboard of locks', () => {

@@ -88,7 +88,7 @@ it('a stuck run is a problem until an operator retries or fails its step', async
   ]);
 });
 
-it('counts up to 1,000 stuck runs, and reads only those that it shows', async () => {
+it('counts up to 1,000 stuck runs, and reads only those that it shows', { tags: 'long' }, async () => {
   const { scripts, world } = await start();
   await world.during(
     Promise.all(Array.from({ length: 1_001 }, (_, at) => scripts.get(`${at}`).start(['charge', 'silent']))),

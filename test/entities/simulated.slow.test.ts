@@ -20,6 +20,7 @@ const builds = [
 
 it.each(seeds(1).flatMap((seed) => builds.map(([name, later]) => [name, later, seed] as const)))(
   'transfers by message neither create nor lose money, with %s: %$',
+  { tags: 'long' },
   async (_name, later, seed) => {
     let balances: readonly number[] = [];
     await simulateWith({

@@ -40,6 +40,7 @@ async function report(): Promise<Report> {
 
 it(
   `delivers ${COMMANDS * SUBSCRIBERS} events in flight to ${SUBSCRIBERS} subscribers once and in order when the leader is killed`,
+  { tags: 'long', timeout: 2 * LIMIT_MS },
   async () => {
     const users = await cluster.users(120_000);
     await users.set('ready', '1');
@@ -77,5 +78,4 @@ it(
     await until('one more has arrived', async () => (await report()).min > COMMANDS, LIMIT_MS);
     expect(await report()).toEqual({ min: COMMANDS + 1, max: COMMANDS + 1, wrong: [], ended: 0 });
   },
-  2 * LIMIT_MS,
 );

@@ -57,36 +57,40 @@ it('the shop of the tutorial sells a seat to one of two buyers, and charges once
   await loser.see('article b, article .name', '€49.00', winner.user, 'paid');
 });
 
-it("two pages of the shop show each other's changes while nodes are killed", async (context) => {
-  const chromium = chromiumFor(context);
-  const { cluster, url } = await startProcesses();
-  const leader = await cluster.leader();
-  const [ada, grace] = await Promise.all([visit(chromium, url, 'ada'), visit(chromium, url, 'grace')]);
-  const seeBoth = (selector: string, ...texts: string[]) =>
-    Promise.all([ada.see(selector, ...texts), grace.see(selector, ...texts)]);
-  await seeBoth('.chat small', '2 online');
+it(
+  "two pages of the shop show each other's changes while nodes are killed",
+  { tags: 'long' },
+  async (context) => {
+    const chromium = chromiumFor(context);
+    const { cluster, url } = await startProcesses();
+    const leader = await cluster.leader();
+    const [ada, grace] = await Promise.all([visit(chromium, url, 'ada'), visit(chromium, url, 'grace')]);
+    const seeBoth = (selector: string, ...texts: string[]) =>
+      Promise.all([ada.see(selector, ...texts), grace.see(selector, ...texts)]);
+    await seeBoth('.chat small', '2 online');
 
-  for (const text of '1234')
-    await Promise.all([ada.say(text), grace.say(text), text === '2' && leader.kill()]);
-  await expect.poll(() => ada.read('li')).toHaveLength(8);
-  const lines = await ada.read('li');
-  await grace.see('li', ...lines);
-  for (const { user } of [ada, grace])
-    expect(lines.filter((line) => line.startsWith(user))).toEqual(
-      [4, 3, 2, 1].map((text) => `${user} ${text}`),
-    );
+    for (const text of '1234')
+      await Promise.all([ada.say(text), grace.say(text), text === '2' && leader.kill()]);
+    await expect.poll(() => ada.read('li')).toHaveLength(8);
+    const lines = await ada.read('li');
+    await grace.see('li', ...lines);
+    for (const { user } of [ada, grace])
+      expect(lines.filter((line) => line.startsWith(user))).toEqual(
+        [4, 3, 2, 1].map((text) => `${user} ${text}`),
+      );
 
-  await cluster.killAll();
-  await seeBoth('[role=status]', 'Offline');
-  await ada.say('5');
-  await ada.see('li', 'ada 5', ...lines);
-  cluster.startAll();
-  await seeBoth('li', 'ada 5', ...lines);
-  await seeBoth('[role]', 'Live');
+    await cluster.killAll();
+    await seeBoth('[role=status]', 'Offline');
+    await ada.say('5');
+    await ada.see('li', 'ada 5', ...lines);
+    cluster.startAll();
+    await seeBoth('li', 'ada 5', ...lines);
+    await seeBoth('[role]', 'Live');
 
-  await grace.page.evaluate("dispatchEvent(new Event('pagehide'))");
-  await ada.see('.chat small', '1 online');
-});
+    await grace.page.evaluate("dispatchEvent(new Event('pagehide'))");
+    await ada.see('.chat small', '1 online');
+  },
+);
 
 /** Signs in, in a browser of its own. */
 async function visit(chromium: string, url: string, user: string) {

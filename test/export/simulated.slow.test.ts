@@ -19,6 +19,7 @@ const subscribe = (client: Cluster) =>
 
 it.each(seeds(2))(
   'every event arrives in order while nodes fail and consumers are killed: %i',
+  { tags: 'long' },
   async (seed) => {
     /** Like a table that stores its position in the same transaction. */
     const stored = new Map(KEYS.map((key) => [key, [] as number[]]));

@@ -46,7 +46,7 @@ describe('an additional group', () => {
 describe('many groups', () => {
   it(
     'take turns to campaign, and are only counted in the metrics while they are idle',
-    { tags: 'slow' },
+    { tags: 'long' },
     async () => {
       const cluster = await VirtualCluster.start({}, { groups: GROUPS });
       onTestFinished(() => cluster.close());

@@ -10,7 +10,7 @@ import { RANKED, Ranked, Score, ScoreClient } from './scores.js';
 import { listEntities, readAll } from './support.js';
 
 describe('pages', () => {
-  it('have each entity once, before, during and after splits', { tags: ['slow'] }, async () => {
+  it('have each entity once, before, during and after splits', { tags: 'slow' }, async () => {
     const cluster = await SplitCluster.create('abc', {
       groups: { chat: () => ({ machines: { orders: entities(Order) } }) },
     });

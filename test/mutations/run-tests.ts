@@ -9,7 +9,7 @@ export interface TestSelection {
   readonly files: readonly string[];
   /** Part of the titles. */
   readonly title: string | undefined;
-  /** Whether to run only the tests that `npm test` runs. */
+  /** Whether to run only the tests that `npm test` runs, or else all that CI runs. */
   readonly isFirstTier: boolean;
   readonly limitMs: number;
 }
@@ -47,7 +47,7 @@ export async function runTests(
     '--passWithNoTests',
     '--reporter=json',
     `--outputFile=${output}`,
-    ...(isFirstTier ? ['--project=fast'] : []),
+    isFirstTier ? '--project=fast' : '--project=!long',
     ...(title === undefined ? [] : [`--testNamePattern=${title.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&')}`]),
   ];
   // A process group, so that a worker in an endless loop ends with its parent.

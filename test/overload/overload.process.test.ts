@@ -103,6 +103,7 @@ const shown = (states: readonly NodeState[]): string =>
 describe('a cluster of nodes with little memory', () => {
   it(
     'stays up under ten times its load, serves a client with a low rate, and applies acknowledged commands once',
+    { tags: 'long', timeout: 240_000 + SECONDS * 2_000 },
     async () => {
       const before = await runLoads(processes, CLIENTS, [
         { name: 'before', seconds: 2, inFlight: 64, timeoutMs: 60_000 },
@@ -137,7 +138,6 @@ describe('a cluster of nodes with little memory', () => {
       expect(states.some(({ refused }) => refused > 0)).toBe(true);
       await expectExactlyOnce(served);
     },
-    240_000 + SECONDS * 2_000,
   );
 
   it('drops clients that send requests and never read', async () => {

@@ -12,70 +12,74 @@ let cluster: SplitCluster;
 afterEach(() => cluster.close());
 
 describe('a split', () => {
-  it('keeps commands, events, live queries and messages in order while one group becomes four', async () => {
-    cluster = await SplitCluster.create('abcd');
-    const { chat, rooms } = await cluster.connectToRooms();
-    const keys = [0, 1, 2, 3].flatMap((part) => findKeys(2, part, 4));
-    const [events, values] = [keys.map((): string[] => []), keys.map((): string[] => [])];
-    const named = new NamedSubscription(rooms, { name: 'all', events: ['onPosted'], whenFull: 'refuse' });
-    await cluster.during(named.create());
-    const exported: { key: string; value: string; position: string }[] = [];
-    void named.consume((batch) => exported.push(...batch));
-    for (const [at, key] of keys.entries()) {
-      await cluster.during(rooms.get(key).onPosted((text) => events[at]!.push(text)));
-      rooms
-        .get(key)
-        .live.list()
-        .subscribe(({ value = [] }) => (values[at] = value));
-    }
-    const calls: Promise<unknown>[] = [];
-    let rounds = 0;
-    const write = (): void => {
-      const round = rounds++;
+  it(
+    'keeps commands, events, live queries and messages in order while one group becomes four',
+    { tags: 'slow' },
+    async () => {
+      cluster = await SplitCluster.create('abcd');
+      const { chat, rooms } = await cluster.connectToRooms();
+      const keys = [0, 1, 2, 3].flatMap((part) => findKeys(2, part, 4));
+      const [events, values] = [keys.map((): string[] => []), keys.map((): string[] => [])];
+      const named = new NamedSubscription(rooms, { name: 'all', events: ['onPosted'], whenFull: 'refuse' });
+      await cluster.during(named.create());
+      const exported: { key: string; value: string; position: string }[] = [];
+      void named.consume((batch) => exported.push(...batch));
       for (const [at, key] of keys.entries()) {
-        calls.push(
-          rooms
-            .get(key)
-            .post(`${round}`)
-            .then((length) => expect(length).toBe(round + 1)),
-        );
-        calls.push(rooms.get(key).tell('rooms', `inbox-${at}`, `${round}`));
+        await cluster.during(rooms.get(key).onPosted((text) => events[at]!.push(text)));
+        rooms
+          .get(key)
+          .live.list()
+          .subscribe(({ value = [] }) => (values[at] = value));
       }
-      timer = cluster.clock.after(20, write);
-    };
-    let timer = cluster.clock.after(0, write);
+      const calls: Promise<unknown>[] = [];
+      let rounds = 0;
+      const write = (): void => {
+        const round = rounds++;
+        for (const [at, key] of keys.entries()) {
+          calls.push(
+            rooms
+              .get(key)
+              .post(`${round}`)
+              .then((length) => expect(length).toBe(round + 1)),
+          );
+          calls.push(rooms.get(key).tell('rooms', `inbox-${at}`, `${round}`));
+        }
+        timer = cluster.clock.after(20, write);
+      };
+      let timer = cluster.clock.after(0, write);
 
-    expect([await cluster.split(), await cluster.split('rooms'), await cluster.split()]).toEqual([
-      ['chat--2'],
-      ['chat--3'],
-      ['chat--4'],
-    ]);
-    timer.cancel();
-    await cluster.during(Promise.all(calls));
-    const expected = keys.map(() => count(rounds));
-    await cluster.until(
-      'all has arrived',
-      () =>
-        exported.length >= 2 * rounds * keys.length &&
-        [...events, ...values].every(({ length }) => length >= rounds),
-    );
-    expect({ events, values }).toEqual({ events: expected, values: expected });
-    expect(
-      keys.map((key) => exported.filter((event) => event.key === key).map(({ value }) => value)),
-    ).toEqual(expected);
-    expect(exported.map(({ position }) => position)).toEqual(
-      [...new Set(exported.map(({ position }) => position))].toSorted(),
-    );
-    const { rooms: fresh } = await cluster.connectToRooms();
-    for (const [at, key] of keys.entries()) {
-      const inbox = fresh.get(`inbox-${at}`).with({ consistency: 'linearizable' });
-      expect(await cluster.during(inbox.list())).toEqual(count(rounds).map((text) => `${key}: ${text}`));
-    }
-    expect(await cluster.during(collect(getRooms(chat).keys()))).toEqual(
-      [...keys, ...keys.map((_, at) => `inbox-${at}`)].toSorted(),
-    );
-    expect(await cluster.findDiverged('chat', 'chat--2', 'chat--3', 'chat--4')).toEqual([]);
-  });
+      expect([await cluster.split(), await cluster.split('rooms'), await cluster.split()]).toEqual([
+        ['chat--2'],
+        ['chat--3'],
+        ['chat--4'],
+      ]);
+      timer.cancel();
+      await cluster.during(Promise.all(calls));
+      const expected = keys.map(() => count(rounds));
+      await cluster.until(
+        'all has arrived',
+        () =>
+          exported.length >= 2 * rounds * keys.length &&
+          [...events, ...values].every(({ length }) => length >= rounds),
+      );
+      expect({ events, values }).toEqual({ events: expected, values: expected });
+      expect(
+        keys.map((key) => exported.filter((event) => event.key === key).map(({ value }) => value)),
+      ).toEqual(expected);
+      expect(exported.map(({ position }) => position)).toEqual(
+        [...new Set(exported.map(({ position }) => position))].toSorted(),
+      );
+      const { rooms: fresh } = await cluster.connectToRooms();
+      for (const [at, key] of keys.entries()) {
+        const inbox = fresh.get(`inbox-${at}`).with({ consistency: 'linearizable' });
+        expect(await cluster.during(inbox.list())).toEqual(count(rounds).map((text) => `${key}: ${text}`));
+      }
+      expect(await cluster.during(collect(getRooms(chat).keys()))).toEqual(
+        [...keys, ...keys.map((_, at) => `inbox-${at}`)].toSorted(),
+      );
+      expect(await cluster.findDiverged('chat', 'chat--2', 'chat--3', 'chat--4')).toEqual([]);
+    },
+  );
 
   it('moves timers and sessions with their entities, which still reach the single machines', async () => {
     cluster = await SplitCluster.create();
@@ -95,7 +99,7 @@ describe('a split', () => {
 
   it(
     'copies thousands of entities, one larger than a message, and deletes them in the parent',
-    { tags: 'slow' },
+    { tags: 'long' },
     async () => {
       cluster = await SplitCluster.create();
       const { rooms } = await cluster.connectToRooms();

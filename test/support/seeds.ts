@@ -12,7 +12,7 @@ export function createRandom(): Random {
   return seededRandom(SEED);
 }
 
-/** The share of its cases that a test with the tag `sampled` runs in the first tier. */
+/** The share of its cases that a test with the tag `sampled` runs outside of the tier `long`. */
 const SAMPLE = 1 / 10;
 let share = 1;
 

@@ -9,7 +9,7 @@ configureGlobal({ seed: SEED });
 if (SEED !== 1) console.log(`DECORAFT_TEST_SEED=${SEED}`);
 
 beforeEach(({ task, onTestFinished }) => {
-  if (task.file.projectName !== 'fast' || !task.tags?.includes('sampled')) return;
+  if (task.file.projectName === 'long' || !task.tags?.includes('sampled')) return;
   setSampling(true);
   onTestFinished(() => setSampling(false));
 });

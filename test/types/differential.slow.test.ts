@@ -26,6 +26,7 @@ interface Case extends Outcome {
 
 test.each(seeds(1))(
   'nodes accept the values that the compiler accepts, and no others: seed %i',
+  { tags: 'long' },
   async (seed) => {
     const cases = await run(seed);
     const verdicts = cases.flatMap((each) =>

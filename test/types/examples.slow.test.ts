@@ -80,25 +80,29 @@ test('commands receive the values of the table, over the socket and over HTTP', 
   }
 });
 
-test('1,500 types that refer to each other are generated, served and compared', async () => {
-  const project = new MachineProject();
-  const createSource = (id: string): string =>
-    Array.from(
-      { length: 1_500 },
-      (_, at) =>
-        `export interface Model${at} { id${at}: ${at === 1_400 ? id : 'string'}; next: Model${(at + 1) % 1_500} | null }\n`,
-    ).join('') +
-    'export class Keeper extends StateMachine { last?: Model0; @cmd keep(value: Model0) { return (this.last = value); } }';
-  expect(project.generate(createSource('string')).problems).toEqual([]);
-  {
-    await using running = await project.start();
-    const value = { id0: 'a', next: { id1: 'b', next: null } };
-    expect(await running.client.keep(value)).toEqual(value);
-    expect(await (await fetch(`${running.api}/openapi.json`)).text()).toContain('KeeperModel1499');
-  }
-  expect(project.generate(createSource('number')).problems).toMatchObject([{ code: 'field-changed' }]);
-  expect(project.generate(createSource('string | number')).problems).toEqual([]);
-});
+test(
+  '1,500 types that refer to each other are generated, served and compared',
+  { tags: 'long' },
+  async () => {
+    const project = new MachineProject();
+    const createSource = (id: string): string =>
+      Array.from(
+        { length: 1_500 },
+        (_, at) =>
+          `export interface Model${at} { id${at}: ${at === 1_400 ? id : 'string'}; next: Model${(at + 1) % 1_500} | null }\n`,
+      ).join('') +
+      'export class Keeper extends StateMachine { last?: Model0; @cmd keep(value: Model0) { return (this.last = value); } }';
+    expect(project.generate(createSource('string')).problems).toEqual([]);
+    {
+      await using running = await project.start();
+      const value = { id0: 'a', next: { id1: 'b', next: null } };
+      expect(await running.client.keep(value)).toEqual(value);
+      expect(await (await fetch(`${running.api}/openapi.json`)).text()).toContain('KeeperModel1499');
+    }
+    expect(project.generate(createSource('number')).problems).toMatchObject([{ code: 'field-changed' }]);
+    expect(project.generate(createSource('string | number')).problems).toEqual([]);
+  },
+);
 
 test('an enum in the state may grow at its end, but not renumber its members', () => {
   const project = new MachineProject();

@@ -240,7 +240,7 @@ describe('the console in Chromium', () => {
     expect(page.console).toEqual([]);
   });
 
-  it('shows and changes a part that its node does not host', async (context) => {
+  it('shows and changes a part that its node does not host', { tags: 'long' }, async (context) => {
     const chromium = chromiumFor(context);
     const cluster = later(new SecureCluster());
     await cluster.startAll(

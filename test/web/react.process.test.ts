@@ -105,7 +105,7 @@ it('useCommand awaits a run of a workflow, and useLive follows it', async (conte
   await shown().toBe('live,completed,false');
 });
 
-it('each hook works in 2,000 components', async (context) => {
+it('each hook works in 2,000 components', { tags: 'long' }, async (context) => {
   const ROWS = 2_000;
   const chromium = chromiumFor(context);
   const modules = '../../node_modules';

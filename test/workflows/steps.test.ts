@@ -123,7 +123,7 @@ describe('a service step', () => {
     expect(run.status()).toMatchObject(completed(result));
   });
 
-  it('waits in the queue while 256 are in flight', async () => {
+  it('waits in the queue while 256 are in flight', { tags: 'slow' }, async () => {
     const { gateway, run, test } = await start([
       'all',
       Array.from({ length: 260 }, () => ['charge', 'silent']),

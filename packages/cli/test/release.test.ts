@@ -180,25 +180,28 @@ describe('decoraft release', () => {
   test.each([
     ['mts', false],
     ['cts', true],
-  ])('writes .%s files that compile, and run the old code', async (extension, experimentalDecorators) => {
-    const js = extension.replace('t', 'j');
-    const compilerOptions = {
-      target: 'es2022',
-      lib: ['es2022'],
-      module: 'nodenext',
-      types: [],
-      strict: true,
-      declaration: true,
-      noUnusedLocals: true,
-      skipLibCheck: true,
-      experimentalDecorators,
-    };
-    const project = new Workspace({
-      'tsconfig.json': JSON.stringify({ compilerOptions }),
-      'src/node_modules/fee/package.json': '{ "main": "index.js" }',
-      'src/node_modules/fee/index.d.ts': 'export function fee(): string;',
-      'src/node_modules/fee/index.js': "exports.fee = () => require('node:util').format('%d', 1);",
-      [`src/till.machine.${extension}`]: `import { cmd, StateMachine } from 'decoraft';
+  ])(
+    'writes .%s files that compile, and run the old code',
+    { tags: 'long' },
+    async (extension, experimentalDecorators) => {
+      const js = extension.replace('t', 'j');
+      const compilerOptions = {
+        target: 'es2022',
+        lib: ['es2022'],
+        module: 'nodenext',
+        types: [],
+        strict: true,
+        declaration: true,
+        noUnusedLocals: true,
+        skipLibCheck: true,
+        experimentalDecorators,
+      };
+      const project = new Workspace({
+        'tsconfig.json': JSON.stringify({ compilerOptions }),
+        'src/node_modules/fee/package.json': '{ "main": "index.js" }',
+        'src/node_modules/fee/index.d.ts': 'export function fee(): string;',
+        'src/node_modules/fee/index.js': "exports.fee = () => require('node:util').format('%d', 1);",
+        [`src/till.machine.${extension}`]: `import { cmd, StateMachine } from 'decoraft';
         import { fee } from 'fee';
         import { z } from 'zod';
         import { Bank } from './generated/bank.operations.${js}';
@@ -207,29 +210,30 @@ describe('decoraft release', () => {
           @cmd({ input: z.string() }) sell(item: string): string { return [Sale.create().constructor.name, item, fee()].join(); }
           @cmd close(): void { this.send(Bank, 'bank', 'a').open(); }
         }`,
-      [`src/bank.machine.${extension}`]: `import { cmd, StateMachine } from 'decoraft';
+        [`src/bank.machine.${extension}`]: `import { cmd, StateMachine } from 'decoraft';
         import { Till } from './till.machine.${js}';
         type Tree = { [name: string]: Tree } | number;
         export class Bank extends StateMachine { tree: Tree = 0; @cmd open(): void { this.send(Till, 'till', 'a').close(); } }`,
-    }).install();
-    expect(await project.run('release')).toMatchObject({ code: 0, errors: '' });
-    project.write('src/node_modules/fee/index.js', "exports.fee = () => '2';");
-    expect(await project.run('release')).toMatchObject({
-      errors: '',
-      output: expect.stringContaining('Till: release 2 changes command sell'),
-    });
-    const node = (...args: readonly string[]): string =>
-      spawnSync(process.execPath, args, { cwd: project.root, encoding: 'utf8' }).output.join('');
-    expect(node('node_modules/typescript-7/bin/tsc')).toBe('');
-    const calls = ['till', 'bank'].flatMap((folder) =>
-      project
-        .list(`src/releases/${folder}`)
-        .filter((name) => name.endsWith(js))
-        .map(
-          (name) =>
-            `console.log(new (require('./src/releases/${folder}/${name}').default.load())().sell?.('tea'));`,
-        ),
-    );
-    expect(node('--no-warnings', '--eval', calls.join(''))).toBe('Sale,tea,1\nSale,tea,2\nundefined\n');
-  });
+      }).install();
+      expect(await project.run('release')).toMatchObject({ code: 0, errors: '' });
+      project.write('src/node_modules/fee/index.js', "exports.fee = () => '2';");
+      expect(await project.run('release')).toMatchObject({
+        errors: '',
+        output: expect.stringContaining('Till: release 2 changes command sell'),
+      });
+      const node = (...args: readonly string[]): string =>
+        spawnSync(process.execPath, args, { cwd: project.root, encoding: 'utf8' }).output.join('');
+      expect(node('node_modules/typescript-7/bin/tsc')).toBe('');
+      const calls = ['till', 'bank'].flatMap((folder) =>
+        project
+          .list(`src/releases/${folder}`)
+          .filter((name) => name.endsWith(js))
+          .map(
+            (name) =>
+              `console.log(new (require('./src/releases/${folder}/${name}').default.load())().sell?.('tea'));`,
+          ),
+      );
+      expect(node('--no-warnings', '--eval', calls.join(''))).toBe('Sale,tea,1\nSale,tea,2\nundefined\n');
+    },
+  );
 });

@@ -209,29 +209,38 @@ test('the project of init --react keeps two users and a stranger apart, with the
   expect(await ada.list('ada')).toMatchObject([{ title: 'mine' }]);
 });
 
-test('the project of init --react runs three nodes, which get a saved machine and keep their state', async () => {
-  const { fetchToken, messages, signIn, workspace } = await startReactProject();
-  await using cluster = await signIn(await (await fetchToken('ada')).text());
-  const todos = new TodosClient(cluster, 'todos', { timeoutMs: 90_000 });
-  const list = cluster.live({ machine: 'todos', name: 'list', operation: stableHash('list'), args: ['ada'] });
-  list.subscribe(() => undefined);
-  await todos.add('old');
+test(
+  'the project of init --react runs three nodes, which get a saved machine and keep their state',
+  { tags: 'long' },
+  async () => {
+    const { fetchToken, messages, signIn, workspace } = await startReactProject();
+    await using cluster = await signIn(await (await fetchToken('ada')).text());
+    const todos = new TodosClient(cluster, 'todos', { timeoutMs: 90_000 });
+    const list = cluster.live({
+      machine: 'todos',
+      name: 'list',
+      operation: stableHash('list'),
+      args: ['ada'],
+    });
+    list.subscribe(() => undefined);
+    await todos.add('old');
 
-  const machinePath = 'src/todos.machine.ts';
-  const changed = workspace
-    .read(machinePath)
-    .replace('{ id, title,', '{ id, title: title.toUpperCase(),')
-    .replace('values()]', 'values()].map((item) => ({ ...item, id: -item.id }))');
-  workspace.write(machinePath, `${changed}throw new Error('does not load');`);
-  await until(() => messages.join().includes('does not load'));
-  await todos.add('still running');
-  workspace.write(machinePath, changed);
-  await expect.poll(() => list.current).toMatchObject([{ id: -1 }, { id: -2 }]);
-  await todos.add('new');
-  await expect
-    .poll(() => list.current)
-    .toMatchObject([{ title: 'old' }, { title: 'still running' }, { title: 'NEW' }]);
-});
+    const machinePath = 'src/todos.machine.ts';
+    const changed = workspace
+      .read(machinePath)
+      .replace('{ id, title,', '{ id, title: title.toUpperCase(),')
+      .replace('values()]', 'values()].map((item) => ({ ...item, id: -item.id }))');
+    workspace.write(machinePath, `${changed}throw new Error('does not load');`);
+    await until(() => messages.join().includes('does not load'));
+    await todos.add('still running');
+    workspace.write(machinePath, changed);
+    await expect.poll(() => list.current).toMatchObject([{ id: -1 }, { id: -2 }]);
+    await todos.add('new');
+    await expect
+      .poll(() => list.current)
+      .toMatchObject([{ title: 'old' }, { title: 'still running' }, { title: 'NEW' }]);
+  },
+);
 
 const until = (condition: () => boolean) => vi.waitUntil(condition, { timeout: 90_000 });
 

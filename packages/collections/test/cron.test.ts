@@ -20,7 +20,7 @@ interface Observed {
 // DECORAFT_TEST_SCALE=25 runs 1,000 schedules.
 it.each(seeds(2))(
   'no due run is lost, and only interrupted ones repeat, while processes die: seed %i',
-  { tags: 'slow' },
+  { tags: 'long' },
   async (seed) => {
     useProductionMode();
     const draw = seededRandom(seed);

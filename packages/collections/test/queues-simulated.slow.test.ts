@@ -3,7 +3,7 @@ import { type Operation, type WorkloadContext } from 'decoraft/testing';
 import { expect, it } from 'vitest';
 import { Queue, StaleReceipt } from '../src/client.js';
 import { Queues } from '../src/index.js';
-import { seeds } from '../../../test/support/seeds.js';
+import { scaled, seeds } from '../../../test/support/seeds.js';
 
 /** The input of a recorded call. */
 interface Called {
@@ -77,23 +77,27 @@ function nothingLost(history: readonly Operation[]): number {
   return acknowledged.length;
 }
 
-it('a queue loses no item and lets none be acknowledged twice, under faults', async () => {
-  let count = 0;
-  for (const seed of seeds(4)) {
-    await simulateWith({
-      seed,
-      machines: { queues: () => new Queues() },
-      workload: useQueue,
-      lastRound: empty,
-      checks: [() => ({ ended: (history) => void (count += nothingLost(history)) })],
-      clients: 4,
-      durationMs: 15_000,
-      faultEveryMs: 400,
-      settings: { snapshotEntries: 50, snapshotTailEntries: 10 },
-    });
-  }
-  expect(count).toBeGreaterThan(50);
-});
+it(
+  'a queue loses no item and lets none be acknowledged twice, under faults',
+  { tags: 'sampled' },
+  async () => {
+    let count = 0;
+    for (const seed of seeds(4)) {
+      await simulateWith({
+        seed,
+        machines: { queues: () => new Queues() },
+        workload: useQueue,
+        lastRound: empty,
+        checks: [() => ({ ended: (history) => void (count += nothingLost(history)) })],
+        clients: 4,
+        durationMs: 15_000,
+        faultEveryMs: 400,
+        settings: { snapshotEntries: 50, snapshotTailEntries: 10 },
+      });
+    }
+    expect(count).toBeGreaterThan(scaled(50));
+  },
+);
 
 it('consume() handles every item, and retries those whose handler throws', async () => {
   const handled = new Map<string, number>();

@@ -109,7 +109,7 @@ it('a drain waits for work under a lock, which may take another one', () =>
     child.kill();
   }));
 
-it('3,000 locks and 500 waiters of one client take turns', { tags: 'slow' }, () => {
+it('3,000 locks and 500 waiters of one client take turns', { tags: 'long' }, () => {
   useProductionMode();
   return runScenario(async ({ client }) => {
     const names = Array.from({ length: 3_000 }, (_, at) => `lock ${at}`);

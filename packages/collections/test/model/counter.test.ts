@@ -97,7 +97,7 @@ describe('a counter', () => {
     expect(() => log.command(log.open(), 'decrement', NaN)).toThrow(/^InvalidArgument: .* got NaN$/);
   });
 
-  it('is linearizable under faults', { tags: 'slow' }, async () => {
+  it('is linearizable under faults', { tags: 'long' }, async () => {
     const model = sequentialModel<number, Input, unknown>({
       name: 'counter',
       initial: () => 0,

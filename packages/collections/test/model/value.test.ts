@@ -85,7 +85,7 @@ describe('a value', () => {
     expect(log.query('get')).toBeUndefined();
   });
 
-  it('is linearizable under faults', { tags: 'slow' }, async () => {
+  it('is linearizable under faults', { tags: 'long' }, async () => {
     const model = sequentialModel<State, Input, unknown>({
       name: 'value',
       initial: () => ({ value: undefined, version: 0 }),

@@ -365,45 +365,50 @@ const anyStep: fc.Arbitrary<Step> = fc.record({
   name: fc.constantFrom('a', 'b', 'c', 'd'),
 });
 
-it('names are released unless sessionEnded() fails, as in a plain map, whatever ends, fails or is restored in between', () => {
-  fc.assert(
-    fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
-      world = new Cluster();
-      world.join();
-      world.join([...NAMES].toReversed());
-      let alive: SessionId[] = [world.open()];
-      const twin = new Map<string, SessionId>();
-      const failing = new Set<SessionId>();
-      const end = (gone: readonly SessionId[]): void => {
-        alive = alive.filter((session) => !gone.includes(session));
-        for (const [name, owner] of twin) if (gone.includes(owner) && !failing.has(owner)) twin.delete(name);
-      };
-      for (const { kind, name, who } of steps) {
-        world.time += 40;
-        const session = alive[who % Math.max(1, alive.length)];
-        if (kind === 'open') alive.push(world.open());
-        else if (kind === 'pass') world.append({ kind: 'advance-time' });
-        else if (kind === 'join' && world.replicas.length < 5) world.join();
-        else if (session === undefined) continue;
-        else if (kind === 'failAtEnd') {
-          world.ask(session, 'command', 'first', 'failAtEnd');
-          failing.add(session);
-        } else if (kind === 'claim') {
-          const { outcome } = world.ask(session, 'command', 'first', 'claim', name);
-          expect(getValue(outcome)).toBe(!twin.has(name));
-          if (!twin.has(name)) twin.set(name, session);
-        } else if (kind === 'close') {
-          world.append({ kind: 'close-session', session });
-          end([session]);
-        } else if (kind === 'expire') {
-          const sessions = alive.slice(who % alive.length);
-          world.append({ kind: 'expire-sessions', sessions });
-          end(sessions);
+it(
+  'names are released unless sessionEnded() fails, as in a plain map, whatever ends, fails or is restored in between',
+  { tags: 'slow' },
+  () => {
+    fc.assert(
+      fc.property(fc.array(anyStep, { maxLength: 60 }), (steps) => {
+        world = new Cluster();
+        world.join();
+        world.join([...NAMES].toReversed());
+        let alive: SessionId[] = [world.open()];
+        const twin = new Map<string, SessionId>();
+        const failing = new Set<SessionId>();
+        const end = (gone: readonly SessionId[]): void => {
+          alive = alive.filter((session) => !gone.includes(session));
+          for (const [name, owner] of twin)
+            if (gone.includes(owner) && !failing.has(owner)) twin.delete(name);
+        };
+        for (const { kind, name, who } of steps) {
+          world.time += 40;
+          const session = alive[who % Math.max(1, alive.length)];
+          if (kind === 'open') alive.push(world.open());
+          else if (kind === 'pass') world.append({ kind: 'advance-time' });
+          else if (kind === 'join' && world.replicas.length < 5) world.join();
+          else if (session === undefined) continue;
+          else if (kind === 'failAtEnd') {
+            world.ask(session, 'command', 'first', 'failAtEnd');
+            failing.add(session);
+          } else if (kind === 'claim') {
+            const { outcome } = world.ask(session, 'command', 'first', 'claim', name);
+            expect(getValue(outcome)).toBe(!twin.has(name));
+            if (!twin.has(name)) twin.set(name, session);
+          } else if (kind === 'close') {
+            world.append({ kind: 'close-session', session });
+            end([session]);
+          } else if (kind === 'expire') {
+            const sessions = alive.slice(who % alive.length);
+            world.append({ kind: 'expire-sessions', sessions });
+            end(sessions);
+          }
+          for (const replica of world.replicas) expect(world.of('first', replica).owners).toEqual(twin);
         }
-        for (const replica of world.replicas) expect(world.of('first', replica).owners).toEqual(twin);
-      }
-      world.expectEqualStates();
-    }),
-    { numRuns: 100 },
-  );
-});
+        world.expectEqualStates();
+      }),
+      { numRuns: 100 },
+    );
+  },
+);

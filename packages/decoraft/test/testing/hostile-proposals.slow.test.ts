@@ -79,7 +79,7 @@ const anyOwnProposal = fc.oneof(
 
 it(
   'any decodable proposals, even those that a leader would refuse, leave a snapshot that restores to the same hash',
-  { timeout: scaled(180_000) },
+  { tags: 'sampled', timeout: scaled(180_000) },
   () => {
     const steps = fc.array(anyOwnProposal, { maxLength: 3 });
     const property = fc.property(

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { type Check, simulateWith, type WorkloadContext } from '../../src/testing/index.js';
 import { Leases, LeasesClient } from './support/leases.js';
-import { seeds } from '../../../../test/support/seeds.js';
+import { scaled, seeds } from '../../../../test/support/seeds.js';
 
 const NAMES = ['a', 'b', 'c', 'd', 'e'] as const;
 const MAX_DURATION_MS = 3_000;
@@ -37,23 +37,27 @@ function nothingWrong(report: (expired: number) => void): () => Check {
   });
 }
 
-it('leases expire in time and once on every node, under faults and without any request', async () => {
-  let expired = 0;
-  for (const seed of seeds(6)) {
-    await simulateWith({
-      seed,
-      machines: { leases: () => new Leases() },
-      workload: useLeases,
-      lastRound: async ({ client, sleep }) => {
-        // Queries do not go through the log, so leases must expire by their timers.
-        await sleep(3 * MAX_DURATION_MS);
-        expect(await LeasesClient.of(client).count()).toBe(0);
-      },
-      checks: [nothingWrong((count) => (expired += count))],
-      faultEveryMs: 400,
-      clients: 3,
-      settings: { snapshotEntries: 50, snapshotTailEntries: 10 },
-    });
-  }
-  expect(expired).toBeGreaterThan(100);
-});
+it(
+  'leases expire in time and once on every node, under faults and without any request',
+  { tags: 'sampled' },
+  async () => {
+    let expired = 0;
+    for (const seed of seeds(6)) {
+      await simulateWith({
+        seed,
+        machines: { leases: () => new Leases() },
+        workload: useLeases,
+        lastRound: async ({ client, sleep }) => {
+          // Queries do not go through the log, so leases must expire by their timers.
+          await sleep(3 * MAX_DURATION_MS);
+          expect(await LeasesClient.of(client).count()).toBe(0);
+        },
+        checks: [nothingWrong((count) => (expired += count))],
+        faultEveryMs: 400,
+        clients: 3,
+        settings: { snapshotEntries: 50, snapshotTailEntries: 10 },
+      });
+    }
+    expect(expired).toBeGreaterThan(scaled(100));
+  },
+);

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { type Check, counterModel, linearizable, simulate } from '../../src/testing/index.js';
 import { counterRun } from './support/counter-run.js';
 import { CounterClient } from './support/machines.js';
-import { seeds } from '../../../../test/support/seeds.js';
+import { scaled, seeds } from '../../../../test/support/seeds.js';
 
 /** Long enough for a group to become quiescent between two commands. */
 const THINK_MS = 2_500;
@@ -24,6 +24,7 @@ function rests(report: () => void): () => Check {
 
 it.each([false, true])(
   'a quiescent group loses nothing under faults, read leases: %s',
+  { tags: 'sampled' },
   async (leaseReads) => {
     let rested = 0;
     for (const seed of seeds(5)) {
@@ -46,6 +47,6 @@ it.each([false, true])(
         }),
       );
     }
-    expect(rested).toBeGreaterThan(50);
+    expect(rested).toBeGreaterThan(scaled(50));
   },
 );

@@ -44,7 +44,7 @@ describe('a seed determines the run', () => {
 });
 
 describe('a simulated cluster', () => {
-  it('survives all kinds of faults over several seeds, and every kind occurs', { tags: 'slow' }, async () => {
+  it('survives all kinds of faults over several seeds, and every kind occurs', { tags: 'long' }, async () => {
     const happened = new Map<string, number>();
     for (let seed = 1; happened.size < FAULT_KINDS.length && seed <= 40; seed++) {
       const { faults } = await simulate(counterRun({ seed, faultEveryMs: 300, thinkMs: 60 }));
