@@ -13,8 +13,8 @@ export interface ConnectionLimits {
 
 /**
  * Limits of each connection and of a server as a whole, so that no peer decides how much memory or time it
- * costs. Those declared here are constant for applications: `startNode` and `connect` refuse them. Tests pass
- * them to servers and channels, to reach a limit quickly.
+ * costs. The limits declared here are constant for applications: `startNode` and `connect` refuse them. Tests
+ * pass them to servers and channels, to reach a limit quickly.
  */
 export interface RpcLimits extends ConnectionLimits {
   /** Encoded metadata of one call, in bytes. */
