@@ -315,7 +315,8 @@ export function sharesAliases(source: string, directory: string): boolean {
 }
 
 function getAliases(file: string): string {
-  const [tsconfig, manifest] = [findNearest(file, 'tsconfig.json'), findNearest(file, 'package.json')];
+  const tsconfig = findNearest(file, 'tsconfig.json');
+  const manifest = findNearest(file, 'package.json');
   const paths = tsconfig === undefined ? [] : getPaths(tsconfig);
   const hasImports = manifest !== undefined && readFileSync(manifest, 'utf8').includes('"imports"');
   return [...paths, ...(hasImports ? [manifest] : [])].join('\n');

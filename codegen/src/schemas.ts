@@ -115,7 +115,8 @@ export class Schemas {
   #indexes(models: readonly IndexModel[]): readonly IndexSchema[] {
     const indexes = new Map<string, IndexSchema>();
     for (const model of models) {
-      const [key, value] = [this.of(model.key), this.of(model.value)];
+      const key = this.of(model.key);
+      const value = this.of(model.value);
       const twin = indexes.get(describeSchema(key));
       indexes.set(describeSchema(key), { key, value: twin ? createUnionSchema([twin.value, value]) : value });
     }

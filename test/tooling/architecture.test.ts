@@ -407,6 +407,13 @@ describe('source files', () => {
     expect(cycles.find((cycle) => cycle.length > MAX_CYCLE_FILES)).toBeUndefined();
   });
 
+  it('declare one name at a time, not several through an array', () => {
+    const dense = sources.filter(({ text }) =>
+      /^\s*(?:export )?(?:const|let) \[[^=\n]*,[^=\n]*\] = \[(?!\.\.\.)[^\n]*\];$/m.test(text),
+    );
+    expect(dense.map(getName)).toEqual([]);
+  });
+
   it("start with a chapter in every layer's index.ts", () => {
     const silent = layers.filter((name) => {
       const path = join(getDirectory(name), 'index.ts');

@@ -173,7 +173,8 @@ function checkIds({ kind, name, members }: ClassModel): readonly Finding[] {
       return [];
     }
     if (holder.name === member.name) return [];
-    const [first, holdersFirst] = [getFirstName(member), getFirstName(holder)];
+    const first = getFirstName(member);
+    const holdersFirst = getFirstName(holder);
     const why =
       first === holdersFirst
         ? `because both have the first name ${first}`

@@ -32,7 +32,8 @@ export function checkState(machine: MachineModel): readonly Finding[] {
 }
 
 function checkPair(machine: string, { hooks }: StateModel): readonly Finding[] {
-  const [snapshot, restore] = [hooks.get('snapshot'), hooks.get('restore')];
+  const snapshot = hooks.get('snapshot');
+  const restore = hooks.get('restore');
   const only = snapshot && restore ? undefined : (snapshot ?? restore);
   if (!only) return [];
   const [has, lacks] = snapshot ? ['snapshot', 'restore'] : ['restore', 'snapshot'];

@@ -172,7 +172,8 @@ export class TypeChecks {
   }
 
   #warn(type: TypeModel, place: TypePath): void {
-    const [start, remedy] = [place.start + place.steps, 'Add an `input` schema for it'];
+    const start = place.start + place.steps;
+    const remedy = 'Add an `input` schema for it';
     const report = (code: ProblemCode, message: string): void => {
       const allow = `, or check it in the method and write \`// decoraft-allow ${code}: REASON\` above its line`;
       this.#report(place, {

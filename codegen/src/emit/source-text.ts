@@ -40,7 +40,8 @@ function findWidestList(code: string): List | undefined {
   const lists: List[] = [];
   let union: List = { mark: '|', starts: [0], end: code.length };
   for (const { 0: token, index } of code.matchAll(TOKENS)) {
-    const [inner, after] = [open.at(-1), index + token.length];
+    const inner = open.at(-1);
+    const after = index + token.length;
     if ('([{<'.includes(token)) open.push({ mark: token, starts: [after], end: after });
     else if (inner && ')]}>'.includes(token)) lists.push({ ...open.pop()!, end: index });
     else if (token === ', ' || token === '; ') inner?.starts.push(after);

@@ -73,7 +73,8 @@ export class TypeText {
       case 'named':
         return this.#emitReference(this.#getName(type.definition), type.typeArguments);
       case 'enum-member': {
-        const [name, member] = [this.#getName(type.definition), propertyName(type.member)];
+        const name = this.#getName(type.definition);
+        const member = propertyName(type.member);
         return member === type.member ? `${name}.${member}` : `(typeof ${name})[${member}]`;
       }
       case 'unchecked':

@@ -243,7 +243,8 @@ function compareArguments(was: TypedOperation, is: TypedOperation, change: MakeC
   ).map(describeDifference);
   const rule =
     is.kind in ARGUMENT_RULES ? ARGUMENT_RULES[is.kind as keyof typeof ARGUMENT_RULES] : 'method-arguments';
-  const [namesBefore, names] = [getParameterNames(was), getParameterNames(is)];
+  const namesBefore = getParameterNames(was);
+  const names = getParameterNames(is);
   const isReordered =
     namesBefore.join() !== names.join() && namesBefore.toSorted().join() === names.toSorted().join();
   if (isReordered) return [change(is.kind === 'cmd' ? 'parameters-reordered' : rule, differences)];
@@ -315,7 +316,8 @@ function compareFields(before: LockedClass, now: LockedClass): readonly Change[]
   if (hasOwnSnapshot(before) !== hasOwnSnapshot(now)) return [];
   return now.fields.flatMap((field) => {
     const was = before.fields.find(({ name }) => name === field.name);
-    const [subject, after] = [`${now.name}.${field.name}`, describeField(field)];
+    const subject = `${now.name}.${field.name}`;
+    const after = describeField(field);
     if (!was) return changeBy('field-added', subject, { after });
     return getText(was, before) === getText(field, now)
       ? []

@@ -51,7 +51,8 @@ export function freeze(build: Build): KeptCode {
  */
 export function keepDrafts(builds: readonly Build[]): readonly string[] {
   const warnings = builds.flatMap((build) => {
-    const [path, now] = [getDraftPath(build.root, build.code.id), new Date()];
+    const path = getDraftPath(build.root, build.code.id);
+    const now = new Date();
     try {
       if (readDraft(build.root, build.code.id)?.code.queries === build.code.queries)
         utimesSync(`${path}.txt`, now, now);
@@ -117,7 +118,8 @@ export function prune(build: Build, oldest: LockedMachine): readonly string[] {
   const first = build.releases.findLastIndex(
     (release) => release.number <= oldest.code.release && listChanges(oldest, release).length === 0,
   );
-  const [old, kept] = [build.releases.slice(0, Math.max(0, first)), build.releases.slice(Math.max(0, first))];
+  const old = build.releases.slice(0, Math.max(0, first));
+  const kept = build.releases.slice(Math.max(0, first));
   // An entity may keep an old version, or lack a later field, for any length of time. So may a run keep its code.
   const migrations = [...kept, build].flatMap(({ code }) => code.migrations ?? []);
   const lacksField = old.find(

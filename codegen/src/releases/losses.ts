@@ -84,7 +84,8 @@ export function classifyTables(
   now: LockedClass,
   migrations: readonly FieldChanges[] = [],
 ): ReadonlyMap<string, NonNullable<Loss['table']>> {
-  const [before, after] = [withTableKeys(older), withTableKeys(now)];
+  const before = withTableKeys(older);
+  const after = withTableKeys(now);
   const lost = findStateLosses(before, after, migrations).map(({ name }) => name);
   const names = migrations.reduce(
     carryFields<true>,
@@ -114,7 +115,8 @@ function findLostProperties(
   to: readonly Schema[],
   now: LockedClass,
 ): readonly string[] {
-  const [seen, lost] = [new Set<Schema>(), new Set<string>()];
+  const seen = new Set<Schema>();
+  const lost = new Set<string>();
   const pending = [{ from, to, path: '' }];
   for (const next of pending) {
     const targets = flatten(next.to, now);
@@ -173,10 +175,8 @@ export function findResultLosses(
     const isNeeded = was.kind === 'cmd' && (isWorkflow(older) || isAwaited(was.names[0] ?? was.name));
     const loss = { code: 'awaited-result-changed', name: was.name } as const;
     if (!own) return isNeeded && isWorkflow(older) ? [{ ...loss, detail: 'it no longer exists' }] : [];
-    const [before, after] = [
-      { operation: was, types: older.types },
-      { operation: own, types: now.types },
-    ];
+    const before = { operation: was, types: older.types };
+    const after = { operation: own, types: now.types };
     const reportFirst = ([difference]: ReturnType<typeof findResultDifferences>): Loss[] =>
       difference ? [{ ...loss, detail: describeDifference(difference) }] : [];
     // New clients read the results of old runs, and old runs read the results of new commands.

@@ -27,7 +27,8 @@ export function describeMigrate(
   isTable = false,
 ): string {
   const version = Math.max(releases.at(-1)?.version ?? 1, draft?.version ?? 1);
-  const [from, to] = [`${name}State${version}`, `${name}State${version + 1}`];
+  const from = `${name}State${version}`;
+  const to = `${name}State${version + 1}`;
   const result = hasOwnSnapshot({ ...build, name }) ? to : `Partial<${to}>`;
   return [
     '',

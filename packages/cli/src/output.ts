@@ -11,7 +11,8 @@ export function formatNumber(value: number): string {
 
 /** `17 B`, `16.0 MiB`. */
 export function formatBytes(value: number): string {
-  let [amount, unit] = [value, 0];
+  let amount = value;
+  let unit = 0;
   while (amount >= UNIT_BYTES && unit < UNITS.length - 1) {
     amount /= UNIT_BYTES;
     unit++;
@@ -112,7 +113,8 @@ export function formatTable(
   const formatLine = (cells: readonly string[]): string =>
     columns
       .map(({ align }, at) => {
-        const [cell, width] = [escapeControls(cells[at] ?? ''), widths[at] ?? 0];
+        const cell = escapeControls(cells[at] ?? '');
+        const width = widths[at] ?? 0;
         return align === 'right' ? cell.padStart(width) : cell.padEnd(width);
       })
       .join('  ')

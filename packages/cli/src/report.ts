@@ -59,9 +59,11 @@ function countCommonPrefix(left: readonly string[], right: readonly string[]): n
 function diffByCommonLines(before: readonly string[], after: readonly string[]): readonly Hunk[] {
   const common = buildCommonLengthTable(before, after);
   const hunks: Hunk[] = [];
-  let [left, right] = [0, 0];
+  let left = 0;
+  let right = 0;
   while (left < before.length || right < after.length) {
-    const [fromLeft, fromRight] = [left, right];
+    const fromLeft = left;
+    const fromRight = right;
     while ((left < before.length || right < after.length) && !areEqual(before[left], after[right])) {
       const withoutLeft = common[left + 1]?.[right] ?? -1;
       const withoutRight = common[left]?.[right + 1] ?? -1;

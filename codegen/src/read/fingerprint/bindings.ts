@@ -74,7 +74,8 @@ export class Bindings {
 
   /** Returns the binding that applies unless the module has sources. */
   resolveImport(module: ts.StringLiteralLike, name: string, route?: Route): Binding {
-    const [specifier, importer] = [module.text, module.getSourceFile()];
+    const specifier = module.text;
+    const importer = module.getSourceFile();
     if (isDecoraft(specifier, this.#isBuiltIn)) return { kind: 'decoraft', name };
     if (isBuiltin(specifier)) return { kind: 'global', name: `${specifier.replace('node:', '')}.${name}` };
     route?.packages.add(getPackageName(specifier));

@@ -110,7 +110,8 @@ export class SharingSearch {
 
   #followMember(member: Member, path: Path, calls: Calls): void {
     if (this.#isTextLookup && path.length === 0) return;
-    const [call, name] = [member.parent, getPropertyName(member)];
+    const call = member.parent;
+    const name = getPropertyName(member);
     if (!ts.isCallExpression(call) || call.expression !== member)
       return this.#follow(member, enter(path, name), calls);
     const method = this.#findCallee(call);

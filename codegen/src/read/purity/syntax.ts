@@ -104,7 +104,8 @@ const leaves = (node: ts.Node): boolean => ts.isReturnStatement(node) || ts.isTh
 /** Whether `later` can run after `earlier`, in one call of the function that contains both. */
 export function canRunAfter(earlier: ts.Node, later: ts.Node): boolean {
   const contains = ({ end, pos }: ts.Node): boolean => pos <= later.pos && later.end <= end;
-  let [inner, hasLeft] = [earlier, false];
+  let inner = earlier;
+  let hasLeft = false;
   for (; inner.parent && !contains(inner.parent); inner = inner.parent) {
     const { parent } = inner;
     if (ts.isFunctionLike(parent)) hasLeft = false;

@@ -58,7 +58,8 @@ function readComposed(context: TypeContext, type: Type, carrier: Type): TypeMode
 
 /** Reads an array that may declare positions or a length: `string[] & { 0: string }`. */
 function readArrayLike(context: TypeContext, type: Type): TypeModel {
-  const [index, symbol] = [type.getNumberIndexType(), type.getProperty('length')];
+  const index = type.getNumberIndexType();
+  const symbol = type.getProperty('length');
   const element = index ? context.read(index, undefined) : UNKNOWN;
   const length = symbol && context.getType(symbol);
   const fixed = Number(length?.getLiteralValue());
@@ -243,7 +244,8 @@ function isReadonlyProperty(property: TypeScriptSymbol): boolean {
 
 function readTuple(context: TypeContext, type: Type, written: TypeNode | undefined): TypeModel {
   const target = type.getTargetType()!.compilerType as ts.TupleType;
-  const [types, nodes] = [type.getTypeArguments(), tupleElementNodes(written)];
+  const types = type.getTypeArguments();
+  const nodes = tupleElementNodes(written);
   const elements = target.elementFlags.map((flags, at): TupleElementModel => {
     const isRest = (flags & ts.ElementFlags.Variable) !== 0;
     const isOptional = (flags & ts.ElementFlags.Optional) !== 0;

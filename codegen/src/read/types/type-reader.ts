@@ -81,7 +81,9 @@ export class TypeReader implements TypeContext {
 
   read(type: Type, node: TypeNode | undefined): TypeModel {
     if (this.#depth > 0) return this.#readPart(type, node);
-    [this.#depth, this.#parts, this.#scope] = [1, 0, INFERRED];
+    this.#depth = 1;
+    this.#parts = 0;
+    this.#scope = INFERRED;
     try {
       const model = this.#readPart(type, node);
       this.#readDefinitions(model);

@@ -42,7 +42,8 @@ export const splitCommand = defineClusterCommand({
   },
   run: withAdmin(async (admin, { positionals: [name = ''], report, terminal, timeoutMs }) => {
     const created = await admin.startSplit(name);
-    const [signal, endMs] = [createInterruptSignal(terminal), systemClock.monotonicMs() + timeoutMs];
+    const signal = createInterruptSignal(terminal);
+    const endMs = systemClock.monotonicMs() + timeoutMs;
     const what = `${created.join(' and ')} to receive the entities`;
     terminal.printError(`Waiting for ${what}.`);
     for (; !signal.aborted; await sleep(systemClock, POLL_MS, signal)) {

@@ -81,7 +81,8 @@ function* compare(path: string, before: unknown, after: unknown, visited: Set<un
     yield* compareLists(path, before, after);
     return;
   }
-  const [old, now] = [listParts(before), listParts(after)];
+  const old = listParts(before);
+  const now = listParts(after);
   if (!old || !now || before?.constructor !== after?.constructor) {
     if (before !== ABSENT) yield `- ${path}: ${shorten(formatInline(before))}`;
     if (after !== ABSENT) yield `+ ${path}: ${shorten(formatInline(after))}`;
@@ -100,7 +101,8 @@ function* compareLists(
   after: readonly unknown[],
 ): Iterable<string> {
   const shorter = Math.min(before.length, after.length);
-  let [head, tail] = [0, 0];
+  let head = 0;
+  let tail = 0;
   while (head < shorter && isDeepStrictEqual(before[head], after[head])) head++;
   while (head + tail < shorter && isDeepStrictEqual(before.at(-1 - tail), after.at(-1 - tail))) tail++;
   for (const [sign, list] of [

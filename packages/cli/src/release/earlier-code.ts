@@ -117,7 +117,8 @@ export class EarlierCode {
     const top = git(this.#root, ['rev-parse', '--show-toplevel'])!.trim();
     const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'decoraft-release-')));
     try {
-      const [copy, index] = [join(scratch, 'project'), { GIT_INDEX_FILE: join(scratch, 'index') }];
+      const copy = join(scratch, 'project');
+      const index = { GIT_INDEX_FILE: join(scratch, 'index') };
       git(top, ['read-tree', commit], index);
       git(top, ['checkout-index', '--all', `--prefix=${copy}/`], index);
       const root = join(copy, relative(top, this.#root));
@@ -161,7 +162,8 @@ function providePackages(original: string, copy: string, scratch: string): void 
       shell: true,
       stdio: 'ignore',
     });
-  const [installed, link] = [join(original, 'node_modules'), join(copy, 'node_modules')];
+  const installed = join(original, 'node_modules');
+  const link = join(copy, 'node_modules');
   if (existsSync(installed) && existsSync(copy) && !existsSync(link))
     symlinkSync(installed, link, 'junction');
   if (dirname(original) !== original)

@@ -89,7 +89,8 @@ export class CronPattern {
   }
 
   #matchesDate(date: Date): boolean {
-    const [year, month] = [date.getUTCFullYear(), date.getUTCMonth() + 1];
+    const year = date.getUTCFullYear();
+    const month = date.getUTCMonth() + 1;
     if (!this.#months.includes(month) || this.#years?.includes(year) === false) return false;
     const lastDay = (Date.UTC(year, month) - Date.UTC(year, month - 1)) / DAY_MS;
     return this.#isDay({ day: date.getUTCDate(), weekday: date.getUTCDay(), lastDay });

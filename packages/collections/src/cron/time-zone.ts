@@ -37,7 +37,8 @@ export class TimeZone {
   findChange(fromMs: number, toMs: number): number | undefined {
     const offsetMs = this.getOffsetMs(fromMs);
     if (this.getOffsetMs(toMs) === offsetMs) return undefined;
-    let [beforeMs, changedMs] = [fromMs, toMs];
+    let beforeMs = fromMs;
+    let changedMs = toMs;
     while (changedMs - beforeMs > 1) {
       const middleMs = Math.floor((beforeMs + changedMs) / 2);
       if (this.getOffsetMs(middleMs) === offsetMs) beforeMs = middleMs;

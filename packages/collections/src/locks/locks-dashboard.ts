@@ -8,8 +8,9 @@ import {
 } from 'decoraft';
 import type { Locks, LockSummary } from './locks.machine.js';
 
-/** The keys of rows start with one of these, because locks with waiters are listed first. */
-const [AWAITED, OTHER] = ['w', 'x'];
+// The keys of rows start with one of these two letters, because locks with waiters are listed first.
+const AWAITED = 'w';
+const OTHER = 'x';
 
 /** Reports no problems: a lock that is held and awaited for days is how standby processes work. */
 export const locksDashboard: Dashboard<Locks> = createDashboard<Locks>({

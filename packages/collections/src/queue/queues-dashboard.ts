@@ -25,8 +25,12 @@ const MINUTE_MS = 60_000;
 const CHART_MINUTES = 60;
 /** A backlog grows if more items were enqueued than finished in this time. */
 const TREND_MINUTES = 10;
-/** The waits of the oldest ready item that make a problem. `alerts.yml` has the same `STALLED_MS`. */
-const [UNATTENDED_MS, GROWING_MS, STALLED_MS] = [30_000, MINUTE_MS, 15 * MINUTE_MS];
+/** A queue without a worker has a problem when its oldest ready item has waited this long. */
+const UNATTENDED_MS = 30_000;
+/** The same, for a queue that receives more items than its workers finish. */
+const GROWING_MS = MINUTE_MS;
+/** The same, for any queue. `alerts.yml` has this value too. */
+const STALLED_MS = 15 * MINUTE_MS;
 
 const STATE: DashboardField = {
   title: 'State',

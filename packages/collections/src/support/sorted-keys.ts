@@ -60,7 +60,8 @@ export class SortedKeys<Key extends string | number = string> {
 
   /** Index of the last block that starts at or before `key`; 0 if there is none. */
   #getBlock(key: Key): number {
-    let [low, high] = [0, this.#blocks.length - 1];
+    let low = 0;
+    let high = this.#blocks.length - 1;
     while (low < high) {
       const middle = (low + high + 1) >> 1;
       if ((this.#blocks[middle]?.[0] as Key) <= key) low = middle;
@@ -72,7 +73,8 @@ export class SortedKeys<Key extends string | number = string> {
 
 /** Index of `key` in the block, or where to insert it. */
 function findPlace<Key extends string | number>(block: readonly Key[], key: Key): number {
-  let [low, high] = [0, block.length];
+  let low = 0;
+  let high = block.length;
   while (low < high) {
     const middle = (low + high) >> 1;
     if ((block[middle] as Key) < key) low = middle + 1;

@@ -31,7 +31,8 @@ export class Auditor {
 
   /** Whether a snapshot that is too large for an audit is due for a download. Call it once per audit. */
   takeTurn(snapshot: SnapshotObject): boolean {
-    const [key, audits] = [getSnapshotKey(snapshot), snapshot.dataBytes / AUDIT_BYTES];
+    const key = getSnapshotKey(snapshot);
+    const audits = snapshot.dataBytes / AUDIT_BYTES;
     if (audits <= 1 || (key === this.#large.key && --this.#large.audits > 0)) return false;
     this.#large = { key, audits };
     return true;

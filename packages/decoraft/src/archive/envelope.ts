@@ -115,8 +115,10 @@ export class Envelope {
 
   #readHeader(header: Uint8Array, name: string, url: string): Seal {
     const reader = new ByteReader(header);
-    const [magic, version] = [reader.raw(MAGIC.length), reader.u32()];
-    const [keyId, salt] = [reader.raw(KEY_ID_BYTES), reader.raw(SALT_BYTES)];
+    const magic = reader.raw(MAGIC.length);
+    const version = reader.u32();
+    const keyId = reader.raw(KEY_ID_BYTES);
+    const salt = reader.raw(SALT_BYTES);
     if (!areEqualBytes(magic, MAGIC) || reader.u32() !== crc32(header.subarray(0, -4)))
       throw createDamageError(url, 'the checksum of its header does not match');
     if (version !== FORMAT_VERSION) {

@@ -153,7 +153,8 @@ export class History {
     const reader = new ByteReader(concatBytes(chunks));
     const entries: Entry[] = [];
     for (let index = object.firstIndex; index <= object.lastIndex; index++) {
-      const [term, kind] = [toTerm(reader.u53()), KINDS[reader.u8()]!];
+      const term = toTerm(reader.u53());
+      const kind = KINDS[reader.u8()]!;
       entries.push({ index: toIndex(index), term, kind, data: reader.bytes() });
     }
     reader.end();

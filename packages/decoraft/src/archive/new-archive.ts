@@ -109,7 +109,8 @@ export async function* readCheckedData(
   items: AsyncIterator<Uint8Array>,
   { dataBytes, group, nodeId }: SnapshotHeader,
 ): AsyncGenerator<Uint8Array> {
-  let [bytes, checksum] = [0, 0];
+  let bytes = 0;
+  let checksum = 0;
   let next = await items.next();
   for (; next.done !== true && bytes < dataBytes; next = await items.next()) {
     bytes += next.value.length;

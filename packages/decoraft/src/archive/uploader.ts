@@ -169,7 +169,8 @@ export class Uploader {
     const isReviewDue = clock.monotonicMs() >= this.#reviewAtMs && !this.#snapshotting;
     if (!this.#chain || this.#hasGap(this.#chain.index) || isReviewDue) await this.#review();
     const chain = this.#chain!;
-    const [startedMs, { appliedIndex }] = [clock.monotonicMs(), source.read()];
+    const startedMs = clock.monotonicMs();
+    const { appliedIndex } = source.read();
     while (chain.index < appliedIndex) await this.#inTurn(limits.segments, () => this.#append(chain));
     try {
       await this.#maybeAudit(chain);
@@ -289,7 +290,8 @@ export class Uploader {
     const { source } = this.#options;
     if (this.#hasGap(chain.index))
       throw new DecoraftError('Unavailable', `entry ${chain.index + 1} was compacted before it was uploaded`);
-    const [from, to] = [toIndex(chain.index + 1), toIndex(source.read().appliedIndex + 1)];
+    const from = toIndex(chain.index + 1);
+    const to = toIndex(source.read().appliedIndex + 1);
     const entries = source.log.entries(from, to, MAX_SEGMENT_BYTES);
     const segment = await chain.history.writeSegment(entries, chain.timeMs, this.#getOrigin());
     chain.index = segment.lastIndex;
@@ -320,7 +322,8 @@ export class Uploader {
       }
     };
     if (await this.#attempt('upload', limits.snapshots, upload)) {
-      [this.#snapshotIndex, this.#snapshotFailures] = [undefined, 0];
+      this.#snapshotIndex = undefined;
+      this.#snapshotFailures = 0;
       if (this.#isRestorable && chain.index === source.read().appliedIndex) onComplete(clock.monotonicMs());
     } else {
       this.#snapshotRetryAtMs =

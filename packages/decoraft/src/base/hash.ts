@@ -131,7 +131,10 @@ export class Hasher128 {
    * loop.
    */
   #blocks(bytes: Uint8Array): void {
-    let [h1, h2, h3, h4] = [this.#h1, this.#h2, this.#h3, this.#h4];
+    let h1 = this.#h1;
+    let h2 = this.#h2;
+    let h3 = this.#h3;
+    let h4 = this.#h4;
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     for (let at = 0; at < bytes.length; at += BLOCK_BYTES) {
       h1 = (Math.imul(rotate(h1 ^ mix1(view.getUint32(at, true)), 19) + h2, 5) + 0x561ccd1b) | 0;
@@ -139,7 +142,10 @@ export class Hasher128 {
       h3 = (Math.imul(rotate(h3 ^ mix3(view.getUint32(at + 8, true)), 15) + h4, 5) + 0x96cd1c35) | 0;
       h4 = (Math.imul(rotate(h4 ^ mix4(view.getUint32(at + 12, true)), 13) + h1, 5) + 0x32ac3b17) | 0;
     }
-    [this.#h1, this.#h2, this.#h3, this.#h4] = [h1, h2, h3, h4];
+    this.#h1 = h1;
+    this.#h2 = h2;
+    this.#h3 = h3;
+    this.#h4 = h4;
   }
 }
 

@@ -97,10 +97,15 @@ function readCommand(
   table: CallTable | undefined,
   isHidden: IsHidden | undefined,
 ): CommandRecord | undefined {
-  const [index, ordinal, term, timeMs] = [reader.f64(), reader.f64(), reader.f64(), reader.f64()];
-  const [session, principal] = [reader.f64() || undefined, reader.text() || undefined];
+  const index = reader.f64();
+  const ordinal = reader.f64();
+  const term = reader.f64();
+  const timeMs = reader.f64();
+  const session = reader.f64() || undefined;
+  const principal = reader.text() || undefined;
   const isMessage = reader.u8() === 1;
-  const [machine, operation] = [reader.u32() as MachineId, reader.u32() as OperationId];
+  const machine = reader.u32() as MachineId;
+  const operation = reader.u32() as OperationId;
   const args = readValue(reader);
   const call = { machine, operation, args: args.bytes };
   const value = reader.u8() === 0 ? readValue(reader) : undefined;

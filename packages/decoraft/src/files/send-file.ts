@@ -97,7 +97,10 @@ async function sendToNode(
   const report = (step: FileProgress['step'], doneBytes: number): void => {
     // Repeated work does not count: a node that always fails at the same byte must time out.
     const position = step === 'sending' ? doneBytes : file.bytes + doneBytes;
-    if (position > furthest) [furthest, progressMs] = [position, systemClock.monotonicMs()];
+    if (position > furthest) {
+      furthest = position;
+      progressMs = systemClock.monotonicMs();
+    }
     onProgress?.({ address, step, doneBytes, totalBytes: file.bytes });
   };
   const attempt = async (): Promise<void> => {

@@ -186,7 +186,8 @@ export class HttpApi implements HttpHandlers {
   /** Keeps web pages from using the network position or the certificate of their visitor. */
   #checkSender(request: ApiRequest, isListed: boolean, isMounted: boolean): void {
     const { isOwnHost, origins, server } = this.#options;
-    const [origin, host = ''] = [getHeader(request, 'origin'), getHeader(request, 'host')];
+    const origin = getHeader(request, 'origin');
+    const host = getHeader(request, 'host') ?? '';
     const isSameOrigin = isMounted && origin?.replace(/^https?:\/\//, '') === host;
     if (origin !== undefined && !isListed && !isSameOrigin)
       throw createRefusal(

@@ -104,7 +104,8 @@ export class PlacementTable extends StateMachine {
    * second one would have forgotten its votes, and two of them could create the group again.
    */
   @cmd claim(name: string, node: string, disk: number): Admission {
-    const [group, founding] = [this.find(name), this.foundings.get(name)];
+    const group = this.find(name);
+    const founding = this.foundings.get(name);
     if (!group || !founding || ![...group.nodes, ...group.leaving].includes(node)) return { kind: 'none' };
     const seat = founding.seats.find(({ id }) => id === node);
     const isOwn = seat !== undefined && (seat.disk === 0 || seat.disk === disk);

@@ -85,7 +85,8 @@ function findCheapest<Item>(
 ): Item | undefined {
   let best: { readonly item: Item; readonly costs: readonly number[] } | undefined;
   for (const item of items) {
-    const [costs, lowest] = [getCosts(item), best?.costs];
+    const costs = getCosts(item);
+    const lowest = best?.costs;
     const at = costs.findIndex((cost, index) => cost !== lowest?.[index]);
     if (!lowest || costs[at]! < lowest[at]!) best = { item, costs };
   }

@@ -128,7 +128,8 @@ class SchemaComparer {
     const left = toTuple(older);
     const right = toTuple(newer);
     if (left && right) return this.#compareTuples(left, right, path);
-    const [from, to] = [toObjectSchema(older), toObjectSchema(newer)];
+    const from = toObjectSchema(older);
+    const to = toObjectSchema(newer);
     if (from && to) return this.#compareObjects(from, to, path);
     if (older.kind === 'set' && newer.kind === 'set') {
       return {
@@ -240,7 +241,8 @@ function pairWithIndex(
   path: string,
 ): readonly SchemaPair[] {
   const toPair = ({ value }: IndexSchema) => ({ path: `${path}[value]`, older: value, newer: index.value });
-  const [twin, isForAll] = [findTwin(index, older), index.key.kind === 'string'];
+  const twin = findTwin(index, older);
+  const isForAll = index.key.kind === 'string';
   if (twin && !isForAll) return [toPair(twin)];
   const applies = (name: string): boolean =>
     isForAll
@@ -560,7 +562,8 @@ const KIND_DESCRIPTIONS = {
 
 /** Compares the items that the caller sends. */
 function findSourceDifferences(caller: TypedOperation, server: TypedOperation): readonly SchemaDifference[] {
-  const [older, newer] = [caller.operation.source, server.operation.source];
+  const older = caller.operation.source;
+  const newer = server.operation.source;
   if (!older || !newer) return [];
   return findSchemaDifferences(
     { schema: older.item, types: caller.types },

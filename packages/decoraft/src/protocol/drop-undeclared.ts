@@ -78,7 +78,8 @@ class Selection extends SchemaMatcher {
 
   #selectEntries(matching: readonly Schema[], map: ReadonlyMap<unknown, unknown>): unknown {
     const maps = matching.filter((schema) => schema.kind === 'map');
-    const [keys, values] = [maps.map(({ key }) => key), maps.map(({ value }) => value)];
+    const keys = maps.map(({ key }) => key);
+    const values = maps.map(({ value }) => value);
     return new Map(Array.from(map, ([key, value]) => [this.select(keys, key), this.select(values, value)]));
   }
 

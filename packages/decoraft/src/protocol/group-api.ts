@@ -430,7 +430,9 @@ const BODY_HEAD_BYTES = 16;
 /** Size of the part of a record that differs between subscribers. */
 export const RECORD_HEAD_BYTES = 9;
 const PART_HEAD_BYTES = 12;
-const [EVENT, ENDED, PART] = [0, 1, 2];
+const EVENT = 0;
+const ENDED = 1;
+const PART = 2;
 
 /** Encodes the part of an event that is the same for all subscribers. */
 export function encodeEventBody({ index, ordinal }: EventPosition, value: Uint8Array): Uint8Array {

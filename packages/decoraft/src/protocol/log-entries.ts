@@ -555,7 +555,8 @@ export function writePrincipal(writer: ByteWriter, { id, quotas, roles }: Logged
 }
 
 export function readPrincipal(reader: ByteReader): LoggedPrincipal {
-  const [id, roles] = [reader.text(), readMany(reader, () => reader.text())];
+  const id = reader.text();
+  const roles = readMany(reader, () => reader.text());
   if (reader.u8() === 0) return { id, roles };
   const quotas = {
     entities: reader.f64(),

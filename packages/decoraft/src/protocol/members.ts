@@ -134,7 +134,8 @@ function writeMembers(writer: ByteWriter, members: readonly MemberRecord[]): Byt
   return writer;
 }
 
-const [PROMOTE, DROPPED] = [1, 2];
+const PROMOTE = 1;
+const DROPPED = 2;
 
 function writeMember(writer: ByteWriter, member: MemberRecord): ByteWriter {
   const { address, disk, id, isDropped, promote, replaces } = member;

@@ -62,7 +62,8 @@ export function listApiOperations({ operations }: ApiTarget): readonly ApiOperat
 function listRunOperations(target: ApiTarget): readonly ApiOperation[] {
   if (!isWorkflow(target)) return [];
   const find = (name: string): ApiOperation => target.operations.find((each) => each.name === name)!;
-  const [start, status] = [find('start'), find('status')];
+  const start = find('start');
+  const status = find('status');
   const { schema: result } = getUnionOptions(status.result, target.types)
     .flatMap((option) => (option.kind === 'object' ? option.properties : []))
     .find(({ name }) => name === 'result')!;

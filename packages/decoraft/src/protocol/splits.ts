@@ -154,7 +154,9 @@ export function writeItemParts(writer: ByteWriter, parts: readonly ItemPart[]): 
 export function readItemParts(reader: ByteReader): ItemPart[] {
   const parts: ItemPart[] = [];
   for (let left = reader.u32(); left > 0; left--) {
-    const [number, offset, isLast] = [reader.u53(), reader.u32(), reader.u8() === 1];
+    const number = reader.u53();
+    const offset = reader.u32();
+    const isLast = reader.u8() === 1;
     parts.push({ number, offset, isLast, bytes: new Uint8Array(reader.bytes()) });
   }
   return parts;

@@ -46,7 +46,8 @@ export function hasTables(state: StateTypes | undefined): boolean {
  */
 export function findFieldChanges(older: StateTypes, newer: StateTypes): readonly FieldChange[] {
   if (JSON.stringify(older) === JSON.stringify(newer)) return [];
-  const [olderTypes, newerTypes] = [parseTypes(older, NEVER), parseTypes(newer, UNKNOWN)];
+  const olderTypes = parseTypes(older, NEVER);
+  const newerTypes = parseTypes(newer, UNKNOWN);
   return Object.entries(older.fields).flatMap(([field, before]) => {
     if (!Object.hasOwn(newer.fields, field)) return [];
     const [difference] = findSchemaDifferences(

@@ -8,7 +8,8 @@ export const BIGINT_PLACEHOLDER = /^-?(?:0|[1-9]\d*|0[xX][\da-fA-F]+|0[oO][0-7]+
  * after one character if another placeholder follows at once. Nothing is tried twice, so the time is linear.
  */
 export function matchesTemplate({ placeholders, texts }: TemplateSchema, value: string): boolean {
-  const [first, last] = [texts[0]!, texts.at(-1)!];
+  const first = texts[0]!;
+  const last = texts.at(-1)!;
   if (value.length < first.length + last.length || !value.startsWith(first) || !value.endsWith(last))
     return false;
   let rest = value.slice(first.length, value.length - last.length);

@@ -33,7 +33,8 @@ export async function* readPast(
 /** Keeps only the last of consecutive states with equal relations. */
 async function trace(replay: Replay, chain: Chain, start: Start, last: number): Promise<Relations[]> {
   const states: Relations[] = [];
-  let [lastKey, lastChange] = ['', -1];
+  let lastKey = '';
+  let lastChange = -1;
   let parents = new Map<string, string>();
   function record(): void {
     const { appliedIndex: index, split, time } = replay.replica;

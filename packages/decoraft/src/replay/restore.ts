@@ -258,7 +258,8 @@ async function writeGroup(
     const member = { ...memberRecord({ id, address }), disk: log.diskId };
     const read = (onRead?: (bytes: number) => void): AsyncIterable<Uint8Array> =>
       countBytes(createRestoredSnapshot(state.read(), { ...target, member }), onRead, signal);
-    const [index, term] = [toIndex(target.index), toTerm(state.term)];
+    const index = toIndex(target.index);
+    const term = toTerm(state.term);
     const metadata = { index, term, configuration: createConfiguration({ voters: [nodeId(id)] }) };
     await beginWithSnapshot(log, metadata, (total) =>
       read(total === undefined ? undefined : (done) => onProgress?.({ group, step: 'writing', done, total })),

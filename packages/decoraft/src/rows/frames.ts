@@ -40,7 +40,8 @@ export class FrameReader {
     const reader = new ByteReader(all);
     let unread = all.length;
     for (; unread >= ROW_HEAD_BYTES; unread = reader.remaining) {
-      const [keyBytes, valueBytes] = [reader.u16(), reader.u32()];
+      const keyBytes = reader.u16();
+      const valueBytes = reader.u32();
       if ((this.#missingBytes = keyBytes + valueBytes - reader.remaining) > 0) break;
       rows.push([bytesToKey(reader.raw(keyBytes)), reader.raw(valueBytes)]);
     }

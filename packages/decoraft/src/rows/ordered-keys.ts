@@ -23,7 +23,12 @@ const MAX_KEY_BYTES = 400;
 /** Enough for a tuple with four shortened strings. */
 const MAX_INDEX_KEY_BYTES = 2_000;
 const MAX_RANGE_LIMIT = 1_000;
-const [SCALAR_END, TUPLE_END, FALSE, TRUE, NUMBER, STRING] = ['\0', '\x01', '\x02', '\x03', '\x04', '\x05'];
+const SCALAR_END = '\0';
+const TUPLE_END = '\x01';
+const FALSE = '\x02';
+const TRUE = '\x03';
+const NUMBER = '\x04';
+const STRING = '\x05';
 /** Separates the start of a shortened string from its hash. UTF-8 never has this byte. */
 const HASH_MARK = '\xff';
 const HASH = /\xff[\da-f]{32}/;

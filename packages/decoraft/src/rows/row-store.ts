@@ -74,7 +74,8 @@ export class RowStore {
         if (this.#layers.length > 1 && !this.#top.deferred.has(key)) row.save();
       },
       save: () => {
-        const [layer, value] = [this.#findDeferring(key)!, encode()];
+        const layer = this.#findDeferring(key)!;
+        const value = encode();
         layer.deferred.delete(key);
         this.#add(layer, key, value);
         return weigh(key, value);
@@ -92,7 +93,8 @@ export class RowStore {
     const rows: Row[] = [];
     if (limit <= 0 || range.from >= range.to) return rows;
     return this.use((database) => {
-      let [all, bytes] = [database.scan(range), 0];
+      let all = database.scan(range);
+      let bytes = 0;
       for (const layer of this.getLayers(last)) all = layer.overlay(all, range);
       for (const row of all) if (rows.push(row) >= limit || (bytes += weigh(...row)) >= maxBytes) break;
       return rows;

@@ -71,7 +71,9 @@ export class RowView {
   }
 
   async #createCheckpoint(pause: () => Promise<void>): Promise<RowCheckpoint | undefined> {
-    const [store, layer, { totals }] = [this.#store, this.#layer, this];
+    const store = this.#store;
+    const layer = this.#layer;
+    const { totals } = this;
     for (const _ of this.saveDeferred()) await pause();
     this.#assertHeld();
     if (totals.bytes === 0) this.release();

@@ -47,7 +47,8 @@ export class RowTotals {
 
   /** @throws DecoraftError `Corrupted` */
   static decode(bytes: Uint8Array): RowTotals {
-    const [totals, reader] = [new RowTotals(), new ByteReader(bytes)];
+    const totals = new RowTotals();
+    const reader = new ByteReader(bytes);
     try {
       while (reader.remaining > 0) {
         const prefix = bytesToKey(reader.raw(MACHINE_PREFIX_BYTES));

@@ -249,7 +249,8 @@ class ValueScanner {
   }
 
   #memory(): void {
-    const [code, token] = [this.#byte(), this.#byte()];
+    const code = this.#byte();
+    const token = this.#byte();
     if (code >= MEMORY_CLASSES.length || token < 0xc4 || token > 0xc6) this.#reject('invalid binary data');
     this.#longForm(token, 0);
   }

@@ -20,7 +20,8 @@ export function unpack(bytes: Uint8Array): unknown {
   return unpackr.unpack(scratch, bytes.length);
 }
 
-const [BIN_8, BIN_16] = [0xc4, 0xc5];
+const BIN_8 = 0xc4;
+const BIN_16 = 0xc5;
 const MAX_OWN_BYTES = 2_048;
 /** Cached replies keep their slab in memory, so it is as small as msgpackr's and holds nothing else. */
 const SLAB_BYTES = 8_192;
@@ -32,7 +33,10 @@ let slabUsed = 0;
  */
 function packBytes(bytes: Uint8Array): Uint8Array {
   const { length } = bytes;
-  if (slabUsed + 3 + length > SLAB_BYTES) [slab, slabUsed] = [new Uint8Array(SLAB_BYTES), 0];
+  if (slabUsed + 3 + length > SLAB_BYTES) {
+    slab = new Uint8Array(SLAB_BYTES);
+    slabUsed = 0;
+  }
   const start = slabUsed;
   slab[slabUsed++] = length > 0xff ? BIN_16 : BIN_8;
   if (length > 0xff) slab[slabUsed++] = length >> 8;
@@ -87,7 +91,8 @@ addExtension({
 
 /** Exists only between {@link protectMarks} and msgpackr. The scanner refuses it in messages. */
 const MARKED_TEXT_EXTENSION = 0x45;
-const [STR_8, EXT_8] = [0xd9, 0xc7];
+const STR_8 = 0xd9;
+const EXT_8 = 0xc7;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /**

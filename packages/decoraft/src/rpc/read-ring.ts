@@ -15,7 +15,8 @@ export function connectWithRing<Created extends Socket>(
   if (ringBytes === undefined) return connect({});
   const filled: Buffer[] = [];
   let slab: Buffer = Buffer.allocUnsafeSlow(SLAB_BYTES);
-  let [start, end] = [0, 0];
+  let start = 0;
+  let end = 0;
   // Once per turn, because TLS reads 16 KiB at a time, and `ws` copies a message that spans two chunks.
   const emit = (): void => {
     if (end > start && socket.readable) socket.emit('data', slab.subarray(start, end));

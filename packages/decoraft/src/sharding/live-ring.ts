@@ -92,7 +92,8 @@ export class LiveRing {
   watchKey(key: string, listener: (moved: KeyMoved) => void): StopListening {
     getSlot(key);
     return this.onChange(({ before, after }) => {
-      const [from, to] = [before.ring.ownerOf(key), after.ring.ownerOf(key)];
+      const from = before.ring.ownerOf(key);
+      const to = after.ring.ownerOf(key);
       if (from !== to) listener({ key, from, to, version: after.version });
     });
   }

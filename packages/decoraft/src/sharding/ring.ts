@@ -251,7 +251,8 @@ export function getMovedRanges(
   const { firstSlot, lastSlot } = range;
   const ranges: MovedRange[] = [];
   for (let slot = firstSlot; slot <= lastSlot; slot++) {
-    const [from, to] = [before.ownerOfSlot(slot), after.ownerOfSlot(slot)];
+    const from = before.ownerOfSlot(slot);
+    const to = after.ownerOfSlot(slot);
     if (from === to) continue;
     const last = ranges.at(-1);
     if (last && last.lastSlot === slot - 1 && last.from === from && last.to === to) {

@@ -147,7 +147,8 @@ class MemorySnapshots {
 const createClosedError = (): DecoraftError => new DecoraftError('Unavailable', 'the snapshot was closed');
 
 function measure(pieces: readonly Uint8Array[]): Pick<SnapshotDescription, 'checksum' | 'dataBytes'> {
-  let [checksum, dataBytes] = [0, 0];
+  let checksum = 0;
+  let dataBytes = 0;
   for (const piece of pieces) {
     checksum = crc32(piece, checksum);
     dataBytes += piece.length;

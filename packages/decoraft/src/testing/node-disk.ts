@@ -120,7 +120,8 @@ export class NodeDisk {
   }
 
   #flipBit(path: string, length: number, random: Random): Damage {
-    const [byte, bit] = [integerBetween(random, 0, length), integerBetween(random, 0, 8)];
+    const byte = integerBetween(random, 0, length);
+    const bit = integerBetween(random, 0, 8);
     this.#disk.flipBit(path, byte, bit);
     const value = this.#disk.content(path)[byte];
     return {

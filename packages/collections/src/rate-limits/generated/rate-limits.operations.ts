@@ -14,22 +14,22 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '16948c6c7e20',
+    id: '31da1d8a3e72',
     release: 1,
     fingerprint: {
-      'command block': 'bdebfc6eb38c',
+      'command block': 'ee3a861092f8',
       'command countFree': 'f95805c16932',
-      'command reset': '33134fd1cf2d',
-      'command take': 'fae3716495d4',
+      'command reset': '48614df3e519',
+      'command take': 'd1250b901b40',
       'field usages': '8dd1c3c9f35b',
-      hooks: 'f0ef7796c63e',
+      hooks: '110d5fbda8b7',
     },
   },
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/entry-ends.ts': 'ac4b205b',
     '../../support/removal.ts': '93e7118f',
-    '../../support/sorted-keys.ts': '2290adbc',
+    '../../support/sorted-keys.ts': 'b2c6165d',
     '../rate-limits.machine.ts': 'a172e8e3',
   },
 });

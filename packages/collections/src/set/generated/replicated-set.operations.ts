@@ -15,21 +15,21 @@ export const ReplicatedSet: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'c133f0dae839',
+    id: '62af8cb544ff',
     release: 1,
     fingerprint: {
-      'command add': 'ab2092ab7c75',
-      'command clear': 'f53d3da8235f',
-      'command delete': '5efec0878394',
+      'command add': 'c4d534116011',
+      'command clear': 'ab7afbb5b25e',
+      'command delete': 'd6e7477f30f7',
       'command finishClear': 'c531f4b3d7a4',
       'field byKey': '8dd1c3c9f35b',
       'field cleared': '8dd1c3c9f35b',
-      hooks: '5c7512e15580',
+      hooks: 'cf45f9f22012',
     },
   },
   sources: {
     '../../support/removal.ts': '93e7118f',
-    '../../support/sorted-keys.ts': '2290adbc',
+    '../../support/sorted-keys.ts': 'b2c6165d',
     '../replicated-set.machine.ts': '88221257',
   },
 });

@@ -78,7 +78,8 @@ export class UserWork implements Duty {
 
   /** Requests after the last run do not postpone the turn: a busy user is never free of debt. */
   #hasPaid(user: UserRuns): boolean {
-    const [nowMs, runs] = [this.#clock.monotonicMs(), user.calls + user.releases];
+    const nowMs = this.#clock.monotonicMs();
+    const runs = user.calls + user.releases;
     if (this.#debts.get(user)?.runs !== runs) {
       const delayMs = this.#getAccount(user.principal)?.getDelayMs() ?? 0;
       // Waiting requests go first, so that endless timers cannot starve them either.

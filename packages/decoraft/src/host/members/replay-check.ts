@@ -24,7 +24,8 @@ export function assertCanReplay(log: LogStore, replica: Replica): void {
 
 /** Leaves out the proposals that a replica ignores. */
 function readDefinitions(log: LogStore, replica: Replica): readonly MachineDefinition[] {
-  const [from, to] = [replica.appliedIndex + 1, Math.min(log.hardState().commit, log.lastIndex()) + 1];
+  const from = replica.appliedIndex + 1;
+  const to = Math.min(log.hardState().commit, log.lastIndex()) + 1;
   const definitions: MachineDefinition[] = [];
   let { isHeld } = replica.machines.activations;
   let isNewGroup = replica.machines.activations.semanticsVersion === undefined;

@@ -51,7 +51,8 @@ export function encodeIdentity(identity: NodeIdentity): Uint8Array {
 /** @throws DecoraftError `InvalidArgument` if the bytes are malformed. */
 export function decodeIdentity(bytes: Uint8Array): NodeIdentity {
   const reader = new ByteReader(bytes);
-  const [format, state] = [reader.u8(), STATES[reader.u8()]];
+  const format = reader.u8();
+  const state = STATES[reader.u8()];
   if (format !== IDENTITY_FORMAT || !state) {
     throw new DecoraftError('InvalidArgument', `cannot read a node identity of format ${format}`);
   }

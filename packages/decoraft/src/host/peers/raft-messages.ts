@@ -122,7 +122,9 @@ export function decodeQuiescenceHeartbeat(bytes: Uint8Array): QuiescenceHeartbea
 }
 
 function readEntry(reader: ByteReader): QuiescenceEntry {
-  const [service, cluster, disk] = [reader.u32(), reader.u32(), reader.u32()];
+  const service = reader.u32();
+  const cluster = reader.u32();
+  const disk = reader.u32();
   const to = reader.text() as NodeId;
   const leader = reader.text() as NodeId;
   const at = { leader, term: reader.u53() as Term, lastIndex: reader.u53() as Index };
@@ -414,8 +416,10 @@ function writeSnapshot(writer: ByteWriter, { configuration, index, term }: Snaps
 function readSnapshot(reader: ByteReader): SnapshotMetadata {
   const position = { index: reader.u53() as Index, term: reader.u53() as Term };
   const autoLeave = reader.u8() === 1;
-  const [voters, votersOutgoing] = [readIds(reader), readIds(reader)];
-  const [learners, learnersNext] = [readIds(reader), readIds(reader)];
+  const voters = readIds(reader);
+  const votersOutgoing = readIds(reader);
+  const learners = readIds(reader);
+  const learnersNext = readIds(reader);
   return { ...position, configuration: { voters, votersOutgoing, learners, learnersNext, autoLeave } };
 }
 

@@ -24,7 +24,8 @@ class DeltaWriter {
   write(bytes: Uint8Array, start: number, end: number): this {
     const old = this.#old;
     const length = Math.min(bytes.length, end - start);
-    let [head, tail] = [0, 0];
+    let head = 0;
+    let tail = 0;
     while (head < length && bytes[head] === old[start + head]) head += 1;
     while (head + tail < length && bytes[bytes.length - 1 - tail] === old[end - 1 - tail]) tail += 1;
     this.#copy(start, head);

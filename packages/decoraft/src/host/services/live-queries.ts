@@ -63,7 +63,8 @@ const deltas = new WeakMap<Uint8Array, WeakMap<Uint8Array, Uint8Array>>();
 /** Returns the change from the value that a client has, if that is much shorter than the new value. */
 function findDelta(sent: Outcome | undefined, outcome: Outcome, maxBytes: number): Outcome | undefined {
   if (sent?.kind !== 'value' || outcome.kind !== 'value') return undefined;
-  const [old, { value }] = [sent.value, outcome];
+  const old = sent.value;
+  const { value } = outcome;
   if (value.length < MIN_DELTA_BYTES || Math.max(old.length, value.length) > maxBytes - RESPONSE_HEAD_BYTES)
     return undefined;
   const byValue = deltas.get(old) ?? new WeakMap<Uint8Array, Uint8Array>();

@@ -19,11 +19,11 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '19654f58e471',
+    id: '24c3959fe113',
     release: 1,
     fingerprint: {
       'command assign': 'd10ea9bbd051',
-      'command claim': '2b836570fccd',
+      'command claim': '887f8eeb5cb3',
       'command create': '94053e415456',
       'command drain': '458d85871d10',
       'command finishSplit': 'b144f0a3dc7d',
@@ -38,7 +38,7 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../placement-table.machine.ts': 'd6c47e93',
+    '../placement-table.machine.ts': '98cbe3be',
     '../splits.ts': '6649591b',
   },
 });

@@ -138,7 +138,10 @@ export class Visitor {
   async #verify(proof: Proof): Promise<boolean> {
     const identity = await this.#gate.authenticator!.authenticate(proof);
     if (JSON.stringify(identity.principal) !== JSON.stringify(this.caller!.principal)) return false;
-    if (proof === this.#proof) [this.#identity, this.#reviews] = [identity, 0];
+    if (proof === this.#proof) {
+      this.#identity = identity;
+      this.#reviews = 0;
+    }
     return true;
   }
 }

@@ -198,7 +198,8 @@ export class Account {
     const countedMs = Math.min(workMs, MAX_WORK_MS);
     // The work has happened before now, and that time has paid for a part of it.
     const startMs = nowMs - countedMs;
-    const [fromMs, costMs] = [Math.max(this.#paidMs, startMs), (countedMs * 1_000) / this.quotas.workMs];
+    const fromMs = Math.max(this.#paidMs, startMs);
+    const costMs = (countedMs * 1_000) / this.quotas.workMs;
     const inCrowdMs = Math.min(fromMs + costMs * this.#shared.price, nowMs + BURST_MS + MAX_CROWD_DELAY_MS);
     this.#paidMs = Math.max(fromMs + costMs, inCrowdMs);
     const sliceRate = Math.max(0.5, this.quotas.workMs / 1_000);

@@ -3,11 +3,15 @@
 /** The slices of many users add up, so together they leave the rest of the event loop to heartbeats and probes. */
 const SHARED_RATE = 0.8;
 const PERIOD_MS = 1_000;
-/** Parts of a period. Sockets, replication and garbage take about as much again as the work that is measured. */
-const [CALM, CROWDED] = [0.2, 1 / 3];
+/** The price falls while the measured work of users takes less than this part of a period. */
+const CALM = 0.2;
+/** The price rises above this part. Sockets, replication and garbage take about as much time again. */
+const CROWDED = 1 / 3;
 /** One user counts with at most this part, so that neither a burst nor a raised quota makes a crowd. */
 const MAX_SHARE = 0.125;
-const [RISE, FALL, MAX_PRICE] = [4, 1.25, 32];
+const RISE = 4;
+const FALL = 1.25;
+const MAX_PRICE = 32;
 
 export class UserLoad {
   /** The time at which all measured work is paid for, at {@link SHARED_RATE}. */

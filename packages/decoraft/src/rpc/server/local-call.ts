@@ -45,7 +45,8 @@ export async function callLocally(
     methodId(call.method),
   );
   if (method.kind !== 'unary') throw new DecoraftError('Unimplemented', `${fullName} is not a unary method`);
-  const [startedMs, ended] = [clock.monotonicMs(), new AbortController()];
+  const startedMs = clock.monotonicMs();
+  const ended = new AbortController();
   const context: CallContext = {
     get signal() {
       return ended.signal;

@@ -218,7 +218,10 @@ class MessageLimit {
     let sinceMs = -Infinity;
     const countControlFrame = (): void => {
       const nowMs = performance.now();
-      if (nowMs - sinceMs > 1_000) [sinceMs, controlFrames] = [nowMs, 0];
+      if (nowMs - sinceMs > 1_000) {
+        sinceMs = nowMs;
+        controlFrames = 0;
+      }
       if (++controlFrames === MAX_CONTROL_FRAMES_PER_SECOND) webSocket.terminate();
     };
     webSocket.on('ping', countControlFrame).on('pong', countControlFrame);

@@ -134,7 +134,8 @@ export class ClusterBootstrap implements BootstrappingNode {
 
   /** A wrong address in a list must not lead this node into another cluster. */
   #withoutMisplaced(survey: Survey): Survey {
-    const [found, failures] = [new Map(survey.found), [...survey.failures]];
+    const found = new Map(survey.found);
+    const failures = [...survey.failures];
     for (const { address, id } of this.#options.peers.list ?? []) {
       const actual = getNodeName(found.get(address)?.id ?? id);
       if (actual === id) continue;

@@ -232,7 +232,8 @@ export class GroupLifecycle implements GroupHost {
     } catch (damage) {
       if (!isRepairable(damage)) throw damage;
       const { discovery, ports, service } = this;
-      const [{ peers }, { signal }] = [this.#location, this.#stopping];
+      const { peers } = this.#location;
+      const { signal } = this.#stopping;
       const repair = await SnapshotRepair.prepare({ damage, discovery, log, peers, ports, service, signal });
       void this.#runAfterRepair(log, context, repair);
     }

@@ -148,7 +148,8 @@ export class NodeGroups {
 
 /** Never drops errors, and lets no level crowd out another. */
 function throttleByLevel({ clock, logger }: NodePorts): Logger {
-  const [info, warn] = [new ThrottledLogger(logger, clock), new ThrottledLogger(logger, clock)];
+  const info = new ThrottledLogger(logger, clock);
+  const warn = new ThrottledLogger(logger, clock);
   const loggers = { debug: logger, info, warn, error: logger };
   return { log: (level, message, fields) => loggers[level].log(level, message, fields) };
 }

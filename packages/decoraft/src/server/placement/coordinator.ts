@@ -79,7 +79,9 @@ export class Coordinator {
     if (node.state.term !== this.#term) {
       const { term } = node.state;
       await view.catchUp();
-      [this.#term, this.#contacts, this.#nextPollMs] = [term, new Map(), 0];
+      this.#term = term;
+      this.#contacts = new Map();
+      this.#nextPollMs = 0;
     }
     // Until then, members may run a build without placement, and would count as down.
     const isActive = PLACEMENT_NAME in view.main.versions;
@@ -154,7 +156,9 @@ export class Coordinator {
   ): { stalled: ReadonlySet<string>; weakened: ReadonlySet<string> } {
     const nowMs = this.#ports.clock.monotonicMs();
     const living = new Set(nodes.filter(({ state }) => state !== 'dead').map(({ id }) => id));
-    const [moves, stalled, weakened] = [new Map<string, Move>(), new Set<string>(), new Set<string>()];
+    const moves = new Map<string, Move>();
+    const stalled = new Set<string>();
+    const weakened = new Set<string>();
     for (const { leaving, name, revision } of groups.filter(isMoving)) {
       const deadCount = leaving.filter((id) => !living.has(id)).length;
       const known = this.#moves.get(name);

@@ -24,8 +24,10 @@ import type { ClusterView, TableCopy } from './cluster-view.js';
 import type { Declarations } from './declarations.js';
 
 const RETRY_MS = 1_000;
-/** A start that keeps failing is a warning after a few seconds, and then once a minute. */
-const [QUIET_FAILURES, WARN_EVERY] = [3, 60];
+/** A replica that keeps failing to start logs its first warning after this many failures, a few seconds. */
+const QUIET_FAILURES = 3;
+/** The number of failures between further warnings, about a minute. */
+const WARN_EVERY = 60;
 /** After this time, the table may name other members, or no longer this node. */
 const JOIN_TIMEOUT_MS = 3_000;
 /** The number of replicas that enter their groups at the same time. */
@@ -93,7 +95,8 @@ export class Replicas {
    */
   isInTransit(name: string): boolean {
     const { main, table } = this.#options.view;
-    const [replica, entry] = [this.running.get(name), table.groups.get(name)];
+    const replica = this.running.get(name);
+    const entry = table.groups.get(name);
     if (!replica || !entry) return false;
     if (this.#founding.has(name)) return true;
     return !replica.isVoter && (entry.joining.includes(main.id) || !entry.nodes.includes(main.id));

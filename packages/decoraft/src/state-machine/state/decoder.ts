@@ -172,7 +172,8 @@ export class StateDecoder {
   }
 
   #begin(number: number): OpenContainer {
-    const [container, code] = [this.#objects[number] ?? DISCARDED, this.#codes[number]!];
+    const container = this.#objects[number] ?? DISCARDED;
+    const code = this.#codes[number]!;
     const tag = Math.floor(code / FLAG_VALUES);
     if (tag === TAG.irregular) this.#beginIrregular(container);
     const count = this.#reader.u32();

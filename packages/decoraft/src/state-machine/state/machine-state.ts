@@ -67,7 +67,8 @@ export class PendingFields {
 
   copy(): PendingFields {
     const copy = new PendingFields();
-    [copy.#names, copy.#initial] = [this.#names, this.#initial];
+    copy.#names = this.#names;
+    copy.#initial = this.#initial;
     return copy;
   }
 

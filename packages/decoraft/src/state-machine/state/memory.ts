@@ -43,7 +43,8 @@ export function weighState(state: object): number {
 /** Returns the size of everything that the properties of an object reach. Calls no getter. */
 export function measureBytes(root: object): number {
   const objects = new Set([root]);
-  let [bytes, hiddenBytes] = [0, 0];
+  let bytes = 0;
+  let hiddenBytes = 0;
   const add = (value: unknown): void => {
     if (typeof value === 'object' && value !== null) objects.add(value);
     else bytes += getShallowBytes(value);

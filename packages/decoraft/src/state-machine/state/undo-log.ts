@@ -567,7 +567,8 @@ class CollectionHandler extends Handler<Collection> {
     this.#cursor ??= this.target.keys();
     while (!this.#first || (!this.#first.done && !this.#isKept(this.#first.value)))
       this.#first = this.#cursor.next();
-    const [first, target] = [this.#first, this.target];
+    const first = this.#first;
+    const target = this.target;
     if (!first.done) {
       yield toItem(first.value, target instanceof Map ? target.get(first.value) : first.value);
       let isAfterFirst = false;

@@ -40,7 +40,8 @@ export class DirectoryStore implements ObjectStore {
       return nodeDisk.open(temporaryPath, 'create');
     });
     try {
-      let [doneBytes, flushedBytes] = [0, 0];
+      let doneBytes = 0;
+      let flushedBytes = 0;
       for await (const chunk of data) {
         const position = doneBytes;
         await call(() => writeAll(file, chunk, position));

@@ -232,13 +232,16 @@ async function* splitIntoParts(
   data: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<{ readonly body: Uint8Array; readonly isLast: boolean }> {
   let pieces: Uint8Array[] = [];
-  let [bytes, count] = [0, 0];
+  let bytes = 0;
+  let count = 0;
   const getSize = (): number => PART_BYTES * 2 ** Math.floor(count / PARTS_PER_SIZE);
   for await (let chunk of data) {
     while (bytes + chunk.length > getSize()) {
       const room = getSize() - bytes;
       yield { body: concatBytes([...pieces, chunk.subarray(0, room)]), isLast: false };
-      [pieces, bytes, chunk] = [[], 0, chunk.subarray(room)];
+      pieces = [];
+      bytes = 0;
+      chunk = chunk.subarray(room);
       count += 1;
     }
     pieces.push(chunk);

@@ -44,7 +44,8 @@ export class Gaps {
   }
 
   #findEndingAfter(key: RowKey): number {
-    let [low, high] = [0, this.#gaps.length];
+    let low = 0;
+    let high = this.#gaps.length;
     while (low < high) {
       const middle = (low + high) >> 1;
       if (this.#gaps[middle]!.to <= key) low = middle + 1;

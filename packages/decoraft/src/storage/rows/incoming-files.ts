@@ -57,7 +57,8 @@ export class IncomingFiles {
   /** Begins at the first byte, or at the position that an earlier process has reached. */
   async begin({ resumes = false } = {}): Promise<void> {
     await this.close();
-    [this.#missing, this.#completeBytes] = [[...this.#files], 0];
+    this.#missing = [...this.#files];
+    this.#completeBytes = 0;
     if (this.isComplete) return;
     await withDiskFullError(this.#path, DESCRIPTION, () => this.#disk.createDirectory(this.#path));
     for (const { bytes, name } of resumes ? this.#files : []) {

@@ -37,8 +37,9 @@ const SCRUB_INTERVAL_MS = 30_000;
 /** The binding applies the first two to the lower and the upper bound, also in reverse. */
 const SCAN_OPTIONS = { exclusiveStart: false, inclusiveEnd: false, asyncIO: false };
 
-/** Each blocks one of the four threads that the logs of all groups need for their writes. */
-const [checkpoints, compactions] = [new Semaphore(2), new Semaphore(1)];
+// Each checkpoint or compaction blocks one of the four threads that the logs of all groups need for their writes.
+const checkpoints = new Semaphore(2);
+const compactions = new Semaphore(1);
 
 /** The engine overwrites it at its next read. `end` is absent if the value fills it. */
 type SharedBuffer = Buffer & { readonly end?: number };
@@ -128,7 +129,8 @@ export class RocksRows implements RowDatabase {
   }
 
   checkpoint(bytes: number): Promise<RowCheckpoint> {
-    const [database, earlier] = [this.#database!, this.#checkpointing];
+    const database = this.#database!;
+    const earlier = this.#checkpointing;
     const creating = this.#directory.createCheckpoint(async (path) => {
       try {
         await earlier;
@@ -166,7 +168,8 @@ export class RocksRows implements RowDatabase {
     const { from, isKeysOnly, isReversed: reverse = false, to } = range;
     const [start, end] = reverse ? [to, from] : [from, to];
     const options = { start, end, reverse, values: !isKeysOnly, ...SCAN_OPTIONS };
-    let [bound, sinceMs] = [start, performance.now()];
+    let bound = start;
+    let sinceMs = performance.now();
     const noteStep = (next: RowKey): void => {
       if (performance.now() - sinceMs < SLOW_STEP_MS || database.readOnly) return;
       this.#gaps.add(reverse ? { ...range, from: next, to: bound } : { ...range, from: bound, to: next });
@@ -174,7 +177,8 @@ export class RocksRows implements RowDatabase {
     for (const { key, value } of database.getRange(options) as Iterable<EngineRow>) {
       noteStep(reverse ? `${key}\0` : key);
       yield [key, value ? toBytes(value) : NO_BYTES];
-      [bound, sinceMs] = [reverse ? key : `${key}\0`, performance.now()];
+      bound = reverse ? key : `${key}\0`;
+      sinceMs = performance.now();
     }
     noteStep(end);
   }

@@ -67,7 +67,8 @@ export class RowDirectory {
 
   /** See `StoredSnapshot.openRows`. */
   async open({ files, folder }: ListedFiles, mode: 'copy' | 'read'): Promise<RowDatabase | undefined> {
-    const [path, first] = [this.folders.getPath(folder), files[0]];
+    const path = this.folders.getPath(folder);
+    const first = files[0];
     if (!first) return undefined;
     if (first.name === SINGLE_FILE) return new SingleFileDatabase(this).load(path, first);
     const open = await loadEngine();

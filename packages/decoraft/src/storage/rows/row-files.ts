@@ -57,9 +57,11 @@ export async function* readRowFile(
     const bytes = await file.size();
     if (bytes !== listed.bytes)
       throw corrupted(path, bytes, `the file ends here but should have ${listed.bytes} bytes`);
-    let [at, checksum] = [from, 0];
+    let at = from;
+    let checksum = 0;
     for await (const piece of readPieces(file, from, bytes)) {
-      [at, checksum] = [at + piece.length, crc32(piece, checksum)];
+      at += piece.length;
+      checksum = crc32(piece, checksum);
       if (from === 0 && at === bytes && checksum !== listed.checksum)
         throw corrupted(path, 0, 'the checksum of the file does not match');
       yield piece;

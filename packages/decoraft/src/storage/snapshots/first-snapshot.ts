@@ -13,7 +13,8 @@ export async function beginWithSnapshot(
   metadata: SnapshotMetadata,
   read: (dataBytes?: number) => AsyncIterable<Uint8Array>,
 ): Promise<void> {
-  let [dataBytes, checksum] = [0, 0];
+  let dataBytes = 0;
+  let checksum = 0;
   for await (const chunk of read()) {
     dataBytes += chunk.length;
     checksum = crc32(chunk, checksum);

@@ -103,7 +103,8 @@ export class IncomingSnapshotFile implements IncomingSnapshot {
   }
 
   async write(chunk: Uint8Array): Promise<void> {
-    const [end, totalBytes] = [this.receivedBytes + chunk.length, getContentBytes(this.header)];
+    const end = this.receivedBytes + chunk.length;
+    const totalBytes = getContentBytes(this.header);
     if (end > totalBytes) {
       throw new DecoraftError(
         'InvalidArgument',

@@ -190,13 +190,15 @@ class LinkedOrder {
   }
 
   remove(number: number): void {
-    const [previous, next] = [this.#previous[number] ?? END, this.after(number)];
+    const previous = this.#previous[number] ?? END;
+    const next = this.after(number);
     this.#next[previous] = next;
     if (next !== END) this.#previous[next] = previous;
   }
 
   restore(number: number): void {
-    const [previous, next] = [this.#previous[number] ?? END, this.after(number)];
+    const previous = this.#previous[number] ?? END;
+    const next = this.after(number);
     this.#next[previous] = number;
     if (next !== END) this.#previous[next] = number;
   }

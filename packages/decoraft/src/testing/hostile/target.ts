@@ -38,7 +38,10 @@ export class Target extends StateMachine {
 
   /** Throws after its writes if `fails` is true. */
   @cmd put(key: string, position: number, value: unknown, fails: boolean): void {
-    if (++this.writes % MAX_WRITES === 0) [this.byKey, this.list] = [{}, []];
+    if (++this.writes % MAX_WRITES === 0) {
+      this.byKey = {};
+      this.list = [];
+    }
     this.byKey[key] = value;
     this.list[position] = position;
     if (fails) throw new Error(key);

@@ -24,7 +24,7 @@ export const ShardWeights: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../../ring.ts': '9ab6d1e0',
+    '../../ring.ts': '3c747ed4',
     '../shard-weights.machine.ts': 'cd1a91f2',
   },
 });

@@ -213,7 +213,8 @@ function compareAt(
   // Two invalid dates are equal: both have the time NaN.
   if (first instanceof Date)
     return Object.is(first.getTime(), (second as Date).getTime()) ? undefined : differ();
-  const [ours, theirs] = [getParts(first), getParts(second)];
+  const ours = getParts(first);
+  const theirs = getParts(second);
   for (const [at, [segment, part]] of ours.entries()) {
     const other = theirs[at];
     if (other?.[0] !== segment) return differ();
@@ -403,7 +404,8 @@ export class DoubleExecutionVerifier implements CommandVerifier {
         ...difference,
       });
     } else if (second && !first.isRefused) {
-      const [replay, tables] = [timers.replay(), run.tables?.reopen()];
+      const replay = timers.replay();
+      const tables = run.tables?.reopen();
       const secondRun = withClockOffset(() =>
         this.#observe(
           { machine: second, timers: replay, tables, position: { ...position, ordinals } },

@@ -95,7 +95,8 @@ export class EntityStores implements Feature {
   }
 
   #reportFailure(machine: string, key: string, error: DecoraftError): void {
-    const [code, message] = [error.code, getErrorMessageWithoutCode(error)];
+    const code = error.code;
+    const message = getErrorMessageWithoutCode(error);
     const { effects, visibleIndex: index } = this.#core;
     effects.addEffects([{ kind: 'entity-failed', index, machine, key, code, message }]);
   }

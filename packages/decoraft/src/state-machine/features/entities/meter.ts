@@ -11,10 +11,14 @@ import { readMany } from '../../../protocol/index.js';
 /** Stands for all principals without quotas. */
 export const NO_USER = '';
 
-/** The allowance of a command, and of each byte of its arguments. */
-const [COMMAND_BYTES, ARGUMENT_FACTOR] = [384, 4];
-/** An entity is measured when the allowances reach this part of its size, or that many bytes. */
-const [UNMEASURED_FRACTION, MAX_UNMEASURED_BYTES] = [1 / 16, 32_768];
+/** The allowance of any command. */
+const COMMAND_BYTES = 384;
+/** The further allowance for each byte of a command's arguments. */
+const ARGUMENT_FACTOR = 4;
+/** An entity is measured when the allowances reach this part of its size. */
+const UNMEASURED_FRACTION = 1 / 16;
+/** A large entity is measured earlier, when the allowances reach this many bytes. */
+const MAX_UNMEASURED_BYTES = 32_768;
 const MAX_UNMEASURED_MS = 1_000;
 
 export type Share = readonly [user: string, bytes: number];

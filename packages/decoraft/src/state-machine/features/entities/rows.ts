@@ -21,8 +21,13 @@ import { NO_ENTRIES } from '../../replica/indexes/stored-entries.js';
 import { type EntityHeader, getNextDueMs } from './record.js';
 import { compareUsage } from './usage.js';
 
-/** The first byte of each row's key. The key of the entity, or the ID of the user, comes last. */
-const [RECORD, DUE_TIME, SESSION, FAILED, USAGE] = ['\x01', '\x02', '\x03', '\x04', '\x05'];
+// The first byte of each row's key. The key of the entity, or the ID of the user, comes last.
+const RECORD = '\x01';
+const DUE_TIME = '\x02';
+const SESSION = '\x03';
+const FAILED = '\x04';
+const USAGE = '\x05';
+
 const NUMBERED_PREFIX_BYTES = 9;
 /** The key of a row is limited, so a hash stands for the rest of a longer ID. */
 const MAX_USER_BYTES = 256;
@@ -116,7 +121,8 @@ export class EntityRows {
       for (const [user, change] of compareUsage(before, after)) this.#addUsage(user, change);
     if (before.timers !== after.timers) {
       this.timerCount += after.timers.length - before.timers.length;
-      const [fromMs, toMs] = [getNextDueMs(before), getNextDueMs(after)];
+      const fromMs = getNextDueMs(before);
+      const toMs = getNextDueMs(after);
       this.#move(DUE_TIME, key, [fromMs].filter(Number.isFinite), [toMs].filter(Number.isFinite));
       this.nextDueMs = Math.min(this.nextDueMs, toMs);
     }

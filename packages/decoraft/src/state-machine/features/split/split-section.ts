@@ -150,9 +150,13 @@ function readPurge(reader: ByteReader): SplitState['purge'] {
 }
 
 function readLink(reader: ByteReader): Link {
-  const [group, lane, received] = [reader.text(), reader.text() as Lane, reader.u53()];
-  const [confirmed, isOutdated] = [reader.u53(), reader.u8() === 1];
-  const [outgoing, incomplete] = [readItemParts(reader), readItemParts(reader)];
+  const group = reader.text();
+  const lane = reader.text() as Lane;
+  const received = reader.u53();
+  const confirmed = reader.u53();
+  const isOutdated = reader.u8() === 1;
+  const outgoing = readItemParts(reader);
+  const incomplete = readItemParts(reader);
   const outgoingBytes = outgoing.reduce((sum, { bytes }) => sum + bytes.length, 0);
   return { group, lane, received, confirmed, isOutdated, outgoing, outgoingBytes, incomplete };
 }

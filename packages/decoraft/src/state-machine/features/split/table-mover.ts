@@ -47,7 +47,8 @@ export class TableMover {
   noteChange(machine: MachineId, row: RowKey): void {
     const { copy } = this.#split.state;
     if (!copy?.hasBegun || !this.#replica.entities.stores.has(machine)) return;
-    const [{ from, to }, cursor] = [toSlotRows(copy.child), copy.rowCursor];
+    const { from, to } = toSlotRows(copy.child);
+    const cursor = copy.rowCursor;
     const isSent = !cursor || (machine === cursor.machine ? row <= cursor.after : machine < cursor.machine);
     if (isSent && row >= from && row < to) this.#split.addChange(copy.changedRows, machine, row);
   }

@@ -12,8 +12,10 @@ import type { WatchedRows } from '../calls/live-queries.js';
 import type { Ownership } from '../seams.js';
 import type { Entries, StoredEntry } from './stored-entries.js';
 
-/** The first byte of each row's key. The ID of the index follows. */
-const [ENTRY, FAILURE, COUNT] = ['\x20', '\x21', '\x22'];
+// The first byte of each row's key. The ID of the index follows.
+const ENTRY = '\x20';
+const FAILURE = '\x21';
+const COUNT = '\x22';
 /** The key of an entry that a sweep could not compute. No encoded key equals it. */
 export const FAILED = '\xff';
 
@@ -75,7 +77,9 @@ export class IndexRows {
     const base = ENTRY + id;
     const items: PartItem[] = [];
     let rest = toRowRange({ base, kind: 'index', place }, range, parseCursors(id, range, place));
-    for (let [skipped, bytes] = [0, 0]; this.#ownership.holdsAnyKey;) {
+    let skipped = 0;
+    let bytes = 0;
+    while (this.#ownership.holdsAnyKey) {
       const wanted = range.limit + 1 - items.length + skipped;
       const rows = this.#rows.list(rest, wanted);
       for (const [row, value] of rows) {

@@ -24,7 +24,8 @@ export interface StoredFields {
 }
 
 export function createStep(step: Omit<MigrationStep, 'retyped'>): MigrationStep {
-  const [older, newer] = [step.before.table.state, step.after.table.state];
+  const older = step.before.table.state;
+  const newer = step.after.table.state;
   const changes =
     older && newer ? findFieldChanges({ ...older, fields: carryFields(older.fields, step) }, newer) : [];
   return { ...step, retyped: new Set(changes.map(({ field }) => field)) };
@@ -153,7 +154,9 @@ function mergeResult(old: Fields, result: unknown, step: MigrationStep, where: s
   const refuse = (problem: string) => new DecoraftError('InvalidArgument', `${where} ${problem}`);
   const { table, tables } = step.after;
   if (!isPlainObject(result)) throw refuse('must return a plain object with the fields that change');
-  const [fields, names, changed] = [carryFields(old, step), listFields(table), new Set(step.retyped)];
+  const fields = carryFields(old, step);
+  const names = listFields(table);
+  const changed = new Set(step.retyped);
   for (const [field, value] of Object.entries(result)) {
     if (!names.includes(field)) {
       // `...old` also copies the fields that the migration renames or drops.

@@ -75,7 +75,8 @@ export function convertRows(tables: NewRows, step: MigrationStep): void {
 /** @throws DecoraftError `InvalidArgument` for a row that `set` would refuse, or that would replace another. */
 export function setInitialRows({ instance, name: machine }: RegisteredMachine, tables: NewRows): void {
   const encoded = Object.entries(tables).map(([name, given]) => {
-    const [field, where] = [getTable(instance, name), `${machine}.${name}`];
+    const field = getTable(instance, name);
+    const where = `${machine}.${name}`;
     const rows = Array.from(given, ([key, value]) => encodeRow(field, encodeKey(key, where), value, where));
     if (new Set(rows.map(({ key }) => key)).size === rows.length) return [name, rows] as const;
     throw new DecoraftError(

@@ -94,7 +94,8 @@ export class Upgrades {
   #switch(definition: MachineDefinition, index: number): MachineUpgraded | MigrationFailed {
     const { activations } = this.#machines;
     const { machine: id, name, version: to } = definition;
-    const [machine, instances] = [this.#machines.find(id)!, this.#machines.getInstances(id)];
+    const machine = this.#machines.find(id)!;
+    const instances = this.#machines.getInstances(id);
     const table = toActivatedOperations(definition);
     const runnable = machine.select(table);
     const before = activations.of(id);

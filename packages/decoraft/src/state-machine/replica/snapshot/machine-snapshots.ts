@@ -52,7 +52,8 @@ export function decodeMachines(
     ...machines.active().filter(({ id }) => !tables.has(id)),
   ];
   const decoded = versions.map((version) => {
-    const [instances, table] = [machines.getInstances(version.id), tables.get(version.id)];
+    const instances = machines.getInstances(version.id);
+    const table = tables.get(version.id);
     const stored = states.find(({ machine }) => machine === version.id)?.decoder;
     return { version, table, instances, install: instances.decode(version, table, stored) };
   });

@@ -152,7 +152,8 @@ export class ReplicaView {
    */
   close(reason?: DecoraftError): void {
     if (this.#isClosed) return;
-    [this.#isClosed, this.#failure] = [true, reason];
+    this.#isClosed = true;
+    this.#failure = reason;
     this.#outputs.return();
     this.rows.close();
     for (const state of this.#states) state.close();
@@ -185,7 +186,8 @@ export class ReplicaView {
     }
     let unpausedBytes = 0;
     for (const { close, machine, onEncoded, source } of this.#states) {
-      const [blocks, hasher] = [new BlockWriter(), new Hasher128()];
+      const blocks = new BlockWriter();
+      const hasher = new Hasher128();
       let stateBytes = 0;
       chunks.add(machineHead(machine));
       for (let bytes = source.next(); bytes; bytes = source.next()) {

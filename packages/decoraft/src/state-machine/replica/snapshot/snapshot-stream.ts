@@ -30,7 +30,10 @@ import { getSection, type Section } from './sections.js';
  * its length need not be known in advance.
  */
 const FORMAT = 8;
-const [END, MACHINE, SECTION_CHUNK, SECTION_TEXTS] = [0, 1, 2, 3];
+const END = 0;
+const MACHINE = 1;
+const SECTION_CHUNK = 2;
+const SECTION_TEXTS = 3;
 
 /** The size of every snapshot chunk except the last. */
 export const CHUNK_BYTES = 256 * 1024;
@@ -86,7 +89,8 @@ export class FixedSizeChunker {
 
   #cut(length: number): Uint8Array {
     const cut = new Uint8Array(length);
-    let [at, used] = [0, 0];
+    let at = 0;
+    let used = 0;
     for (const [number, piece] of this.#pieces.entries()) {
       const taken = piece.subarray(0, length - at);
       cut.set(taken, at);
@@ -256,7 +260,8 @@ function* parse(createDecoder: CreateDecoder, onChunk?: OnSectionChunk): Parser<
   const states: StoredMachine[] = [];
   let tag = yield* byte();
   for (; tag === SECTION_CHUNK || tag === SECTION_TEXTS; tag = yield* byte()) {
-    const [name, chunk] = [bytesToKey(yield* sized()), yield* sized()];
+    const name = bytesToKey(yield* sized());
+    const chunk = yield* sized();
     if (!head.sections.has(name)) throw corrupted('a chunk belongs to no section');
     onChunk?.(name, chunk, tag === SECTION_CHUNK);
   }

@@ -5,7 +5,7 @@ import { decodeState } from '../../state/decoder.js';
 import { getTable, initialRows } from '../../state/table-fields.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { Draft } from './draft.js';
-import { type Command, OpenTable, type Write } from './open-table.js';
+import { type Command, OpenTable, type Write } from './table-methods.js';
 import type { Demand, OpenTables } from './open-tables.js';
 import { TableRows } from './table-rows.js';
 import type { TableStore } from './table-store.js';
