@@ -19,7 +19,7 @@ export function renderHook<Props, Result>(
   const document = { nodeType: 9, addEventListener: () => undefined };
   const container = { ...document, nodeType: 1, tagName: 'div', ownerDocument: document };
   vi.stubGlobal('window', { HTMLIFrameElement: Object });
-  const root = createRoot(container as never);
+  const root = createRoot(container);
   onTestFinished(async () => {
     root.unmount();
     // React's scheduler may have a last task, which reads `window`.

@@ -1,4 +1,4 @@
-/** Each client must refuse these itself, because the encoding of a call drops undefined and unknown options. */
+/** Each client must refuse these itself, because the encoding of a call may drop undefined and unknown options. */
 import { Queues, ReplicatedMap, ReplicatedSet } from '@decoraft/collections';
 import { Queue, ReplicatedMapClient, ReplicatedSetClient } from '@decoraft/collections/client';
 import { getLiveQuery } from 'decoraft/client';

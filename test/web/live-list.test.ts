@@ -126,7 +126,7 @@ it('a list has few queries while rows come and go, and none after its unmount', 
 it('equal arguments keep a list, and other ones start a new one', async () => {
   const { board, cluster, expectShown } = await startBoard([1, 2, 3]);
   await cluster.during(board.put([7], 'b', null));
-  const list = renderHook((topic: string) => useLiveList(board.about, topic, { limit: 2 }), 'a');
+  const list = renderHook((topic: string) => useLiveList(board.about, topic, { limit: 2 }), 'a' as string);
   await expectShown(list, [1, 2]);
   list.current.loadMore();
   await expectShown(list, [1, 2, 3]);

@@ -89,7 +89,7 @@ export function checkOptionNames(what: string, options: object, known: readonly 
 
 /**
  * Refuses a filter that is present but `undefined`. It would select everything, for example after a failed lookup.
- * A client must check this, because the encoding of a call drops such an option.
+ * A client must check this, because the encoding of a call may drop such an option.
  */
 export function checkFilter(what: string, options: object, name: string): void {
   if (!(name in options) || Reflect.get(options, name) !== undefined) return;

@@ -7,7 +7,7 @@ export type LiveQueries<Client, Name extends keyof Client> = {
     : never;
 };
 
-type Query = (...args: never[]) => unknown;
+type Method = (...args: never[]) => unknown;
 
 /**
  * Copies the queries of a generated client to its typed client.
@@ -18,14 +18,14 @@ export function adoptQueries<Calls extends { readonly live: object }>(
   client: object,
   calls: Calls,
   names: readonly (keyof Calls)[],
-  checks: { readonly [Name in keyof Calls]?: Query } = {},
+  checks: { readonly [Name in keyof Calls]?: Method } = {},
 ): void {
-  const live = { ...calls.live } as Record<keyof Calls, Query>;
+  const live = { ...calls.live } as Record<keyof Calls, Method>;
   Object.assign(client, Object.fromEntries(names.map((name) => [name, calls[name]])), { live });
   for (const name of names) {
     const check = checks[name];
     if (!check) continue;
-    const query = addCheck(check, calls[name] as Query);
+    const query = addCheck(check, calls[name] as Method);
     const rejectingQuery = async (...args: never[]): Promise<unknown> => query(...args);
     live[name] = addCheck(check, live[name]);
     // `getLiveQuery`, and so each React hook, finds the live twin of a query through these two properties.
@@ -33,7 +33,7 @@ export function adoptQueries<Calls extends { readonly live: object }>(
   }
 }
 
-function addCheck(check: Query, query: Query): Query {
+function addCheck(check: Method, query: Method): Method {
   return (...args) => {
     check(...args);
     return query(...args);

@@ -85,7 +85,7 @@ const RANGE_OPTIONS: SelectionOptions = {
 
 /**
  * Refuses unknown options, and filters that are `undefined`. A client must call this before it encodes the range,
- * because the encoding drops both.
+ * because the encoding may drop both.
  *
  * @throws DecoraftError `InvalidArgument`
  */

@@ -46,13 +46,8 @@ it('the key of an index takes any string, and keeps the order of its first 400 b
   const property = fc.property(long, long, (one, other) => {
     const encoded = encodeKey([one, 7], 'here', 'index');
     const otherEncoded = encodeKey([other, 7], 'here', 'index');
-    const [[start, number], end] = decodeKey(encoded, 0) as [[string, number], number];
-    expect([one.startsWith(start), start.length >= 394, number, end]).toEqual([
-      true,
-      true,
-      7,
-      encoded.length,
-    ]);
+    const [[start, last], end] = decodeKey(encoded, 0) as [[string, number], number];
+    expect([one.startsWith(start), start.length >= 394, last, end]).toEqual([true, true, 7, encoded.length]);
     expect(encoded === otherEncoded).toBe(one === other);
     if (start === one || !other.startsWith(start))
       expect(encoded < otherEncoded).toBe(compareKeys(one, other) < 0);
