@@ -38,7 +38,11 @@ export const elections: Feature = {
             if (random() < 0.7) return lead();
             const changes: LeaderChange[] = [];
             const unsubscribe = await election.onLeaderChanged((change) => changes.push(change));
-            await lead().finally(unsubscribe);
+            try {
+              await lead();
+            } finally {
+              await unsubscribe();
+            }
             assertOrder(changes);
           },
         };

@@ -28,12 +28,14 @@ export const members: Feature = {
   // The simulator has no membership on nodes that place groups.
   excludes: ['drains', 'splits'],
   create(run) {
-    const { faults, stress, tiedClients } = drawConditions(run);
+    const { faults, nodes, stress, tiedClients } = drawConditions(run);
     const hasHarmlessFaults = Object.entries(faults).every(
       ([kind, weight]) => weight === 0 || HARMLESS_FAULTS.includes(kind),
     );
     const isOverloaded = stress || run.has('limits');
-    const doHeartbeatsArrive = hasHarmlessFaults && !isOverloaded && tiedClients === 0;
+    // A client with a single node may still be dialling it in vain long after its restart.
+    const hasOtherNodes = nodes > 1 && tiedClients === 0;
+    const doHeartbeatsArrive = hasHarmlessFaults && hasOtherNodes && !isOverloaded;
     const shared = { run, doHeartbeatsArrive, members: new Map<string, Member>() };
     return { membership: true, use: (context) => new Participant(context, shared) };
   },
