@@ -2,14 +2,16 @@
 import { DecoraftError, type OrderedKey, type RowKey, type RowRange } from '../../../base/index.js';
 import { decodeKey, encodeKey, type KeySpace, mayBeShortened } from '../../../rows/index.js';
 import { callPure } from '../../state/table-fields.js';
-import { decodeStoredRow, ENTRIES, type StoredRow, VALUES } from './layout.js';
+import { decodeStoredRow, ENTRIES, VALUES } from './layout.js';
 import type { DecodedRow, TableRows } from './table-rows.js';
 
-/** A row that a scan has found. Its value is not decoded yet, so the reader can check its size first. */
-export interface FoundRow {
+/** A row that a scan has found. */
+export interface FoundRow<Item> {
   /** The place of the row in its order: its encoded key, which in an index follows the encoded index key. */
   readonly position: RowKey;
-  readonly row: StoredRow;
+  readonly valueBytes: number;
+  /** Decodes the row. This is a separate call, so that a reader can check its limits first. */
+  decode(): Item;
 }
 
 /**
@@ -21,8 +23,7 @@ export interface FoundRow {
 export interface RowOrder<Item, After> extends KeySpace {
   toPosition(after: After): RowKey;
   /** Yields the first `limit` rows of a range. */
-  scan(range: RowRange, limit: number): Iterable<FoundRow>;
-  toItem(found: FoundRow): Item;
+  scan(range: RowRange, limit: number): Iterable<FoundRow<Item>>;
 }
 
 export class KeyOrder implements RowOrder<DecodedRow, OrderedKey> {
@@ -40,13 +41,11 @@ export class KeyOrder implements RowOrder<DecodedRow, OrderedKey> {
     return encodeKey(key, this.place);
   }
 
-  *scan(range: RowRange, limit: number): Iterable<FoundRow> {
-    for (const [position, bytes] of this.#rows.scan(this.base, range, limit))
-      yield { position, row: decodeStoredRow(bytes) };
-  }
-
-  toItem({ position, row }: FoundRow): DecodedRow {
-    return this.#rows.decode(position, row);
+  *scan(range: RowRange, limit: number): Iterable<FoundRow<DecodedRow>> {
+    for (const [position, bytes] of this.#rows.scan(this.base, range, limit)) {
+      const row = decodeStoredRow(bytes);
+      yield { position, valueBytes: row.value.length, decode: () => this.#rows.decode(position, row) };
+    }
   }
 }
 
@@ -88,22 +87,21 @@ export class IndexOrder implements RowOrder<IndexedRow, IndexPosition> {
     return encodeKey(indexKey, this.place, 'index') + encodeKey(key, this.place);
   }
 
-  *scan(range: RowRange, limit: number): Iterable<FoundRow> {
+  *scan(range: RowRange, limit: number): Iterable<FoundRow<IndexedRow>> {
     this.#assertBuilt(this.place);
     for (const [position] of this.#rows.scan(this.base, range, limit)) {
-      const [, keyStart] = decodeKey(position, 0);
-      const row = this.#rows.find(position.slice(keyStart));
+      const [storedIndexKey, keyStart] = decodeKey(position, 0);
+      const encodedKey = position.slice(keyStart);
+      const row = this.#rows.find(encodedKey);
       if (!row) throw new DecoraftError('Internal', `${this.place} has an entry without a row`);
-      yield { position, row };
+      const decode = (): IndexedRow => {
+        const { key, value } = this.#rows.decode(encodedKey, row);
+        if (!mayBeShortened(position)) return { indexKey: storedIndexKey, key, value };
+        // An entry has only the start of a long string. The user needs all of it, for example to pass it as `after`.
+        const indexKey = callPure(this.place, () => this.#getIndexKey(value, key));
+        return { indexKey: indexKey ?? storedIndexKey, key, value };
+      };
+      yield { position, valueBytes: row.value.length, decode };
     }
-  }
-
-  toItem({ position, row }: FoundRow): IndexedRow {
-    const [storedIndexKey, keyStart] = decodeKey(position, 0);
-    const { key, value } = this.#rows.decode(position.slice(keyStart), row);
-    if (!mayBeShortened(position)) return { indexKey: storedIndexKey, key, value };
-    // An entry has only the start of a long string. The user needs all of it, for example to pass it as `after`.
-    const indexKey = callPure(this.place, () => this.#getIndexKey(value, key));
-    return { indexKey: indexKey ?? storedIndexKey, key, value };
   }
 }

@@ -38,12 +38,12 @@ export function readRange<Item, After>(
   const items: Item[] = [];
   let bytes = 0;
   for (const found of order.scan(selected, range.limit)) {
-    bytes += found.row.value.length;
+    bytes += found.valueBytes;
     if (bytes > MAX_RANGE_BYTES) {
       const problem = `the rows of a range take more than ${MAX_RANGE_BYTES} bytes`;
       throw new DecoraftError('InvalidArgument', `${place}: ${problem}; lower its limit`);
     }
-    items.push(order.toItem(found));
+    items.push(found.decode());
   }
   return items;
 }
@@ -63,8 +63,8 @@ export function readPage<Item, After>(
   for (const found of order.scan(selected, range.limit + 1)) {
     const isFull = items.length === range.limit || bytes >= MAX_PAGE_BYTES;
     if (isFull) return { items, next: formatCursor(base, lastPosition) };
-    items.push(order.toItem(found));
-    bytes += found.position.length + found.row.value.length;
+    items.push(found.decode());
+    bytes += found.position.length + found.valueBytes;
     lastPosition = found.position;
   }
   return { items };
