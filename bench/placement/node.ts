@@ -1,6 +1,5 @@
 /** Node process of `main.ts`. */
-import { createFunctionService } from 'decoraft/parts';
-import { entities, type NodeOptions, startNode } from 'decoraft/server';
+import { createFunctionService, entities, type NodeOptions, startNode } from 'decoraft/server';
 import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
 import '../../examples/key-value/src/generated/operations.js';
 import { Room } from '../../test/entities/generated/operations.js';

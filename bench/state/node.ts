@@ -2,8 +2,7 @@
  * Node process of the benchmarks in this folder. The file `DIRECTORY.upgraded` selects the second version.
  */
 import { Queues, RateLimits, ReplicatedMap, ReplicatedSet, ResultStore } from '@decoraft/collections';
-import { createFunctionService } from 'decoraft/parts';
-import { entities, startNode } from 'decoraft/server';
+import { createFunctionService, entities, startNode } from 'decoraft/server';
 import { existsSync } from 'node:fs';
 import { getHeapStatistics } from 'node:v8';
 import { Customers, Journal, Note, Purchase, Reminder, Till } from './generated/operations.js';

@@ -1,6 +1,5 @@
 /** The default node of `withNodes`: the key-value example's machine, and a service with statistics. */
-import { createFunctionService } from 'decoraft/parts';
-import { startNode } from 'decoraft/server';
+import { createFunctionService, startNode } from 'decoraft/server';
 import { KeyValue } from '../../examples/key-value/src/key-value.machine.js';
 import '../../examples/key-value/src/generated/operations.js';
 

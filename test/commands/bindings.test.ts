@@ -1,6 +1,6 @@
 import { callFunction, openChannel } from 'decoraft/internal/rpc';
 import { CALL_METADATA, IS_LEADER } from 'decoraft';
-import { createFunctionService } from 'decoraft/parts';
+import { createFunctionService } from 'decoraft/server';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';

@@ -1,13 +1,15 @@
 import { createDeferred } from 'decoraft/internal/base';
 import { webSocketDialer } from 'decoraft/internal/rpc';
 import { type Cluster, connect, type ConnectOptions, DecoraftError, type Interceptor } from 'decoraft/client';
-import { type CallContext, createFunctionService, withContext } from 'decoraft/parts';
 import {
+  type CallContext,
+  createFunctionService,
   type DecoraftNode,
   type NodeOptions,
   type ServerInterceptor,
   type ServerRequest,
   startNode,
+  withContext,
 } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';

@@ -1,6 +1,5 @@
 /** A node of `disk.ts`. Takes a snapshot on SIGUSR2. */
-import { createFunctionService } from 'decoraft/parts';
-import { entities } from 'decoraft/server';
+import { createFunctionService, entities } from 'decoraft/server';
 import { machineId, operationId } from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { Room } from '../entities/generated/operations.js';

@@ -1,7 +1,7 @@
 import type { AppendBatch } from 'decoraft/internal/raft';
 import { connect, DecoraftError } from 'decoraft/client';
-import { memoryStorage, RaftService, RpcServer, type Storage, createFunctionService } from 'decoraft/parts';
-import { type DecoraftNode, startNode } from 'decoraft/server';
+import { memoryStorage, RaftService, RpcServer, type Storage } from 'decoraft/parts';
+import { createFunctionService, type DecoraftNode, startNode } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';

@@ -5,8 +5,8 @@
  */
 import { readFileSync } from 'node:fs';
 import { systemClock, systemRandom } from 'decoraft/internal/base';
-import { assembleNode, durableStorage, createFunctionService } from 'decoraft/parts';
-import { stderrLogger } from 'decoraft/server';
+import { assembleNode, durableStorage } from 'decoraft/parts';
+import { createFunctionService, stderrLogger } from 'decoraft/server';
 import { slowDisk } from './slow-disk.mjs';
 import { Tally } from './tally.mjs';
 

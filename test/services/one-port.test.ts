@@ -1,8 +1,7 @@
 /** Tests everything that a node can serve at once on one port. */
 import { type Cluster, connect } from 'decoraft/client';
 import { Member, Observer } from 'decoraft/membership';
-import { createFunctionService } from 'decoraft/parts';
-import { type DecoraftNode, startNode } from 'decoraft/server';
+import { createFunctionService, type DecoraftNode, startNode } from 'decoraft/server';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';

@@ -7,8 +7,8 @@ import {
   ReflectionClient,
 } from 'decoraft/client';
 import type { HealthStatus } from 'decoraft/internal/service/client';
-import { addHealth, RpcServer, createFunctionService } from 'decoraft/parts';
-import { type DecoraftNode, type NodeOptions, startNode } from 'decoraft/server';
+import { addHealth, RpcServer } from 'decoraft/parts';
+import { createFunctionService, type DecoraftNode, type NodeOptions, startNode } from 'decoraft/server';
 import { afterEach, describe, expect, it } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import '../../examples/counter/src/generated/operations.js';

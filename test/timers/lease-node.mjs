@@ -4,8 +4,8 @@
  * prints again what it applies again.
  */
 import { addMonitor } from 'decoraft/internal/server';
-import { durableStorage, RaftService, RpcServer, createFunctionService } from 'decoraft/parts';
-import { stderrLogger } from 'decoraft/server';
+import { durableStorage, RaftService, RpcServer } from 'decoraft/parts';
+import { createFunctionService, stderrLogger } from 'decoraft/server';
 import { Leases } from '../../examples/lease/dist/leases.machine.js';
 import '../../examples/lease/dist/generated/operations.js';
 

@@ -1,7 +1,7 @@
 import type { StateMachine } from 'decoraft';
 import { durableStorage } from 'decoraft/internal/storage';
-import { RaftService, RpcServer, createFunctionService } from 'decoraft/parts';
-import { type NodeSettings, stderrLogger } from 'decoraft/server';
+import { RaftService, RpcServer } from 'decoraft/parts';
+import { createFunctionService, type NodeSettings, stderrLogger } from 'decoraft/server';
 import type { NodeProbe, Routes } from './names.js';
 import { endWithParent } from './parent.js';
 import { rewired } from './rewired-dialer.js';

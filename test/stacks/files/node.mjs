@@ -1,6 +1,5 @@
 import { ReplicatedMap } from '@decoraft/collections';
-import { createFunctionService } from 'decoraft/parts';
-import { Files, startNode } from 'decoraft/server';
+import { createFunctionService, Files, startNode } from 'decoraft/server';
 
 const [id, dataDir, peers] = process.argv.slice(2);
 await startNode({

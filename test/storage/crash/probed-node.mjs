@@ -6,8 +6,8 @@
  */
 import { addMonitor } from 'decoraft/internal/server';
 import { getStatistics } from 'decoraft/internal/storage';
-import { durableStorage, RaftService, RpcServer, createFunctionService } from 'decoraft/parts';
-import { stderrLogger } from 'decoraft/server';
+import { durableStorage, RaftService, RpcServer } from 'decoraft/parts';
+import { createFunctionService, stderrLogger } from 'decoraft/server';
 import { KeyValue } from '../../../examples/key-value/dist/key-value.machine.js';
 import '../../../examples/key-value/dist/generated/operations.js';
 

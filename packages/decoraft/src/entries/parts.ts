@@ -9,8 +9,6 @@ export {
   addMonitor,
   addReflection,
   assembleNode,
-  type CallContext,
-  createFunctionService,
   durableReplicaStore,
   durableStorage,
   type JoinOptions,
@@ -31,5 +29,4 @@ export {
   type RpcServerOptions,
   type Service,
   type Storage,
-  withContext,
 } from '../server/index.js';

@@ -6,8 +6,10 @@ export {
   type Authenticate,
   type BackupDescription,
   type BackupOptions,
+  type CallContext,
   ClusterAdmin,
   type ClusterSurvey,
+  createFunctionService,
   createSecret,
   createToken,
   type DecoraftNode,
@@ -34,5 +36,6 @@ export {
   takeBackup,
   type TakeBackupOptions,
   type TokenOptions,
+  withContext,
 } from '../server/index.js';
 export { entities, type Entities, type EntityOptions } from '../state-machine/index.js';
