@@ -5,12 +5,14 @@ import { getLiveQuery } from 'decoraft/client';
 import { ByteWriter } from 'decoraft/internal/base';
 import { writeMessageSelection } from 'decoraft/internal/protocol';
 import { entities } from 'decoraft/server';
+import { testMachine } from 'decoraft/testing';
 import { expect, it, onTestFinished } from 'vitest';
 import { Order } from '../indexes/generated/operations.js';
 import { OrderClient } from '../indexes/generated/order.client.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 import { Script } from '../workflows/generated/operations.js';
 import { ScriptClient } from '../workflows/generated/script.client.js';
+import { Board } from './generated/operations.js';
 
 const readFirst = (items: AsyncIterable<unknown>): Promise<unknown> => items[Symbol.asyncIterator]().next();
 
@@ -52,4 +54,11 @@ it.each(['from', 'to', 'command', 'key'])('a selection of messages refuses an un
   expect(() => writeMessageSelection(new ByteWriter(), { state: 'failed', [name]: undefined })).toThrow(
     `selection: ${name} is undefined`,
   );
+});
+
+it('an index keeps long strings apart that were constructed to have the same Murmur3 hash', () => {
+  const start = 'https://example.com/?'.padEnd(415, 'a');
+  const board = testMachine(new Board());
+  board.put([1], `${start}victim__________________________`, null);
+  expect(board.about(start + 'ikmhhmnlbjdlgfabDZ*F)m`n!HiLbHdF', { limit: 1 }).items).toEqual([]);
 });

@@ -147,6 +147,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   '@peculiar/x509': ['rpc'],
   react: ['react'],
   '@noble/ciphers': ['state-machine'],
+  '@noble/hashes': ['rows'],
   jose: ['rpc'],
   'node:tls': ['rpc'],
   // Hashes of files and uploads, encrypted backups, and the comparison of the monitor token.

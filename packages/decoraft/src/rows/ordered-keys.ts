@@ -5,10 +5,11 @@
  * An index must accept every string that is already stored, such as a long title. So it keeps only the start of a
  * long string, followed by a hash of all of it. Equal strings still have equal keys, and others have different ones.
  */
+import { sha256 } from '@noble/hashes/sha2.js';
+import { bytesToHex } from '@noble/hashes/utils.js';
 import {
   bytesToKey,
   DecoraftError,
-  hash128,
   type KeyPart,
   type KeyRange,
   keyToBytes,
@@ -173,9 +174,14 @@ function encodeStart(text: string): RowKey {
   return bytes.replaceAll('\x01', '\x01\x02').replaceAll('\0', '\x01\x01');
 }
 
-/** Hashes the JSON of a string, which keeps lone surrogates apart. UTF-8 would replace them all by U+FFFD. */
+/**
+ * Returns 128 bits of SHA-256. Users choose these strings: with a weaker hash, one of them could construct a string
+ * that an index takes for that of another user.
+ */
 function hashString(text: string): string {
-  return hash128(new TextEncoder().encode(JSON.stringify(text)));
+  // JSON keeps lone surrogates apart. UTF-8 would replace them all by U+FFFD.
+  const digest = sha256(new TextEncoder().encode(JSON.stringify(text)));
+  return bytesToHex(digest.subarray(0, 16));
 }
 
 function decodeString(encoded: RowKey): string {
