@@ -137,6 +137,20 @@ describe('an index', () => {
     },
   );
 
+  it('refuses a command that spoils a valid entity, also before its build has reached that entity', () => {
+    class Wordy extends Ranked {
+      override ranking() {
+        return { key: this.total(), value: 'x'.repeat(this.total() > 1_000 ? 2_000 : 1) };
+      }
+    }
+    defineRelease(Wordy, Score);
+    const log = new ScoreLog(Wordy, Score, 150);
+    log.deploy(Wordy);
+    expect(log.call('add', 's99', 5_000)).toContain('the limit is 1000');
+    log.sweep();
+    expect(log.list()).toHaveLength(150);
+  });
+
   it('cannot change the state, or use the context', () => {
     class Meddling extends Ranked {
       override ranking() {

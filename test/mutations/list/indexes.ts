@@ -52,6 +52,13 @@ export const INDEXES: readonly Mutation[] = [
     replace: 'if (hadValidEntry !== null) throw thrown;',
   },
   {
+    name: 'indexes: a command spoils an entity that a build has not reached',
+    test: 'test/indexes/builds.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/indexes/machine-indexes.ts',
+    find: 'return isComplete ? stored :',
+    replace: 'return isComplete !== null ? stored :',
+  },
+  {
     name: 'indexes: a live page fails while its index is built',
     test: 'test/indexes/cluster.test.ts',
     file: 'packages/decoraft/src/client/reads/live-pages.ts',

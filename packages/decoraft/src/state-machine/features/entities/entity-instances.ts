@@ -51,7 +51,10 @@ export function createEntityInstances(
         });
       const { indexer } = store;
       const { entries: before } = header;
-      const stored = entity.exists ? before : undefined;
+      const stored =
+        entity.exists && indexer.id !== ''
+          ? indexer.complete(before, () => (hasHooks ? store.copyAwake(entity) : machine))
+          : undefined;
       let entries = NO_ENTRIES;
       const inspect = (self: RegisteredMachine): void => {
         const read = hasHooks || indexer.id === '' ? NO_ENTRIES : indexer.read(self, stored);

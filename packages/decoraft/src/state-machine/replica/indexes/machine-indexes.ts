@@ -79,9 +79,18 @@ export class MachineIndexes {
   }
 
   /**
+   * Returns the entries of an entity before a command. If the build of a new index has not reached the entity yet,
+   * this computes them, so that {@link read} can tell whether the old state or the command is to blame for an error.
+   */
+  complete(stored: Entries, getEntity: () => RegisteredMachine): Entries {
+    const isComplete = this.#active.indexes.every(({ id }) => findEntry(stored, id));
+    return isComplete ? stored : this.rebuild(stored, getEntity());
+  }
+
+  /**
    * Runs the index methods after a command. They cannot change `entity`.
    *
-   * @param stored The entries before the command; `undefined` if the command creates the entity.
+   * @param stored The result of {@link complete}; `undefined` if the command creates the entity.
    * @throws DecoraftError `CommandRejected` if a method fails for a new entity, or for one that its index covers.
    */
   read(entity: RegisteredMachine, stored: Entries | undefined): Entries {
