@@ -58,6 +58,16 @@ export class Board extends StateMachine {
     return this.notes.page({ ...page, reverse });
   }
 
+  @qry without(topic: string, page: PageRequest) {
+    const rows = this.notes.page(page);
+    return { ...rows, items: rows.items.filter(({ value }) => value.topic !== topic) };
+  }
+
+  /** A mistake: it drops `through`. */
+  @qry unbounded(page: PageRequest) {
+    return this.notes.page({ after: page.after, limit: page.limit });
+  }
+
   @qry about(topic: string, page: PageRequest) {
     return this.notes.index('topic').page({ ...page, equals: topic });
   }

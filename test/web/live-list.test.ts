@@ -118,15 +118,49 @@ it('a list has few queries while rows come and go, and none after its unmount', 
   expect(countQueries()).toBe(5);
   await cluster.during(board.remove(range(3, 24)));
   await expectShown(list, [2, 1]);
-  await cluster.until('the empty pages are joined', () => countQueries() === 1);
+  await cluster.until(
+    'the empty pages are joined into one, before the last page',
+    () => countQueries() === 2,
+  );
   list.unmount();
   expect(countQueries()).toBe(0);
+});
+
+it('a list continues after a page whose rows its query hides', async () => {
+  const { board, cluster, expectShown } = await startBoard(range(1, 12));
+  await cluster.during(board.put([4, 5, 6], 'hidden', null));
+  const list = renderHook(() => useLiveList(board.without, 'hidden', { limit: 3 }), undefined);
+  await expectShown(list, [1, 2, 3]);
+  for (const keys of [
+    [1, 2, 3],
+    [1, 2, 3, 7, 8, 9],
+    [1, 2, 3, ...range(7, 12)],
+  ]) {
+    const renders = list.results.length;
+    list.current.loadMore();
+    await cluster.until('the list has reacted', () => list.results.length > renders);
+    await expectShown(list, keys);
+  }
+  await cluster.during(board.put([7, 8, 9], 'hidden', null));
+  await expectShown(list, [1, 2, 3, 10, 11, 12]);
+});
+
+it('a list refuses to load more from a query that ignores `through`', async () => {
+  const { board, cluster, connection, expectShown } = await startBoard(range(1, 30));
+  const countQueries = watchQueries(connection);
+  const list = renderHook(() => useLiveList(board.unbounded, { limit: 3 }), undefined);
+  await expectShown(list, [1, 2, 3]);
+  list.current.loadMore();
+  await cluster.until('the list fails', () => list.current.status === 'failed');
+  expect(list.current.error?.message).toContain('ignores the option `through`');
+  expect([listKeys(list.current), countQueries()]).toEqual([[1, 2, 3], 1]);
 });
 
 it('equal arguments keep a list, and other ones start a new one', async () => {
   const { board, cluster, expectShown } = await startBoard([1, 2, 3]);
   await cluster.during(board.put([7], 'b', null));
-  const list = renderHook((topic: string) => useLiveList(board.about, topic, { limit: 2 }), 'a' as string);
+  const useTopic = (topic: string): List['current'] => useLiveList(board.about, topic, { limit: 2 });
+  const list: List<string> = renderHook(useTopic, 'a');
   await expectShown(list, [1, 2]);
   list.current.loadMore();
   await expectShown(list, [1, 2, 3]);

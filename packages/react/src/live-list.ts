@@ -7,10 +7,13 @@
  * The list keeps showing the old pages until all new ones have arrived.
  */
 import type { PageRequest } from 'decoraft';
-import type { DecoraftError, LiveQuery, LiveSnapshot } from 'decoraft/client';
+import { DecoraftError, type LiveQuery, type LiveSnapshot } from 'decoraft/client';
 
 /** The largest limit that tables and indexes accept. */
 const MAX_LIMIT = 1_000;
+
+const THROUGH_IGNORED =
+  'useLiveList: the query ignores the option `through`; pass its whole PageRequest on, as in this.rows.page({ ...page })';
 
 /** The result of an `@index`, or of a query that returns a `page` of a table. */
 export interface ListPage<Item> {
@@ -47,15 +50,17 @@ interface Page<Item> {
    * - `last`: has the limit of the user, and may end anywhere.
    * - `pinned`: must have all items between its cursors. Its limit leaves room to grow.
    * - `halved`: replaces a pinned page that has outgrown its limit. Its `next` marks the middle, where it is divided.
+   * - `probe`: ends where it starts, so it must be empty. It shows whether the user's query passes `through` on.
    */
-  readonly kind: 'last' | 'pinned' | 'halved';
+  readonly kind: 'last' | 'pinned' | 'halved' | 'probe';
   readonly request: PageRequest;
   readonly query: LiveQuery<ListPage<Item>>;
   /** The last result that had all items of the page. */
   complete: ListPage<Item> | undefined;
   /**
-   * False for a new half of a page, until it has had an item. An index can return an empty page with a `next`, which
-   * would otherwise be divided and joined forever.
+   * Whether the page joins its successor when it is empty. False for a new half of a page, until it has had an item.
+   * An index, or a query that filters its rows, can return an empty page with a `next`. Such a page would otherwise
+   * be divided and joined forever.
    */
   mayJoin: boolean;
 }
@@ -72,6 +77,10 @@ export class LiveList<Item> {
   #wanted: readonly Page<Item>[];
   /** `requested` until the last page is live, because its `next` is the new border. */
   #more: 'idle' | 'requested' | 'loading' = 'idle';
+  /** Whether the probe has had a result. It runs once, at the first `loadMore()`. */
+  #isProbed = false;
+  /** Set if the probe was not empty. The list then keeps its first page, and loads no other. */
+  #probeError: DecoraftError | undefined;
   #isUpdating = false;
   #state: LiveListState<Item> = LOADING_LIST;
 
@@ -96,7 +105,7 @@ export class LiveList<Item> {
   };
 
   readonly #loadMore = (): void => {
-    if (!this.#state.hasMore || this.#more !== 'idle') return;
+    if (!this.#state.hasMore || this.#more !== 'idle' || this.#probeError) return;
     this.#more = 'requested';
     this.#update();
   };
@@ -142,6 +151,9 @@ export class LiveList<Item> {
       this.#wanted = [this.#createLastPage(this.#request.after)];
       return true;
     }
+    // Without `through`, a pinned page never ends at its border, and would be divided until it has read the whole table.
+    const probe = this.#wanted.find(({ kind }) => kind === 'probe');
+    if (probe) return this.#finishProbe(probe);
     for (const [at, page] of this.#wanted.entries()) {
       const { status, value } = page.query.getSnapshot();
       if (status !== 'live') continue;
@@ -152,8 +164,14 @@ export class LiveList<Item> {
         this.#wanted = this.#wanted.toSpliced(at, 1, ...this.#divide(page, value.next, value.items.length));
         return true;
       }
-      if (value.items.length === 0 && page.mayJoin) {
-        this.#wanted = this.#wanted.toSpliced(at, 2, this.#join(page, following));
+      // An empty page joins its successor, so that the number of queries stays small. It never joins the last page:
+      // rows that the query hides would count towards the limit of that page, and push visible rows out.
+      if (value.items.length === 0 && page.mayJoin && following.kind !== 'last') {
+        this.#wanted = this.#wanted.toSpliced(
+          at,
+          2,
+          this.#createPinnedPage(page.request.after, following.request.through),
+        );
         return true;
       }
     }
@@ -166,7 +184,21 @@ export class LiveList<Item> {
     this.#more = 'loading';
     if (next === undefined) return false;
     const pinned = this.#createPinnedPage(last.request.after, next);
-    this.#wanted = [...this.#wanted.slice(0, -1), pinned, this.#createLastPage(next)];
+    const probes = this.#isProbed
+      ? []
+      : [this.#createPage('probe', { after: next, through: next, limit: 1 })];
+    this.#wanted = [...this.#wanted.slice(0, -1), pinned, ...probes, this.#createLastPage(next)];
+    return true;
+  }
+
+  /** Removes the probe when its result has arrived. Returns whether it has done so. */
+  #finishProbe(probe: Page<Item>): boolean {
+    const { status, value } = probe.query.getSnapshot();
+    if (status !== 'live') return false;
+    const isEmpty = value.items.length === 0 && value.next === undefined;
+    this.#isProbed = true;
+    if (!isEmpty) this.#probeError = new DecoraftError('InvalidArgument', THROUGH_IGNORED);
+    this.#wanted = isEmpty ? this.#wanted.filter((page) => page !== probe) : this.#shown;
     return true;
   }
 
@@ -176,7 +208,8 @@ export class LiveList<Item> {
    */
   #divide({ kind, request }: Page<Item>, next: string, itemCount: number): readonly Page<Item>[] {
     if (kind === 'pinned') {
-      const limit = Math.max(1, Math.floor(itemCount / 2));
+      // A query that filters its rows may have returned none, which says nothing about the size of the page.
+      const limit = itemCount > 0 ? Math.max(1, Math.floor(itemCount / 2)) : this.#request.limit;
       return [this.#createPage('halved', { ...request, limit })];
     }
     const halves = [
@@ -185,13 +218,6 @@ export class LiveList<Item> {
     ];
     for (const half of halves) half.mayJoin = false;
     return halves;
-  }
-
-  /** Returns one page in place of an empty one and its successor, so that the number of queries stays small. */
-  #join({ request: { after } }: Page<Item>, following: Page<Item>): Page<Item> {
-    return following.kind === 'last'
-      ? this.#createLastPage(after)
-      : this.#createPinnedPage(after, following.request.through);
   }
 
   #createLastPage(after: string | undefined): Page<Item> {
@@ -225,7 +251,7 @@ export class LiveList<Item> {
     }
     const before = this.#state;
     const shownError = this.#findError(this.#shown);
-    const error = shownError ?? this.#findError(this.#wanted);
+    const error = shownError ?? this.#probeError ?? this.#findError(this.#wanted);
     const items = shownError ? [] : this.#shown.flatMap(({ complete }) => complete?.items ?? []);
     const state: LiveListState<Item> = {
       items: haveSameElements(items, before.items) ? before.items : items,

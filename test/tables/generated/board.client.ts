@@ -32,15 +32,30 @@ export class BoardClient extends MachineClient {
     return this.query('list', [reverse, page]);
   }
 
+  /** @see {@link Board.without} */
+  without(topic: string, page: PageRequest): Promise<ReturnType<Board['without']>> {
+    return this.query('without', [topic, page]);
+  }
+
+  /**
+   * A mistake: it drops `through`.
+   * @see {@link Board.unbounded}
+   */
+  unbounded(page: PageRequest): Promise<ReturnType<Board['unbounded']>> {
+    return this.query('unbounded', [page]);
+  }
+
   /** @see {@link Board.about} */
   about(topic: string, page: PageRequest): Promise<ReturnType<Board['about']>> {
     return this.query('about', [topic, page]);
   }
 
   /** The queries as live queries: the current value, then each change. */
-  get live(): LiveQueries<BoardClient, 'list' | 'about'> {
+  get live(): LiveQueries<BoardClient, 'list' | 'without' | 'unbounded' | 'about'> {
     return this.liveQueries({
       list: 'session',
+      without: 'session',
+      unbounded: 'session',
       about: 'session',
     });
   }

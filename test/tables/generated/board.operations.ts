@@ -28,7 +28,7 @@ export const Board: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../chat.machine.ts': 'e72f30dd',
+    '../chat.machine.ts': 'e4fc1902',
   },
 });
 export type Board = Source;

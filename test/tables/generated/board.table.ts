@@ -8,6 +8,9 @@ cmd put(places: number[], topic: string, data: Json): void
 cmd remove(places: number[]): void
 cmd lock(isLocked: boolean): void
 qry list(reverse: boolean, page: PageRequest): TablePage
+qry without(topic: string, page: PageRequest): { items: { key: number; value: { topic: string;
+  data: Inferred | Inferred2 | boolean | number | string | null } }[]; next?: string }
+qry unbounded(page: PageRequest): TablePage
 qry about(topic: string, page: PageRequest): TablePage2
 type Inferred = (Inferred | Inferred2 | boolean | number | string | null)[]
 type Inferred2 = Record<string, Inferred | Inferred2 | boolean | number | string | null>

@@ -26,7 +26,7 @@ export const Chat: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../chat.machine.ts': 'e72f30dd',
+    '../chat.machine.ts': 'e4fc1902',
   },
 });
 export type Chat = Source;

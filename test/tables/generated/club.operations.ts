@@ -22,7 +22,7 @@ export const Club: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../chat.machine.ts': 'e72f30dd',
+    '../chat.machine.ts': 'e4fc1902',
   },
 });
 export type Club = Source;

@@ -29,7 +29,7 @@ export const Depot: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../chat.machine.ts': 'e72f30dd',
+    '../chat.machine.ts': 'e4fc1902',
   },
 });
 export type Depot = Source;
