@@ -2,6 +2,7 @@
 import {
   checkSelection,
   DecoraftError,
+  hash128,
   KEY_FILTERS,
   type KeyRange,
   type OrderedKey,
@@ -53,19 +54,25 @@ export function readPage<Item, After>(
   order: RowOrder<Item, After>,
   range: KeyRange<OrderedKey, string> & PageRequest,
 ): TablePage<Item> {
-  const { base, kind, place } = order;
+  const { kind, place } = order;
+  const orderId = identifyOrder(place);
   checkSelection(place, range, PAGE_OPTIONS[kind]);
-  const selected = toRowRange(order, range, parseCursors(base, range, place));
+  const selected = toRowRange(order, range, parseCursors(orderId, range, place));
   const items: Item[] = [];
   let bytes = 0;
   let lastPosition = '';
   // The scan reads one row more than the limit. If that row exists, the page needs a `next`.
   for (const found of order.scan(selected, range.limit + 1)) {
     const isFull = items.length === range.limit || bytes >= MAX_PAGE_BYTES;
-    if (isFull) return { items, next: formatCursor(base, lastPosition) };
+    if (isFull) return { items, next: formatCursor(orderId, lastPosition) };
     items.push(found.decode());
     bytes += found.position.length + found.valueBytes;
     lastPosition = found.position;
   }
   return { items };
+}
+
+/** Returns the start of all cursors of one table or index. A cursor of another list is a mistake, and is refused. */
+function identifyOrder(place: string): string {
+  return hash128(new TextEncoder().encode(place)).slice(0, 8);
 }
