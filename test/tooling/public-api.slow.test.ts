@@ -91,6 +91,14 @@ function isPublic(member: ts.Symbol): boolean {
   return (modifiers & ts.ModifierFlags.NonPublicAccessibilityModifier) === 0;
 }
 
+/** Test helpers as users export them. */
+const FIXTURES = `import { StateMachine } from 'decoraft';
+import { entities } from 'decoraft/server';
+import { testMachine } from 'decoraft/testing';
+export class Cart extends StateMachine {}
+export const createCart = () => testMachine(new Cart());
+export const createCarts = () => testMachine(entities(Cart), { receivers: { other: new Cart() } });`;
+
 describe('the public API', () => {
   it('has at most 160 names in the three main entry points', () => {
     expect(mainEntryPoints).toHaveLength(3);
@@ -121,6 +129,9 @@ describe('the public API', () => {
       writeFileSync(path, createConsumer(entryPoint));
       return path;
     });
+    const fixtures = posix.join(project, 'fixtures.mts');
+    writeFileSync(fixtures, FIXTURES);
+    consumers.push(fixtures);
     // One program for each, because a project may import only one of the entry points.
     const problems = consumers.flatMap((path) => {
       const options = { module: ts.ModuleKind.NodeNext, declaration: true, strict: true };

@@ -101,10 +101,16 @@ type AnyFunction = (...args: never[]) => unknown;
  * A machine under test. Commands and queries keep their signatures. An event takes its parameters and returns
  * all values notified for them so far. Methods without a decorator do not exist at run time.
  */
-export type TestMachine<Machine extends StateMachine> = TestMachineControls & TestOperations<Machine>;
+export type TestMachine<
+  Machine extends StateMachine,
+  Receivers extends Machines = Machines,
+> = TestMachineControls & TestOperations<Machine> & TestReceivers<Receivers>;
 
 /** Entities under test. `get` returns the operations of one, like those of a {@link TestMachine}. */
-export type TestEntities<Machine extends StateMachine> = TestMachineControls & TestKeys<Machine>;
+export type TestEntities<
+  Machine extends StateMachine,
+  Receivers extends Machines = Machines,
+> = TestMachineControls & TestKeys<Machine> & TestIndexes<Machine> & TestReceivers<Receivers>;
 
 interface TestKeys<Machine extends StateMachine> {
   get(key: string): TestOperations<Machine>;
@@ -177,11 +183,11 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
 export function testMachine<Machine extends StateMachine, Receivers extends Machines = Machines>(
   machine: Entities<Machine>,
   options?: TestMachineOptions<Receivers>,
-): TestEntities<Machine> & TestIndexes<Machine> & TestReceivers<Receivers>;
+): TestEntities<Machine, Receivers>;
 export function testMachine<Machine extends StateMachine, Receivers extends Machines = Machines>(
   machine: Machine,
   options?: TestMachineOptions<Receivers>,
-): TestMachine<Machine> & TestReceivers<Receivers>;
+): TestMachine<Machine, Receivers>;
 export function testMachine(
   machine: StateMachine,
   { timeMs = DEFAULT_TIME_MS, ...options }: TestMachineOptions = {},
