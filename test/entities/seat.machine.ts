@@ -1,6 +1,6 @@
 import { cmd, qry, StateMachine } from 'decoraft';
 
-/** Has its own snapshot. Each hook throws for a note with its name. */
+/** Defines its own snapshot. Each hook throws for a note with its name. */
 export class Seat extends StateMachine {
   private notes: string[] = [];
 

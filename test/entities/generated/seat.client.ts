@@ -5,7 +5,7 @@ import type { Seat } from '../seat.machine.js';
 import { TABLE } from './seat.table.js';
 
 /**
- * Has its own snapshot. Each hook throws for a note with its name.
+ * Defines its own snapshot. Each hook throws for a note with its name.
  * @see {@link Seat}
  */
 export class SeatClient extends MachineClient {

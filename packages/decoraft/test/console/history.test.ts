@@ -12,6 +12,7 @@ const POSITION = {
   cause: 'timer' as const,
   session: undefined,
   principal: undefined,
+  transientError: undefined,
 };
 
 function add(history: CommandHistory, index: number, outcome: Outcome): void {

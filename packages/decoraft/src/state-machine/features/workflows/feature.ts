@@ -142,7 +142,10 @@ export class Workflows implements Feature {
     }
   }
 
-  /** Yields the runs whose first ready step calls this service, beginning with the run that has waited longest. */
+  /**
+   * Yields the runs that wait for the leader to call this service, beginning with the run that has waited longest. A
+   * run that waits for several calls is only listed under the service of the first, because an index has one key per run.
+   */
   *listQueuedRuns(machine: MachineId, service: string): Iterable<QueuedRun> {
     for (const { entity, value } of this.#scan(machine, '$calls', { prefix: [service], limit: PAGE_SIZE }))
       yield { id: entity, user: value };

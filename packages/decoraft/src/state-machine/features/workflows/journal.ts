@@ -190,7 +190,7 @@ export function getLimitUsage(journal: Journal, addedSteps = 0): number {
   return Math.max((journal.steps.length + addedSteps) / MAX_STEPS, journal.bytes / MAX_BYTES);
 }
 
-/** Returns the place of a run in the queue of service calls, which is that of its first ready step, if any. */
+/** Returns the place of a run in the queue of service calls, which is that of its first call that is not in a backoff. */
 export function findReadyCall(pending: readonly PendingStep[]): Journal['readyCall'] {
   for (const step of pending) {
     const call = asReadyStep(step)?.call;

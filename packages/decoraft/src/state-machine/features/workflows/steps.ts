@@ -76,7 +76,7 @@ export interface CommandRequest extends CallRequest {
   readonly kind: 'command';
   /** The key of the receiver, if the receiver is an entity. */
   readonly key: string | undefined;
-  /** The name that the command had before any rename. Its operation ID derives from this name. */
+  /** The first name of the command (its option `was`). A renamed command keeps the operation ID of that name. */
   readonly firstName: string;
 }
 
@@ -93,7 +93,7 @@ export interface SleepRequest {
 
 export interface SignalRequest {
   readonly kind: 'signal';
-  /** The name that the `@signal` method had before any rename. */
+  /** The first name of the `@signal` method (its option `was`), so that stored runs still match it after a rename. */
   readonly name: string;
   /** The timeout of the wait, or `Infinity`. */
   readonly durationMs: number;

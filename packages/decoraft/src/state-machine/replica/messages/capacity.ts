@@ -13,7 +13,10 @@ import type { Address, Backlog, Message } from './delivery.js';
 import { weigh } from './message.js';
 import type { MessageState } from './message-state.js';
 
-/** The total size of pending messages at which each kind of sender is refused, in multiples of the budget. */
+/**
+ * The total size of pending messages at which each kind of sender is refused, in multiples of the limit `messageBytes`.
+ * All are above 1: clients can fill that limit, and their messages still need room to send further ones.
+ */
 const STOPS_AT = {
   /** A message whose chain is large already: probably each message of that chain sends several more. */
   largeChain: 2,
@@ -27,7 +30,7 @@ const STOPS_AT = {
   relay: 4.25,
 } as const;
 
-/** A chain or a mailbox is large above this part of the budget. */
+/** A chain or a mailbox is large above this part of the limit `messageBytes`. */
 const LARGE_FRACTION = 1 / 64;
 
 /** While the first message for a receiver waits, clients may queue this part of the limits after it. */

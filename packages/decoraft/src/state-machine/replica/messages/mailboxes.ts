@@ -1,5 +1,5 @@
 /**
- * The order in which letters run. A mailbox is a queue of letters that must run in order, and a receiver can have
+ * The order in which letters run: the messages and due timers that a group stores. A mailbox is a queue of letters that must run in order, and a receiver can have
  * three kinds of them:
  *
  * - One **shared** mailbox for the messages of all senders.
@@ -8,7 +8,7 @@
  * - One for each sender whose message was **set aside**, because that message waits for the turn of its user and
  *   must not delay other senders.
  *
- * A mailbox exists while it has a letter. It stands in exactly one queue of mailboxes: see {@link MailboxPlace}.
+ * A mailbox exists while it has a letter. It is in exactly one queue of mailboxes: see {@link MailboxPlace}.
  */
 import {
   assertInvariant,
@@ -21,7 +21,7 @@ import { CallsByUser, getUser } from '../quotas/holdings.js';
 import type { Address, Backlog, Message } from './delivery.js';
 import { getKind, type Letter, tally } from './message.js';
 
-/** The queue in which a mailbox stands, which depends on its first letter. */
+/** The queue that a mailbox is in, which depends on its first letter. */
 type MailboxPlace =
   /** The first letter can run. */
   | { readonly kind: 'ready'; readonly entry: WaitQueueEntry<Mailbox> }
@@ -123,11 +123,12 @@ export class Mailboxes {
     return candidates > 0 && this.#byName.has(getMailboxName({ message, isAside: true }));
   }
 
+  /** Returns the mailboxes that wait for the turn of any user. */
   listHeld(): Mailbox[] {
     return [...this.held.values()].flatMap((queue) => queue.toArray());
   }
 
-  /** Returns the waiting and the held mailboxes. */
+  /** Returns the mailboxes that cannot run now: after a transient error, or until the turn of a user. */
   listStopped(): Mailbox[] {
     return [...this.waiting.toArray(), ...this.listHeld()];
   }
@@ -186,7 +187,7 @@ export class Mailboxes {
     return selected;
   }
 
-  /** Moves a mailbox to the end of the ready or the waiting ones. */
+  /** Moves a mailbox to the end of a queue: of those that can run, or of those that wait for a retry. */
   requeue(mailbox: Mailbox, kind: 'ready' | 'waiting'): void {
     this.#dequeue(mailbox);
     mailbox.place = { kind, entry: this[kind].add(mailbox) };
@@ -214,10 +215,13 @@ export class Mailboxes {
     return principal;
   }
 
-  /** Makes up to `limit` held mailboxes of a user ready. Returns whether the user has more. */
+  /** Lets up to `limit` mailboxes run again that have waited for a user's turn. Returns whether more are waiting. */
   resume(user: string, limit: number): boolean {
-    const queue = this.held.get(user);
-    for (let left = limit; left > 0 && queue?.first; left--) this.requeue(queue.first, 'ready');
+    for (let left = limit; left > 0; left--) {
+      const mailbox = this.held.get(user)?.first;
+      if (!mailbox) break;
+      this.requeue(mailbox, 'ready');
+    }
     return this.held.has(user);
   }
 

@@ -17,7 +17,10 @@ export interface StoppedLetter extends Letter {
   readonly error: MessageError | undefined;
 }
 
-/** The first byte of a chunk. The first three kinds name the queue in which the mailboxes of its letters stand. */
+/**
+ * A snapshot stores the messages in chunks, and the first byte of a chunk says what it lists. `ready` messages can run,
+ * `waiting` ones have met a transient error, and `held` ones wait for the turn of their user.
+ */
 const CHUNK = { ready: 1, waiting: 2, held: 3, deadLetters: 4, errors: 5 } as const;
 
 export class MessageState {

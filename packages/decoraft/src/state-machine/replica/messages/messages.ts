@@ -64,7 +64,7 @@ import { createFilter, formatCommand, listMessages, shorten } from './selection.
  * could add messages faster than the group runs them.
  */
 const RUNS_PER_ADDED = 100;
-/** The most ready letters that one entry runs. */
+/** The most messages and due timers that one entry runs, without the retries of waiting ones. */
 const MAX_RUNS = 4_000;
 /** After this many hops, a chain continues at the next entry. So an endless chain cannot delay the commands of clients. */
 const HOPS_PER_ENTRY = 16;
@@ -72,7 +72,7 @@ const HOPS_PER_ENTRY = 16;
 const RETRY_INTERVAL_MS = 250;
 /** A round of retries ends early when this many mailboxes have been tried and still have to wait. */
 const MAX_FUTILE_RETRIES = 100;
-/** The most due timers of one machine in the mailboxes, which are in the heap. Those of entities can stay on disk. */
+/** The most due timers of one machine in the mailboxes, which are in the heap. Further timers stay with their owners, which may be on disk. */
 const MAX_WAITING_TIMERS = 50_000;
 /** A machine without rollback may fill this multiple of the room for dead letters: see `Messages.#attempt`. */
 const RESERVE_WITHOUT_ROLLBACK = 2;
@@ -95,11 +95,11 @@ const DISCARDED: MessageError = { code: 'Unavailable', message: 'an operator has
 
 /** Counts of messages and due timers. */
 export interface MessageStatus {
-  /** The letters in all mailboxes. */
+  /** The messages and due timers that have not run yet. */
   readonly pending: number;
   /** The part of {@link pending} that a transient error stops. */
   readonly waiting: number;
-  /** The dead letters. */
+  /** The messages and timers whose command has thrown: the dead letters. */
   readonly failed: number;
 }
 
@@ -219,7 +219,7 @@ export class Messages implements Delivery {
       if (place && place.entry.item.message !== this.#running) mailboxes.remove(place);
   }
 
-  /** Removes the pending letters of the entities that move to another group, and returns them, the oldest first. */
+  /** Removes the pending messages and timers of the entities that move to another group, and returns them, the oldest first. */
   extract(isSelected: (key: string) => boolean): readonly Message[] {
     const { mailboxes } = this.state;
     const all = [...mailboxes.ready.toArray(), ...mailboxes.listStopped()];
@@ -240,7 +240,8 @@ export class Messages implements Delivery {
   }
 
   /**
-   * Runs letters at the end of an entry: first the waiting ones if their retry is due, then the ready ones.
+   * Runs messages and due timers at the end of an entry: first those that have met a transient error, if their retry
+   * is due, and then those that have not been tried yet.
    *
    * @param limit The number of runs for each of these two, if the entry has added no messages.
    */
@@ -409,9 +410,9 @@ export class Messages implements Delivery {
     return listMessages(this.#core, this.state, selection);
   }
 
-  /** Retries or discards the letters that an operator has selected. Returns their number. */
+  /** Retries or discards the failed or waiting messages and timers that an operator has selected. Returns their number. */
   resolve({ action, selection }: ResolveMessagesProposal): number {
-    // Waiting letters are retried anyway.
+    // Messages that wait after a transient error are retried at intervals anyway.
     if (action === 'retry' && selection.state === 'waiting') return 0;
     const letters = this.#removeSelected(selection);
     for (const { message } of letters) {

@@ -96,7 +96,10 @@ export class Draft {
     if (!isUnchanged) this.store.write(this.owner, directory);
   }
 
-  /** Applies the releases since the directory was stored. Changes only heads, and reads no row. */
+  /**
+   * Brings the stored list of this instance's tables up to date with the active code: drops and renames tables as the
+   * releases since then have declared, and notes which need their rows rewritten. Reads no row.
+   */
   #adaptToCode(): void {
     const directory = this.#directory;
     const migrations = directory.heads.size > 0 ? this.getMigrationsSince(directory.version) : [];

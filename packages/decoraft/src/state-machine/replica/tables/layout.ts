@@ -32,9 +32,12 @@ import type { EncodedRow } from '../../state/table-fields.js';
 
 const DIRECTORY_FORMAT = 1;
 
-/** The first byte of every owner. */
+/** The first byte of all rows of tables. It begins their owner: the bytes that identify a machine or an entity. */
 export const OWNERS = '\x10';
-/** The first byte of a garbage mark. It directly follows `OWNERS`, so it is also the end of all owners. */
+/**
+ * The first byte of the rows that list the machines and entities with cleared tables, whose rows are still to be
+ * deleted. It is the next byte after `OWNERS`, so it also serves as the end of a scan over all tables.
+ */
 export const GARBAGE = '\x11';
 /** Within a table, the first byte of its rows. */
 export const VALUES = '\x01';

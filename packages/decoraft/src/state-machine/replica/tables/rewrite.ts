@@ -14,7 +14,7 @@ import { decodeStoredRow, ENTRIES, GARBAGE, readEntityKey, readOwner, VALUES } f
 import { TableRows } from './table-rows.js';
 import { BYTES_PER_ROUND, DIRECTORY_COST, type TableStore } from './table-store.js';
 
-/** The budget of the sweep for one round of background work. A large row counts as several. */
+/** The most rows that one round of background work migrates and indexes. A large row counts as several. */
 export const REWRITTEN_ROWS_PER_ROUND = 200;
 
 /** Receives the error of the user's migration or index function, for the first row of a table that has failed. */

@@ -15,9 +15,9 @@ export interface Summary {
   readonly constructions: Construction[];
   /** The number of tables with a row that could not be migrated or indexed. */
   failedTables: number;
-  /** The number of directories with `hasGarbage`. */
+  /** The number of machines or entities whose cleared tables still have rows to delete. */
   ownersWithGarbage: number;
-  /** The key at which the sweep continues with the next directory; `undefined` if no sweep is in progress. */
+  /** The key at which the background work continues to migrate and index rows; `undefined` if that is not in progress. */
   sweepFrom: RowKey | undefined;
 }
 

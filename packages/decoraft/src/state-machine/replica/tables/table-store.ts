@@ -49,7 +49,7 @@ export class TableStore {
     return this.#core.machines.activations.of(this.id)?.behaviour ?? 0;
   }
 
-  /** Whether there is garbage to delete, or a sweep to continue. */
+  /** Whether there are rows of cleared tables to delete, or rows to migrate and index after a release. */
   get hasWork(): boolean {
     return this.summary.ownersWithGarbage > 0 || this.summary.sweepFrom !== undefined;
   }
@@ -66,7 +66,7 @@ export class TableStore {
     this.#core.features.ownership.noteRowChange(this.id, key);
   }
 
-  /** Starts a sweep at the first owner, also if one is in progress. Does nothing if no table has rows. */
+  /** Starts the background work that migrates and indexes stored rows, from the beginning even if it is in progress. */
   beginSweep(): void {
     if (this.summary.tablesByVersion.size > 0) this.summary.sweepFrom = OWNERS;
   }

@@ -60,7 +60,7 @@ import {
 import type { TableRows } from './table-rows.js';
 import { TableStore } from './table-store.js';
 
-/** The rows of garbage that one round deletes, for each machine. */
+/** The most rows of cleared tables that one round of background work deletes, for each machine. */
 const DELETED_ROWS_PER_ROUND = 1_000;
 /** The pause between two rounds of background work, in log time. */
 const ROUND_INTERVAL_MS = 20;
@@ -94,7 +94,10 @@ export class TableStores {
     this.#core = core;
   }
 
-  /** Called when a machine is registered. If it has tables, the node loads the storage engine now, not in a call. */
+  /**
+   * Called when a machine is registered. If it has tables, this makes the node load the storage engine, so that a
+   * missing engine fails the start of the node and not the first command that writes a row.
+   */
   prepare(machine: VersionedMachine): void {
     if (machine.newest.tables.length > 0 || machine.hasDroppedTables) this.getStore(machine.id);
   }
@@ -134,7 +137,7 @@ export class TableStores {
     draft.save();
   }
 
-  /** Called when the group has activated other code of a machine. Starts a sweep if stored rows may need one. */
+  /** Called when the group has activated other code of a machine. If stored rows may need a migration or new index entries, starts the background work for that. */
   switched(before: ActivatedOperations, after: ActivatedOperations): void {
     const store = this.#stores.find(({ id }) => id === after.activated.machine);
     if (!store) return;
@@ -180,7 +183,7 @@ export class TableStores {
       );
   }
 
-  /** Makes the leader log the error of a row that the sweep could not rewrite. */
+  /** Makes the leader log the error of a row that could not be migrated or indexed after a release. */
   #reportFailedRow(table: TableRows, rowKey: OrderedKey, thrown: unknown): void {
     const { effects, visibleIndex: index } = this.#core;
     const { key = '', name: machine } = table.draft.machine;
