@@ -165,7 +165,10 @@ const WAYS: Readonly<Record<string, (deployment: Deployment) => Promise<void>>> 
   },
 };
 
-describe.each(Object.keys(WAYS))('after %s', (way) => {
+describe('after a rolling update', () => defineTests('a rolling update'));
+describe.each(['a clean restart', 'kill -9'])('after %s', { tags: 'long' }, defineTests);
+
+function defineTests(way: string): void {
   const deployment = new Deployment();
 
   beforeAll(async () => {
@@ -205,4 +208,4 @@ describe.each(Object.keys(WAYS))('after %s', (way) => {
     });
     expect(others).toEqual([first, first]);
   });
-});
+}

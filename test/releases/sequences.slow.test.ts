@@ -56,23 +56,27 @@ export const open = (cluster) => ${args ? "new MeterClient(cluster, 'meter')" : 
   return { add: (amount) => cluster.during(client.add(amount)), get: () => cluster.during(client.get()) };
 }
 
-it('a failed migration stays failed until its repair, also after a wider type and another migration', async () => {
-  await edit(ADD);
-  await (await deploy()).add(5);
-  const failing = migrate('return { unit: ["cm"][old.n] };');
-  await edit(`${ADD} private unit = ''; ${failing}`);
-  await expect((await deploy()).add(1)).rejects.toThrow('cannot wake');
-  const later = `@field({ was: 'n' }) ${ADD.replaceAll(/\bn\b/g, 'sum')} private unit: string | undefined = '';`;
-  await edit(`${ADD} private unit: string | undefined = ''; ${failing}`);
-  await expect((await deploy()).add(1)).rejects.toThrow('cannot wake');
-  await edit(later);
+it(
+  'a failed migration stays failed until its repair, also after a wider type and another migration',
+  { tags: 'long' },
+  async () => {
+    await edit(ADD);
+    await (await deploy()).add(5);
+    const failing = migrate('return { unit: ["cm"][old.n] };');
+    await edit(`${ADD} private unit = ''; ${failing}`);
+    await expect((await deploy()).add(1)).rejects.toThrow('cannot wake');
+    const later = `@field({ was: 'n' }) ${ADD.replaceAll(/\bn\b/g, 'sum')} private unit: string | undefined = '';`;
+    await edit(`${ADD} private unit: string | undefined = ''; ${failing}`);
+    await expect((await deploy()).add(1)).rejects.toThrow('cannot wake');
+    await edit(later);
 
-  const repaired = later + migrate('return { n: 100 * old.n };');
-  expect(await edit(repaired, 'release', 1)).toContain('run `npx decoraft release --repair`');
-  await edit(repaired, 'release --repair');
-  await project.decoraft('release --check');
-  expect(await (await deploy()).add(0)).toBe(500);
-});
+    const repaired = later + migrate('return { n: 100 * old.n };');
+    expect(await edit(repaired, 'release', 1)).toContain('run `npx decoraft release --repair`');
+    await edit(repaired, 'release --repair');
+    await project.decoraft('release --check');
+    expect(await (await deploy()).add(0)).toBe(500);
+  },
+);
 
 it('refuses to drop a field that only shares a name, and to undo a migration by its source alone', async () => {
   const first = `${ADD} private total = 0; private orders: { total: number }[] = [];`;

@@ -81,8 +81,7 @@ function copyBackup() {
 const parseIndexes = (path: string): number[] => /(\d{16})-(\d{16})/.exec(path)!.slice(1).map(Number);
 
 describe('a restore', () => {
-  // `npm run stacks -- restore` runs it with 100.
-  it(`reaches the hash of the live cluster at ${scaled(100)} random indexes`, async () => {
+  it('reaches the hash of the live cluster at random indexes', { tags: 'sampled' }, async () => {
     const { states, terms } = recorded;
     const { starts } = await readChain();
     expect(starts.length).toBeGreaterThan(3);
