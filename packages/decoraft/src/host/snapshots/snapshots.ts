@@ -195,9 +195,11 @@ export class SnapshotScheduler {
     if (index < this.#requiredIndex) return true;
     // After a restore from a backup, the snapshot holds the rows as bytes, which each restart would import again.
     if (group.encodedRowBytes > 0 && rows.isOnDisk) return true;
+    if (this.#coverage.lacksMember(newest)) return true;
+    const progress = this.#cost.getProgress(index);
+    if (progress < 1) return false;
     const waitsForComparison = !node.isLeader && settings.stateCheckEntries > 0 && this.#isLarge;
-    const threshold = waitsForComparison ? FOLLOWER_DELAY : 1;
-    return this.#cost.getProgress(index) >= threshold || this.#coverage.lacksMember(newest);
+    return !waitsForComparison || progress >= FOLLOWER_DELAY;
   }
 
   get #isLarge(): boolean {
