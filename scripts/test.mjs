@@ -16,13 +16,13 @@ import { ROOT } from './workspace.mjs';
 /** The static checks by tier, longest first. */
 const CHECKS = {
   fast: {
-    'generated code': 'node scripts/generate.mjs --check',
     lint: 'npx oxlint --type-aware --deny-warnings',
     types: 'node node_modules/typescript-7/bin/tsc -p test/tsconfig.json',
     format: 'npx oxfmt --check',
   },
   faults: {},
   packages: {
+    'generated code': 'node scripts/generate.mjs --check',
     'unused code': 'npx knip',
     'TypeScript 5.9': 'node node_modules/typescript-5.9/bin/tsc -p test/tsconfig.users.json',
     'TypeScript 6': 'node node_modules/typescript/bin/tsc -p test/tsconfig.users.json',

@@ -23,7 +23,7 @@ const OPTIONS = {
   },
 };
 
-describe.each(COMPILERS)('with %s', (compiler) => {
+describe.each(COMPILERS)('with %s', { tags: 'long' }, (compiler) => {
   test('generated code compiles under strict options, without unused names', () => {
     const workspace = new Workspace({ 'package.json': '{ "type": "module" }' });
     cpSync(FIXTURES, workspace.root, { recursive: true });

@@ -17,13 +17,13 @@ const tsconfig = (more: object, options: object = {}): string =>
 const getValue = (result: ReturnType<typeof run>, name: string): string | undefined =>
   /\bvalue: (\w+)/.exec(getText(result, name) ?? '')?.[1];
 
-test('a source without a tsconfig.json is read with default options', () => {
+test('a source without a tsconfig.json is read with default options', { tags: 'long' }, () => {
   const workspace = new Workspace({ 'a.machine.ts': machine('A', '{ value: number }') });
   workspace.remove('tsconfig.json');
   expect(getValue(run(workspace), 'a.table.ts')).toBe('number');
 });
 
-test('the global types of the project are known', () => {
+test('the global types of the project are known', { tags: 'long' }, () => {
   const workspace = new Workspace({
     'tsconfig.json': tsconfig({}),
     'globals.d.ts': 'interface Item { value: bigint }',
@@ -32,7 +32,7 @@ test('the global types of the project are known', () => {
   expect(getValue(run(workspace), 'a.table.ts')).toBe('bigint');
 });
 
-describe('each source is read with its own tsconfig.json', () => {
+describe('each source is read with its own tsconfig.json', { tags: 'long' }, () => {
   test('in a single run for several packages', () => {
     const workspace = new Workspace({
       'tsconfig.json': JSON.stringify({

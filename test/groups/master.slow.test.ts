@@ -73,7 +73,7 @@ const createMasterClient = (cluster: Cluster): MasterClient =>
 const getConfiguration = (cluster: Cluster): ConfigurationClient =>
   new ConfigurationClient(cluster, CONFIGURATION_NAME, PATIENT);
 
-describe('the master machine of a group', () => {
+describe('the master machine of a group', { tags: 'long' }, () => {
   it('lists the machines and operations of its group, at every consistency level and on every node', async () => {
     await startAll();
     const cluster = await open();
@@ -107,7 +107,7 @@ describe('the master machine of a group', () => {
   });
 });
 
-describe('the configuration machine of a group', () => {
+describe('the configuration machine of a group', { tags: 'long' }, () => {
   it('lists members as they join and leave', async () => {
     await startAll();
     const cluster = await open();
@@ -204,7 +204,7 @@ describe('the configuration machine of a group', () => {
   });
 });
 
-describe('master and configuration', () => {
+describe('master and configuration', { tags: 'long' }, () => {
   it('have no commands or events, and reject calls by name', async () => {
     const [node] = await startAll();
     const cluster = await open();

@@ -50,7 +50,7 @@ describe('three processes', () => {
     expect({ lost, falselyFailed }).toEqual({ lost: [], falselyFailed: [] });
   });
 
-  it('deliver every event once and in order across leader changes', async () => {
+  it('deliver every event once and in order across leader changes', { tags: 'long' }, async () => {
     const users = await cluster.users();
     const seen: string[] = [];
     const stop = await users.onInserted(({ key }) => seen.push(key));
@@ -65,7 +65,7 @@ describe('three processes', () => {
     expect(seen).toEqual(keys);
   });
 
-  it('serve a client that knows only a follower', async () => {
+  it('serve a client that knows only a follower', { tags: 'long' }, async () => {
     const leader = await cluster.leader();
     const follower = cluster.nodes.find((node) => node !== leader);
     const alone = await cluster.connect([follower?.address ?? '']);

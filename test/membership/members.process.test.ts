@@ -42,7 +42,7 @@ async function join(nodes: readonly DecoraftNode[], options: Partial<MemberOptio
 const describeChanges = (changes: readonly MembershipChange[]): readonly string[] =>
   changes.map(({ kind, version }) => `${version} ${kind}`);
 
-describe('members of a cluster', () => {
+describe('members of a cluster', { tags: 'long' }, () => {
   it('join, are visible with their metadata, and leave', async () => {
     const nodes = await startCluster('a', 'b', 'c');
     const { changes, observer } = await observe(nodes);
@@ -123,7 +123,7 @@ describe('members of a cluster', () => {
   });
 });
 
-describe('observers of the membership', () => {
+describe('observers of the membership', { tags: 'long' }, () => {
   it('receive every change exactly once and in version order under concurrent changes', async () => {
     const nodes = await startCluster('a', 'b', 'c');
     const [first, second] = [await observe(nodes), await observe(nodes)];
@@ -203,7 +203,7 @@ describe('observers of the membership', () => {
   });
 });
 
-describe('a member process', () => {
+describe('a member process', { tags: 'long' }, () => {
   let started: ChildProcess[] = [];
 
   afterEach(async () => {

@@ -72,25 +72,29 @@ describe('a process whose disk is lost', () => {
 });
 
 describe('a process stopped with SIGTERM', () => {
-  it('hands over leadership first: the next command does not wait for an election', async () => {
-    // A long election timeout, so that the leader stays, and the hand-over has time, on a busy computer.
-    cluster = await ProcessCluster.start({ more: { settings: { electionTicks: 60 } } });
-    const users = await cluster.users();
-    await users.set('before', '1');
-    await untilAllHave('before');
-    const leader = await cluster.leader();
-    await leader.kill('SIGTERM');
-    await users.set('after', '2');
-    // Its last log lines show a later term, so another node took over before it exited.
-    const [, led, followed] =
-      /is leader in term (\d+)\n.* is follower in term (\d+)\n$/.exec(leader.output) ?? [];
-    expect(Number(followed)).toBeGreaterThan(Number(led));
-    expect(leader.output).not.toContain('error');
-  });
+  it(
+    'hands over leadership first: the next command does not wait for an election',
+    { tags: 'long' },
+    async () => {
+      // A long election timeout, so that the leader stays, and the hand-over has time, on a busy computer.
+      cluster = await ProcessCluster.start({ more: { settings: { electionTicks: 60 } } });
+      const users = await cluster.users();
+      await users.set('before', '1');
+      await untilAllHave('before');
+      const leader = await cluster.leader();
+      await leader.kill('SIGTERM');
+      await users.set('after', '2');
+      // Its last log lines show a later term, so another node took over before it exited.
+      const [, led, followed] =
+        /is leader in term (\d+)\n.* is follower in term (\d+)\n$/.exec(leader.output) ?? [];
+      expect(Number(followed)).toBeGreaterThan(Number(led));
+      expect(leader.output).not.toContain('error');
+    },
+  );
 });
 
 describe('the last survivor of three processes', () => {
-  it('becomes a separate cluster in two steps, with all acknowledged data', async () => {
+  it('becomes a separate cluster in two steps, with all acknowledged data', { tags: 'long' }, async () => {
     cluster = await ProcessCluster.start();
     const users = await cluster.users();
     for (let number = 0; number < 100; number++) await users.set(`key-${number}`, `${number}`);

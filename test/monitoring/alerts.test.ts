@@ -309,16 +309,20 @@ it('a failed item fires its alert until it is removed', async (context) => {
   await expectAlerts(context, []);
 });
 
-it('an item that waits for 15 minutes fires its alert, unless its queue is paused', async (context) => {
-  const { cluster, expectAlerts, mail } = await startWithJobs();
-  await cluster.during(mail.enqueue('second'));
-  await cluster.pass(14 * 60_000, 500);
-  await expectAlerts(context, []);
-  await cluster.pass(60_000, 500);
-  await expectAlerts(context, ['DecoraftQueueStalled']);
-  await cluster.during(mail.pause());
-  await expectAlerts(context, []);
-});
+it(
+  'an item that waits for 15 minutes fires its alert, unless its queue is paused',
+  { tags: 'long' },
+  async (context) => {
+    const { cluster, expectAlerts, mail } = await startWithJobs();
+    await cluster.during(mail.enqueue('second'));
+    await cluster.pass(14 * 60_000, 500);
+    await expectAlerts(context, []);
+    await cluster.pass(60_000, 500);
+    await expectAlerts(context, ['DecoraftQueueStalled']);
+    await cluster.during(mail.pause());
+    await expectAlerts(context, []);
+  },
+);
 
 it('a schedule of which every second run fails keeps firing its alert', async (context) => {
   const { cluster, cron, expectAlerts } = await startWithJobs();

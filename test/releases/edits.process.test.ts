@@ -84,7 +84,7 @@ beforeAll(async () => {
 
 afterAll(() => project.remove());
 
-it.for(ROWS)('the generator accepts $name, or says what to do', ({ folder, refusal }) => {
+it.for(ROWS)('the generator accepts $name, or says what to do', { tags: 'long' }, ({ folder, refusal }) => {
   const problems = refusals.split(/^(?=\S)/m).filter((problem) => problem.startsWith(`${folder}/`));
   expect(problems.map((problem) => problem.split(/\s+/)[1])).toEqual(refusal ? [refusal.code] : []);
   expect(problems.join()).toContain(refusal?.advice ?? '');
@@ -165,7 +165,7 @@ const WAYS: Readonly<Record<string, (deployment: Deployment) => Promise<void>>> 
   },
 };
 
-describe('after a rolling update', () => defineTests('a rolling update'));
+describe('after a rolling update', { tags: 'long' }, () => defineTests('a rolling update'));
 describe.each(['a clean restart', 'kill -9'])('after %s', { tags: 'long' }, defineTests);
 
 function defineTests(way: string): void {

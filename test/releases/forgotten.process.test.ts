@@ -38,18 +38,22 @@ function run(...args: readonly string[]): string {
   return stdout + stderr;
 }
 
-it('in development, keeps the data through edits, and refuses stale generated files', async () => {
-  const pay = (): string => run('--import', 'tsx', 'node.ts');
-  expect(pay()).toContain('left 990');
-  project.replace(FILE, '-= 10', '-= 50');
-  expect(pay()).toContain(`${FILE} has changed since Account was generated; run \`npx decoraft generate\``);
-  await project.decoraft('generate');
-  expect(pay()).toContain('left 940');
-  project.replace(FILE, 'this.balance', 'this.cents');
-  project.replace(FILE, 'private balance', "@field({ was: 'balance' }) private cents");
-  await project.decoraft('generate');
-  expect(pay()).toContain('left 890');
-});
+it(
+  'in development, keeps the data through edits, and refuses stale generated files',
+  { tags: 'long' },
+  async () => {
+    const pay = (): string => run('--import', 'tsx', 'node.ts');
+    expect(pay()).toContain('left 990');
+    project.replace(FILE, '-= 10', '-= 50');
+    expect(pay()).toContain(`${FILE} has changed since Account was generated; run \`npx decoraft generate\``);
+    await project.decoraft('generate');
+    expect(pay()).toContain('left 940');
+    project.replace(FILE, 'this.balance', 'this.cents');
+    project.replace(FILE, 'private balance', "@field({ was: 'balance' }) private cents");
+    await project.decoraft('generate');
+    expect(pay()).toContain('left 890');
+  },
+);
 
 it('on a server, refuses the edit with a command that repairs the build', async () => {
   expect(run(await project.bundle('node.ts', 'first'))).toContain('left 990');
@@ -71,7 +75,7 @@ it('on a server, refuses the edit with a command that repairs the build', async 
   expect(run(await project.bundle('node.ts', 'undone'))).toContain('left 930');
 });
 
-it('refuses an edit that only the compiler has seen', async () => {
+it('refuses an edit that only the compiler has seen', { tags: 'long' }, async () => {
   const flags = '--ignoreConfig --noCheck --module nodenext --target es2022 --outDir dist node.ts'.split(' ');
   const deploy = (): string => run('node_modules/typescript-7/bin/tsc', ...flags) + run('dist/node.js');
   expect(deploy()).toContain('left 990');

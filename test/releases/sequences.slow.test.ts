@@ -78,46 +78,62 @@ it(
   },
 );
 
-it('refuses to drop a field that only shares a name, and to undo a migration by its source alone', async () => {
-  const first = `${ADD} private total = 0; private orders: { total: number }[] = [];`;
-  await edit(first);
-  const second = `${ADD} private orders: number[] = []; ${migrate('return { orders: old.orders.map((order) => order.total) };')}`;
-  expect(await edit(second, 'release', 1)).toContain('field-dropped  Meter.total');
-  await edit(`${ADD} static override readonly dropped = ['orders', 'total'];`);
-  expect(await edit(first, 'release', 1)).toContain('migration-undone');
-});
+it(
+  'refuses to drop a field that only shares a name, and to undo a migration by its source alone',
+  { tags: 'long' },
+  async () => {
+    const first = `${ADD} private total = 0; private orders: { total: number }[] = [];`;
+    await edit(first);
+    const second = `${ADD} private orders: number[] = []; ${migrate('return { orders: old.orders.map((order) => order.total) };')}`;
+    expect(await edit(second, 'release', 1)).toContain('field-dropped  Meter.total');
+    await edit(`${ADD} static override readonly dropped = ['orders', 'total'];`);
+    expect(await edit(first, 'release', 1)).toContain('migration-undone');
+  },
+);
 
-it('an entity keeps the initial value of a later field when that changes, also after pruning', async () => {
-  const withCredit = (credit: number): string =>
-    `${ADD} private credit = ${credit}; @qry get(): number { return this.credit; }`;
-  await edit(ADD);
-  await (await deploy()).add(1);
-  await edit(withCredit(0));
-  await deploy();
-  copyFileSync(project.path('decoraft.lock.json'), project.path('deployed.json'));
-  await project.decoraft('release --prune deployed.json');
-  await edit(withCredit(100));
-  expect(await (await deploy()).get()).toBe(0);
-});
+it(
+  'an entity keeps the initial value of a later field when that changes, also after pruning',
+  { tags: 'long' },
+  async () => {
+    const withCredit = (credit: number): string =>
+      `${ADD} private credit = ${credit}; @qry get(): number { return this.credit; }`;
+    await edit(ADD);
+    await (await deploy()).add(1);
+    await edit(withCredit(0));
+    await deploy();
+    copyFileSync(project.path('decoraft.lock.json'), project.path('deployed.json'));
+    await project.decoraft('release --prune deployed.json');
+    await edit(withCredit(100));
+    expect(await (await deploy()).get()).toBe(0);
+  },
+);
 
-it('a query that was corrected without a release stays correct during the next upgrade', async () => {
-  const masked = `${ADD} @qry get(): string { return 'masked'; }`;
-  await edit(masked.replace('masked', 'secret'));
-  await edit(masked, 'generate');
-  await deploy();
-  await cluster.during(cluster.node('a').holdUpgrades());
-  await edit(masked.replace('+=', '-='));
-  const meter = await deploy();
-  expect([await meter.add(1), await meter.get()]).toEqual([1, 'masked']);
-});
+it(
+  'a query that was corrected without a release stays correct during the next upgrade',
+  { tags: 'long' },
+  async () => {
+    const masked = `${ADD} @qry get(): string { return 'masked'; }`;
+    await edit(masked.replace('masked', 'secret'));
+    await edit(masked, 'generate');
+    await deploy();
+    await cluster.during(cluster.node('a').holdUpgrades());
+    await edit(masked.replace('+=', '-='));
+    const meter = await deploy();
+    expect([await meter.add(1), await meter.get()]).toEqual([1, 'masked']);
+  },
+);
 
-it('an old class receives its own arguments, and none may hide data next to a function', async () => {
-  await edit(`${ADD} private a: string; constructor(unit: string) { super(); this.a = unit.trim(); }`);
-  await (await deploy("'cm'")).add(1);
-  await edit(
-    `${ADD} @field({ was: 'a' }) private b: string; constructor(options: { unit: string }) { super(); this.b = options.unit; }`,
-  );
-  await expect(deploy("{ unit: 'cm', log() {} }")).rejects.toThrow('argument 1 of');
-  expect(await (await deploy("{ unit: 'cm' }")).add(1)).toBe(2);
-  expect(cluster.node('a').versions['meter']).toBe(2);
-});
+it(
+  'an old class receives its own arguments, and none may hide data next to a function',
+  { tags: 'long' },
+  async () => {
+    await edit(`${ADD} private a: string; constructor(unit: string) { super(); this.a = unit.trim(); }`);
+    await (await deploy("'cm'")).add(1);
+    await edit(
+      `${ADD} @field({ was: 'a' }) private b: string; constructor(options: { unit: string }) { super(); this.b = options.unit; }`,
+    );
+    await expect(deploy("{ unit: 'cm', log() {} }")).rejects.toThrow('argument 1 of');
+    expect(await (await deploy("{ unit: 'cm' }")).add(1)).toBe(2);
+    expect(cluster.node('a').versions['meter']).toBe(2);
+  },
+);

@@ -106,7 +106,7 @@ beforeEach(() => {
 
 afterEach(() => void vi.unstubAllGlobals());
 
-describe('a restore', () => {
+describe('a restore', { tags: 'long' }, () => {
   it.each([
     ['the sender lags', () => replace('bank', halfway), 'bank', 2],
     // The third transfer is still in the queue of the sender.
@@ -162,7 +162,7 @@ describe('a restore', () => {
   });
 });
 
-describe('a single backup', () => {
+describe('a single backup', { tags: 'long' }, () => {
   it('has parts that fit, although messages pass and logs are compacted between their snapshots', async () => {
     const to = new Bucket();
     {
@@ -192,7 +192,7 @@ describe('a single backup', () => {
   });
 });
 
-describe('the command line', () => {
+describe('the command line', { tags: 'long' }, () => {
   it('replays all parts in every mode', async () => {
     const replay = (flags: string) => decoraft(`replay data --app app.mjs ${flags}`);
     const listIndexes = async (flags: string) => (await replay(flags)).match(/\d+(?=  20.*wallets\.)/g) ?? [];

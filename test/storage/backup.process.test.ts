@@ -52,60 +52,67 @@ async function getAll(store: KeyValueClient, keys: Iterable<string>): Promise<re
   return values;
 }
 
-it('a backup under load contains all writes acknowledged before it, and restores as a separate cluster', async () => {
-  const cluster = await ProcessCluster.start();
-  onTestFinished(() => cluster.close());
-  const users = await cluster.users();
-  const load = new Load(users);
-  await until('some writes', () => load.acknowledged.size >= WRITES_BEFORE);
+it(
+  'a backup under load contains all writes acknowledged before it, and restores as a separate cluster',
+  { tags: 'long' },
+  async () => {
+    const cluster = await ProcessCluster.start();
+    onTestFinished(() => cluster.close());
+    const users = await cluster.users();
+    const load = new Load(users);
+    await until('some writes', () => load.acknowledged.size >= WRITES_BEFORE);
 
-  // Take the backup from a follower: any member can serve it.
-  const leader = await cluster.leader();
-  const follower = cluster.nodes.find(({ id }) => id !== leader.id);
-  const backup = join(cluster.directory, 'backup');
-  const before = new Map(load.acknowledged);
-  const said = await decoraft('backup', '--addresses', follower?.address ?? '', '--to', backup);
-  expect(said).toContain(`by node ${follower?.id}`);
-  const during = load.acknowledged.size;
-  await until('more writes', () => load.acknowledged.size >= during + WRITES_BEFORE);
-  await load.stop();
+    // Take the backup from a follower: any member can serve it.
+    const leader = await cluster.leader();
+    const follower = cluster.nodes.find(({ id }) => id !== leader.id);
+    const backup = join(cluster.directory, 'backup');
+    const before = new Map(load.acknowledged);
+    const said = await decoraft('backup', '--addresses', follower?.address ?? '', '--to', backup);
+    expect(said).toContain(`by node ${follower?.id}`);
+    const during = load.acknowledged.size;
+    await until('more writes', () => load.acknowledged.size >= during + WRITES_BEFORE);
+    await load.stop();
 
-  const restored = await freePeers(['x', 'y', 'z']);
-  const [home = '', ...others] = Object.values(restored);
-  const directory = join(cluster.directory, 'x');
-  await decoraft('restore', backup, '--to', directory, '--id', 'x', '--address', home);
-  const nodes = [
-    new NodeProcess('x', directory, { x: home }),
-    ...['y', 'z'].map((id, at) => {
-      const peers = { [id]: others[at] ?? '' };
-      return new NodeProcess(id, join(cluster.directory, id), peers, { more: { join: [home] } });
-    }),
-  ];
-  onTestFinished(() => Promise.all(nodes.map((node) => node.kill())).then(() => undefined));
-  for (const node of nodes) node.start();
-  const other = await connect([home], { connectTimeoutMs: 30_000 });
-  onTestFinished(() => other.close());
-  const copies = new KeyValueClient(other, 'users').with({ timeoutMs: 30_000, consistency: 'linearizable' });
-  await until('three voters', async () => {
-    const { members } = await other.info();
-    return members.length === 3 && members.every(({ role }) => role === 'leader' || role === 'follower');
-  });
+    const restored = await freePeers(['x', 'y', 'z']);
+    const [home = '', ...others] = Object.values(restored);
+    const directory = join(cluster.directory, 'x');
+    await decoraft('restore', backup, '--to', directory, '--id', 'x', '--address', home);
+    const nodes = [
+      new NodeProcess('x', directory, { x: home }),
+      ...['y', 'z'].map((id, at) => {
+        const peers = { [id]: others[at] ?? '' };
+        return new NodeProcess(id, join(cluster.directory, id), peers, { more: { join: [home] } });
+      }),
+    ];
+    onTestFinished(() => Promise.all(nodes.map((node) => node.kill())).then(() => undefined));
+    for (const node of nodes) node.start();
+    const other = await connect([home], { connectTimeoutMs: 30_000 });
+    onTestFinished(() => other.close());
+    const copies = new KeyValueClient(other, 'users').with({
+      timeoutMs: 30_000,
+      consistency: 'linearizable',
+    });
+    await until('three voters', async () => {
+      const { members } = await other.info();
+      return members.length === 3 && members.every(({ role }) => role === 'leader' || role === 'follower');
+    });
 
-  expect(await getAll(copies, before.keys())).toEqual([...before.values()]);
-  // The backup is consistent: for each writer, a key implies all its earlier keys.
-  for (let writer = 0; writer < WRITERS; writer++) {
-    const keys = [...load.acknowledged.keys()].filter((key) => key.startsWith(`${writer}/`));
-    const isThere = (await getAll(copies, keys)).map((value) => value !== undefined);
-    expect(isThere).toEqual(isThere.toSorted((left, right) => Number(right) - Number(left)));
-    expect(isThere).toContain(false);
-  }
-  await copies.set('only here', 'yes');
-  expect(await copies.get('only here')).toBe('yes');
+    expect(await getAll(copies, before.keys())).toEqual([...before.values()]);
+    // The backup is consistent: for each writer, a key implies all its earlier keys.
+    for (let writer = 0; writer < WRITERS; writer++) {
+      const keys = [...load.acknowledged.keys()].filter((key) => key.startsWith(`${writer}/`));
+      const isThere = (await getAll(copies, keys)).map((value) => value !== undefined);
+      expect(isThere).toEqual(isThere.toSorted((left, right) => Number(right) - Number(left)));
+      expect(isThere).toContain(false);
+    }
+    await copies.set('only here', 'yes');
+    expect(await copies.get('only here')).toBe('yes');
 
-  // The old cluster keeps its own data and has none of the new cluster's.
-  const old = users.with({ consistency: 'linearizable' });
-  expect(await getAll(old, load.acknowledged.keys())).toEqual([...load.acknowledged.values()]);
-  expect(await old.get('only here')).toBeUndefined();
-  const { members } = await (await cluster.connect()).info();
-  expect(members.map(({ id }) => id)).toEqual(['a', 'b', 'c']);
-});
+    // The old cluster keeps its own data and has none of the new cluster's.
+    const old = users.with({ consistency: 'linearizable' });
+    expect(await getAll(old, load.acknowledged.keys())).toEqual([...load.acknowledged.values()]);
+    expect(await old.get('only here')).toBeUndefined();
+    const { members } = await (await cluster.connect()).info();
+    expect(members.map(({ id }) => id)).toEqual(['a', 'b', 'c']);
+  },
+);

@@ -24,6 +24,7 @@ const more = {
 // The seed determines only the plan. The timing of processes varies.
 it(
   `${ROUNDS} times, one, two or all of three nodes are killed under load: every node has all acknowledged commands once, and states are equal`,
+  { tags: 'long', timeout: 15 * 60_000 + ROUNDS * 10_000 },
   async () => {
     const random = seededRandom(SEED);
     const ledger = new Ledger();
@@ -55,7 +56,6 @@ it(
       await cluster.close();
     }
   },
-  15 * 60_000 + ROUNDS * 10_000,
 );
 
 /** Starts all stopped nodes, and kills those in the plan at the planned moment. */

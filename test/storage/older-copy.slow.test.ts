@@ -80,7 +80,7 @@ const add = (ids: readonly string[], calls: number): Promise<number> =>
 
 const untilFailed = (id: string): Promise<Error> => until(`${id} has stopped`, () => failures.get(id));
 
-describe('an older copy of a data directory', () => {
+describe('an older copy of a data directory', { tags: 'long' }, () => {
   it('restored while another node is down never leads to nodes with different results', async () => {
     for (const id of ['a', 'b', 'c']) await start(id);
     expect(await add(['a', 'b', 'c'], 5)).toBe(5);

@@ -39,14 +39,18 @@ async function startLarge(): Promise<readonly string[]> {
   return steps;
 }
 
-it('members with a large state take their snapshots in turn, the leader first', async () => {
-  const steps = await startLarge();
-  await cluster.during(cluster.node('b').takeSnapshot());
-  await cluster.pass(1_000);
-  expect(steps).toEqual(['b starts', 'b ends', 'a starts', 'a ends', 'c starts', 'c ends']);
-});
+it(
+  'members with a large state take their snapshots in turn, the leader first',
+  { tags: 'long' },
+  async () => {
+    const steps = await startLarge();
+    await cluster.during(cluster.node('b').takeSnapshot());
+    await cluster.pass(1_000);
+    expect(steps).toEqual(['b starts', 'b ends', 'a starts', 'a ends', 'c starts', 'c ends']);
+  },
+);
 
-it('a member that is down only delays the snapshots after its own', async () => {
+it('a member that is down only delays the snapshots after its own', { tags: 'long' }, async () => {
   const steps = await startLarge();
   await cluster.stopNode('a');
   await cluster.during(cluster.node('b').takeSnapshot());
@@ -55,12 +59,16 @@ it('a member that is down only delays the snapshots after its own', async () => 
   await cluster.until('c has taken its snapshot', () => steps.includes('c ends'));
 });
 
-it('takeSnapshot() covers all applied commands, also while an earlier snapshot waits for its turn', async () => {
-  await startLarge();
-  await cluster.stopNode('a');
-  await cluster.during(cluster.node('b').takeSnapshot());
-  await cluster.during(new CounterClient(await cluster.connect(), 'counter').add(1));
-  await cluster.pass(200);
-  const { appliedIndex } = cluster.node('c');
-  expect(await cluster.during(cluster.node('c').takeSnapshot())).toBe(appliedIndex);
-});
+it(
+  'takeSnapshot() covers all applied commands, also while an earlier snapshot waits for its turn',
+  { tags: 'long' },
+  async () => {
+    await startLarge();
+    await cluster.stopNode('a');
+    await cluster.during(cluster.node('b').takeSnapshot());
+    await cluster.during(new CounterClient(await cluster.connect(), 'counter').add(1));
+    await cluster.pass(200);
+    const { appliedIndex } = cluster.node('c');
+    expect(await cluster.during(cluster.node('c').takeSnapshot())).toBe(appliedIndex);
+  },
+);

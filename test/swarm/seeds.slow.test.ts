@@ -49,7 +49,7 @@ test.each(seeds(1))('a hostile user stops neither the others nor a deployment of
   expectNoViolation(seed, 'single-machine hostile versions newField', NETWORK_FAULTS),
 );
 
-test('a world with all features has no violation', async () => {
+test('a world with all features has no violation', { tags: 'long' }, async () => {
   const focus = `${NAMES.join(' ')} limits.timers=1 limits.messages=1 maxSplits=1
     upgradeAtMs=1500 restartShare=0.4 thinkMs=200 durationMs=4000 clients=3 transfer broken-connection`;
   const { pairs, violation } = await new Swarm(1, focus).run();

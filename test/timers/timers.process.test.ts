@@ -102,7 +102,7 @@ async function untilEqual(): Promise<void> {
 
 const ids = (): readonly string[] => cluster.nodes.map(({ id }) => id);
 
-it('fires without any clients, once and at a single log index', async () => {
+it('fires without any clients, once and at a single log index', { tags: 'long' }, async () => {
   const fences = await acquire(3, 500);
   await untilExpired(fences, ids());
   await untilEqual();
@@ -121,7 +121,7 @@ it('fires after the leader that accepted the command was killed', async () => {
   await untilEqual();
 });
 
-it('survives a snapshot and a restart of all nodes from it, and fires once', async () => {
+it('survives a snapshot and a restart of all nodes from it, and fires once', { tags: 'long' }, async () => {
   const first = await acquire(30, 6_000);
   await until('all nodes have taken a snapshot with leases in it', async () =>
     (await probes()).every(({ snapshot }) => snapshot > 5),

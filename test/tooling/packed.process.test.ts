@@ -84,6 +84,7 @@ beforeAll(async () => {
     JSON.stringify({ name: 'newcomer', private: true, type: 'module' }),
   );
   for (const [name, text] of documentedFiles()) writeFileSync(join(folder, name), text);
+  await run('npx', 'decoraft', 'generate');
 }, 240_000);
 
 afterAll(() => {
@@ -92,7 +93,6 @@ afterAll(() => {
 });
 
 it('the code generator runs from its package and writes the files that the examples import', async () => {
-  await run('npx', 'decoraft', 'generate');
   expect(readdirSync(join(folder, 'generated')).toSorted()).toEqual([
     'bank.client.ts',
     'bank.operations.ts',
@@ -182,7 +182,7 @@ it('a node runs from a bundle with the documented flags', async () => {
   expect(await run(process.execPath, 'bundle.mjs')).toContain('current is 3');
 });
 
-it('the lease example expires a lease by itself', async () => {
+it('the lease example expires a lease by itself', { tags: 'long' }, async () => {
   expect(await runExample('leases.ts')).toBe(
     "Grace gets it: false\nAda renews it: true\nAda's lease has expired\nGrace gets it: true\n",
   );
@@ -202,7 +202,7 @@ it('the cart of the guide keeps two users and a stranger apart', async () => {
   expect(await run(process.execPath, 'cart-users.mjs')).toBe("[ 'tea' ]\n");
 });
 
-it('a machine is tested without a cluster', async () => {
+it('a machine is tested without a cluster', { tags: 'long' }, async () => {
   expect(await run('node', '--import', 'tsx', '--test', 'leases.test.ts')).toContain('pass 1');
 });
 
@@ -231,23 +231,23 @@ it.each([
   expect((await runExample(file)).trim().split('\n')).toEqual(comments.map(([, line]) => line));
 });
 
-it('one port serves several groups, one of which starts at run time', async () => {
+it('one port serves several groups, one of which starts at run time', { tags: 'long' }, async () => {
   expect(await runExample('groups.ts')).toBe('stock: 7\nreturned: 1\nmain, orders, returns-eu\n');
 });
 
-it('a hand-assembled server hosts several groups', async () => {
+it('a hand-assembled server hosts several groups', { tags: 'long' }, async () => {
   expect(await runExample('own-groups.ts')).toBe('stock: 7\n');
 });
 
-it('a placed group is created at run time', async () => {
+it('a placed group is created at run time', { tags: 'long' }, async () => {
   expect(await runExample('grow.ts')).toBe('visits: 1\nnew: orders--2\npears: 3\n');
 });
 
-it('members join and leave, and their group gets a new leader', async () => {
+it('members join and leave, and their group gets a new leader', { tags: 'long' }, async () => {
   expect(await runExample('who-is-there.ts')).toBe("ada leads\nbob leads\n[ 'bob true' ]\n");
 });
 
-it('three nodes agree, publish events and return results', async () => {
+it('three nodes agree, publish events and return results', { tags: 'long' }, async () => {
   for (const id of ['a', 'b', 'c']) {
     nodes.push(spawn(process.execPath, [await compile('node.ts'), id], { cwd: folder, stdio: 'ignore' }));
   }
@@ -258,12 +258,12 @@ it('three nodes agree, publish events and return results', async () => {
   expect(await runExample('client.ts')).toBe('pushed 5\nread 5\nleader true\n');
 });
 
-it('the examples for users of etcd and Durable Objects run', async () => {
+it('the examples for users of etcd and Durable Objects run', { tags: 'long' }, async () => {
   expect(await runExample('from-etcd.ts')).toBe('api/1\n');
   expect(await runExample('from-durable-objects.ts')).toBe('1\n');
 });
 
-it('three copies of an Express application run the nightly job', async () => {
+it('three copies of an Express application run the nightly job', { tags: 'long' }, async () => {
   const file = await compile('app.ts');
   const copies = ['a', 'b', 'c'].map((id) =>
     spawn(process.execPath, [file, id, '0'], { cwd: folder, stdio: ['ignore', 'pipe', 'ignore'] }),
@@ -275,21 +275,21 @@ it('three copies of an Express application run the nightly job', async () => {
   for (const copy of copies) copy.kill('SIGKILL');
 });
 
-it('a connection reports its status, provides call context, and drains', async () => {
+it('a connection reports its status, provides call context, and drains', { tags: 'long' }, async () => {
   expect(await runExample('connection.ts')).toBe(
     'status connected\ncalls visits onChanged\ncalls visits add\nstatus draining\nstatus closed\n',
   );
 });
 
-it('a fourth node joins, becomes a voter, and leaves', async () => {
+it('a fourth node joins, becomes a voter, and leaves', { tags: 'long' }, async () => {
   expect(await runExample('fourth.ts')).toBe('a voter, b voter, c voter, d voter\n');
 });
 
-it('a machine passes a simulation', async () => {
+it('a machine passes a simulation', { tags: 'long' }, async () => {
   expect(await runExample('simulation.ts', '7')).toMatch(/^seed 7: \d+ events, trace [0-9a-f]+\n$/);
 });
 
-it('the low-level API consists of the parts that startNode uses', async () => {
+it('the low-level API consists of the parts that startNode uses', { tags: 'long' }, async () => {
   expect(await runExample('long-way.ts')).toBe('hello Ada\nUnimplemented\n');
 });
 

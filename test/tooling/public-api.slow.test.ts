@@ -107,7 +107,7 @@ describe('the public API', () => {
 
   // The compiler finds a type that no entry point exports through `decoraft/internal/*`. If this test fails,
   // export the type from the `index.ts` of its layer.
-  it('lets a project with `declaration: true` export whatever it receives', () => {
+  it('lets a project with `declaration: true` export whatever it receives', { tags: 'long' }, () => {
     const project = mkdtempSync(posix.join(tmpdir(), 'decoraft-declarations-'));
     onTestFinished(() => rmSync(project, { recursive: true }));
     // A copy, because the compiler may name any file of a linked package by a relative path.

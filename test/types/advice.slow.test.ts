@@ -115,30 +115,34 @@ const ROWS: readonly (readonly [string, string, string, string])[] = [
   ],
 ];
 
-test('each problem with a type is gone once its advice is followed, and the clients compile', () => {
-  const project = new MachineProject();
-  const generate = (column: 1 | 3) => {
-    const result = project.generate(
-      DECLARATIONS + ROWS.map((row, at) => `export class Row${at}${row[column]}`).join('\n'),
-    );
-    const found = ROWS.map(([code], at) =>
-      [...result.problems, ...result.warnings].find(
-        (each) => each.code === code && each.subject?.startsWith(`Row${at}.`),
+test(
+  'each problem with a type is gone once its advice is followed, and the clients compile',
+  { tags: 'long' },
+  () => {
+    const project = new MachineProject();
+    const generate = (column: 1 | 3) => {
+      const result = project.generate(
+        DECLARATIONS + ROWS.map((row, at) => `export class Row${at}${row[column]}`).join('\n'),
+      );
+      const found = ROWS.map(([code], at) =>
+        [...result.problems, ...result.warnings].find(
+          (each) => each.code === code && each.subject?.startsWith(`Row${at}.`),
+        ),
+      );
+      return { ...result, remedies: found.map((problem) => problem?.remedy) };
+    };
+    expect(
+      PROBLEM_CODES.filter((code) => code.startsWith('type-') && !ROWS.some(([own]) => own === code)),
+    ).toEqual([]);
+    const before = generate(1);
+    expect(ROWS.filter(([, , advice], at) => !before.remedies[at]?.includes(advice))).toEqual([]);
+    const { files, problems, remedies } = generate(3);
+    expect([...problems, ...remedies.filter(Boolean)]).toEqual([]);
+    expect(
+      compile(
+        project.directory,
+        ...files.map(({ path }) => path).filter((path) => path.endsWith('.client.ts')),
       ),
-    );
-    return { ...result, remedies: found.map((problem) => problem?.remedy) };
-  };
-  expect(
-    PROBLEM_CODES.filter((code) => code.startsWith('type-') && !ROWS.some(([own]) => own === code)),
-  ).toEqual([]);
-  const before = generate(1);
-  expect(ROWS.filter(([, , advice], at) => !before.remedies[at]?.includes(advice))).toEqual([]);
-  const { files, problems, remedies } = generate(3);
-  expect([...problems, ...remedies.filter(Boolean)]).toEqual([]);
-  expect(
-    compile(
-      project.directory,
-      ...files.map(({ path }) => path).filter((path) => path.endsWith('.client.ts')),
-    ),
-  ).toEqual([]);
-});
+    ).toEqual([]);
+  },
+);

@@ -57,28 +57,32 @@ const DECLARATIONS = `
 
 const evaluate = (text: string): unknown => (text === NOTHING ? text : runInThisContext(`(${text})`));
 
-test('commands receive the values of the table, over the socket and over HTTP', async () => {
-  const project = new MachineProject();
-  const commands = ROWS.map(([type], at) => `@cmd keep${at}(value: ${type}) { this.last = value; }`);
-  const source = `export class Keeper extends StateMachine { last: unknown; @qry get() { return this.last; } ${commands.join('\n')} }`;
-  expect(project.generate(DECLARATIONS + source).problems).toEqual([]);
-  expect(compile(project.directory, 'generated/keeper.client.ts')).toEqual([]);
-  await using running = await project.start();
-  const { api, client } = running;
-  for (const [at, [type, sent = '', received = sent]] of ROWS.entries()) {
-    const request = {
-      method: 'POST',
-      headers: { 'content-type': 'application/json' },
-      body: toJson({ value: evaluate(sent) }),
-    };
-    const overHttp = (await fetch(`${api}/keeper/keep${at}`, request)).ok ? await client.get() : NOTHING;
-    const overSocket = await client[`keep${at}`](evaluate(sent)).then(
-      () => client.get(),
-      () => NOTHING,
-    );
-    expect.soft([overSocket, overHttp], type).toStrictEqual([evaluate(received), evaluate(received)]);
-  }
-});
+test(
+  'commands receive the values of the table, over the socket and over HTTP',
+  { tags: 'long' },
+  async () => {
+    const project = new MachineProject();
+    const commands = ROWS.map(([type], at) => `@cmd keep${at}(value: ${type}) { this.last = value; }`);
+    const source = `export class Keeper extends StateMachine { last: unknown; @qry get() { return this.last; } ${commands.join('\n')} }`;
+    expect(project.generate(DECLARATIONS + source).problems).toEqual([]);
+    expect(compile(project.directory, 'generated/keeper.client.ts')).toEqual([]);
+    await using running = await project.start();
+    const { api, client } = running;
+    for (const [at, [type, sent = '', received = sent]] of ROWS.entries()) {
+      const request = {
+        method: 'POST',
+        headers: { 'content-type': 'application/json' },
+        body: toJson({ value: evaluate(sent) }),
+      };
+      const overHttp = (await fetch(`${api}/keeper/keep${at}`, request)).ok ? await client.get() : NOTHING;
+      const overSocket = await client[`keep${at}`](evaluate(sent)).then(
+        () => client.get(),
+        () => NOTHING,
+      );
+      expect.soft([overSocket, overHttp], type).toStrictEqual([evaluate(received), evaluate(received)]);
+    }
+  },
+);
 
 test(
   '1,500 types that refer to each other are generated, served and compared',
@@ -104,7 +108,7 @@ test(
   },
 );
 
-test('an enum in the state may grow at its end, but not renumber its members', () => {
+test('an enum in the state may grow at its end, but not renumber its members', { tags: 'long' }, () => {
   const project = new MachineProject();
   const generate = (members: string) =>
     project.generate(`enum Priority { ${members} }

@@ -382,65 +382,69 @@ describe('the console in Chromium', () => {
     await see(/Healthy.*c · this node leader/);
   });
 
-  it('finds a failed job from the first page, retries it and sees it complete', async (context) => {
-    const chromium = chromiumFor(context);
-    const { address } = await start({ machines: { queues: new Queues() }, secret, console: 'open' });
-    const cluster = later(await connect([address], { secret }));
-    const page = later(await Page.open(chromium, `http://${address}/console`));
-    const { click, fill, follow, press, read, see } = operate(page);
-    await see(/Healthy.*Nothing needs attention/);
+  it(
+    'finds a failed job from the first page, retries it and sees it complete',
+    { tags: 'long' },
+    async (context) => {
+      const chromium = chromiumFor(context);
+      const { address } = await start({ machines: { queues: new Queues() }, secret, console: 'open' });
+      const cluster = later(await connect([address], { secret }));
+      const page = later(await Page.open(chromium, `http://${address}/console`));
+      const { click, fill, follow, press, read, see } = operate(page);
+      await see(/Healthy.*Nothing needs attention/);
 
-    // The queue with the problem comes after thousands of others, and its name needs escaping in a URL.
-    const name = 'zz/mail #1 100%';
-    const idle = Array.from(
-      { length: 2_000 },
-      (_, at) => new Queue(cluster, 'queues', `idle-${at}`, PATIENT),
-    );
-    await Promise.all(idle.map((queue) => queue.configure({ maxAttempts: 3 })));
-    const mail = new Queue<{ to: string }>(cluster, 'queues', name, PATIENT);
-    const sent: string[] = [];
-    let isServerDown = true;
-    const end = new AbortController();
-    const working = mail.consume(
-      ({ item }) => {
-        if (isServerDown) throw new Error('SMTP said <b>550</b>');
-        sent.push(item.to);
-      },
-      { signal: end.signal },
-    );
-    working.catch(() => undefined);
-    const { id } = await mail.enqueue({ to: 'ada@example.org' }, { maxAttempts: 1 });
-    await see(/1 problem.*Needs attention ✕ Queues zz\/mail #1 100% 1 failed item/);
-    expect(await read()).not.toContain('Healthy');
+      // The queue with the problem comes after thousands of others, and its name needs escaping in a URL.
+      const name = 'zz/mail #1 100%';
+      const idle = Array.from(
+        { length: 2_000 },
+        (_, at) => new Queue(cluster, 'queues', `idle-${at}`, PATIENT),
+      );
+      await Promise.all(idle.map((queue) => queue.configure({ maxAttempts: 3 })));
+      const mail = new Queue<{ to: string }>(cluster, 'queues', name, PATIENT);
+      const sent: string[] = [];
+      let isServerDown = true;
+      const end = new AbortController();
+      const working = mail.consume(
+        ({ item }) => {
+          if (isServerDown) throw new Error('SMTP said <b>550</b>');
+          sent.push(item.to);
+        },
+        { signal: end.signal },
+      );
+      working.catch(() => undefined);
+      const { id } = await mail.enqueue({ to: 'ada@example.org' }, { maxAttempts: 1 });
+      await see(/1 problem.*Needs attention ✕ Queues zz\/mail #1 100% 1 failed item/);
+      expect(await read()).not.toContain('Healthy');
 
-    await follow('1 failed item');
-    await see(/Completed 0.*Failed 1.*{"to":"ada@example.org"} Error: SMTP said <b>550<\/b> 1 /);
-    isServerDown = false;
-    await click(`[aria-label="Retry: ${id}"]`);
-    await see(/Healthy.*Completed 1.*1 completed.*No failed items/);
-    expect(sent).toEqual(['ada@example.org']);
+      await follow('1 failed item');
+      await see(/Completed 0.*Failed 1.*{"to":"ada@example.org"} Error: SMTP said <b>550<\/b> 1 /);
+      isServerDown = false;
+      await click(`[aria-label="Retry: ${id}"]`);
+      await see(/Healthy.*Completed 1.*1 completed.*No failed items/);
+      expect(sent).toEqual(['ada@example.org']);
 
-    await follow('Queues');
-    await see(/idle-0 .*Next/);
-    await click('section > .toolbar :last-child');
-    await see(/activity. idle-1042 /);
-    await fill('[type=search]', 'MAIL');
-    await click(`[aria-label="Pause: ${name}"]`);
-    await see('100% paused');
-    await mail.enqueue({ to: 'bob@example.org' });
-    await follow(name);
-    await click('[aria-label^=Remove]');
-    await click('dialog .primary');
-    await see('No ready items');
+      await follow('Queues');
+      await see(/idle-0 .*Next/);
+      await click('section > .toolbar :last-child');
+      await see(/activity. idle-1042 /);
+      await fill('[type=search]', 'MAIL');
+      await click(`[aria-label="Pause: ${name}"]`);
+      await see('100% paused');
+      await mail.enqueue({ to: 'bob@example.org' });
+      await follow(name);
+      await click('[aria-label^=Remove]');
+      await click('dialog .primary');
+      await see('No ready items');
 
-    await press('Escape', '3');
-    await see(/console queues.retryFailed/);
-    await click('button.row');
-    await see(/Entry (\d+) .*restore DATA_DIR --before \1 --to restored --id a --address 127/);
-    end.abort();
-    await working;
-    expect(page.console).toEqual([]);
-  });
+      await press('Escape', '3');
+      await see(/console queues.retryFailed/);
+      await click('button.row');
+      await see(/Entry (\d+) .*restore DATA_DIR --before \1 --to restored --id a --address 127/);
+      end.abort();
+      await working;
+      expect(page.console).toEqual([]);
+    },
+  );
 
   it('runs a failing schedule, shows the waiters of a lock, and hides housekeeping', async (context) => {
     const chromium = chromiumFor(context);

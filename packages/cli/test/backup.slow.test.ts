@@ -126,7 +126,7 @@ describe('decoraft backup', () => {
     expect(workspace.list()).toEqual(['a', 'backup']);
   });
 
-  test('is refused by a node without a quorum', { tags: 'slow' }, async () => {
+  test('is refused by a node without a quorum', { tags: 'long' }, async () => {
     const workspace = new Workspace();
     const peers = { a: await findFreeAddress(), b: await findFreeAddress(), c: await findFreeAddress() };
     const nodes = await Promise.all(

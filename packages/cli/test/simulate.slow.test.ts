@@ -58,7 +58,7 @@ describe('decoraft simulate', () => {
     });
   });
 
-  test('repeats the same run for the same seed', async () => {
+  test('repeats the same run for the same seed', { tags: 'long' }, async () => {
     const workspace = createWorkspace();
     const args = [...SIMULATE, '--seed', '7', '--nodes', '5', '--clients', '3', ...SHORT];
     const [first, second] = [await workspace.run(...args), await workspace.run(...args)];
@@ -67,7 +67,7 @@ describe('decoraft simulate', () => {
     expect(readTraceHash(await workspace.run(...args, '--faults', 'none'))).not.toBe(readTraceHash(first));
   });
 
-  test('injects only the given faults', async () => {
+  test('injects only the given faults', { tags: 'long' }, async () => {
     const args = ['--seed', '1', '--duration-ms', '15000', '--faults', 'kill,split'];
     const { code, output } = await createWorkspace().run(...SIMULATE, ...args);
     expect(code).toBe(0);
@@ -96,7 +96,7 @@ describe('decoraft simulate', () => {
 });
 
 describe('a failure', () => {
-  test('prints a command that reproduces exactly the same run', async () => {
+  test('prints a command that reproduces exactly the same run', { tags: 'long' }, async () => {
     const workspace = new Workspace({ 'simulation.mjs': FAIL_ON_RESTART }).install();
     const found = await workspace.run(
       'simulate',
@@ -148,7 +148,7 @@ Counter.prototype.increment = function (by) {
   });
 });
 
-test('stops on Ctrl+C and prints the totals so far', async () => {
+test('stops on Ctrl+C and prints the totals so far', { tags: 'long' }, async () => {
   const running = createWorkspace().start(...SIMULATE, '--seeds', '100000', '--duration-ms', '500');
   await running.until('a line of progress', () => /^\d+\/100000 seeds/m.test(running.output));
   running.interrupt();
@@ -194,7 +194,7 @@ export const workload: Workload = async ({ client, random, record }) => {
     'package.json': '{ "type": "module" }',
   };
 
-  test('runs with tsx and generated clients', async () => {
+  test('runs with tsx and generated clients', { tags: 'long' }, async () => {
     const workspace = new Workspace(files).install();
     expect((await workspace.run('generate')).code).toBe(0);
     const { code, errors, output } = await workspace.runWithTsx(

@@ -189,25 +189,29 @@ async function startReactProject() {
   return { workspace, messages, fetchToken, signIn };
 }
 
-test('the project of init --react keeps two users and a stranger apart, with the secret in .env', async () => {
-  const { fetchToken, signIn, workspace } = await startReactProject();
-  const [secret = ''] = /\w{64}/.exec(workspace.read('.env')) ?? [];
-  await using first = await signIn(await createToken({ secret, id: 'ada' }));
-  await using second = await signIn(await (await fetchToken('grace')).text());
-  const ada = new TodosClient(first, 'todos', { timeoutMs: 90_000 });
-  const grace = new TodosClient(second, 'todos', { timeoutMs: 90_000 });
-  await expect(signIn()).rejects.toMatchObject({ code: 'Unauthenticated' });
-  expect((await fetchToken('eve')).status).toBe(403);
-  expect((await fetchToken('ada', { 'x-forwarded-for': '192.0.2.1' })).status).toBe(403);
+test(
+  'the project of init --react keeps two users and a stranger apart, with the secret in .env',
+  { tags: 'long' },
+  async () => {
+    const { fetchToken, signIn, workspace } = await startReactProject();
+    const [secret = ''] = /\w{64}/.exec(workspace.read('.env')) ?? [];
+    await using first = await signIn(await createToken({ secret, id: 'ada' }));
+    await using second = await signIn(await (await fetchToken('grace')).text());
+    const ada = new TodosClient(first, 'todos', { timeoutMs: 90_000 });
+    const grace = new TodosClient(second, 'todos', { timeoutMs: 90_000 });
+    await expect(signIn()).rejects.toMatchObject({ code: 'Unauthenticated' });
+    expect((await fetchToken('eve')).status).toBe(403);
+    expect((await fetchToken('ada', { 'x-forwarded-for': '192.0.2.1' })).status).toBe(403);
 
-  await expect(grace.list('ada')).rejects.toMatchObject({ code: 'PermissionDenied' });
-  await expect(grace.add('spam', 'ada')).rejects.toMatchObject({ code: 'PermissionDenied' });
-  await expect(grace.add('x'.repeat(201), 'grace')).rejects.toThrow('200 characters');
-  await using backend = await signIn(await (await fetchToken('sam')).text());
-  expect(await new TodosClient(backend, 'todos', { timeoutMs: 90_000 }).list('grace')).toEqual([]);
-  await ada.add('mine');
-  expect(await ada.list('ada')).toMatchObject([{ title: 'mine' }]);
-});
+    await expect(grace.list('ada')).rejects.toMatchObject({ code: 'PermissionDenied' });
+    await expect(grace.add('spam', 'ada')).rejects.toMatchObject({ code: 'PermissionDenied' });
+    await expect(grace.add('x'.repeat(201), 'grace')).rejects.toThrow('200 characters');
+    await using backend = await signIn(await (await fetchToken('sam')).text());
+    expect(await new TodosClient(backend, 'todos', { timeoutMs: 90_000 }).list('grace')).toEqual([]);
+    await ada.add('mine');
+    expect(await ada.list('ada')).toMatchObject([{ title: 'mine' }]);
+  },
+);
 
 test(
   'the project of init --react runs three nodes, which get a saved machine and keep their state',

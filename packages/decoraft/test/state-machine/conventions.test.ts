@@ -38,7 +38,7 @@ function compileAndRun(name: string, compilerOptions: Readonly<Record<string, un
   return execFileSync(process.execPath, [join(project, 'machine.js')], { encoding: 'utf8' });
 }
 
-describe('one import serves both decorator conventions', () => {
+describe('one import serves both decorator conventions', { tags: 'long' }, () => {
   it.each<[string, Readonly<Record<string, unknown>>]>([
     ['legacy', { experimentalDecorators: true }],
     ['legacy with assigned fields', { experimentalDecorators: true, useDefineForClassFields: false }],

@@ -35,7 +35,7 @@ describe('a seed determines the run', () => {
     expect(other.traceHash).not.toBe(first.traceHash);
   });
 
-  it('in another process', { tags: 'slow' }, async () => {
+  it('in another process', { tags: 'long' }, async () => {
     const here = await simulate(counterRun({ seed: 8, durationMs: 5_000 }));
     const script = fileURLToPath(new URL('support/trace-hash-process.ts', import.meta.url));
     const there = execFileSync(process.execPath, ['--import', 'tsx', script, '8'], { encoding: 'utf8' });
