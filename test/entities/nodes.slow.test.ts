@@ -40,7 +40,7 @@ const listTables = async (folder: string): Promise<string[]> =>
     name.endsWith('.sst') ? join(folder, name) : [],
   );
 
-it('a split compacts the rows of the parent without further commands', { tags: 'slow' }, async () => {
+it('a split compacts the rows of the parent without further commands', { tags: 'long' }, async () => {
   const { cluster, node } = await start({
     machines: {},
     groups: { chat: () => ({ machines: { rooms: entities(Room, { cacheBytes: 0 }) } }) },
