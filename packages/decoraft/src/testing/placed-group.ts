@@ -127,7 +127,7 @@ export class PlacedGroupMonitor {
   /** Must be called after each event of a node. */
   stepped(node: SimulatedNode): void {
     if (this.root === DEFAULT_GROUP && node.raft?.status) this.#checkOwnership(node, node.raft);
-    for (const raft of node.placed) {
+    for (const raft of node.runningPlaced) {
       const probe = createPlacedProbe(raft);
       if (!probe) continue;
       // The first replica of a child that starts is a founder.

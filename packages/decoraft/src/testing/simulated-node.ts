@@ -82,6 +82,8 @@ interface Life {
   readonly process: SimulatedProcess;
   readonly build: Machines;
   readonly machines: Readonly<Record<string, StateMachine>>;
+  /** Set before {@link node}, because the replicas of a node already vote while it starts. */
+  groups?: DecoraftNode['groups'];
   node: DecoraftNode | undefined;
 }
 
@@ -170,6 +172,12 @@ export class SimulatedNode {
     );
     for (const { group, status } of replicas) if (status) this.#lastPlacedIds.set(group, status.id);
     return replicas;
+  }
+
+  /** Like {@link placed}, but also while the node starts. For checks that must see every step of a replica. */
+  get runningPlaced(): readonly RaftService[] {
+    if (this.assembled) return this.placed;
+    return [...(this.#life?.groups?.values() ?? [])].filter(({ group }) => group !== DEFAULT_GROUP);
   }
 
   findReplica(group: string | undefined): RaftService | undefined {
@@ -373,6 +381,7 @@ export class SimulatedNode {
           dialer: world.network.dialer(id, process),
           listener: world.network.listener(process),
         },
+        (groups) => (life.groups = groups),
       );
       life.node.raft.on('nondeterminism', (differed) => world.fail(createNondeterminismError(id, differed)));
       if (this.#hasForgotten) this.#assertStaysOut(life.node.raft);

@@ -167,9 +167,14 @@ const DRAIN_MS = 2_000;
 /**
  * Assembles and starts a node: server, Raft groups, machines and services.
  *
+ * @param onGroups Receives the map of the node's groups before any of them starts. The simulator observes them there.
  * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use.
  */
-export async function assembleNode(node: NodeDescription, ports: NodePorts): Promise<DecoraftNode> {
+export async function assembleNode(
+  node: NodeDescription,
+  ports: NodePorts,
+  onGroups?: (groups: DecoraftNode['groups']) => void,
+): Promise<DecoraftNode> {
   const { machines, membership = false, onFatal, placement: placing = node.groups && {} } = node;
   const declarations = new Declarations(node.groups ?? {}, node);
   const [stored] = (await ports.replicas?.list()) ?? [];
@@ -181,6 +186,7 @@ export async function assembleNode(node: NodeDescription, ports: NodePorts): Pro
   const advertise = node.advertise ?? findListedAddress(parsePeers(node.peers), node.id);
   const groups = new NodeGroups({ node: { ...node, advertise }, ports, server });
   const raft = groups.add(DEFAULT_GROUP, { machines, membership, onFatal });
+  onGroups?.(groups.all);
   const { clock } = ports;
   const started = createDeferred<void>();
   // The caller receives the reason of a failed start, and no service may be waiting.
