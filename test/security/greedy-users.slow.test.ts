@@ -2,7 +2,7 @@ import { entities } from 'decoraft/server';
 import { expect, onTestFinished, test } from 'vitest';
 import { call } from '../swarm/feature.js';
 import { type Contents, Hoard, Pile } from './hoard.js';
-import { POLL, SecureCluster } from './secure-cluster.js';
+import { PATIENT, POLL, SecureCluster } from './secure-cluster.js';
 
 test('timers that repeat themselves use up the time of their user, while the work of others continues', async () => {
   const cluster = new SecureCluster();
@@ -11,7 +11,8 @@ test('timers that repeat themselves use up the time of their user, while the wor
   await cluster.startAll({ machines, quotas: ({ id }) => ({ workMs: id === 'eve' ? 20 : 300 }) }, ['a']);
   const open = async (id: string) => {
     const { client } = await cluster.connect({ token: await cluster.createToken(id) });
-    return call(client, 'hoards', id);
+    // Eve waits 50 ms for each that is measured for her. On a busy computer, one pause exceeds the default timeout.
+    return call(client, 'hoards', id).with(PATIENT);
   };
   const { server } = await cluster.findLeader();
   const getDelayMs = (id: string): number => server.getAccount({ id, roles: [] })!.getDelayMs();
