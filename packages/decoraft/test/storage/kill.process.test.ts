@@ -9,19 +9,19 @@ import { allEntries, hardState, NODE_A } from './support/entries.js';
 import { read, snapshot } from './support/snapshots.js';
 import { WriterProcess } from './support/writer-process.js';
 
-const ROUNDS = scaled(20);
 const SEED = 7;
 
 it(
-  `a writer killed ${ROUNDS} times loses no acknowledged entry and leaves none that it did not write`,
+  'a writer that is killed again and again loses no acknowledged entry and leaves none that it did not write',
   { tags: 'sampled' },
   async () => {
     const directory = await mkdtemp(join(tmpdir(), 'decoraft-kill-'));
+    const rounds = scaled(20);
     const random = seededRandom(SEED);
     let acknowledged = 0;
     let compacted = 0;
     try {
-      for (let round = 1; round <= ROUNDS; round++) {
+      for (let round = 1; round <= rounds; round++) {
         const writer = new WriterProcess(directory, round);
         expect(await writer.line()).toBe('open');
         const until = 1 + Math.floor(random() * 60);
@@ -45,8 +45,8 @@ it(
         compacted = log.firstIndex() - 1;
         await log.close();
       }
-      expect(acknowledged).toBeGreaterThan(ROUNDS * 10);
-      expect(compacted).toBeGreaterThan(ROUNDS);
+      expect(acknowledged).toBeGreaterThan(rounds * 10);
+      expect(compacted).toBeGreaterThan(rounds);
     } finally {
       await rm(directory, { recursive: true });
     }
