@@ -1,7 +1,7 @@
 /**
  * # Transient errors
  *
- * Some checks of a running command fail only for now: the queue of messages is full, an index is being built, or
+ * Some checks of a running command may pass later: the queue of messages is full, an index is being built, or
  * the receiver of a message is not deployed yet. Such an error reaches the user's method like any other, and the
  * method may catch it or wrap it. So the command's position also keeps the first one, in
  * `CommandPosition.transientError`, and the cause of the command decides what follows:
