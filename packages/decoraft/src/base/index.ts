@@ -123,3 +123,4 @@ export {
   type PageRequest,
 } from './key-range.js';
 export { checkFilters, checkSelection, type SelectionOptions } from './selection.js';
+export { callGuard, findLackingResource, MAX_CALL_DEPTH, type Resource, UNLIMITED_DEPTH } from './call-guard.js';
