@@ -1,4 +1,5 @@
 import { DecoraftError } from './errors.js';
+import { runUserCode } from './sandbox.js';
 
 /**
  * A value that code can read without receiving it as a parameter, for as long as a {@link run} lasts. Created
@@ -161,7 +162,8 @@ class StoredContextVariable<Value> implements ContextVariable<Value> {
 
 /**
  * Runs code that must behave the same on every node. It can only read context variables that it has set
- * itself; reading any other always throws. Synchronous, and cheap enough to wrap every command.
+ * itself; reading any other always throws. Synchronous, and cheap enough to wrap every command. The code may be
+ * stopped: see `runUserCode`.
  *
  * @param where Names the running code in the error: `a command`.
  */
@@ -169,7 +171,7 @@ export function forbidContext<Result>(where: string, callback: () => Result): Re
   const outer = forbiddenScope;
   forbiddenScope = { where, storage: undefined };
   try {
-    return callback();
+    return runUserCode(callback);
   } finally {
     forbiddenScope = outer;
   }

@@ -16,6 +16,7 @@ export const NEXT_STEP = {
   SchemaMismatch: 'fix the call',
   CommandRejected: 'fix the call',
   ResultTooLarge: 'fix the call',
+  ResourceExhausted: 'fix the call',
   Cancelled: 'fix the call',
   NotLeader: 'ask another node',
   Behind: 'ask another node',

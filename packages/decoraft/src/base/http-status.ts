@@ -16,6 +16,8 @@ const STATUS_BY_CODE: Readonly<Partial<Record<ErrorCode, number>>> = {
   PermissionDenied: 403,
   NotFound: 404,
   CommandRejected: 409,
+  // Not 429 as in gRPC, because clients and proxies would repeat the call.
+  ResourceExhausted: 422,
   Overloaded: 429,
   NoSpace: 429,
   DiskFull: 429,

@@ -12,6 +12,7 @@
  * - `data.ts`: the values that machines take, store and return, and their limits.
  * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap, queue and text order.
  * - `context.ts`: values that follow the flow of control, such as the metadata of the current call.
+ * - `sandbox.ts`, `call-guard.ts`: detect that a user's code has run out of time, memory or stack.
  * - `fair-limiter.ts`: shares limited memory among clients. `pending-waits.ts`: lists and logs long waits.
  * - `input-limits.ts`: limits the bytes, values and hash collisions in a user's arguments.
  * - `principal.ts`: the identity of a caller, and the access that a method requires.
@@ -123,4 +124,23 @@ export {
   type PageRequest,
 } from './key-range.js';
 export { checkFilters, checkSelection, type SelectionOptions } from './selection.js';
-export { callGuard, findLackingResource, MAX_CALL_DEPTH, type Resource, UNLIMITED_DEPTH } from './call-guard.js';
+export { callGuard, findLackingResource, MAX_CALL_DEPTH } from './call-guard.js';
+export {
+  type CallIdentity,
+  type CallPosition,
+  type CallRecord,
+  compareCallPositions,
+  detectFault,
+  type Fault,
+  ignoreFault,
+  type Interrupter,
+  type LimitedRun,
+  NEVER_INTERRUPTS,
+  type OpenSandbox,
+  openUntimedSandbox,
+  rethrowFault,
+  type RunResult,
+  runUserCode,
+  type Sandbox,
+  withoutLimits,
+} from './sandbox.js';

@@ -122,11 +122,11 @@ export type Access = readonly string[] | 'authenticated' | 'node' | undefined;
  * @param readArguments Called only after the roles have matched: for `authorize`, and to limit the
  *   arguments of a user. Its errors are passed on.
  */
-export type CheckAccess = (
-  access: Access,
-  call: CallName,
-  readArguments: () => readonly unknown[],
-) => Principal;
+export interface CheckAccess {
+  (access: Access, call: CallName, readArguments: () => readonly unknown[]): Principal;
+  /** The caller, before the check. A fault while its arguments are read counts against it. */
+  readonly principal?: Principal;
+}
 
 /** Whether a role may touch every key, whatever the access rule of an entity or index says. */
 export const isTrusted = (role: string): boolean => role === 'admin' || role === 'backend';

@@ -13,6 +13,7 @@
  *   `snapshot-repair.ts`, `divergence.ts`.
  * - `members/` founds and changes a group: `bootstrap.ts`, `membership-changer.ts`, `member-locator.ts`.
  *   `disaster-recovery.ts` restores backups and survives the loss of a majority.
+ * - `containment/` fails a call that runs out of time, memory or stack, on all replicas alike: `containment.ts`.
  * - `node/` is one Raft server of one group. `raft-node.ts` connects its parts. Ticks and messages enter
  *   through `node-driver.ts`, entries through `proposer.ts`, and reads through `linearizable-reads.ts`.
  *   `apply-loop.ts` applies entries, and `leadership.ts` tracks the leader.
@@ -100,3 +101,6 @@ export { REPAIR_MESSAGES, SnapshotRepair } from './snapshots/snapshot-repair.js'
 export { SharedTicker } from './common/ticker.js';
 export type { SpaceUsage } from './duties/space-quota.js';
 export { assertCanReplay } from './members/replay-check.js';
+export { runDecided } from './containment/containment.js';
+export { identifyCall } from './containment/fault-log.js';
+export { Settlement } from './containment/settlement.js';

@@ -77,6 +77,12 @@ export const GROUP_METHOD = {
   propose: 'propose',
   /** Unary, between servers: a forwarded proposal, which must not be forwarded again. */
   forward: 'forward',
+  /** Unary, between servers: reports the faults of a call, and requests the promise not to finish it. */
+  promise: 'promise',
+  /** Unary, from any node: returns its `FaultList`. */
+  listFaults: 'list-faults',
+  /** Unary, on the leader: takes a `CallDecision`. */
+  decideCall: 'decide-call',
   /** Unary: a batch of queries with one consistency level. */
   query: 'query',
   /** Server stream, from any node: the results of live queries. See `live-queries.ts`. */
@@ -273,12 +279,16 @@ export interface Freshness {
 /** A batch of queries that need the same freshness. */
 export interface QueryRequest extends Freshness {
   readonly calls: readonly Call[];
+  /** Whether an earlier attempt has failed. One of the queries may have ended the process of another node. */
+  readonly isRetry?: boolean;
 }
 
 export function encodeQuery(request: QueryRequest): Uint8Array {
   const writer = new ByteWriter(16 + countCallBytes(request.calls));
   writeCalls(writer, request.calls);
-  return writeFreshness(writer, request).finish();
+  return writeFreshness(writer, request)
+    .u8(Number(request.isRetry === true))
+    .finish();
 }
 
 export function writeFreshness(
@@ -299,7 +309,7 @@ export function countQueries(request: Uint8Array): number {
 
 export function decodeQuery(bytes: Uint8Array): QueryRequest {
   const reader = new ByteReader(bytes);
-  return { calls: readCalls(reader), ...readFreshness(reader) };
+  return { calls: readCalls(reader), ...readFreshness(reader), ...(reader.u8() === 1 && { isRetry: true }) };
 }
 
 /** Request of both `keepAlive` and `events`. */

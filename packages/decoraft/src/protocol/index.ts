@@ -75,7 +75,9 @@ export {
   countCommands,
   decodeProposal,
   decodeTimestampedProposal,
+  readEntryApplied,
   readEntryTime,
+  readVerdict,
   encodeClientProposal,
   encodeProposal,
   encodeTimestampedProposal,
@@ -257,3 +259,13 @@ export {
   type RunState,
   type RunStatus,
 } from './workflows.js';
+export {
+  type CallDecision,
+  describeFault,
+  type FailedCall,
+  type FaultList,
+  type FaultReport,
+  getCulprit,
+  type UndecidedCall,
+  type VerdictProposal,
+} from './faults.js';

@@ -8,6 +8,7 @@ import {
   DecoraftError,
   getErrorMessage,
   isThenable,
+  runUserCode,
   toWellFormed,
 } from '../base/index.js';
 
@@ -124,7 +125,7 @@ export function parseInput(
 function validate({ name, schema }: InputParameter, value: unknown, where: string): SchemaResult {
   let result: SchemaResult | Promise<SchemaResult>;
   try {
-    result = schema['~standard'].validate(value);
+    result = runUserCode(() => schema['~standard'].validate(value));
   } catch (cause) {
     const message = `${where}: the schema of ${name} threw: ${shorten(getErrorMessage(cause))}`;
     throw new DecoraftError('InvalidArgument', message, { cause });

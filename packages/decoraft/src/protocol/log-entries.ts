@@ -6,6 +6,7 @@ import {
   type Random,
   unreachable,
 } from '../base/index.js';
+import type { FaultReport, VerdictProposal } from './faults.js';
 import {
   type GroupLimits,
   type MachineDefinition,
@@ -41,6 +42,7 @@ export type Proposal =
   | HoldUpgradesProposal
   | ResolveMessagesProposal
   | ServiceReplyProposal
+  | VerdictProposal
   | SplitProposal;
 
 /** The proposals that clients send. Nodes make the others. */
@@ -241,6 +243,7 @@ const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
   'resolve-messages': 19,
   'user-turns': 20,
   'service-reply': 21,
+  verdict: 22,
 }) satisfies Record<Proposal['kind'], number>;
 
 const KIND_BY_CODE: ReadonlyMap<number, Proposal['kind']> = /* @__PURE__ */ new Map(
@@ -321,6 +324,9 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
     case 'service-reply':
       writeCalls(writer, [proposal.call]);
       return writer.finish();
+    case 'verdict':
+      writer.u53(proposal.position.index).u32(proposal.position.step).u8(Number(proposal.includesRepeats));
+      return writer.text(JSON.stringify(proposal.report)).finish();
     case 'split':
     case 'deliver':
     case 'delivered':
@@ -404,8 +410,23 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
       };
     case 'service-reply':
       return { kind, call: readCalls(reader)[0]! };
+    case 'verdict':
+      return {
+        kind,
+        position: { index: reader.u53(), step: reader.u32() },
+        includesRepeats: reader.u8() === 1,
+        report: readReport(reader),
+      };
     default:
       return readSplitProposal(kind, reader);
+  }
+}
+
+function readReport(reader: ByteReader): FaultReport {
+  try {
+    return JSON.parse(reader.text()) as FaultReport;
+  } catch (cause) {
+    throw new DecoraftError('InvalidArgument', 'the report of a verdict is not JSON', { cause });
   }
 }
 
@@ -493,10 +514,10 @@ export function readMany<Item>(reader: ByteReader, readItem: () => Item): readon
   return items;
 }
 
-/** An entry is this byte, the time, the seed, 0 or else 1 and a principal, and the proposal. */
-const ENTRY_FORMAT = 4;
+/** An entry is this byte, the time, the leader's applied index, the seed, 0 or else 1 and a principal, and the proposal. */
+const ENTRY_FORMAT = 5;
 const SEED_BYTES = 16;
-const HEADER_BYTES = 9 + SEED_BYTES;
+const HEADER_BYTES = 17 + SEED_BYTES;
 const NO_PRINCIPAL = /* @__PURE__ */ Uint8Array.of(0);
 
 /** A proposal in the log, with the time assigned by the leader. */
@@ -514,16 +535,18 @@ export interface TimestampedProposal {
  * Adds format, time, seed and principal to a proposal. The client's bytes are logged unchanged.
  *
  * @param random The source of the seed. Only tests omit it.
+ * @param applied See {@link readEntryApplied}.
  */
 export function encodeTimestampedProposal(
   time: number,
   proposal: Uint8Array,
   principal?: LoggedPrincipal,
   random: Random = () => 0,
+  applied = 0,
 ): Uint8Array {
   const caller = principal ? writePrincipal(new ByteWriter(64).u8(1), principal).finish() : NO_PRINCIPAL;
   const writer = new ByteWriter(HEADER_BYTES + caller.length + proposal.length);
-  writer.u8(ENTRY_FORMAT).f64(time);
+  writer.u8(ENTRY_FORMAT).f64(time).u53(applied);
   for (let at = 0; at < SEED_BYTES; at += 4) writer.u32(Math.floor(random() * 2 ** 32));
   return writer.raw(caller).raw(proposal).finish();
 }
@@ -536,6 +559,7 @@ export function decodeTimestampedProposal(data: Uint8Array): TimestampedProposal
     throw new DecoraftError('Corrupted', `unknown log entry format ${format}`);
   }
   const time = reader.f64();
+  reader.u53();
   const seed = reader.raw(SEED_BYTES);
   if (reader.u8() === 0) return { time, seed, proposal: decodeProposal(reader.rest()) };
   return { time, seed, principal: readPrincipal(reader), proposal: decodeProposal(reader.rest()) };
@@ -544,6 +568,25 @@ export function decodeTimestampedProposal(data: Uint8Array): TimestampedProposal
 /** Returns the time of an encoded {@link TimestampedProposal}, without decoding the rest. */
 export function readEntryTime(data: Uint8Array): number {
   return new ByteReader(data.subarray(1)).f64();
+}
+
+/**
+ * Returns the index that the leader had applied when it appended this entry. All verdicts on the calls up to that index
+ * precede the entry. `undefined` for an unknown format.
+ */
+export function readEntryApplied(data: Uint8Array): number | undefined {
+  if (data[0] !== ENTRY_FORMAT || data.length < HEADER_BYTES) return undefined;
+  const reader = new ByteReader(data);
+  reader.u8();
+  reader.f64();
+  return reader.u53();
+}
+
+/** Returns the proposal of an entry if it is a verdict. Decodes no other entry. */
+export function readVerdict(data: Uint8Array): VerdictProposal | undefined {
+  const isVerdict =
+    data[0] === ENTRY_FORMAT && data[HEADER_BYTES] === 0 && data[HEADER_BYTES + 1] === KIND.verdict;
+  return isVerdict ? (decodeTimestampedProposal(data).proposal as VerdictProposal) : undefined;
 }
 
 export function writePrincipal(writer: ByteWriter, { id, quotas, roles }: LoggedPrincipal): ByteWriter {

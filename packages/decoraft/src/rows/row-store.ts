@@ -2,6 +2,7 @@ import {
   createDeferred,
   DecoraftError,
   NO_BYTES,
+  rethrowFault,
   type Row,
   type RowChange,
   type RowDatabase,
@@ -133,6 +134,8 @@ export class RowStore {
     try {
       if (!this.failure) return work(this.#database);
     } catch (thrown) {
+      // A deep recursion of the user may overflow the stack here. That is not an error of the disk.
+      rethrowFault(thrown);
       this.failure = DecoraftError.from(thrown);
     }
     throw new DecoraftError('Unavailable', 'the disk of this node has failed; retry on another node', {

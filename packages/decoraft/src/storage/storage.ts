@@ -50,6 +50,8 @@ export interface NodeLog extends LogStore {
    */
   readonly diskId: number;
   readonly owner: LogOwner;
+  /** Absent for a log without files. */
+  readonly directory?: string;
   /** Replaces the owner's cluster and generation, atomically and durably. One call at a time. */
   updateOwner(update: Omit<LogOwner, 'nodeId'>): Promise<void>;
   /**

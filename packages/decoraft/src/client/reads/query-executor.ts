@@ -167,6 +167,7 @@ export class QueryExecutor {
         consistency,
         cluster: seen.cluster || observed.cluster,
         minIndex: Math.max(seen.value, observed.index),
+        isRetry: attempt.number > 0,
       });
       return callGroup(this.#caller, route, QUERY, payload, attempt);
     };

@@ -24,8 +24,8 @@ type CommandRecord = { key: string; name: string; args: string; principal: strin
 type ErrorCode = "Behind" | "Cancelled" | "ClusterMismatch" | "CommandRejected" | "Corrupted" |
   "DeadlineExceeded" | "DiskFailed" | "DiskFull" | "Indeterminate" | "Internal" | "InvalidArgument" |
   "Moved" | "NoLeader" | "NoSpace" | "NotFound" | "NotLeader" | "NotMember" | "Overloaded" |
-  "PermissionDenied" | "ResultTooLarge" | "SchemaMismatch" | "SessionExpired" | "SubscriptionOverflow" |
-  "Unauthenticated" | "Unavailable" | "Unimplemented"
+  "PermissionDenied" | "ResourceExhausted" | "ResultTooLarge" | "SchemaMismatch" | "SessionExpired" |
+  "SubscriptionOverflow" | "Unauthenticated" | "Unavailable" | "Unimplemented"
 type GroupRecord = { name: string; leader: string | undefined; term: number; commitIndex: number;
   members: MemberProgress[]; backupAgeMs: number | undefined; backupUrl: string | undefined;
   problems: string[]; messages: { failed: number; waiting: number } }

@@ -29,7 +29,10 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   endSessions: ADMIN,
   listMessages: ADMIN,
   resolveMessages: ADMIN,
+  listFaults: ADMIN,
+  decideCall: ADMIN,
   step: 'node',
+  promise: 'node',
   identify: 'node',
   stepInParts: 'node',
   forward: 'node',
@@ -74,13 +77,14 @@ export function createNewCallCheck(context: CallContext, group: string): CheckAc
   const checkAccess = createAccessCheck(context, group);
   if (!checkAccess || !context.caller?.account) return checkAccess;
   const { argumentBytes } = context.caller.account.quotas;
-  return (access, name, readArguments) => {
+  const check: CheckAccess = (access, name, readArguments) => {
     let args: readonly unknown[] | undefined;
     const readOnce = () => (args ??= limitInput(new InputLimit(argumentBytes), readArguments));
     const principal = checkAccess(access, name, readOnce);
     readOnce();
     return principal;
   };
+  return Object.assign(check, { principal: context.caller.principal });
 }
 
 /** Like {@link measure}, for work after an `await`: many requests of a user may continue in one turn. */

@@ -112,6 +112,15 @@ export class GroupState {
     return { index: entry.index, term: entry.term, outcome };
   }
 
+  /** Lets this node reach the members that a committed entry adds, before it has applied that entry. */
+  noteAddresses({ data, kind }: Entry): void {
+    if (kind !== 'configuration') return;
+    const { context } = decodeConfigurationChange(data);
+    if (context.length === 0) return;
+    for (const { address, id } of decodeMembershipUpdate(context).members)
+      this.members.recordAddress(id, address);
+  }
+
   /** Whether the next command would block the event loop, or fill the memory, without {@link settleViews}. */
   get needsSettling(): boolean {
     return this.replica.views.needsSettling || this.replica.rows.isFull;

@@ -8,6 +8,12 @@ export interface NodeSettings {
    */
   readonly electionTicks: number;
   /**
+   * Milliseconds of CPU time that one call of your code may take: a command, timer, message or query, with its
+   * access rule and indexes. A slower call changes nothing, and fails with `ResourceExhausted`. The migration and the
+   * `snapshot()` of a single machine have ten times as long. At least 50, and 1,000 by default.
+   */
+  readonly callTimeoutMs: number;
+  /**
    * Lets reads with `lease` consistency rely on the leader's lease instead of a round of heartbeats (thesis
    * §6.4.1). Faster, but only safe if no node's clock runs more than 10% faster than another's. Off by
    * default: `lease` reads are then linearizable. `linearizable` reads never rely on a lease.
@@ -131,6 +137,7 @@ const HEARTBEAT_TICKS = 2;
 
 const NODE_SETTING_TYPES = {
   electionTicks: is.withDefault(is.integer(1), 10),
+  callTimeoutMs: is.withDefault(is.integer(50), 1_000),
   leaseReads: is.withDefault(is.boolean, false),
   quiesceIdleGroups: is.withDefault(is.boolean, false),
   snapshotEntries: is.withDefault(is.integer(1), 100_000),

@@ -8,6 +8,7 @@ import {
   toActivatedOperations,
 } from '../../state-machine/index.js';
 import type { GroupState, YieldToEventLoop } from '../common/group-state.js';
+import type { Containment } from '../containment/containment.js';
 import type { EventDelivery } from './event-delivery.js';
 import type { LinearizableReads } from './linearizable-reads.js';
 import type { PendingProposals } from './pending-proposals.js';
@@ -31,6 +32,10 @@ export interface ApplyListener {
    * open.
    */
   beforeRestore(): Promise<void>;
+  /** Entries were applied outside of a turn of the ready loop, so no message has announced them. */
+  caughtUp(): void;
+  /** The core has been given entries as applied that still wait: see {@link ApplyLoop.tick}. */
+  passedAhead(): void;
   fail(error: unknown): void;
 }
 
@@ -42,8 +47,11 @@ export interface ApplyLoopOptions {
   readonly proposals: Pick<PendingProposals, 'coveredBySnapshot' | 'settle'>;
   readonly reads: Pick<LinearizableReads, 'advance'>;
   readonly events: Pick<EventDelivery, 'announce'>;
+  readonly containment: Pick<Containment, 'applied' | 'mayApply' | 'read'>;
+  readonly hasLeader: () => boolean;
   readonly listener: ApplyListener;
   readonly yieldToEventLoop: YieldToEventLoop;
+  readonly soon: (callback: () => void) => void;
 }
 
 type Work =
@@ -54,9 +62,11 @@ type Work =
  * Applies committed entries to the state, each once and in order, whatever the role of this server. It is the
  * only place that resolves pending proposals.
  *
- * Entries are applied synchronously, with two exceptions. During a restore, or while an open view must first
+ * Entries are applied synchronously, with these exceptions. During a restore, or while an open view must first
  * be settled or rows be written, they wait without blocking the event loop. After {@link MAX_TURN_MS}, the
  * remaining entries, or the rest of an entry that has paused, are applied in another turn.
+ *
+ * An entry also waits until `Containment` allows it: on a follower, until the leader has applied it.
  */
 export class ApplyLoop {
   readonly #options: ApplyLoopOptions;
@@ -67,6 +77,13 @@ export class ApplyLoop {
   #unreportedMs = 0;
   /** Set while the first queued entry has paused, see `Replica.apply`. */
   #paused: Deferred<void> | undefined;
+  /** Whether the first queued entry waits for `Containment`. */
+  #isWaiting = false;
+  #isResuming = false;
+  /** The applied index at the last tick, if an entry was waiting then. */
+  #waitedAfter: number | undefined;
+  /** The last index that the core counts as applied. */
+  #reportedIndex = 0;
   #isStopped = false;
   #restoring: Deferred<void> | undefined;
 
@@ -75,7 +92,55 @@ export class ApplyLoop {
   }
 
   apply(entries: readonly Entry[]): void {
-    if (entries.length > 0) this.#add({ kind: 'entries', entries });
+    if (entries.length > 0) {
+      this.#options.containment.read(entries);
+      this.#add({ kind: 'entries', entries });
+    } else if (this.#isWaiting) this.#applyQueued();
+  }
+
+  /** Tries a waiting entry again, after the ready loop has had its turn. */
+  resumeSoon(): void {
+    if (!this.#isWaiting || this.#isResuming) return;
+    this.#isResuming = true;
+    this.#options.soon(this.#resume);
+  }
+
+  readonly #resume = (): void => {
+    this.#isResuming = false;
+    try {
+      if (this.#isWaiting) this.#applyQueued();
+    } catch (error) {
+      this.#options.listener.fail(error);
+    }
+  };
+
+  /**
+   * Must be called on every tick. If an entry keeps waiting, this reports the queued entries to the core as applied.
+   * Otherwise the wait might never end: the core hands out a limited number of bytes, which may lack the verdict, and
+   * it does not campaign before it has applied a committed change of members.
+   */
+  tick(): void {
+    const waitsAfter = this.#isWaiting ? this.#options.group.appliedIndex : undefined;
+    if (waitsAfter !== undefined && waitsAfter === this.#waitedAfter) this.#passAhead();
+    this.#waitedAfter = waitsAfter;
+  }
+
+  #passAhead(): void {
+    const { group, listener } = this.#options;
+    const before = this.#reportedIndex;
+    for (const work of this.#queue) {
+      if (work.kind !== 'entries' || work.entries.at(-1)!.index <= before) continue;
+      for (const entry of work.entries) group.noteAddresses(entry);
+      this.#report(work.entries.at(-1)!.index);
+    }
+    if (this.#reportedIndex > before) listener.passedAhead();
+  }
+
+  /** Makes the configuration entries up to `index` take effect in the core. */
+  #report(index: Index): void {
+    if (index <= this.#reportedIndex) return;
+    this.#reportedIndex = index;
+    this.#options.raft.applied(index);
   }
 
   /** Replaces the state with a snapshot from another server that the log has installed (§7). */
@@ -127,11 +192,27 @@ export class ApplyLoop {
     while (!this.#isBusy && !this.#isStopped) {
       const work = this.#queue.shift();
       if (!work) return;
+      this.#isWaiting = false;
       const pending = this.#perform(work);
       if (pending) void this.#continueAfter(pending);
+      else if (this.#isWaiting && !this.#skipToSnapshot()) return this.#beginWait();
       else if (this.#queue.length > 0 && this.#hasTurnEnded())
         void this.#continueAfter(this.#options.yieldToEventLoop());
     }
+  }
+
+  /** Drops the entries before a queued snapshot, whose verdicts this node may never receive. False if there is none. */
+  #skipToSnapshot(): boolean {
+    const at = this.#queue.findIndex(({ kind }) => kind === 'snapshot');
+    if (at < 0) return false;
+    this.#queue.splice(0, at);
+    this.#isWaiting = false;
+    return true;
+  }
+
+  /** Without a leader, the wait only ends after an election, which must not be delayed. */
+  #beginWait(): void {
+    if (!this.#options.hasLeader()) this.#passAhead();
   }
 
   /** A backlog gets as much time as other work has just had, or new requests would starve the committed ones. */
@@ -149,6 +230,7 @@ export class ApplyLoop {
       await pending;
       this.#isBusy = false;
       this.#applyQueued(clock.monotonicMs() - sinceMs);
+      if (this.#queue.length === 0) this.#options.listener.caughtUp();
     } catch (error) {
       this.#options.listener.fail(error);
     }
@@ -180,7 +262,7 @@ export class ApplyLoop {
    * the queue.
    */
   #apply(entries: readonly Entry[]): void {
-    const { clock, events, group, listener, log, proposals, raft, reads } = this.#options;
+    const { clock, containment, events, group, listener, log, proposals, raft, reads } = this.#options;
     const startMs = clock.monotonicMs();
     const notices: DeliveryNotice[] = [];
     let count = 0;
@@ -189,8 +271,12 @@ export class ApplyLoop {
     let hasConfiguration = false;
     for (const entry of entries) {
       if (this.#isStopped) return;
+      this.#isWaiting = !containment.mayApply(entry);
+      if (this.#isWaiting) break;
       const applied = group.apply(entry, this.#hasTurnEnded);
       if (!applied) {
+        if (this.#isStopped) return;
+        this.#isWaiting = group.replica.calls.isSuspended;
         this.#paused ??= createDeferred();
         break;
       }
@@ -206,12 +292,13 @@ export class ApplyLoop {
       if ((applied.effects && group.needsSettling) || this.#hasTurnEnded()) break;
     }
     if (this.#isStopped) return;
-    this.#unreportedMs += clock.monotonicMs() - startMs;
+    // A replay skips a call that has had a fault, so its time must not make a snapshot due.
+    if (!group.replica.calls.isSuspended) this.#unreportedMs += clock.monotonicMs() - startMs;
     if (count < entries.length) this.#queue.unshift({ kind: 'entries', entries: entries.slice(count) });
     const last = entries[count - 1];
     if (!last) return;
-    // Makes applied configuration entries take effect in the core.
-    raft.applied(last.index);
+    containment.applied(last.index);
+    this.#report(last.index);
     log.release?.(Math.min(last.index, raft.replicatedIndex) as Index);
     if (hasConfiguration) listener.configurationApplied(group.configuration);
     reads.advance(last.index);
@@ -221,9 +308,10 @@ export class ApplyLoop {
   }
 
   async #restore({ index }: SnapshotMetadata): Promise<void> {
-    const { group, listener, log, proposals, raft, reads, yieldToEventLoop } = this.#options;
+    const { containment, group, listener, log, proposals, reads, yieldToEventLoop } = this.#options;
     this.#restoring = createDeferred();
     try {
+      this.#endPause();
       await listener.beforeRestore();
       const before = group.replica.machines.activations.all;
       const stored = await log.readSnapshot();
@@ -235,7 +323,8 @@ export class ApplyLoop {
         await stored?.close();
       }
       if (this.#isStopped) return;
-      raft.applied(index);
+      containment.applied(index);
+      this.#report(index);
       proposals.coveredBySnapshot(index);
       reads.advance(index);
       listener.configurationApplied(group.configuration);

@@ -3,6 +3,7 @@ import type { Configuration, Message } from '../../raft/index.js';
 import { createUnknownOutcomeError } from '../common/errors.js';
 import { getMemberIds } from '../common/members.js';
 import type { NodeView } from '../common/node-view.js';
+import type { Containment } from '../containment/containment.js';
 import type { DivergenceChecker } from '../snapshots/divergence.js';
 import type { SnapshotScheduler } from '../snapshots/snapshots.js';
 import type { Leadership } from './leadership.js';
@@ -13,6 +14,7 @@ import type { ReadyLoop, ReadyLoopParts } from './ready-loop.js';
 interface NodeDriverParts extends Omit<ReadyLoopParts, 'fail' | 'updateState'> {
   readonly node: NodeView;
   readonly loop: ReadyLoop;
+  readonly containment: Containment;
   readonly leadership: Leadership;
   readonly scheduler: SnapshotScheduler;
   readonly checker: DivergenceChecker;
@@ -46,7 +48,7 @@ export class NodeDriver {
       tick: (count, at) => this.#tick(count, at),
       paused: (durationMs) => this.#paused(durationMs),
     });
-    this.#maybeCampaign();
+    this.maybeCampaign();
     this.#parts.loop.turnSoon();
   }
 
@@ -58,6 +60,7 @@ export class NodeDriver {
     const {
       applyLoop,
       checker,
+      containment,
       leadership,
       loop,
       peers,
@@ -75,6 +78,7 @@ export class NodeDriver {
     quiescence?.stop();
     peers.close();
     applyLoop.stop();
+    containment.stop();
     checker.stop();
     transfers.cancelAll();
     receiver.cancel();
@@ -101,7 +105,7 @@ export class NodeDriver {
     this.#options.onConfiguration(configuration);
     // Closes the connections to removed members, which have been notified by now.
     this.#setMembers(configuration);
-    this.#maybeCampaign();
+    this.maybeCampaign();
   }
 
   #setMembers(configuration: Configuration): void {
@@ -111,9 +115,9 @@ export class NodeDriver {
   }
 
   /** Starts an election if this node is the only voter: there is no other leader to wait for. */
-  #maybeCampaign(): void {
+  maybeCampaign(): void {
     const { loop, node, raft } = this.#parts;
-    const { voters, votersOutgoing } = this.#options.group.configuration;
+    const { voters, votersOutgoing } = raft.status().configuration;
     const isOnlyVoter = voters.length === 1 && voters[0] === node.id && votersOutgoing.length === 0;
     if (isOnlyVoter && node.state.role === 'follower') loop.input(() => raft.campaign());
   }
@@ -123,7 +127,7 @@ export class NodeDriver {
    * followers.
    */
   #tick(count: number, at: number | undefined): void {
-    const { leadership, loop, node, raft, reads, scheduler, timeAdvancer } = this.#parts;
+    const { applyLoop, leadership, loop, node, raft, reads, scheduler, timeAdvancer } = this.#parts;
     // A quiescent core ignores ticks, but pending reads still need them.
     if (raft.isQuiescent && !reads.isWaiting) return timeAdvancer.maybeAdvance();
     // No election starts within the first ticks, so a turn is not spent on waiting for them.
@@ -135,6 +139,7 @@ export class NodeDriver {
         raft.tick(at === undefined ? undefined : at - remaining + 1);
       }
       reads.tick();
+      applyLoop.tick();
     });
     if (node.isLeader) scheduler.tick();
     timeAdvancer.maybeAdvance();

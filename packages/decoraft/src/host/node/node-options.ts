@@ -1,4 +1,4 @@
-import { createChildLogger, type Logger, type Principal } from '../../base/index.js';
+import { createChildLogger, type Logger, type Principal, type Sandbox } from '../../base/index.js';
 import { MIN_MESSAGE_BYTES } from '../../protocol/index.js';
 import type { Configuration, LogStore, NodeId, RaftOptions } from '../../raft/index.js';
 import type { DivergenceFound, MachineUpgraded, MigrationFailed } from '../../state-machine/index.js';
@@ -50,6 +50,7 @@ export interface RaftNodeOptions {
   /** The node must be its only writer. */
   readonly log: LogStore;
   readonly ports: HostPorts;
+  readonly sandbox: Sandbox;
   readonly shared: SharedServerParts;
   readonly meters: GroupMeters;
   /** See `LogCompactorOptions.limitCompaction`. */

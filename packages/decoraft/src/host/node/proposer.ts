@@ -17,7 +17,7 @@ import type { Leadership } from './leadership.js';
 import type { PendingProposals } from './pending-proposals.js';
 
 interface ProposerOptions {
-  readonly node: Pick<NodeView, 'id' | 'leaderAddress'>;
+  readonly node: Pick<NodeView, 'id' | 'leaderAddress' | 'replica'>;
   readonly raft: Raft;
   readonly ports: Pick<HostPorts, 'random'>;
   readonly proposals: PendingProposals;
@@ -49,8 +49,11 @@ export class Proposer {
     const principal = caller?.account
       ? { id: caller.principal.id, roles: caller.principal.roles, quotas: caller.account.quotas }
       : caller?.principal;
-    const { logClock, ports } = this.#options;
-    return this.proposeData(encodeTimestampedProposal(logClock.now(), proposal, principal, ports.random));
+    const { logClock, node, ports } = this.#options;
+    const { appliedIndex } = node.replica;
+    return this.proposeData(
+      encodeTimestampedProposal(logClock.now(), proposal, principal, ports.random, appliedIndex),
+    );
   }
 
   /** {@link proposeStamped} for a proposal made by the leader itself. */
@@ -80,6 +83,9 @@ export class Proposer {
     if (isStopped()) throw createClosedError();
     if (changes.some(({ id, kind }) => kind === 'remove' && id === node.id))
       await this.#handOverBeforeRemoval();
+    // The change was planned with members that may be older than the configuration of the core: see `ApplyLoop.tick`.
+    if (raft.status().applied > node.replica.appliedIndex)
+      throw toProposalError('ConfigurationChangePending');
     const change = { transition: 'auto', changes, context: encodeMembershipUpdate(update) } as const;
     const result = raft.proposeConfigurationChange(change);
     if (!result.ok) throw toProposalError(result.reason);

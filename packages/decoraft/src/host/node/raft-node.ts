@@ -1,6 +1,7 @@
 import { ThrottledLogger } from '../../base/index.js';
-import type { Proposal } from '../../protocol/index.js';
-import { type Message, type NodeId, Raft, type RaftStatus } from '../../raft/index.js';
+import { GROUP_METHOD, type Proposal } from '../../protocol/index.js';
+import { type Message, NO_NODE, type NodeId, Raft, type RaftStatus } from '../../raft/index.js';
+import { decodeValue, encodeValue } from '../../rpc/index.js';
 import type { Replica } from '../../state-machine/index.js';
 import { createBackgroundYield } from '../common/background-yield.js';
 import type { GroupState } from '../common/group-state.js';
@@ -8,8 +9,11 @@ import { LogClock } from '../common/log-clock.js';
 import { getClusterFingerprint, getMemberIds, type MemberDirectory } from '../common/members.js';
 import type { NodeState, NodeView } from '../common/node-view.js';
 import { getElectionTimeoutMs } from '../common/settings.js';
+import { Containment } from '../containment/containment.js';
+import type { PromiseRequest, PromiseResponse } from '../containment/inquiry.js';
 import { MemberLocator } from '../members/member-locator.js';
 import { MembershipChanger } from '../members/membership-changer.js';
+import { callPeer } from '../peers/call-peer.js';
 import { PeerMessenger } from '../peers/peers.js';
 import { Quiescence } from '../peers/quiescence.js';
 import type { AddressedMessage } from '../peers/raft-messages.js';
@@ -45,6 +49,7 @@ export class RaftNode implements NodeView {
   readonly membership: MembershipChanger;
   readonly locator: MemberLocator;
   readonly logClock: LogClock;
+  readonly containment: Containment;
   readonly #options: RaftNodeOptions;
   readonly #group: GroupState;
   readonly #raft: Raft;
@@ -97,6 +102,7 @@ export class RaftNode implements NodeView {
         transfers.cancelAll();
       },
       changed(state, previous) {
+        if (state.role === 'leader') containment.becameLeader(state.term);
         reads.abandon();
         events.setLeading(state.role === 'leader');
         options.onState(state, previous);
@@ -113,6 +119,14 @@ export class RaftNode implements NodeView {
     this.events = events;
 
     // The replicated state.
+    const containment = new Containment({
+      ...common,
+      sandbox: options.sandbox,
+      requestPromise: (member, request) => this.#requestPromise(member, request),
+      resume: (): void => applyLoop.resumeSoon(),
+    });
+    this.containment = containment;
+    group.replica.calls.supervisor = containment;
     const background = { ...common, yieldToEventLoop: createBackgroundYield(clock, common.yieldToEventLoop) };
     const checker = new DivergenceChecker(background);
     const receiver = new SnapshotReceiver({ ...common, step: (message): void => driver.step(message) });
@@ -136,6 +150,9 @@ export class RaftNode implements NodeView {
       proposals,
       reads,
       events,
+      containment,
+      soon: ports.soon,
+      hasLeader: () => this.state.leader !== NO_NODE,
       listener: {
         configurationApplied: (configuration): void => driver.configurationApplied(configuration),
         entriesApplied(bytes, batchedCommands, durationMs) {
@@ -145,7 +162,15 @@ export class RaftNode implements NodeView {
           // The core may have more entries to apply.
           turnSoon();
         },
-        handleEffects: (applied) => effects.handle(applied),
+        handleEffects(applied) {
+          if (applied.some(({ kind }) => kind === 'machine-agreed')) containment.codeChanged();
+          effects.handle(applied);
+        },
+        caughtUp: () => peers.repeatNotices(this.state.term),
+        passedAhead() {
+          driver.maybeCampaign();
+          turnSoon();
+        },
         beforeRestore: () => scheduler.cancel(),
         fail,
       },
@@ -161,7 +186,7 @@ export class RaftNode implements NodeView {
       fail,
     });
     const timeAdvancer = new LogTimeAdvancer({ ...common, logClock });
-    const parts = { ...driven, node: this, loop, leadership, scheduler, checker, timeAdvancer };
+    const parts = { ...driven, node: this, loop, leadership, scheduler, checker, timeAdvancer, containment };
     const driver = (this.driver = new NodeDriver(options, parts));
 
     // Members.
@@ -219,6 +244,26 @@ export class RaftNode implements NodeView {
     const { address: senderAddress, cluster, disk } = this;
     // The leader has reached this node, and receives the rest with each response to a heartbeat.
     if (message.kind === 'append-response') return { cluster, disk, senderAddress: '', message };
-    return { cluster, disk, senderAddress, clocks: this.logClock.read(), message };
+    return {
+      cluster,
+      disk,
+      senderAddress,
+      clocks: this.logClock.read(),
+      settled: this.containment.announcement,
+      message,
+    };
+  }
+
+  async #requestPromise(member: string, request: PromiseRequest): Promise<PromiseResponse> {
+    const { ports, service, settings } = this.#options;
+    const { cluster, disk, id } = this;
+    const response = await callPeer(ports, {
+      address: this.members.findAddress(member) ?? '',
+      service,
+      method: GROUP_METHOD.promise,
+      payload: encodeValue({ sender: { cluster, disk, id }, request }),
+      timeoutMs: 2 * getElectionTimeoutMs(settings),
+    });
+    return decodeValue(response) as PromiseResponse;
   }
 }

@@ -1,5 +1,5 @@
 import { assertInvariant } from '../../base/index.js';
-import type { AppendBatch, Message, Raft, Ready } from '../../raft/index.js';
+import type { AppendBatch, Entry, Message, Raft, Ready } from '../../raft/index.js';
 import type { PeerMessenger } from '../peers/peers.js';
 import type { Quiescence } from '../peers/quiescence.js';
 import type { SnapshotReceiver, SnapshotSender } from '../snapshots/snapshot-transfer.js';
@@ -28,6 +28,10 @@ interface PendingWrite extends Pick<AppendBatch, 'snapshot'> {
   readonly ready: Ready;
   readonly isEmpty: boolean;
 }
+
+const isNotice = (message: Message): boolean =>
+  message.kind === 'append-request' && message.entries.length === 0;
+const isConfiguration = ({ kind }: Entry): boolean => kind === 'configuration';
 
 /**
  * Drives the Raft core: input → step → ready → { persist ∥ send } → advance → apply → reply. Only this class
@@ -82,10 +86,11 @@ export class ReadyLoop {
     try {
       const ready = this.#takeReady();
       if (!ready) return;
-      this.#send(ready.messages);
+      const notices = this.#sendAllButNotices(ready);
       this.#persist(ready);
       updateState(ready);
       applyLoop.apply(ready.committedEntries);
+      if (notices) this.#send(notices);
       reads.confirm(ready.readStates);
     } catch (error) {
       fail(error);
@@ -104,6 +109,19 @@ export class ReadyLoop {
     if (reads.hasQueued) reads.flush();
     quiescence?.check();
     return raft.hasReady() ? raft.ready() : undefined;
+  }
+
+  /**
+   * Returns the requests that carry only a commit index. They are sent after this node has applied the entries, so that
+   * they also allow the followers to apply them. A member that the entries remove could not be reached then.
+   */
+  #sendAllButNotices({ committedEntries, messages }: Ready): readonly Message[] | undefined {
+    if (committedEntries.length === 0 || !messages.some(isNotice) || committedEntries.some(isConfiguration)) {
+      this.#send(messages);
+      return undefined;
+    }
+    this.#send(messages.filter((message) => !isNotice(message)));
+    return messages.filter(isNotice);
   }
 
   #send(messages: readonly Message[]): void {

@@ -53,6 +53,8 @@ interface Traffic {
   entriesMs: number;
   readMs: number;
   mayDelay: boolean;
+  /** The last request, if it carried only a commit index. */
+  notice: Message | undefined;
 }
 
 /**
@@ -84,6 +86,7 @@ export class PeerOutbox {
     const current = (traffic.acknowledged =
       kind === 'append-response' && !message.rejected ? message : undefined);
     if (current && current.term === previous?.term && current.matchIndex === previous.matchIndex) return;
+    if (kind === 'append-request') traffic.notice = message.entries.length === 0 ? message : undefined;
     if (kind === 'read-index-response') {
       traffic.readMs = this.#clock.monotonicMs();
       traffic.mayDelay = false;
@@ -101,6 +104,11 @@ export class PeerOutbox {
     this.#send(message);
   }
 
+  /** Sends the last commit index of this term again, so that the peers learn how far this node has applied it. */
+  repeatNotices(term: number): void {
+    for (const { notice } of this.#traffic.values()) if (notice?.term === term) this.add(notice);
+  }
+
   /** Sends the delayed messages, and forgets all peers. */
   reset(): void {
     this.#flush();
@@ -115,7 +123,13 @@ export class PeerOutbox {
   }
 
   #addPeer(id: NodeId): Traffic {
-    const traffic = { acknowledged: undefined, entriesMs: -Infinity, readMs: -Infinity, mayDelay: false };
+    const traffic = {
+      acknowledged: undefined,
+      entriesMs: -Infinity,
+      readMs: -Infinity,
+      mayDelay: false,
+      notice: undefined,
+    };
     if (this.#traffic.size >= MAX_PEERS) this.#traffic.clear();
     this.#traffic.set(id, traffic);
     return traffic;
@@ -160,6 +174,11 @@ export class PeerMessenger {
 
   send(message: Message): void {
     if (!this.#isClosed) this.#outbox.add(message);
+  }
+
+  /** See {@link PeerOutbox.repeatNotices}. */
+  repeatNotices(term: number): void {
+    if (!this.#isClosed) this.#outbox.repeatNotices(term);
   }
 
   #sendNow(message: Message): void {

@@ -134,6 +134,8 @@ export class Quiescence implements QuiescentGroup {
     const { members } = node;
     if (cluster !== node.cluster || to !== node.id) return false;
     if (members.isRetired(at.leader) || members.isOtherDisk(at.leader, disk)) return false;
+    // This node needs further messages to learn that it may apply its entries.
+    if (node.replica.appliedIndex < at.lastIndex) return false;
     let isQuiescent = false;
     input(() => (isQuiescent = raft.quiesce(at)));
     return isQuiescent;

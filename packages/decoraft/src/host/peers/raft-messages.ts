@@ -172,7 +172,7 @@ function readList<Item>(reader: ByteReader, read: () => Item): readonly Item[] {
 }
 
 /** Increase it when the layout below changes. Peers with another version are ignored. */
-const RAFT_MESSAGE_VERSION = 6;
+const RAFT_MESSAGE_VERSION = 7;
 
 /** One byte on the wire; never renumbered. */
 const KIND = {
@@ -211,6 +211,8 @@ export interface AddressedMessage {
    */
   readonly senderAddress: string;
   readonly clocks?: ClockReading;
+  /** See `Containment.announcement`. Only sent together with {@link clocks}. */
+  readonly settled?: number;
   readonly message: Message;
 }
 
@@ -221,14 +223,14 @@ export type AddSender = <Sent extends Message>(
 
 /** @param writer Must be empty. */
 export function encodeMessage(
-  { clocks, cluster, disk, message, senderAddress }: AddressedMessage,
+  { clocks, cluster, disk, message, senderAddress, settled = 0 }: AddressedMessage,
   writer = new ByteWriter(160 + (message.kind === 'append-request' ? entriesSize(message.entries) : 0)),
 ): Uint8Array {
   writer.u8(RAFT_MESSAGE_VERSION).u32(cluster).u32(disk).text(senderAddress);
   writer.u8(KIND[message.kind]).text(message.from).text(message.to).u53(message.term);
   writeBody(writer, message);
   writer.u8(Number(clocks !== undefined));
-  if (clocks) writer.f64(clocks.wallMs).f64(clocks.logMs).u53(clocks.term);
+  if (clocks) writer.f64(clocks.wallMs).f64(clocks.logMs).u53(clocks.term).u53(settled);
   return finishWithChecksum(writer);
 }
 
@@ -249,9 +251,10 @@ export function decodeMessage(bytes: Uint8Array): AddressedMessage {
   if (!kind) throw createMalformedError(`unknown kind of Raft message: ${code}`);
   const message = readMessage(kind, reader) as unknown as Message;
   const clocks = reader.u8() === 1 ? readClocks(reader) : undefined;
+  const settled = clocks ? reader.u53() : 0;
   reader.end();
   return clocks
-    ? { cluster, disk, senderAddress, clocks, message }
+    ? { cluster, disk, senderAddress, clocks, settled, message }
     : { cluster, disk, senderAddress, message };
 }
 

@@ -9,6 +9,7 @@ import {
 import type { CallContext } from '../../rpc/index.js';
 import { type Applied, findGrowth } from '../../state-machine/index.js';
 import { assertOwnSession, createNewCallCheck, findConsumerRefusal, measure } from '../common/access.js';
+import { identifyCall } from '../containment/fault-log.js';
 import type { FullDiskHandover } from '../duties/full-disk.js';
 import type { SessionKeeper } from '../duties/session-keeper.js';
 import type { SessionQuotas } from '../duties/session-quotas.js';
@@ -32,6 +33,7 @@ const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
   'delivered',
   'resolve-messages',
   'service-reply',
+  'verdict',
 ]);
 
 /** A client's proposal, as the leader has received it. */
@@ -44,7 +46,7 @@ export interface CommandRequest {
 }
 
 /** The result of the checks of calls so far. */
-export interface Verdict {
+export interface Findings {
   /** The proposal, with the arguments that the schemas have returned. */
   checked: Proposal;
   /** The invalid calls of the request, with their errors; `undefined` if all are valid. */
@@ -57,7 +59,7 @@ export type Append = (request: CommandRequest, valid: Proposal) => Promise<Appli
 /** Refuses a whole request by throwing. */
 type RequestCheck = (request: CommandRequest) => void;
 /** Rejects single calls. Runs again after an upgrade of the machines. */
-type CallCheck = (request: CommandRequest, verdict: Verdict) => void;
+type CallCheck = (request: CommandRequest, findings: Findings) => void;
 /** Reserves something until the entry has been applied, or refuses it. */
 type AppendCheck = (next: Append) => Append;
 
@@ -81,7 +83,7 @@ interface Parts {
 export function listCommandChecks(parts: Parts): CommandChecks {
   return {
     request: [checkDisk(parts), checkKind, checkOwnership, checkSession, checkBatchBytes, sampleSpace(parts)],
-    calls: [checkAccessAndArguments(parts), checkSpace(parts)],
+    calls: [checkAccessAndArguments(parts), checkQuarantine(parts), checkSpace(parts)],
     append: [checkQuotas(parts), keepSessionAlive(parts), checkOrder(parts)],
   };
 }
@@ -124,40 +126,65 @@ function sampleSpace({ space }: Parts): RequestCheck {
 
 /** One check, because a rule of access may read the arguments, which are decoded only once. */
 function checkAccessAndArguments({ group }: Parts): CallCheck {
-  return ({ context, node, proposal }, verdict) => {
+  return ({ context, node, proposal }, findings) => {
     const checkAccess = createNewCallCheck(context, group);
-    verdict.checked = measure(context, () =>
+    findings.checked = measure(context, () =>
       node.replica.checker.checkProposal(proposal, checkAccess, (call, thrown) =>
-        reject(verdict, call, thrown),
+        reject(findings, call, thrown),
       ),
     );
   };
 }
 
+/** Rejects the calls that repeat ones that have run out of time, memory or stack. */
+function checkQuarantine({ sequencer }: Parts): CallCheck {
+  return ({ context, node: { containment, replica }, proposal }, findings) => {
+    const { checked } = findings;
+    if (!containment.quarantine.isActive || !containment.hasAppliedInherited) return;
+    if (checked.kind !== 'command' && checked.kind !== 'subscribe') return;
+    const { origin } = checked;
+    const principal = context.caller?.principal;
+    const logged = sequencer.getLast(origin, replica.sessions.get(origin.session)?.lastApplied ?? 0);
+    for (const [at, call] of getCalls(proposal).entries()) {
+      // A repeated command must receive its first reply.
+      if (
+        origin.sequence + at <= logged ||
+        findings.rejections?.has(call) ||
+        replica.keys.hasKnownKey(call, principal)
+      )
+        continue;
+      const own = replica.keys.unwrap(getCalls(checked)[at]!);
+      const described = replica.checker.describe(checked.kind === 'command' ? 'cmd' : 'sub', own, principal);
+      const refusal = containment.quarantine.findRefusal(identifyCall(described), origin.session);
+      if (refusal) reject(findings, call, refusal);
+    }
+  };
+}
+
 /** While a member is full, rejects the calls that add data. Shortly before, rations those of users. */
 function checkSpace({ sequencer, space }: Parts): CallCheck {
-  return ({ context, node, proposal }, verdict) => {
+  return ({ context, node, proposal }, findings) => {
     const refuse = space.findRefusal(node);
     const user = context.caller?.account;
-    if (!(refuse ?? (user && space.isRationed)) || verdict.checked.kind !== 'command') return;
-    const { calls, origin } = verdict.checked;
+    if (!(refuse ?? (user && space.isRationed)) || findings.checked.kind !== 'command') return;
+    const { calls, origin } = findings.checked;
     const { replica } = node;
     const logged = sequencer.getLast(origin, replica.sessions.get(origin.session)?.lastApplied ?? 0);
     for (const [at, call] of getCalls(proposal).entries()) {
       // A repeated command must receive its first reply.
-      if (origin.sequence + at <= logged || verdict.rejections?.has(call)) continue;
+      if (origin.sequence + at <= logged || findings.rejections?.has(call)) continue;
       if (!refuse && replica.entities.stores.has(replica.keys.unwrap(calls[at]!).machine)) continue;
       const growth = measure(context, () =>
         findGrowth(replica, calls[at]!, origin.session, context.caller?.principal),
       );
       const refusal = growth && (refuse?.(growth.reason) ?? space.takeRation(user!.id, growth));
-      if (refusal) reject(verdict, call, refusal);
+      if (refusal) reject(findings, call, refusal);
     }
   };
 }
 
-function reject(verdict: Verdict, call: Call, error: unknown): void {
-  (verdict.rejections ??= new Map()).set(call, error);
+function reject(findings: Findings, call: Call, error: unknown): void {
+  (findings.rejections ??= new Map()).set(call, error);
 }
 
 function checkQuotas({ quotas }: Parts): AppendCheck {

@@ -27,7 +27,7 @@ import type { Duty } from '../duties/duty.js';
 import type { MachineUpgradeCoordinator } from '../duties/machine-versions.js';
 import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { RaftNode } from '../node/raft-node.js';
-import type { Append, CommandChecks, CommandRequest, Verdict } from './command-checks.js';
+import type { Append, CommandChecks, CommandRequest, Findings } from './command-checks.js';
 import type { LeaderForwarder } from './leader-forwarder.js';
 import { createOutOfOrderError } from './session-sequencer.js';
 
@@ -122,10 +122,10 @@ export class CommandService implements Duty {
     return encodeResponse({ cluster, leaderAddress, replies }, 'command', call.connection.maxResultBytes);
   }
 
-  #checkCalls(request: CommandRequest): Verdict {
-    const verdict: Verdict = { checked: request.proposal, rejections: undefined };
-    for (const check of this.#options.checks.calls) check(request, verdict);
-    return verdict;
+  #checkCalls(request: CommandRequest): Findings {
+    const findings: Findings = { checked: request.proposal, rejections: undefined };
+    for (const check of this.#options.checks.calls) check(request, findings);
+    return findings;
   }
 
   /**

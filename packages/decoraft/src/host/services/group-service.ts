@@ -27,6 +27,7 @@ import { createAdmissionControllers } from './admission-controller.js';
 import { listCommandChecks } from './command-checks.js';
 import { CommandService } from './command-service.js';
 import { EventService } from './event-service.js';
+import { listDecisionWaits, listFaultMethods } from './fault-service.js';
 import { groupWaits } from './group-waits.js';
 import { LeaderForwarder } from './leader-forwarder.js';
 import { LiveQueryService } from './live-queries.js';
@@ -94,6 +95,7 @@ export class GroupService implements Service {
       sessions,
       space,
       new UserWork(ports.clock, options.getAccount),
+      { waits: listDecisionWaits },
       { waits: (node) => groupWaits({ node, channels: ports.channels, admission }) },
       upgrades,
       forwarder,
@@ -103,6 +105,7 @@ export class GroupService implements Service {
     ports.waits.watch(() => (host.servingNode ? duties.waits(host.servingNode) : []));
     this.methods = [
       ...this.messages.methods,
+      ...listFaultMethods(host),
       {
         kind: 'unary',
         name: GROUP_METHOD.propose,

@@ -168,7 +168,11 @@ export class PeerService {
 }
 
 /** Makes the checks that Raft's messages pass. */
-function checkSender(node: NodeView, { cluster, disk, id }: MemberIdentity, { caller }: CallContext): void {
+export function checkSender(
+  node: NodeView,
+  { cluster, disk, id }: MemberIdentity,
+  { caller }: CallContext,
+): void {
   caller?.assertIsNode(getNodeName(id));
   if (cluster !== node.cluster)
     throw new DecoraftError('ClusterMismatch', `${id} belongs to another cluster`);

@@ -75,7 +75,9 @@ export class QueryService {
     const replies: Reply[] = [];
     let bytes = 0;
     for (const query of request.calls) {
-      const outcome = replica.query(query, checkAccess);
+      const outcome = request.isRetry
+        ? node.containment.runRetry(() => replica.query(query, checkAccess))
+        : replica.query(query, checkAccess);
       replies.push({ index: replica.visibleIndex, term: state.term, outcome });
       bytes += countOutcomeBytes(outcome);
       // A small request must not fill the memory with results, or take the event loop. The client repeats the

@@ -31,11 +31,12 @@ export class RaftMessageService {
     const node = this.#host.servingNode;
     const addressed = this.#decode(payload, call);
     if (!node || !addressed || !this.#accepts(node, addressed)) return;
-    const { clocks, disk, message, senderAddress } = addressed;
+    const { clocks, disk, message, senderAddress, settled } = addressed;
     node.members.recordAddress(message.from, senderAddress);
     node.membership.recordDisk(message.from, disk);
     if (clocks) node.logClock.receive(message, clocks);
     node.driver.step(message);
+    if (settled) node.containment.receiveAnnouncement(settled);
   }
 
   /** @param header The message without its entries: checked before this node spends memory on the parts. */

@@ -98,7 +98,7 @@ export class BackupService implements Service {
   async *#streamEntries(after: number): AsyncGenerator<Uint8Array> {
     const { log, node } = this.#getRunning();
     await node.reads.linearize();
-    const end = toIndex(node.replica.appliedIndex + 1);
+    const end = toIndex(node.containment.completeIndex + 1);
     for (let next = after + 1; next < end;) {
       if (next < log.firstIndex())
         throw new DecoraftError('Unavailable', `entry ${next} was compacted; retry the backup`);

@@ -278,7 +278,7 @@ function createSource(group: string, node: RaftNode, log: NodeLog, destination: 
     log,
     read: () => ({
       clusterId: members.clusterId,
-      appliedIndex: replica.appliedIndex,
+      appliedIndex: node.containment.completeIndex,
       appliedTimeMs: replica.time,
       disks: listDisks(node),
     }),

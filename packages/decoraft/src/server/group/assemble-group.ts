@@ -6,6 +6,7 @@ import {
   type EventEmitter,
   IS_LEADER,
   type Logger,
+  openUntimedSandbox,
   PendingWaits,
   secureRandom,
   systemClock,
@@ -40,6 +41,7 @@ import {
 } from '../../protocol/index.js';
 import { nodeId } from '../../raft/index.js';
 import { decodeValue, encodeValue, type Method, serviceId } from '../../rpc/index.js';
+import { openProcessSandbox } from '../../sandbox/index.js';
 import { Configuration, Master } from '../../service/standard/index.js';
 import { EntityMemory, type NondeterministicCommand, Replica } from '../../state-machine/index.js';
 import { BackupService } from '../backup/backup.js';
@@ -99,6 +101,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   const service = serviceId(groupServiceName(group));
   const ports = createPorts(options, service);
   const { channels: links, clock, logger, soon } = ports;
+  const { openSandbox = clock === systemClock ? openProcessSandbox : openUntimedSandbox } = options;
   const meters = new GroupMeters(clock, logger);
   const serviceCalls = new ServiceCallDuty(server, ports);
   const state = createState(options, ports, meters, serviceCalls);
@@ -139,6 +142,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
         group: state.group,
         priority,
         log,
+        sandbox: openSandbox({ group, directory: log.directory, logger }),
         shared: links.shared(settings),
         getUserLogger({ id: user, roles }) {
           const account = server.getAccount({ id: user, roles });

@@ -115,6 +115,7 @@ export class NodeGroups {
       id: node.id,
       advertise,
       resolveHost: ports.resolveHost,
+      openSandbox: ports.openSandbox,
       group: name,
       backup: node.backup,
       clock,

@@ -1,4 +1,4 @@
-import type { Clock, Logger, Random } from '../../base/index.js';
+import type { Clock, Logger, OpenSandbox, Random } from '../../base/index.js';
 import type { HostSettings } from '../../host/index.js';
 import type { GroupLimits } from '../../protocol/index.js';
 import type { Dialer, Listener, Method } from '../../rpc/index.js';
@@ -25,6 +25,8 @@ export interface NodePorts {
   readonly dialer?: Dialer;
   /** Accepts connections; uses WebSockets by default. */
   readonly listener?: Listener;
+  /** Limits the code of users. By default, time and memory only have limits with the system's clock. */
+  readonly openSandbox?: OpenSandbox;
   /** Resolves a DNS name in `peers`; the system's resolver by default. */
   readonly resolveHost?: ResolveHost;
 }
@@ -76,6 +78,8 @@ export interface RaftServiceOptions {
   readonly logger?: Logger;
   /** See {@link NodePorts.soon}; `setImmediate` by default. */
   readonly soon?: (callback: () => void) => void;
+  /** @internal */
+  readonly openSandbox?: OpenSandbox | undefined;
   /** @internal */
   readonly placed?: PlacedReplica | undefined;
 }

@@ -30,6 +30,8 @@ const MAX_CALLS = 256;
 
 /** The pause before the outcome of an attempt is proposed again, after its entry has failed. */
 const REPLY_RETRY_MS = 1_000;
+/** The same pause after the workflow has run out of time, memory or stack. Each such attempt pauses the group. */
+const FAULT_RETRY_MS = 600_000;
 
 /** The limit on the characters of an error message that the journal stores for a failed attempt. */
 const MAX_REASON_LENGTH = 500;
@@ -238,7 +240,7 @@ export class ServiceCaller {
         if (hasCode(thrown, 'Moved')) return;
         const message = `a run cannot continue after a service step; retrying: ${getErrorMessage(thrown)}`;
         if (!hasCode(thrown, 'NotLeader')) logger.log('warn', message, { run: runId });
-        await this.#pause(attempt, REPLY_RETRY_MS);
+        await this.#pause(attempt, hasCode(thrown, 'ResourceExhausted') ? FAULT_RETRY_MS : REPLY_RETRY_MS);
       }
     }
   }

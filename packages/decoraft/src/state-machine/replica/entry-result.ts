@@ -210,10 +210,15 @@ export const EMPTY_OUTCOME: Outcome = { kind: 'value', value: NO_BYTES };
 
 /** Converts an error to an outcome; the same on every replica. */
 export function toErrorOutcome(codec: ValueCodec, thrown: unknown): Outcome & { readonly kind: 'error' } {
+  // A suspended call has no outcome yet.
+  if (thrown === SUSPENDED) throw thrown;
   const error = DecoraftError.from(thrown);
   const data = encodeData(codec, error.data);
   return { kind: 'error', code: error.code, message: getErrorMessageWithoutCode(error), data };
 }
+
+/** Unwinds a step whose call is not decided yet: see `calls/user-calls.ts`. */
+export const SUSPENDED = new Error('the call is suspended, and its step will start again');
 
 /** Copies an error with its data, which may refer to state that a rollback is about to change. */
 export function detachError(codec: ValueCodec, thrown: unknown): DecoraftError {

@@ -2,6 +2,7 @@ import type { LoggedPrincipal } from '../../base/index.js';
 import type { GroupRows } from '../../rows/index.js';
 import type { ValueCodec } from '../api/machine.js';
 import type { LiveResults } from './calls/live-queries.js';
+import type { UserCalls } from './calls/user-calls.js';
 import type { ApplyEffects } from './entry-result.js';
 import type { MachineRegistry } from './machines/machine-registry.js';
 import type { Features } from './seams.js';
@@ -16,6 +17,7 @@ export interface ReplicaContext {
   readonly limits: AgreedLimits;
   readonly machines: MachineRegistry;
   readonly rows: GroupRows;
+  readonly calls: UserCalls;
   readonly live: LiveResults;
   readonly effects: ApplyEffects;
   readonly features: Pick<Features, 'ownership'>;

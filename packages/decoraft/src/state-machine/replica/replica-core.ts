@@ -32,6 +32,7 @@ import { LiveResults, type WatchedResult } from './calls/live-queries.js';
 import { MachineDispatcher } from './calls/machine-dispatcher.js';
 import { type CommandListeners, CommandRunner } from './calls/run-command.js';
 import { QueryRunner } from './calls/run-query.js';
+import { UserCalls } from './calls/user-calls.js';
 import {
   type Applied,
   ApplyEffects,
@@ -114,6 +115,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly codec: ValueCodec;
   readonly options: Options;
   readonly features = new Features();
+  readonly calls = new UserCalls();
 
   // The replicated state.
   readonly limits = new AgreedLimits();
@@ -129,7 +131,12 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   #time = 0;
   #applied = 0;
   /** The parts of the state that snapshots store under a name, in this order. Features add theirs. */
-  readonly sections: Section[] = [this.tables.section, this.messages.section, this.quotas.section];
+  readonly sections: Section[] = [
+    this.tables.section,
+    this.messages.section,
+    this.quotas.section,
+    this.calls.section,
+  ];
 
   // The code that reads and changes it.
   readonly dispatcher: MachineDispatcher;
@@ -140,7 +147,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly pins: PinnedCode;
 
   // Observers of its changes on this node.
-  readonly views = new MachineViews((name, bytes) => this.options.onLargeMachine?.(name, bytes));
+  readonly views = new MachineViews(this.calls, (name, bytes) => this.options.onLargeMachine?.(name, bytes));
   readonly live = new LiveResults();
 
   // The entry being applied.
@@ -151,8 +158,20 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   #payer: LoggedPrincipal | undefined;
 
   constructor(codec: ValueCodec, options = {} as Options) {
-    const { effects, features, indexes, limits, live, messages, quotas, sessions, tables, timers, views } =
-      this;
+    const {
+      calls,
+      effects,
+      features,
+      indexes,
+      limits,
+      live,
+      messages,
+      quotas,
+      sessions,
+      tables,
+      timers,
+      views,
+    } = this;
     const machines = new MachineRegistry({
       features,
       views,
@@ -162,8 +181,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       host: (machine) => this.#host(machine),
     });
     const subscriptions = new Subscriptions(limits, machines.activations, features.sinks);
-    const dispatcher = new MachineDispatcher(machines, codec);
-    const common = { codec, dispatcher, effects, features, live, machines, subscriptions, tables };
+    const dispatcher = new MachineDispatcher(machines, codec, calls);
+    const common = { calls, codec, dispatcher, effects, features, live, machines, subscriptions, tables };
     this.codec = codec;
     this.options = options;
     this.machines = machines;
@@ -269,7 +288,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    * Like the above, but a slow entry need not block the event loop.
    *
    * @param shouldPause Called between two commands or other steps. Has no influence on the result.
-   * @returns `undefined` after a pause. Pass the same entry again to continue.
+   * @returns `undefined` after a pause, also for a suspended call. Pass the same entry again to continue.
    */
   apply(entry: LogEntry, shouldPause: () => boolean): Applied | undefined;
   apply(entry: LogEntry, shouldPause = never): Applied | undefined {
@@ -287,13 +306,15 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       this.#assertNext(index);
       const { time, principal, proposal, seed } = decodeEntry(entry);
       if (proposal.kind === 'agree-machines') this.upgrades.assertApplicable(proposal);
+      if (proposal.kind === 'verdict') this.calls.applyVerdict(proposal);
       this.#principal = principal;
       this.advanceTime(time);
+      this.calls.beginEntry(index);
       this.commands.begin(entry, this.#time, seed);
       this.#started = { index, work: new Pausable(this.#run(entry, proposal)) };
     }
     this.quotas.bill(this.#payer);
-    const applied = this.#started.work.resume(shouldPause);
+    const applied = this.#started.work.resume(() => this.calls.isSuspended || shouldPause());
     this.quotas.bill(undefined);
     if (this.pins.failure) throw this.pins.failure;
     if (applied) this.#started = undefined;
@@ -312,7 +333,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    *
    * @returns A view that must be read to its end or closed.
    * @throws DecoraftError `InvalidArgument` naming machine and field if a value is not data; `Internal` if a
-   *   machine's `snapshot()` throws. The replica is unchanged and can continue.
+   *   machine's `snapshot()` throws; `ResourceExhausted` if it has a fault; `Cancelled` while a call is suspended.
+   *   The replica is unchanged and can continue.
    */
   view(): ReplicaView {
     return this.#createView({ hasTexts: true });
@@ -326,7 +348,11 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   #createView({ hasTexts }: { readonly hasTexts: boolean }): ReplicaView {
     // A snapshot covers whole entries.
-    if (this.#applied < this.visibleIndex) this.#started?.work.resume(never);
+    if (this.#applied < this.visibleIndex && !this.#started?.work.resume(() => this.calls.isSuspended))
+      throw new DecoraftError(
+        'Cancelled',
+        `a call of entry ${this.visibleIndex} is not decided yet; retry later`,
+      );
     const saved = new Map<string, SectionData>();
     for (const section of this.sections) {
       const data = section.save();
@@ -465,6 +491,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.timers.restore(timers);
     this.#applied = index;
     this.#started = undefined;
+    this.#payer = undefined;
+    this.calls.isSuspended = false;
     this.#time = time;
     machines.announce();
     for (const feature of this.features.all) feature.restored?.();
@@ -561,7 +589,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   *#fireTimers(limit: number): PausableWork {
     if (this.timers.nextDueMs > this.#time) return;
     for (const timer of this.timers.takeDue(this.#time, limit)) {
-      this.messages.fire(timer);
+      yield* this.calls.step(() => this.messages.fire(timer));
       yield;
     }
   }
@@ -571,9 +599,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     for (const call of calls) {
       if (replies.length > 0) yield;
       const { acknowledged, sequence, session } = origin;
-      replies.push(
-        this.#runCommand(call, { session, sequence: sequence + replies.length, acknowledged }, entry),
-      );
+      const own = { session, sequence: sequence + replies.length, acknowledged };
+      replies.push(yield* this.calls.step(() => this.#runCommand(call, own, entry)));
     }
     const { index, outcome, term } = replies[0]!;
     return replies.length > 1 ? { index, term, outcome, replies } : { index, term, outcome };
@@ -631,8 +658,10 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       case 'expire-sessions':
         return reply(yield* this.#endSessions(proposal.sessions));
       case 'subscribe':
-        return this.sessions.once(proposal.origin, () =>
-          reply(this.#subscribe(proposal, index as SubscriptionId)),
+        return yield* this.calls.step(() =>
+          this.sessions.once(proposal.origin, () =>
+            reply(this.#subscribe(proposal, index as SubscriptionId)),
+          ),
         );
       case 'unsubscribe':
         return this.sessions.once(proposal.origin, () => {
@@ -652,6 +681,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
         this.features.settingsChanged();
         return reply(EMPTY_OUTCOME);
       case 'advance-time':
+      case 'verdict':
         return reply(EMPTY_OUTCOME);
       case 'resolve-messages':
         return reply({ kind: 'value', value: this.codec.encode(this.messages.resolve(proposal)) });
@@ -663,11 +693,12 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
         this.features.settingsChanged();
         return reply(EMPTY_OUTCOME);
       case 'agree-machines':
-        this.upgrades.activate(proposal, index);
+        yield* this.upgrades.activate(proposal, index);
         return reply(EMPTY_OUTCOME);
       default: {
         const apply = this.features.entries[proposal.kind] as (own: Proposal) => Uint8Array | undefined;
-        return reply({ kind: 'value', value: apply(proposal) ?? NO_BYTES });
+        const value = yield* this.calls.step(() => apply(proposal));
+        return reply({ kind: 'value', value: value ?? NO_BYTES });
       }
     }
   }

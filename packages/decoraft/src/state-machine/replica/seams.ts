@@ -155,7 +155,9 @@ export interface Guard {
   checkCommand(instance: RegisteredMachine, name: string, caller: Principal): void;
   /** Checks a subscription just before it begins. */
   checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void;
-  /** Called after a command has succeeded, before its events are published. */
+  /** Whether a change of the instance may end subscriptions. */
+  hasSubscribersToCheck(instance: RegisteredMachine): boolean;
+  /** Checks those subscribers after a command has succeeded, before its events are published. */
   changed(instance: RegisteredMachine): void;
 }
 

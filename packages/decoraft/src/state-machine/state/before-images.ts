@@ -28,8 +28,8 @@ export class BeforeImages {
   }
 
   save(value: object): void {
-    this.#images.set(value, createImage(value));
     this.#isEmpty = false;
+    this.#images.set(value, createImage(value));
   }
 
   /** Returns the image of an object, array or date, or else the value itself. */

@@ -187,8 +187,9 @@ export class StateEncoder {
 
   /** Saves the current contents of an object that is about to change, unless they are written or saved. */
   preserve(value: object): void {
-    if (this.#images.has(value) || this.#isWritten(value)) return;
-    this.#images.save(value);
+    if (this.#isWritten(value)) return;
+    // The rest also runs if the image exists: a time limit may have ended an earlier command right after this line.
+    if (!this.#images.has(value)) this.#images.save(value);
     const open = this.#open;
     if (open?.container !== value) return;
     if (open.kind === 'array') open.array = this.#images.getObject(open.array);

@@ -5,6 +5,7 @@ import {
   forbidContext,
   getDataKind,
   getErrorMessageWithoutCode,
+  runUserCode,
 } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import type { StateMachine } from '../api/machine.js';
@@ -13,7 +14,13 @@ import { encodeState } from './encoder.js';
 import { copyState, Intake, isAlteredByCopy, outsideOfState } from './intake.js';
 import { type DecodedState, decodeWhole, MachineDecoder } from './machine-decoder.js';
 import { findReachable } from './object-graph.js';
-import { type ChunkIterator, type MachineStateSource, StateSource, StreamSource } from './state-source.js';
+import {
+  type ChunkIterator,
+  type MachineStateSource,
+  NO_LIMIT,
+  StateSource,
+  StreamSource,
+} from './state-source.js';
 
 /** The `@derived` fields of a machine. */
 export interface DerivedFields {
@@ -105,19 +112,21 @@ export interface NamedMachine {
  * Opens the current state of a machine: the result of its `snapshot()`, or its fields.
  *
  * @param findShallow See `StateSource`.
+ * @param limit Needed unless this runs within a call, whose limits then apply.
  * @throws DecoraftError `InvalidArgument` naming a field that is not data; `Internal` if the machine's
  *   `snapshot()` throws. Errors found only while encoding are thrown by the source.
  */
 export function openMachineState(
   machine: NamedMachine,
   findShallow?: () => Iterable<object>,
+  limit = NO_LIMIT,
 ): MachineStateSource {
   const { name, instance } = machine;
   if (!instance.snapshot) return new StateSource(getFields(machine), name, findShallow);
-  const given = runHook(name, 'snapshot', () => instance.snapshot?.());
+  const given = limit(() => runHook(name, 'snapshot', () => instance.snapshot?.()));
   assertNotPromise(name, 'snapshot', given);
   return isChunkIterator(given)
-    ? new StreamSource(given, name)
+    ? new StreamSource(given, name, limit)
     : new StateSource(given, `${name}.snapshot()`, findShallow);
 }
 
@@ -204,7 +213,7 @@ export function adoptState(machine: AdoptingMachine, where: string): void {
   if (tryCopyFields(machine)) return;
   const given = fields ?? runHook(name, 'snapshot', () => instance.snapshot?.());
   const state = isChunkIterator(given)
-    ? Array.from(given as Generator, (chunk) => copyState(chunk, where))
+    ? runUserCode(() => Array.from(given as Generator, (chunk) => copyState(chunk, where)))
     : copyState(given, where);
   restoreMachineState(machine, { kind: 'state', state });
   callRestoredHook(machine);
@@ -247,7 +256,7 @@ function markDerived(machine: NamedMachine): void {
 
 function runHook(name: string, hook: string, run: () => unknown): unknown {
   try {
-    return run();
+    return runUserCode(run);
   } catch (cause) {
     throw new DecoraftError('Internal', `${name}.${hook}() threw: ${getErrorMessageWithoutCode(cause)}`, {
       cause,

@@ -1,4 +1,4 @@
-import { ByteWriter, DecoraftError, getErrorMessageWithoutCode } from '../../base/index.js';
+import { ByteWriter, DecoraftError, getErrorMessageWithoutCode, runUserCode } from '../../base/index.js';
 import { encodeState, StateEncoder } from './encoder.js';
 import { TAG } from './format.js';
 import { getParts, isReference } from './object-graph.js';
@@ -126,8 +126,10 @@ export class StreamSource implements MachineStateSource {
   /**
    * @param name The name of the machine.
    * @throws DecoraftError See {@link next}, for errors in the first chunk.
-   */
-  constructor(chunks: ChunkIterator, name: string) {
+   */ readonly #limit: LimitHook;
+
+  constructor(chunks: ChunkIterator, name: string, limit = NO_LIMIT) {
+    this.#limit = limit;
     this.#name = name;
     this.#chunks = chunks;
     this.#first = { chunk: this.#requestChunk() };
@@ -151,8 +153,15 @@ export class StreamSource implements MachineStateSource {
 
   #requestChunk(): Uint8Array | undefined {
     if (this.#hasEnded) return undefined;
+    let hasStarted = false;
+    const pull = () => {
+      // The limits give a call another try after a pause of the process, but a stopped generator cannot continue.
+      if (hasStarted) throw new Error('the process was paused while it ran');
+      hasStarted = true;
+      return runUserCode(() => this.#chunks.next());
+    };
     try {
-      return this.#encode(this.#chunks.next());
+      return this.#encode(this.#limit(pull));
     } catch (cause) {
       return this.#fail(cause);
     }
@@ -180,3 +189,8 @@ export class StreamSource implements MachineStateSource {
     );
   }
 }
+
+/** Runs the `snapshot()` of a machine, or its next chunk, with the limits of a call. */
+type LimitHook = <Result>(hook: () => Result) => Result;
+
+export const NO_LIMIT: LimitHook = (hook) => hook();

@@ -9,6 +9,7 @@
  * - Deletions wait for the commit, because a key cannot be inserted at its old position.
  * - Dates and binary data have no proxies, which native functions would reject. They are copied when first
  *   read.
+ * - Each change is recorded before it is made, because a time limit may end the command at any statement.
  * - Anything else aborts the run, see {@link UndoLog.abort}.
  */
 import { MAX_VALUE_ITEMS } from '../../base/index.js';
@@ -437,8 +438,11 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
     const { log, target } = this;
     log.observer?.write(target, ALL_KEYS);
     const from = start < 0 ? Math.max(0, target.length + start) : Math.min(start, target.length);
-    const removed = target.splice(from, count, ...items.map((item) => log.store(item, target)));
-    log.onRollback(() => replaceTail(target, from, removed.concat(target.slice(from + items.length))));
+    const stored = items.map((item) => log.store(item, target));
+    const removed = target.slice(from, from + Math.max(0, Math.trunc(count) || 0));
+    const keptCount = target.length - from - removed.length;
+    log.onRollback(() => replaceTail(target, from, removed.concat(target.slice(target.length - keptCount))));
+    target.splice(from, removed.length, ...stored);
     return removed.map((item) => log.wrap(item));
   }
 }

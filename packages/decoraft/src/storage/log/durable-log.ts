@@ -120,6 +120,10 @@ export class DurableLog implements LogStoreWithStatistics {
     this.#owner = owner;
   }
 
+  get directory(): string {
+    return this.#parts.directory;
+  }
+
   get diskId(): number {
     return this.#parts.diskId;
   }

@@ -16,6 +16,7 @@ import {
 import { type Call, LIST_KEYS, type Operation, type SubscribeProposal } from '../../../protocol/index.js';
 import { getRoles } from '../../api/decorators.js';
 import { QueryCaller } from '../../api/query-context.js';
+import { CallFailed, describeRule } from '../../replica/calls/user-calls.js';
 import { parseEventPrefix } from '../../replica/events/event-keys.js';
 import type { Subscription } from '../../replica/events/topic.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
@@ -42,7 +43,7 @@ export class EntityAccess implements Feature, Guard {
   }
 
   admit(call: Omit<Call, 'args'>, caller: Principal, readArguments: () => readonly unknown[]): void {
-    const { features, machines } = this.#core;
+    const { calls, features, machines } = this.#core;
     const { instance, name } = machines.find(call.machine)!.active;
     const access = getAccess(instance);
     if (access === 'everybody' || caller.roles.some(isTrusted) || call.operation === LIST_KEYS.id) return;
@@ -58,8 +59,10 @@ export class EntityAccess implements Feature, Guard {
     if (method.kind === 'sub' && !(features.ownership.holds(key) && instances.keys!.exists(key))) return;
     const entity = instances.read(key);
     const check = (): void => this.#check(entity, method, caller);
-    if (features.queryVerifier) features.queryVerifier.run(entity, { name: 'access' }, check);
-    else check();
+    calls.runLocal(describeRule(entity, key, caller), () => {
+      if (features.queryVerifier) features.queryVerifier.run(entity, { name: 'access' }, check);
+      else check();
+    });
   }
 
   checkCommand(entity: RegisteredMachine, name: string, caller: Principal): void {
@@ -67,22 +70,47 @@ export class EntityAccess implements Feature, Guard {
   }
 
   checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void {
-    const { machines, sessions } = this.#core;
-    if (!hasRule(machines.find(proposal.machine)!.active)) return;
-    this.#check(machines.getInstances(proposal.machine).read(key), this.#getMethod(proposal), caller);
+    const { calls, machines, sessions } = this.#core;
+    const { active } = machines.find(proposal.machine)!;
+    if (!hasRule(active)) return;
+    calls.runLogged(describeRule(active, key, caller), () =>
+      this.#check(machines.getInstances(proposal.machine).read(key), this.#getMethod(proposal), caller),
+    );
     // For later checks: a new token may have brought the role that the rule needs.
     sessions.get(proposal.origin.session)!.principal = caller;
   }
 
+  hasSubscribersToCheck(entity: RegisteredMachine): boolean {
+    return hasRule(entity) && this.#listSubscriptionsOfUsers(entity).next().done !== true;
+  }
+
   changed(entity: RegisteredMachine): void {
-    if (!hasRule(entity)) return;
-    const { effects, subscriptions, tables } = this.#core;
-    const refused = tables
-      .read(entity, () => [...this.#findRefused(entity)])
-      .toSorted((one, other) => one.id - other.id);
+    const { effects, subscriptions } = this.#core;
+    const refused = this.#checkSubscribers(entity).toSorted((one, other) => one.id - other.id);
     if (refused.length === 0) return;
     const message = `the subscriber has lost its access to ${entity.name}[${JSON.stringify(entity.key)}]`;
     effects.addNotices(subscriptions.end(refused, new DecoraftError('PermissionDenied', message)));
+  }
+
+  /** Returns the subscriptions that must end. After a fault of the rule, those are all that depend on it. */
+  #checkSubscribers(entity: RegisteredMachine): readonly Subscription[] {
+    const { calls, tables } = this.#core;
+    try {
+      return calls.runLogged(describeRule(entity, entity.key), () =>
+        tables.read(entity, () => [...this.#findRefused(entity)]),
+      );
+    } catch (thrown) {
+      if (thrown instanceof CallFailed) return [...this.#listSubscriptionsOfUsers(entity)];
+      throw thrown;
+    }
+  }
+
+  *#listSubscriptionsOfUsers(entity: RegisteredMachine): Generator<Subscription> {
+    const { sessions, subscriptions } = this.#core;
+    for (const topic of subscriptions.topicsOfInstance(entity.id, entity.key!))
+      for (const subscription of topic.subscriptions)
+        if (sessions.get(subscription.session)?.principal?.roles.some(isTrusted) === false)
+          yield subscription;
   }
 
   #check(entity: RegisteredMachine, method: Method, caller: Principal): void {

@@ -4,6 +4,8 @@ import {
   concatBytes,
   DecoraftError,
   getErrorMessageWithoutCode,
+  ignoreFault,
+  rethrowFault,
 } from '../../../base/index.js';
 import type { TimerId } from '../../../protocol/index.js';
 import { event, isEvent } from '../../api/event.js';
@@ -390,42 +392,44 @@ export class DoubleExecutionVerifier implements CommandVerifier {
     const ordinals = { ...position.ordinals };
     const timers = new RecordedTimers(run.timers, this.#codec);
     const first = this.#observe({ ...run, timers, onRestarted: () => timers.clear() }, perform);
-    const after = encodeForComparison(machine);
-    const second = after && this.#restoreCopy(machine, before);
-    // Only the first machine is rolled back, not its copy.
-    const isRolledBack = first.hasThrown && machine.isTransactional;
-    if (second && isRolledBack && !areEqualBytes(after, before)) {
-      const difference = stateDifference(machine, second);
-      this.#report({
-        machine: machine.name,
-        command,
-        index: position.index,
-        what: 'rollback',
-        ...difference,
-      });
-    } else if (second && !first.isRefused) {
-      const replay = timers.replay();
-      const tables = run.tables?.reopen();
-      const secondRun = withClockOffset(() =>
-        this.#observe(
-          { machine: second, timers: replay, tables, position: { ...position, ordinals } },
-          perform,
-        ),
-      );
-      if (machine.isTransactional) memoizeOutcome(() => adoptState(second, command));
-      const differed =
-        createDifference('result', findFirstDifference(first.reply, secondRun.reply)) ??
-        createDifference('events', findFirstDifference(first.notified, secondRun.notified)) ??
-        createDifference('timers', findFirstDifference(timers.requests, replay.requests)) ??
-        createDifference('state', findFirstDifference(run.tables?.writes, tables?.writes)) ??
-        createDifference(
-          'state',
-          isRolledBack || areEqualBytes(after, encodeForComparison(second))
-            ? undefined
-            : stateDifference(machine, second),
+    ignoreFault(() => {
+      const after = encodeForComparison(machine);
+      const second = after && this.#restoreCopy(machine, before);
+      // Only the first machine is rolled back, not its copy.
+      const isRolledBack = first.hasThrown && machine.isTransactional;
+      if (second && isRolledBack && !areEqualBytes(after, before)) {
+        const difference = stateDifference(machine, second);
+        this.#report({
+          machine: machine.name,
+          command,
+          index: position.index,
+          what: 'rollback',
+          ...difference,
+        });
+      } else if (second && !first.isRefused) {
+        const replay = timers.replay();
+        const tables = run.tables?.reopen();
+        const secondRun = withClockOffset(() =>
+          this.#observe(
+            { machine: second, timers: replay, tables, position: { ...position, ordinals } },
+            perform,
+          ),
         );
-      if (differed) this.#report({ machine: machine.name, command, index: position.index, ...differed });
-    }
+        if (machine.isTransactional) memoizeOutcome(() => adoptState(second, command));
+        const differed =
+          createDifference('result', findFirstDifference(first.reply, secondRun.reply)) ??
+          createDifference('events', findFirstDifference(first.notified, secondRun.notified)) ??
+          createDifference('timers', findFirstDifference(timers.requests, replay.requests)) ??
+          createDifference('state', findFirstDifference(run.tables?.writes, tables?.writes)) ??
+          createDifference(
+            'state',
+            isRolledBack || areEqualBytes(after, encodeForComparison(second))
+              ? undefined
+              : stateDifference(machine, second),
+          );
+        if (differed) this.#report({ machine: machine.name, command, index: position.index, ...differed });
+      }
+    });
     return first.outcome();
   }
 
@@ -477,6 +481,7 @@ export class DoubleExecutionVerifier implements CommandVerifier {
       }
       return known.copy?.restore(first, state) ? known.copy.machine : undefined;
     } catch {
+      rethrowFault();
       // Restoring a snapshot will report this error. The copy is only partly restored, so never use it again.
       this.#copies.set(instance, { copy: undefined });
       return undefined;
@@ -484,6 +489,8 @@ export class DoubleExecutionVerifier implements CommandVerifier {
   }
 
   #report(differed: NondeterministicCommand): void {
+    // A run that was stopped differs from any other.
+    rethrowFault();
     const { command, machine, path, what } = differed;
     const key = JSON.stringify([machine, command, what, path]);
     if (this.#reported.has(key)) return;

@@ -1,4 +1,4 @@
-import { areEqualBytes, DecoraftError } from '../../../base/index.js';
+import { areEqualBytes, DecoraftError, rethrowFault, withoutLimits } from '../../../base/index.js';
 import type { Operation } from '../../../protocol/index.js';
 import { isEvent } from '../../api/event.js';
 import { memoizeOutcome } from '../../replica/calls/transaction.js';
@@ -27,8 +27,14 @@ export class ReadOnlyQueryVerifier implements QueryVerifier {
     const changed =
       findChangedField(fields, getFields(machine)) ??
       (state && !areEqualBytes(state, encodeForComparison(machine)) && '');
+    rethrowFault();
     if (changed === undefined || changed === false) return outcome();
-    throw createQueryError(machine, operation, changed, undo(machine, fields, state));
+    throw createQueryError(
+      machine,
+      operation,
+      changed,
+      withoutLimits(() => undo(machine, fields, state)),
+    );
   }
 }
 

@@ -1,19 +1,74 @@
 import type { MachineId } from '../../../protocol/index.js';
-import type { Instances } from '../../replica/machines/instances.js';
+import { type CommandMethod, describeCommand } from '../../replica/calls/operation.js';
+import type { CommandExecution, CommandPosition } from '../../replica/calls/running-command.js';
+import type { Execute, Instances } from '../../replica/machines/instances.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { OpenTables } from '../../replica/tables/open-tables.js';
 import { RUNS_PER_TURN } from '../../replica/quotas/holdings.js';
 import type { EntityStore } from './entity-store.js';
 import { NO_ENTRIES } from '../../replica/indexes/stored-entries.js';
+import type { Entity } from './entity.js';
 import { MeteredCommand } from './usage.js';
 
 /** A machine with one instance per key. */
 export function createEntityInstances(
   store: EntityStore,
-  { quotas, tables }: ReplicaCore,
+  { calls, quotas, tables }: ReplicaCore,
   beforeChange: ((machine: MachineId, key: string) => void) | undefined,
 ): Instances {
+  function wakeAndRun(
+    entity: Entity,
+    execute: Execute,
+    { name, observer, run, where }: CommandMethod,
+    args: Uint8Array,
+    position: CommandPosition,
+  ): CommandExecution {
+    const machine = store.wake(entity);
+    const { hasHooks, header } = entity;
+    const metered =
+      (header.meter ?? position.principal?.quotas) &&
+      new MeteredCommand({
+        quotas,
+        entity,
+        tables: tables.open(machine),
+        version: store.version,
+        position,
+        argumentBytes: args.length,
+      });
+    const { indexer } = store;
+    const { entries: before } = header;
+    const stored =
+      entity.exists && indexer.id !== ''
+        ? indexer.complete(before, () => (hasHooks ? store.copyAwake(entity) : machine))
+        : undefined;
+    let entries = NO_ENTRIES;
+    const inspect = (self: RegisteredMachine): void => {
+      const read = hasHooks || indexer.id === '' ? NO_ENTRIES : indexer.read(self, stored);
+      // The checks of development also run a copy.
+      if (self === machine) entries = read;
+    };
+    const verify = (changed: OpenTables | undefined): void => {
+      header.entries =
+        hasHooks && indexer.id !== '' ? indexer.read(store.copyAwake(entity), stored) : entries;
+      metered?.verify(changed?.bytes);
+      if (hasHooks) store.verify(entity);
+      header.meter = metered?.meter;
+    };
+    try {
+      const execution = execute({ machine, name, where, observer, run, inspect, verify }, args, position);
+      const session =
+        machine.instance.sessionEnded && position.cause !== 'session-end' ? position.session : undefined;
+      store.commit(entity, { session, argumentBytes: args.length, isDestroyed: execution.isDestroyed });
+      return execution;
+    } catch (thrown) {
+      header.entries = before;
+      // A rollback may have run the hooks on filled fields.
+      if (hasHooks) entity.machine = undefined;
+      throw thrown;
+    }
+  }
+
   return {
     keys: {
       get count() {
@@ -30,65 +85,33 @@ export function createEntityInstances(
       // Read for the key, and used by the first attempt. Each attempt needs its own copy.
       const unused = [bound.read(args)];
       const run = (self: RegisteredMachine): Uint8Array => bound.call(self, unused.pop() ?? bound.read(args));
-      const { machine, name, observer } = bound;
-      return this.change(unused[0]![0], execute, { machine, name, observer, run }, args, position);
+      const { machine, name, observer, read, where } = bound;
+      return this.change(
+        unused[0]![0],
+        execute,
+        { machine, name, where, observer, read, run },
+        args,
+        position,
+      );
     },
-    change(key, execute, { name, observer, run }, args, position) {
+    change(key, execute, method, args, position) {
       if (typeof key === 'string') beforeChange?.(store.machine.id, key);
       const entity = store.load(key);
-      const machine = store.wake(entity);
+      // Before the call, because a split must note the key also on the replicas that skip the call.
       store.prepareChange(entity);
-      const { hasHooks, header } = entity;
-      const metered =
-        (header.meter ?? position.principal?.quotas) &&
-        new MeteredCommand({
-          quotas,
-          entity,
-          tables: tables.open(machine),
-          version: store.version,
-          position,
-          argumentBytes: args.length,
-        });
-      const { indexer } = store;
-      const { entries: before } = header;
-      const stored =
-        entity.exists && indexer.id !== ''
-          ? indexer.complete(before, () => (hasHooks ? store.copyAwake(entity) : machine))
-          : undefined;
-      let entries = NO_ENTRIES;
-      const inspect = (self: RegisteredMachine): void => {
-        const read = hasHooks || indexer.id === '' ? NO_ENTRIES : indexer.read(self, stored);
-        // The checks of development also run a copy.
-        if (self === machine) entries = read;
-      };
-      const verify = (changed: OpenTables | undefined): void => {
-        header.entries =
-          hasHooks && indexer.id !== '' ? indexer.read(store.copyAwake(entity), stored) : entries;
-        metered?.verify(changed?.bytes);
-        if (hasHooks) store.verify(entity);
-        header.meter = metered?.meter;
-      };
-      try {
-        const execution = execute({ machine, name, observer, run, inspect, verify }, args, position);
-        const session =
-          machine.instance.sessionEnded && position.cause !== 'session-end' ? position.session : undefined;
-        store.commit(entity, { session, argumentBytes: args.length, isDestroyed: execution.isDestroyed });
-        return execution;
-      } catch (thrown) {
-        header.entries = before;
-        // A rollback may have run the hooks on filled fields.
-        if (hasHooks) entity.machine = undefined;
-        throw thrown;
-      }
+      const call = describeCommand(method, entity.key, args, position);
+      return calls.runLogged(call, () => wakeAndRun(entity, execute, method, args, position));
     },
     *endSession(ended, limit, release) {
       const maxKeys = ended.principal?.quotas ? Math.min(limit, RUNS_PER_TURN) : limit;
       const keys = store.listOfSession(ended.id, maxKeys);
       const share = Math.ceil(limit / keys.length);
       let hasMore = keys.length === maxKeys;
+      const { verdictCount } = calls;
       for (const key of keys) {
+        if (calls.verdictCount > verdictCount) return true;
         if (store.discardIfMoved(key)) continue;
-        if (store.machine.instance.sessionEnded && release(share, key)) hasMore = true;
+        if (store.machine.instance.sessionEnded && (yield* release(share, key))) hasMore = true;
         else store.forgetSession(key, ended);
         yield;
       }

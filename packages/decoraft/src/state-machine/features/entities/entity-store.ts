@@ -18,9 +18,11 @@
  *
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
-import { DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
+import { DecoraftError, getErrorMessageWithoutCode, rethrowFault } from '../../../base/index.js';
 import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
 import type { MachineRows } from '../../../rows/index.js';
+import { CallFailed, type UserCall, type UserCalls } from '../../replica/calls/user-calls.js';
+import { SUSPENDED } from '../../replica/entry-result.js';
 import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
@@ -35,7 +37,7 @@ import { Entity } from './entity.js';
 import { EntityCache, type EntityMemory } from './entity-cache.js';
 import { decodeEntitiesHead, encodeEntitiesHead, type Migration, NO_ENTITIES } from './entity-snapshot.js';
 import type { MachineIndexes } from '../../replica/indexes/machine-indexes.js';
-import { decodeRecord, type EndedSession } from './record.js';
+import { decodeRecord, type EndedSession, type EntityHeader } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
@@ -63,6 +65,7 @@ export interface EntityStoreOptions {
   readonly rows: MachineRows;
   readonly indexer: MachineIndexes;
   readonly tables: TableStores;
+  readonly calls: UserCalls;
   /** Called once per release for an entity that cannot wake. */
   readonly onFailed: (key: string, error: DecoraftError) => void;
   /** Calls `sessionEnded()` of an entity, which is to release everything at once. Returns whether it must run again. */
@@ -167,14 +170,18 @@ export class EntityStore {
     try {
       return this.#wakeLocally(entity);
     } catch (thrown) {
-      if (entity.exists && !this.#hasFailed(entity)) {
-        this.prepareChange(entity);
-        entity.header.failedBehaviour = this.#options.getBehaviour();
-        this.#markChanged(entity);
-        this.#options.onFailed(entity.key, thrown as DecoraftError);
-      }
+      rethrowFault();
+      this.#markFailed(entity, thrown as DecoraftError);
       throw thrown;
     }
+  }
+
+  #markFailed(entity: Entity, error: DecoraftError): void {
+    if (!entity.exists || this.#hasFailed(entity)) return;
+    this.prepareChange(entity);
+    entity.header.failedBehaviour = this.#options.getBehaviour();
+    this.#markChanged(entity);
+    this.#options.onFailed(entity.key, error);
   }
 
   /** Like {@link wake}, for work outside of the log, whose failure only affects its caller. */
@@ -195,11 +202,17 @@ export class EntityStore {
   }
 
   #wakeLocally(entity: Entity): RunnableVersion {
-    if (!entity.machine && entity.failure === undefined) this.#instantiate(entity);
+    // The code does not run again for a failed entity, because it may never return.
+    if (!entity.machine && entity.failure === undefined && !this.#hasFailed(entity))
+      this.#options.calls.runLocal(this.#describeWake(entity), () => this.#instantiate(entity));
     if (entity.machine && !this.#hasFailed(entity)) return entity.machine;
-    const { failure = 'an earlier build has failed to', key } = entity;
+    const { failure = 'its code has failed earlier, as the log shows', key } = entity;
     const message = `cannot wake the entity ${JSON.stringify(key)}: ${failure}; deploy a release of ${this.machine.name} that accepts its state`;
     throw new DecoraftError('Internal', message);
+  }
+
+  #describeWake({ key }: Entity): UserCall {
+    return { machine: this.machine, method: `the migration or a hook of ${this.machine.name}`, key };
   }
 
   #hasFailed({ header: { failedBehaviour } }: Entity): boolean {
@@ -388,8 +401,11 @@ export class EntityStore {
     const { intervalMs, keysPerStep } = isRetry || this.indexer.isBuilding ? FAST_SWEEP : SLOW_SWEEP;
     const keys = this.#rows.listKeys(after, keysPerStep);
     let last = after;
+    const { calls } = this.#options;
+    const { verdictCount } = calls;
     for (const key of keys) {
-      if (!this.discardIfMoved(key) && !this.#migrate(this.load(key))) break;
+      if (calls.verdictCount > verdictCount) break;
+      if (!this.discardIfMoved(key) && !(yield* this.#migrate(key))) break;
       last = key;
       yield;
     }
@@ -426,6 +442,7 @@ export class EntityStore {
       const isMigrated = entity.exists && entity.header.version !== getVersion();
       if (isMigrated && entity.hasHooks) entity.rehearseSleep(machine.active);
     } catch (thrown) {
+      rethrowFault();
       entity.failure = getErrorMessageWithoutCode(thrown).slice(0, MAX_FAILURE_LENGTH);
     }
     entity.footprint.grow(Infinity);
@@ -440,35 +457,61 @@ export class EntityStore {
     this.#cache.recount(entity);
   }
 
-  /** Returns false if the entity needs another visit. */
-  #migrate(entity: Entity): boolean {
-    const { endedSessions, entries, failedBehaviour, version } = entity.header;
+  /** Returns false if the entity needs another visit. Each step loads it again, because a suspension may evict it. */
+  *#migrate(key: string): PausableWork<boolean> {
+    const { calls } = this.#options;
+    const { endedSessions, entries, failedBehaviour, version } = this.load(key).header;
     const isCurrent = version === this.version && this.indexer.isCurrent(entries);
     if (isCurrent && failedBehaviour === 0 && endedSessions.length === 0) return true;
+    // Two steps, because a fault of the migration fails the entity, while a fault of an index only fails its entries.
+    yield* calls.step(() => this.#tryWake(this.load(key)));
+    const isStored = yield* calls.step(() => this.#storeMigrated(this.load(key)));
+    return !isStored || !this.machine.instance.sessionEnded || (yield* this.#releaseAll(key, endedSessions));
+  }
+
+  #tryWake(entity: Entity): void {
     try {
-      const tables = this.#options.tables.open(this.wake(entity));
-      this.prepareChange(entity);
-      if (entity.hasHooks) this.verify(entity);
-      this.#reindex(
-        entity,
-        entity.hasHooks && this.indexer.id !== '' ? this.copyAwake(entity) : entity.machine,
+      this.#options.calls.runLogged(this.#describeWake(entity), () => this.wake(entity));
+    } catch (thrown) {
+      if (thrown === SUSPENDED) throw thrown;
+      if (thrown instanceof CallFailed) this.#markFailed(entity, thrown);
+    }
+  }
+
+  /** Stores an entity with the active version and its new index entries. Returns false if its code has failed. */
+  #storeMigrated(entity: Entity): boolean {
+    const { machine } = this;
+    this.prepareChange(entity);
+    try {
+      this.#options.calls.runLogged(
+        { machine, method: `an index of ${machine.name}`, key: entity.key },
+        () => {
+          const tables = this.#options.tables.open(this.wake(entity));
+          const awake = entity.hasHooks && this.indexer.id !== '' ? this.copyAwake(entity) : entity.machine;
+          const entries = this.indexer.rebuild(entity.header.entries, awake);
+          if (entity.hasHooks) this.verify(entity);
+          this.#setEntries(entity, entries);
+          tables?.commit();
+        },
       );
-      tables?.commit();
-    } catch {
-      // `wake` has reported it.
-      this.prepareChange(entity);
-      this.#reindex(entity, undefined);
+    } catch (thrown) {
+      if (thrown === SUSPENDED) throw thrown;
+      // `wake` or a verdict has reported the error.
+      this.#setEntries(entity, this.indexer.rebuild(entity.header.entries, undefined));
       this.#markChanged(entity);
-      return true;
+      return false;
     }
     entity.header.endedSessions = [];
     this.commit(entity, { session: undefined, argumentBytes: 0, isDestroyed: false });
-    return !this.machine.instance.sessionEnded || this.#releaseAll(entity.key, endedSessions);
+    return true;
   }
 
   /** Returns false if the entity keeps a session, which waits for the index of a table. */
-  #releaseAll(key: string, sessions: readonly EndedSession[]): boolean {
-    const left = sessions.filter((session) => this.load(key).exists && this.#options.release(key, session));
+  *#releaseAll(key: string, sessions: readonly EndedSession[]): PausableWork<boolean> {
+    const { calls, release } = this.#options;
+    const left: EndedSession[] = [];
+    for (const session of sessions)
+      if (this.load(key).exists && (yield* calls.step(() => release(key, session)))) left.push(session);
     const entity = this.load(key);
     if (left.length === 0 || !entity.exists) return true;
     this.prepareChange(entity);
@@ -477,8 +520,8 @@ export class EntityStore {
     return false;
   }
 
-  #reindex({ header }: Entity, awake: RunnableVersion | undefined): void {
-    header.entries = this.indexer.rebuild(header.entries, awake);
+  #setEntries({ header }: Entity, entries: EntityHeader['entries']): void {
+    header.entries = entries;
     // As after a migration, the next writer does not pay for the growth.
     header.meter &&= { ...header.meter, version: 0 };
   }

@@ -1,4 +1,4 @@
-import { assertInvariant, DecoraftError } from '../../../base/index.js';
+import { assertInvariant, DecoraftError, runUserCode } from '../../../base/index.js';
 import type { MachineId, TimerId } from '../../../protocol/index.js';
 import type { DeferredRow } from '../../../rows/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
@@ -164,7 +164,7 @@ export class Entity implements TimerStore {
     steps: readonly MigrationStep[] = [],
   ): RegisteredMachine {
     const { key } = this;
-    const instance = new (active.instance.constructor as new () => StateMachine)();
+    const instance = runUserCode(() => new (active.instance.constructor as new () => StateMachine)());
     // A record must not depend on whether it is encoded before or after a switch.
     const pending = active.pending.copy();
     const machine = copyMachine(active, { instance, key, pending, onGrowth: this.#grow });

@@ -33,7 +33,7 @@ export class EntityStores implements Feature {
   host(machine: VersionedMachine): Instances | undefined {
     const { entityOptions } = machine.newest;
     if (!entityOptions) return undefined;
-    const { commands, features, indexes, machines, options, rows, tables } = this.#core;
+    const { calls, commands, features, indexes, machines, options, rows, tables } = this.#core;
     const store = new EntityStore({
       ...entityOptions,
       machine,
@@ -42,6 +42,7 @@ export class EntityStores implements Feature {
       rows: rows.forMachine(machine.id),
       indexer: indexes.add(machine.id),
       tables,
+      calls,
       onFailed: (key, error) => this.#reportFailure(machine.active.name, key, error),
       getVersion: () => machines.activations.of(machine.id)?.activated.version ?? machine.active.version,
       getBehaviour: () => machines.activations.of(machine.id)?.behaviour ?? 0,
@@ -69,11 +70,11 @@ export class EntityStores implements Feature {
   }
 
   *runDue(limit: number, isIdle: boolean): PausableWork {
-    const { messages, time } = this.#core;
+    const { calls, messages, time } = this.#core;
     for (const [machine, store] of this.stores) {
       if (!messages.takesTimers(machine)) continue;
       for (const timer of store.takeDue(time, limit)) {
-        messages.fire(timer, timer.key);
+        yield* calls.step(() => messages.fire(timer, timer.key));
         yield;
       }
     }

@@ -10,7 +10,8 @@ import {
   readKeyedCall,
   type SessionId,
 } from '../../../protocol/index.js';
-import { toErrorOutcome } from '../../replica/entry-result.js';
+import type { CommandPosition } from '../../replica/calls/running-command.js';
+import { SUSPENDED, toErrorOutcome } from '../../replica/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { CheckContext, Feature, SystemCalls } from '../../replica/seams.js';
@@ -26,6 +27,8 @@ export class KeyedCommands implements Feature {
     findFirstUse: (call, checkAccess) => this.#core.checker.findFirstUse(this.unwrap(call), checkAccess),
   };
   readonly #core: ReplicaCore;
+  /** The position of a suspended command. It has made room, and must not remove further keys when it starts again. */
+  #suspended: CommandPosition | undefined;
 
   constructor(core: ReplicaCore) {
     this.#core = core;
@@ -57,13 +60,16 @@ export class KeyedCommands implements Feature {
       const keyed = readKeyedCall(call, codec);
       const quotaBytes = principal?.quotas?.resultBytes ?? Infinity;
       const command = { ...keyed, quotaBytes, principal: (principal ?? ANONYMOUS).id, time: position.time };
-      this.change((keys) => keys.makeRoom(command), position);
+      const isResumed =
+        this.#suspended?.index === position.index && this.#suspended.ordinal === position.ordinal;
+      if (!isResumed) this.change((keys) => keys.makeRoom(command), position);
       const first = this.state.find(command, codec);
       if (first) return first;
       const outcome = commands.run(keyed.call, session, principal);
       this.change((keys) => keys.keep(command, outcome, codec), position);
       return outcome;
     } catch (thrown) {
+      if (thrown === SUSPENDED) this.#suspended = position;
       return toErrorOutcome(codec, thrown);
     }
   }
@@ -71,12 +77,12 @@ export class KeyedCommands implements Feature {
   /** Runs `change` as a transaction, which open snapshots do not see. */
   change(change: (keys: IdempotencyKeys) => void, position = this.#core.commands.nextPosition()): void {
     const call = { machine: KEYS_MACHINE, operation: ONCE.id as OperationId, args: NO_BYTES };
-    const { machine, name } = this.#core.dispatcher.resolve('cmd', call);
+    const { machine, name, where } = this.#core.dispatcher.resolve('cmd', call);
     const run = ({ instance }: RegisteredMachine): Uint8Array => {
       change(instance as IdempotencyKeys);
       return NO_BYTES;
     };
-    this.#core.commands.execute({ machine, name, observer: undefined, run }, NO_BYTES, position);
+    this.#core.commands.execute({ machine, name, where, observer: undefined, run }, NO_BYTES, position);
   }
 
   /** Whether a call has an idempotency key that the principal has used before. Throws for a malformed one. */

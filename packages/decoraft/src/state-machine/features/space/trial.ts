@@ -17,9 +17,9 @@
  * If none applies, the command counts as one that adds data. The result only decides whether the leader accepts a
  * command, so it may be an estimate, and replicas need not agree on it.
  */
-import { type Principal, unreachable } from '../../../base/index.js';
+import { hasCode, type Principal, unreachable } from '../../../base/index.js';
 import type { Call, SessionId } from '../../../protocol/index.js';
-import type { BoundOperation } from '../../replica/calls/operation.js';
+import { type BoundOperation, describeCommand } from '../../replica/calls/operation.js';
 import type { CommandPosition } from '../../replica/calls/running-command.js';
 import { combineObservers } from '../../replica/calls/transaction.js';
 import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
@@ -102,10 +102,18 @@ export function findGrowth(
 }
 
 function examine(candidate: Candidate): Finding {
+  const { args, bound, core, position } = candidate;
+  const call = {
+    ...describeCommand(bound, undefined, args, position),
+    method: `the trial of ${bound.where}`,
+  };
   try {
-    const finding = examineInPlace(candidate);
-    return finding.kind === 'unknown' ? tryOnCopy(candidate) : finding;
-  } catch {
+    return core.calls.runLocal(call, () => {
+      const finding = examineInPlace(candidate);
+      return finding.kind === 'unknown' ? tryOnCopy(candidate) : finding;
+    });
+  } catch (thrown) {
+    if (hasCode(thrown, 'ResourceExhausted')) return UNKNOWN;
     // A command that throws adds nothing. It may enter the log, so that its caller receives the real error.
     return ADDS_NOTHING;
   }

@@ -5,7 +5,7 @@
  * A run begins with one branch, the generator of the `@workflow` method. `all` forks a branch: each of its parts
  * becomes a child branch, and the parent continues when the last child has ended.
  */
-import { assertInvariant, DecoraftError } from '../../../base/index.js';
+import { assertInvariant, DecoraftError, rethrowFault } from '../../../base/index.js';
 import { type Fork, isCancellable, isRequest, type StepRequest, type Steps } from './steps.js';
 
 /** The way in which a step, a branch or the whole workflow has ended, with values that the workflow's code can use. */
@@ -181,7 +181,7 @@ function joinCompletions(completions: readonly Completion[]): Completion {
   return { kind: 'returned', value: values };
 }
 
-/** Runs the user's code up to its next `yield`. Returns an error of that code as a completion, and never throws. */
+/** Runs the user's code up to its next `yield`. Returns an error of that code as a completion. Only throws a fault. */
 function resumeGenerator(generator: Steps<unknown>, input: Completion): Suspension {
   try {
     const next = input.kind === 'threw' ? generator.throw(input.error) : generator.next(input.value);
@@ -192,6 +192,7 @@ function resumeGenerator(generator: Steps<unknown>, input: Completion): Suspensi
       'a workflow must run its steps with `yield*`, not with `yield`',
     );
   } catch (error) {
+    rethrowFault(error);
     return { kind: 'threw', error };
   }
 }

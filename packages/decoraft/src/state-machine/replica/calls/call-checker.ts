@@ -17,7 +17,8 @@ import type { CheckContext, Features, FirstUse } from '../seams.js';
 import { checkSequence, type Sessions } from '../sessions.js';
 import { decodeCall } from './decode-call.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
-import type { BoundOperation } from './operation.js';
+import { type BoundOperation, describeCommand } from './operation.js';
+import { describeRule, type UserCall } from './user-calls.js';
 
 export interface CallCheckerOptions {
   readonly codec: ValueCodec;
@@ -85,7 +86,7 @@ export class CallChecker {
     { checkAccess, isApplied, kind }: CheckContext,
   ): Checked {
     try {
-      const { bound } = this.admit(kind, call, checkAccess, isApplied);
+      const { bound, caller } = this.admit(kind, call, checkAccess, isApplied);
       if (kind === 'sub') checkSubscriptionBytes(bound.where, call.args.length);
       const declared = bound.check(call.args);
       // A property that this build declares must not be dropped because the group has not used it yet.
@@ -94,12 +95,21 @@ export class CallChecker {
           'SchemaMismatch',
           `${bound.where}: the call needs the new build of the machine`,
         );
-      const parsed = bound.parse(call.args, isApplied ? () => this.#codec.encode(null) : undefined);
+      const parsed = bound.parse(call.args, caller, isApplied ? () => this.#codec.encode(null) : undefined);
       const args = parsed === call.args ? declared : parsed;
       return args === call.args ? call : { ...call, args };
     } catch (thrown) {
       throw addNextContract(thrown, this.#options.machines.find(call.machine)?.newest, call);
     }
+  }
+
+  /** Returns the call of the user's code that a valid command or subscription will cause in the log. */
+  describe(kind: 'cmd' | 'sub', call: Call, principal: Principal | undefined): UserCall {
+    const bound = this.#options.dispatcher.resolve(kind, call);
+    const key = bound.instances.keys && String(bound.read(call.args)[0]);
+    return kind === 'cmd'
+      ? describeCommand(bound, key, call.args, { principal })
+      : describeRule(bound.machine, key, principal);
   }
 
   /** Returns the newest class that has an operation, so that new roles apply before the group has upgraded. */
@@ -173,7 +183,7 @@ export class CallChecker {
     const caller =
       checkAccess &&
       this.authorize(call, checkAccess, () =>
-        bound.readNew(bound.parse(call.args, isApplied ? () => call.args : undefined)),
+        bound.readNew(bound.parse(call.args, checkAccess.principal, isApplied ? () => call.args : undefined)),
       );
     return { bound, caller };
   }

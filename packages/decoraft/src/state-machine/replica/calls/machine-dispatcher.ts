@@ -5,6 +5,7 @@ import type { MachineRegistry } from '../machines/machine-registry.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { getOperation } from './decode-call.js';
 import { BoundOperation, type CommandObserver } from './operation.js';
+import type { UserCalls } from './user-calls.js';
 
 /** Returns the observer of a method, for metrics. */
 type GetObserver = (machine: RegisteredMachine, method: string) => CommandObserver;
@@ -15,15 +16,17 @@ export class MachineDispatcher {
   readonly observers: Partial<Record<OperationKind, GetObserver>> = {};
   readonly #machines: MachineRegistry;
   readonly #codec: ValueCodec;
+  readonly #calls: UserCalls;
   /** The operations that were called at {@link #revision} of the activations, by machine and operation. */
   readonly #bound = new Map<MachineId, Map<number, BoundOperation>>();
   #revision = 0;
   /** Most calls of a batch have the same operation. */
   #lastBound: BoundOperation | undefined;
 
-  constructor(machines: MachineRegistry, codec: ValueCodec) {
+  constructor(machines: MachineRegistry, codec: ValueCodec, calls: UserCalls) {
     this.#machines = machines;
     this.#codec = codec;
+    this.#calls = calls;
   }
 
   /** @throws DecoraftError `NotFound` for an unknown machine, `Unimplemented` for an unknown operation. */
@@ -61,6 +64,7 @@ export class MachineDispatcher {
       operation,
       newest: newest?.operations.get(operation.id),
       codec: this.#codec,
+      calls: this.#calls,
       observer: this.observers[kind]?.(machine, operation.name),
     });
     const operations = this.#bound.get(id) ?? new Map<number, BoundOperation>();

@@ -6,6 +6,7 @@ import {
   isDeeperThan,
   isThenable,
   MAX_ARGUMENT_DEPTH,
+  type Principal,
 } from '../../../base/index.js';
 import {
   type ArgumentsEncoder,
@@ -25,6 +26,7 @@ import type { Instances } from '../machines/instances.js';
 import type { RunnableVersion } from '../machines/machine-versions.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from '../tables/open-tables.js';
+import type { UserCall, UserCalls } from './user-calls.js';
 
 /** Arguments take space on the stack, whose free size differs between replicas. */
 const MAX_ARGUMENTS = 10_000;
@@ -39,6 +41,10 @@ export interface CommandObserver {
 export interface CommandMethod {
   readonly machine: RunnableVersion;
   readonly name: string;
+  /** `machine.method` */
+  readonly where: string;
+  /** Decodes the arguments, for the report of a fault. */
+  readonly read?: ((args: Uint8Array) => readonly unknown[]) | undefined;
   readonly observer: CommandObserver | undefined;
   /**
    * Calls the method of `self`, which is the machine or a copy of it. May be called again for the same
@@ -53,7 +59,18 @@ export interface CommandMethod {
   readonly verify?: ((tables: OpenTables | undefined) => void) | undefined;
 }
 
+/** Describes a command or query for the limits of the node. */
+export function describeCommand(
+  method: CommandMethod,
+  key: string | undefined,
+  args: Uint8Array,
+  { principal, session }: Pick<UserCall, 'principal' | 'session'>,
+): UserCall {
+  return { machine: method.machine, method: method.where, key, principal, session, args, reader: method };
+}
+
 export interface BoundOperationOptions {
+  readonly calls: UserCalls;
   readonly machine: RunnableVersion;
   readonly instances: Instances;
   /** The table that contains the operation. */
@@ -65,6 +82,8 @@ export interface BoundOperationOptions {
 }
 
 interface Input {
+  /** Names the schemas in the report of a fault. */
+  readonly where: string;
   readonly parameters: readonly InputParameter[];
   readonly encode: ArgumentsEncoder | undefined;
   /** The output or the error, by the arguments of each pending request. */
@@ -90,10 +109,20 @@ export class BoundOperation implements CommandMethod, CallTarget {
   readonly newest: Operation;
   readonly #readOptions: Parameters<typeof readCall>[2];
   readonly #codec: ValueCodec;
+  readonly #calls: UserCalls;
   /** Set if the method has `input` schemas. */
   readonly #input: Input | undefined;
 
-  constructor({ codec, instances, machine, newest, observer, operation, table }: BoundOperationOptions) {
+  constructor({
+    calls,
+    codec,
+    instances,
+    machine,
+    newest,
+    observer,
+    operation,
+    table,
+  }: BoundOperationOptions) {
     this.instances = instances;
     this.machine = machine;
     this.operation = operation;
@@ -105,11 +134,13 @@ export class BoundOperation implements CommandMethod, CallTarget {
     this.newest = newest ?? this.own;
     this.#readOptions = { decode: this.#decode, keepsUndeclared: operation.kind !== 'qry' };
     this.#codec = codec;
+    this.#calls = calls;
     // The group may not have activated the latest parameters of this build yet.
     const parameters = machine.inputs
       .get(operation.id)
       ?.filter(({ at, isRest }) => (isRest ? operation.rest : at < operation.parameters.length));
     this.#input = parameters && {
+      where: `the input schema of ${this.where}`,
       parameters,
       encode: createArgumentsEncoder(operation, this.types),
       results: new WeakMap(),
@@ -123,17 +154,17 @@ export class BoundOperation implements CommandMethod, CallTarget {
    * @param onRefused Returns the result for arguments that the schemas refuse. By default, that throws.
    * @throws DecoraftError Like {@link readNew} and `parseInput`.
    */
-  parse(args: Uint8Array, onRefused?: () => Uint8Array): Uint8Array {
+  parse(args: Uint8Array, principal: Principal | undefined, onRefused?: () => Uint8Array): Uint8Array {
     const input = this.#input;
     if (!input) return args;
     let result = input.results.get(args);
     if (!result) {
       try {
-        result = this.#encodeOutput(
-          input,
+        const call = { machine: this.machine, method: input.where, principal, args, reader: this };
+        const output = this.#calls.runLocal(call, () =>
           parseInput(input.parameters, this.readNew(args), this.where),
-          args,
         );
+        result = this.#encodeOutput(input, output, args);
       } catch (thrown) {
         result = DecoraftError.from(thrown);
       }
@@ -186,9 +217,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
   }
 
   /** Like {@link readNew}, for a call that was accepted earlier. */
-  read(args: Uint8Array): readonly unknown[] {
-    return readCall(this, args, this.#readOptions);
-  }
+  readonly read = (args: Uint8Array): readonly unknown[] => readCall(this, args, this.#readOptions);
 
   /** Whether {@link read} succeeds. */
   accepts(args: Uint8Array): boolean {

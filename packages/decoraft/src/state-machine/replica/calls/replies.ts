@@ -23,10 +23,10 @@ export function checkReplySize(bytes: Uint8Array, what: string): Uint8Array {
 
 /** Returns a method that fails, within its transaction, if its result does not fit a reply. */
 export function limitResult(method: CommandMethod): CommandMethod {
-  const { inspect, machine, name, observer, verify } = method;
+  const { inspect, machine, name, observer, read, where, verify } = method;
   const run: CommandMethod['run'] = (self, args) =>
     checkReplySize(method.run(self, args), `the result of ${machine.name}.${name}`);
-  return { machine, name, observer, run, inspect, verify };
+  return { machine, name, observer, read, where, run, inspect, verify };
 }
 
 /** Encodes an error as a `StableError`. Only the text of the user's own error is kept; others go to the log. */

@@ -1,4 +1,4 @@
-import { DecoraftError, NO_BYTES, type Principal } from '../../../base/index.js';
+import { DecoraftError, NO_BYTES, type Principal, rethrowFault } from '../../../base/index.js';
 import {
   type Call,
   type EventPosition,
@@ -13,7 +13,7 @@ import { bindEvent } from '../../api/event.js';
 import { setRunning, type ValueCodec } from '../../api/machine.js';
 import { ABORTED } from '../../state/undo-log.js';
 import type { CommandCause, Delivery, DeliveryOutcome, Message } from '../messages/delivery.js';
-import { type ApplyEffects, detachError, type LogEntry, toErrorOutcome } from '../entry-result.js';
+import { type ApplyEffects, detachError, type LogEntry, SUSPENDED, toErrorOutcome } from '../entry-result.js';
 import { subscriptionKey } from '../events/event-keys.js';
 import type { NewEvent } from '../events/event-sink.js';
 import type { Subscriptions } from '../events/subscriptions.js';
@@ -32,7 +32,13 @@ import { MachineTimerScheduler, type SchedulingGroup } from '../timer-scheduler.
 import type { Timers, TimerStore } from '../timers.js';
 import type { LiveResults } from './live-queries.js';
 import type { MachineDispatcher } from './machine-dispatcher.js';
-import { type BoundOperation, callSessionEnded, type CommandMethod, getMachineMember } from './operation.js';
+import {
+  type BoundOperation,
+  callSessionEnded,
+  type CommandMethod,
+  describeCommand,
+  getMachineMember,
+} from './operation.js';
 import { limitResult } from './replies.js';
 import {
   type CommandExecution,
@@ -43,6 +49,7 @@ import {
 } from './running-command.js';
 import { type ChangeObservers, runTransaction } from './transaction.js';
 import { chooseClientError, demand } from './transient-errors.js';
+import { CallFailed, type UserCalls } from './user-calls.js';
 
 /** Receives each command of a client, timer or message after its run. Must not throw or touch the state. */
 export type CommandListener = (call: Call, position: CommandPosition, outcome: Outcome) => void;
@@ -54,6 +61,7 @@ const TRIAL_SEED = new Uint8Array(16);
 
 export interface CommandRunnerOptions {
   readonly codec: ValueCodec;
+  readonly calls: UserCalls;
   readonly machines: MachineRegistry;
   readonly pins: CommandGroup['pins'];
   readonly dispatcher: MachineDispatcher;
@@ -90,8 +98,6 @@ export class CommandRunner {
     time: 0,
     ordinals: { next: 0 },
   };
-  /** Number of commands that have run at this entry. */
-  #count = 0;
   #running: RunningCommand | undefined;
 
   constructor(options: CommandRunnerOptions) {
@@ -134,7 +140,6 @@ export class CommandRunner {
   /** Starts an entry: sets the position for its commands. */
   begin({ index, term }: LogEntry, time: number, seed: Uint8Array): void {
     this.#entry = { index, term, time, seed, ordinals: { next: 0 } };
-    this.#count = 0;
   }
 
   /** Takes the next position of this entry, for an event from another group. */
@@ -179,14 +184,14 @@ export class CommandRunner {
       listeners.onCommand?.(message, position, { kind: 'value', value });
       return { kind: 'succeeded', result: value };
     } catch (thrown) {
-      const reason = position.transientError ?? thrown;
+      const reason = thrown === SUSPENDED ? thrown : (position.transientError ?? thrown);
       const error = toErrorOutcome(codec, reason);
       if (reason instanceof QuotaError && bound?.machine.isTransactional)
         return { kind: 'above-quota', error };
       // A valid call only fails before its start if its instance cannot run yet.
       const isTransient = hasStarted
         ? position.transientError !== undefined
-        : bound?.accepts(message.args) === true;
+        : !(thrown instanceof CallFailed) && bound?.accepts(message.args) === true;
       if (isTransient) return { kind: 'transient', error };
       listeners.onCommand?.(message, position, error);
       return { kind: 'failed', error, thrown };
@@ -224,10 +229,11 @@ export class CommandRunner {
    * @returns Whether all machines have released everything. If not, a later entry continues.
    */
   *endSession(ended: Session, limit: number): PausableWork<boolean> {
-    const { machines } = this.#options;
+    const { calls, machines } = this.#options;
     for (const machine of machines.active()) {
       if (machine.id <= ended.releasedBy) continue;
-      const release = (share: number, key?: string): boolean => this.release(machine, ended, share, key);
+      const release = (share: number, key?: string) =>
+        calls.step(() => this.release(machine, ended, share, key));
       if (yield* machines.getInstances(machine.id).endSession(ended, limit, release)) return false;
       ended.releasedBy = machine.id;
     }
@@ -245,6 +251,7 @@ export class CommandRunner {
     const method: CommandMethod = {
       machine,
       name: 'sessionEnded',
+      where: `${machine.name}.sessionEnded`,
       observer: dispatcher.observers.cmd?.(machine, 'sessionEnded'),
       run: (self) => codec.encode(callSessionEnded(self, session, limit) ? 'more' : undefined),
     };
@@ -255,6 +262,7 @@ export class CommandRunner {
       );
       return codec.decode(result) === 'more';
     } catch (thrown) {
+      if (thrown === SUSPENDED) throw thrown;
       // An index is being built. Without another try, the session would hold its items forever.
       if (position.transientError?.code === 'Unavailable') return true;
       const { code, message } = toErrorOutcome(codec, thrown);
@@ -269,7 +277,7 @@ export class CommandRunner {
   /** Takes the position of the next command at this entry. */
   nextPosition(session?: SessionId, principal?: Principal, cause: CommandCause = 'client'): CommandPosition {
     const { index, ordinals, seed, term, time } = this.#entry;
-    const ordinal = this.#count++;
+    const ordinal = this.#options.calls.commandCount++;
     return {
       index,
       ordinal,
@@ -293,17 +301,36 @@ export class CommandRunner {
 
   /** Runs a command, updates the live queries that it affects, and publishes its events. */
   readonly execute: Execute = (method, args, position) => {
-    const { effects, features, listeners, live, messages, subscriptions, tables } = this.#options;
+    const { calls, features, listeners } = this.#options;
+    const { guard } = features;
     const { machine } = method;
     if (machine.key === undefined) listeners.beforeChange?.(machine.id, undefined);
     else if (position.principal && position.cause === 'client')
       features.guard?.checkCommand(machine, method.name, position.principal);
+    const call = describeCommand(method, machine.key, args, position);
+    const execution = calls.runLogged(call, () => this.#change(method, args, position));
+    if (machine.key !== undefined && guard?.hasSubscribersToCheck(machine)) {
+      // The command has succeeded, so a fault of the access rule must not fail it.
+      calls.addStep(() => {
+        guard.changed(machine);
+        this.#publish(machine, execution, position);
+      });
+    } else this.#publish(machine, execution, position);
+    return execution;
+  };
+
+  #change(method: CommandMethod, args: Uint8Array, position: CommandPosition): CommandExecution {
+    const { machine } = method;
     const views = this.#options.views.prepareChange(machine.id);
-    const watched = live.find(machine.id);
-    const execution = watched
+    const watched = this.#options.live.find(machine.id);
+    return watched
       ? watched.runCommand(machine, (writes) => this.#transact(method, args, position, { views, writes }))
       : this.#transact(method, args, position, { views });
-    if (machine.key !== undefined) features.guard?.changed(machine);
+  }
+
+  /** Publishes the events of a command that has succeeded, and removes the rest of an instance that it has destroyed. */
+  #publish(machine: RegisteredMachine, execution: CommandExecution, position: CommandPosition): void {
+    const { effects, features, messages, subscriptions, tables } = this.#options;
     if (execution.isDestroyed) {
       messages.cancelTimers({ machine: machine.id, key: machine.key });
       tables.destroy(machine);
@@ -314,8 +341,7 @@ export class CommandRunner {
       for (const sink of features.sinks)
         if (sink.isActive) effects.addNotices(sink.publish(event, at, position.time));
     }
-    return execution;
-  };
+  }
 
   /** Keeps the timers, events and rows of a command only if it succeeds. */
   #transact(
@@ -399,6 +425,8 @@ export class CommandRunner {
           )
         : method.run(run.machine, args);
       const { isDestroyed, notifications } = running;
+      // The result may have run code of the user, such as a getter.
+      rethrowFault();
       // Both checks follow the method, so that it cannot catch their errors.
       const { cause, transientError } = run.position;
       if (transientError && (cause === 'message' || cause === 'timer')) throw transientError;

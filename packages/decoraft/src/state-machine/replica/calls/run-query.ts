@@ -1,4 +1,4 @@
-import type { CheckAccess } from '../../../base/index.js';
+import type { CheckAccess, Principal } from '../../../base/index.js';
 import {
   type Call,
   isIndex,
@@ -17,9 +17,12 @@ import type { Features } from '../seams.js';
 import type { TableStores } from '../tables/table-stores.js';
 import type { CallChecker } from './call-checker.js';
 import type { LiveResults, WatchedResult } from './live-queries.js';
+import { type BoundOperation, describeCommand } from './operation.js';
+import type { UserCalls } from './user-calls.js';
 
 export interface QueryRunnerOptions {
   readonly codec: ValueCodec;
+  readonly calls: UserCalls;
   readonly checker: CallChecker;
   readonly live: LiveResults;
   readonly features: Features;
@@ -42,12 +45,23 @@ export class QueryRunner {
    * @throws DecoraftError For an invalid or refused call; `CommandRejected` if the query throws.
    */
   run(call: Call, checkAccess?: CheckAccess): Uint8Array {
-    const { checker, codec, indexes } = this.#options;
+    const { calls, checker, codec, indexes } = this.#options;
     const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
-    const args = bound.readNew(bound.parse(call.args));
-    const { instances, observer, operation } = bound;
+    const parsed = bound.parse(call.args, principal);
+    const args = bound.readNew(parsed);
+    const { instances, operation } = bound;
     if (operation === LIST_KEYS) return codec.encode(instances.keys?.listKeys(...(args as [string, string])));
     if (isIndex(operation)) return codec.encode(indexes.open(bound, args, principal)());
+    // A query may change its arguments, so a second try decodes its own.
+    const unused = [args];
+    const key = instances.keys && String(args[0]);
+    return calls.runLocal(describeCommand(bound, key, parsed, { principal }), () =>
+      this.#runMethod(bound, unused.pop() ?? bound.readNew(parsed), principal),
+    );
+  }
+
+  #runMethod(bound: BoundOperation, args: readonly unknown[], principal: Principal | undefined): Uint8Array {
+    const { instances, observer, operation } = bound;
     const machine = instances.read(args[0]);
     let result: Uint8Array | undefined;
     observer?.started();
@@ -63,11 +77,11 @@ export class QueryRunner {
 
   /** See `ReplicaCore.watch`. Throws for an invalid or refused call. */
   watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult | { outcome: Outcome } {
-    const { checker, codec, indexes, live } = this.#options;
+    const { calls, checker, codec, indexes, live } = this.#options;
     if (isReservedMachine(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: toKeptOutcome(this.run(call, checkAccess)) };
     const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
-    const args = bound.parse(call.args);
+    const args = bound.parse(call.args, principal);
     bound.check(args);
     const { instances, operation } = bound;
     const caller = new QueryCaller(principal);
@@ -86,13 +100,15 @@ export class QueryRunner {
         throw detachError(codec, thrown);
       }
     };
-    return live.watch(machine, { ...call, args, caller }, onChange, (reads) => {
-      try {
-        return toKeptOutcome(this.#verify(machine, operation, () => reads.run(machine, query)));
-      } catch (thrown) {
-        return toErrorOutcome(codec, thrown);
-      }
-    });
+    return live.watch(machine, { ...call, args, caller }, onChange, (reads) =>
+      calls.runLocal(describeCommand(bound, machine.key, args, { principal }), () => {
+        try {
+          return toKeptOutcome(this.#verify(machine, operation, () => reads.run(machine, query)));
+        } catch (thrown) {
+          return toErrorOutcome(codec, thrown);
+        }
+      }),
+    );
   }
 
   #verify(machine: RegisteredMachine, operation: Operation, query: () => Uint8Array): Uint8Array {

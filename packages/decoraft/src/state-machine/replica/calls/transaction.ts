@@ -5,6 +5,7 @@
  * Replicas may choose differently, because derived fields differ. So both methods give the same state, and
  * in a machine with such fields, only the checkpoint refuses values.
  */
+import { rethrowFault, withoutLimits } from '../../../base/index.js';
 import { createRefusal } from '../../state/intake.js';
 import {
   adoptState,
@@ -44,6 +45,7 @@ export function runTransaction<Result>(
     return log.run(attempt);
   } catch (thrown) {
     if (!log.isAborted) throw thrown;
+    rethrowFault();
     if (log.fault !== undefined) throw createRefusal(`${machine.name}.${method}`, log.fault);
   } finally {
     if (writes) writes.isComplete = !log.isAborted || log.fault !== undefined;
@@ -61,6 +63,7 @@ function runWithCheckpoint<Result>(
   machine.onGrowth?.(Infinity);
   const checkpoint = new Checkpoint(machine.instance);
   const restoreHidden = checkpoint.hasOpaqueObjects ? saveHiddenState(machine) : undefined;
+  rethrowFault();
   try {
     const result = attempt();
     adoptState(machine, `${machine.name}.${method}`);
@@ -68,7 +71,7 @@ function runWithCheckpoint<Result>(
   } catch (thrown) {
     checkpoint.restore();
     try {
-      restoreHidden?.();
+      if (restoreHidden) withoutLimits(restoreHidden);
     } catch {
       // The machine's hooks are broken, which snapshots report. Undo what they did to the visible fields.
       checkpoint.restore();

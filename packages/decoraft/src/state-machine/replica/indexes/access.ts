@@ -5,6 +5,7 @@ import {
   isTrusted,
   type KeyPart,
   type Principal,
+  runUserCode,
 } from '../../../base/index.js';
 import type { IndexRange } from '../../../protocol/index.js';
 import { findIndexTag, type IndexOptions } from '../../api/decorators.js';
@@ -38,7 +39,7 @@ function findRefusal(
     return "roles alone admit no users; to admit all with such a role, add access: 'everybody' to @index";
   if (!access) return "the index admits no users; write @index({ access: 'owner' }), a rule, or 'everybody'";
   try {
-    const verdict: unknown = access(copyPrincipal(caller), prefix);
+    const verdict: unknown = runUserCode(() => access(copyPrincipal(caller), prefix));
     return verdict === true ? undefined : 'its access rule has refused this prefix';
   } catch {
     return 'its access rule has thrown; make it return true or false';

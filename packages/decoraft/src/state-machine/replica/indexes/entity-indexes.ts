@@ -54,9 +54,10 @@ export class EntityIndexes {
     caller?: Principal,
   ): () => unknown {
     const range = args[0] as IndexRange;
+    const rule = { machine, method: `the access rule of ${where}`, principal: caller };
     // A narrower rule applies before the group has upgraded. A wider one may rely on other keys.
     for (const each of caller ? new Set([machine, this.#core.machines.find(machine.id)!.newest]) : [])
-      assertMayList(each, name, range, caller!);
+      this.#core.calls.runLocal(rule, () => assertMayList(each, name, range, caller!));
     return this.machines.get(machine.id)!.open(name, range, where);
   }
 

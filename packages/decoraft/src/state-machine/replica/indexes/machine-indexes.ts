@@ -1,4 +1,10 @@
-import { type DecoraftError, getErrorMessageWithoutCode, hash128, NO_BYTES } from '../../../base/index.js';
+import {
+  type DecoraftError,
+  getErrorMessageWithoutCode,
+  hash128,
+  NO_BYTES,
+  rethrowFault,
+} from '../../../base/index.js';
 import {
   createBuildingError,
   INDEX_PART,
@@ -98,6 +104,7 @@ export class MachineIndexes {
       try {
         return { index: id, ...readEntry(entity, name, this.#core.codec) };
       } catch (thrown) {
+        rethrowFault();
         // The state of an existing entity may be older than the index, and never have had a valid entry. The
         // command is not to blame then, and refusing it would refuse all commands of that entity.
         const hadValidEntry = stored?.some((entry) => entry.index === id && entry.key !== FAILED);
@@ -116,6 +123,7 @@ export class MachineIndexes {
       try {
         return { index: id, ...readEntry(entity, name, codec) };
       } catch (thrown) {
+        rethrowFault();
         const { code } = thrown as DecoraftError;
         const message = `${getErrorMessageWithoutCode(thrown)}, so it lacks the entity ${JSON.stringify(entity.key)}`;
         effects.addEffects([

@@ -17,12 +17,12 @@ type IndexMethod = () => { readonly key: unknown; readonly value: unknown } | un
 export function readEntry(entity: RegisteredMachine, name: string, codec: ValueCodec): Entry {
   const where = `the index ${entity.name}.${name}`;
   const method = getMachineMember(entity, name) as IndexMethod;
-  const read = (): Entry => encodeEntry(method.call(entity.instance), codec);
+  const read = (): Entry => forbidContext(where, () => encodeEntry(method.call(entity.instance), codec));
   const log: UndoLog = new UndoLog(entity, { read() {}, expose() {}, write: () => log.abort() });
   try {
     // An entity with hooks is a copy, and may fill its derived fields.
     const isCopy = entity.instance.restored !== undefined || entity.instance.snapshot !== undefined;
-    return forbidContext(where, isCopy ? read : () => log.inspect(read));
+    return isCopy ? read() : log.inspect(read);
   } catch (cause) {
     const problem = log.isAborted
       ? 'it changes the state, or passes it to native code; work on a copy, as toSorted() does'

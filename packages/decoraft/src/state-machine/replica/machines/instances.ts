@@ -47,7 +47,7 @@ export interface Instances {
   endSession(
     ended: Session,
     limit: number,
-    release: (limit: number, key?: string) => boolean,
+    release: (limit: number, key?: string) => PausableWork<boolean>,
   ): PausableWork<boolean>;
 
   /** Returns the current state, for a snapshot. Later commands must not affect it. */

@@ -1,4 +1,4 @@
-import { DecoraftError } from '../../../base/index.js';
+import { DecoraftError, rethrowFault } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
 import type { CodePin, CodePins } from '../calls/running-command.js';
 import type { MachineClass } from './definition.js';
@@ -27,6 +27,7 @@ export class PinnedCode implements CodePins {
       const type = machine.findCode(part, code, release);
       if (type) return type;
     } catch (thrown) {
+      rethrowFault(thrown);
       cause = thrown;
     }
     const message = `${machine.name} has runs that began with code that this build lacks; ${describeRecovery(release)}`;

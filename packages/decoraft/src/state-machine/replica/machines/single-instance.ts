@@ -14,9 +14,8 @@ export function createSingleInstance(
     read: () => machine.active,
     run: (bound, args, position, execute) => execute(bound, args, position),
     change: (_key, execute, ...command) => execute(...command),
-    // oxlint-disable-next-line require-yield -- One instance needs no pause.
     *endSession(_ended, limit, release) {
-      return machine.active.instance.sessionEnded !== undefined && release(limit);
+      return machine.active.instance.sessionEnded !== undefined && (yield* release(limit));
     },
     openView: () => views.open(machine.active),
     decode(version, table, stored) {

@@ -5,8 +5,10 @@ import {
   type UpgradeMachinesProposal,
 } from '../../../protocol/index.js';
 import type { LiveResults } from '../calls/live-queries.js';
-import type { ApplyEffects, MachineUpgraded, MigrationFailed } from '../entry-result.js';
+import type { UserCalls } from '../calls/user-calls.js';
+import { type ApplyEffects, type MachineUpgraded, type MigrationFailed, SUSPENDED } from '../entry-result.js';
 import type { Subscriptions } from '../events/subscriptions.js';
+import type { PausableWork } from '../pausable.js';
 import type { Features } from '../seams.js';
 import type { TableStores } from '../tables/table-stores.js';
 import type { MachineRegistry } from './machine-registry.js';
@@ -15,6 +17,7 @@ import type { RegisteredMachine } from './registration.js';
 import { canWaitForUse, describeUpgrade } from './table-changes.js';
 
 export interface UpgradesOptions {
+  readonly calls: UserCalls;
   readonly machines: MachineRegistry;
   readonly subscriptions: Subscriptions;
   readonly live: LiveResults;
@@ -73,11 +76,13 @@ export class Upgrades {
    * Upgrades machines one after the other. If one fails, it keeps its version and the others continue. Ends the
    * subscriptions whose clients would not understand the new events.
    */
-  activate(proposal: UpgradeMachinesProposal, index: number): void {
-    const { effects, features, live, subscriptions } = this.#options;
+  *activate(proposal: UpgradeMachinesProposal, index: number): PausableWork {
+    const { calls, effects, features, live, subscriptions } = this.#options;
     const tables = proposal.machines.flatMap(({ machine }) => this.#machines.activations.of(machine) ?? []);
-    live.invalidateAll();
-    effects.addEffects(this.#getApplicable(proposal).map((definition) => this.#switch(definition, index)));
+    for (const definition of this.#getApplicable(proposal)) {
+      effects.addEffects([yield* calls.step(() => this.#switch(definition, index))]);
+      live.invalidateAll();
+    }
     for (const before of tables) effects.addNotices(subscriptions.endMismatched(before));
     features.settingsChanged();
   }
@@ -100,12 +105,14 @@ export class Upgrades {
     const runnable = machine.select(table);
     const before = activations.of(id);
     const from = before?.activated.version;
+    const migration = { machine: runnable, method: `the migration of ${name}`, isLarge: true };
     try {
       instances.beforeSwitch(runnable !== machine.active);
       // Instances with keys migrate one by one, later.
       if (from === undefined || instances.keys) machine.become(runnable, table);
-      else machine.switchTo(runnable, table);
+      else this.#options.calls.runLogged(migration, () => machine.switchTo(runnable, table));
     } catch (thrown) {
+      if (thrown === SUSPENDED) throw thrown;
       const { code, message } = DecoraftError.from(thrown);
       return { kind: 'migration-failed', index, machine: name, from: from ?? to, to, code, message };
     }

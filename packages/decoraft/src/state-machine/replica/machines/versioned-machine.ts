@@ -5,7 +5,7 @@
  * of the code that is active, and each replica runs a class that has it. Numbers play no part in that choice, so
  * releases may be skipped, repeated, or made on two branches. A class is loaded when it is first needed.
  */
-import { DecoraftError } from '../../../base/index.js';
+import { DecoraftError, withoutLimits } from '../../../base/index.js';
 import { hasTables, type MachineId, type OperationTable } from '../../../protocol/index.js';
 import { callRestoredHook, decodeMachineState, restoreMachineState } from '../../state/machine-state.js';
 import { initialRows } from '../../state/table-fields.js';
@@ -126,7 +126,7 @@ export class VersionedMachine {
     restoreMachineState(runnable, takeState(before, this.getMigrations(before.table, runnable), runnable));
     callRestoredHook(runnable);
     this.#active = runnable;
-    freeState(before);
+    withoutLimits(() => freeState(before));
   }
 
   /** Returns a class whose fingerprint has this part, if this build has kept any. @param id A class that had it. */

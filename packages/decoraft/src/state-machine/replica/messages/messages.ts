@@ -196,7 +196,9 @@ export class Messages implements Delivery {
   fire(timer: Timer, key?: string): void {
     const { mailboxes } = this.state;
     const message = this.#toMessage(timer, key);
-    const mayRunNow = !mailboxes.hasEarlier(message) && this.#core.quotas.mayRun(timer.principal, 'calls');
+    const { calls, quotas } = this.#core;
+    const mayRunNow =
+      calls.verdictCount === 0 && !mailboxes.hasEarlier(message) && quotas.mayRun(timer.principal, 'calls');
     const failure = mayRunNow ? this.#attempt(message) : undefined;
     if (mayRunNow && !failure) return;
     // The arguments are copied, because they may be a view of a much larger buffer.
@@ -253,6 +255,8 @@ export class Messages implements Delivery {
 
   *#runReady(limit: number): PausableWork {
     const { mailboxes } = this.state;
+    const { calls } = this.#core;
+    const { verdictCount } = calls;
     const lastIdBefore = this.state.lastId;
     let left = limit;
     // When all ready mailboxes were skipped in a row, only chains that must pause are left.
@@ -260,7 +264,7 @@ export class Messages implements Delivery {
     for (; left > 0 && skippedInARow < mailboxes.ready.size; left--) {
       yield;
       const mailbox = mailboxes.ready.first;
-      if (!mailbox) break;
+      if (!mailbox || calls.verdictCount > verdictCount) break;
       const { id, message } = mailbox.first;
       const isNew = id > lastIdBefore;
       if (isNew && message.hops % HOPS_PER_ENTRY === 0) {
@@ -268,7 +272,7 @@ export class Messages implements Delivery {
         mailboxes.requeue(mailbox, 'ready');
       } else {
         skippedInARow = 0;
-        this.#runFirst(mailbox);
+        yield* calls.step(() => this.#runFirst(mailbox));
       }
     }
     this.#isBehind = left === 0;
@@ -283,8 +287,9 @@ export class Messages implements Delivery {
       // `retryMs` stays in the past, so the next entry continues this round.
       if (left === 0) return;
       yield;
-      if (!waiting.first) break;
-      const failure = this.#runFirst(waiting.first);
+      const mailbox = waiting.first;
+      if (!mailbox) break;
+      const failure = yield* this.#core.calls.step(() => this.#runFirst(mailbox));
       if (failure?.kind === 'transient') futile += 1;
       else left -= 1;
     }
@@ -317,7 +322,7 @@ export class Messages implements Delivery {
 
   /** Runs the command of a letter, and sends its reply. Returns `undefined` if that has finished the letter. */
   #attempt(message: Message): DeliveryFailure | undefined {
-    const { commands, machines, quotas } = this.#core;
+    const { machines } = this.#core;
     // Without room for a dead letter, a command that throws normally waits, and runs again later. A machine without
     // rollback cannot run a command twice. So it has a reserve for dead letters, and beyond that waits before it runs.
     const usedFraction = this.capacity.deadLetterFraction;
@@ -325,9 +330,7 @@ export class Messages implements Delivery {
     const hasRoom = usedFraction < (usesReserve ? RESERVE_WITHOUT_ROLLBACK : 1);
     if (usesReserve && !hasRoom) return NO_ROOM;
 
-    this.#running = message;
-    const outcome = quotas.runDeferred(message.principal, 'calls', () => commands.deliver(message));
-    this.#running = undefined;
+    const outcome = this.#deliver(message);
 
     if (outcome.kind === 'succeeded') {
       this.#reply(message, 'value', outcome.result);
@@ -342,6 +345,16 @@ export class Messages implements Delivery {
       return undefined;
     }
     return hasRoom ? outcome : NO_ROOM;
+  }
+
+  #deliver(message: Message): DeliveryOutcome {
+    const { commands, quotas } = this.#core;
+    this.#running = message;
+    try {
+      return quotas.runDeferred(message.principal, 'calls', () => commands.deliver(message));
+    } finally {
+      this.#running = undefined;
+    }
   }
 
   /**

@@ -15,6 +15,7 @@
 import { ByteReader, ByteWriter, type LoggedPrincipal } from '../../../base/index.js';
 import { readMany, readPrincipal, writePrincipal } from '../../../protocol/index.js';
 import type { CommandPosition } from '../calls/running-command.js';
+import { SUSPENDED } from '../entry-result.js';
 import type { MessageState } from '../messages/message-state.js';
 import type { ReplicaContext } from '../replica-context.js';
 import type { Sessions } from '../sessions.js';
@@ -79,11 +80,16 @@ export class UserQuotas {
     work: () => Result,
   ): Result {
     const before = this.#payer;
-    if (principal?.quotas) this.#count(principal, kind, 1);
+    let isSuspended = false;
     this.bill(principal);
     try {
       return work();
+    } catch (thrown) {
+      isSuspended = thrown === SUSPENDED;
+      throw thrown;
     } finally {
+      // A suspended run starts again, and must count once.
+      if (principal?.quotas && !isSuspended) this.#count(principal, kind, 1);
       this.bill(before);
     }
   }

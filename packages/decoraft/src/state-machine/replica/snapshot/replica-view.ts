@@ -5,6 +5,7 @@ import { MachineDecoder } from '../../state/machine-decoder.js';
 import { openMachineState, type YieldToEventLoop } from '../../state/machine-state.js';
 import type { AccessObserver } from '../../state/object-graph.js';
 import { type MachineStateSource, PIECE_BYTES } from '../../state/state-source.js';
+import type { UserCalls } from '../calls/user-calls.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { findShallowCollections } from '../machines/without-rollback.js';
 import { decodeSections, type Section, type SectionData } from './sections.js';
@@ -264,18 +265,19 @@ export class MachineViews {
   /** The size at which each large machine is reported again. */
   readonly #largeBytes = new Map<MachineId, number>();
   readonly #onLarge: (name: string, bytes: number) => void;
+  readonly #calls: UserCalls;
 
-  constructor(onLarge: (name: string, bytes: number) => void) {
+  constructor(calls: UserCalls, onLarge: (name: string, bytes: number) => void) {
+    this.#calls = calls;
     this.#onLarge = onLarge;
   }
 
   /** @throws DecoraftError See {@link openMachineState}. */
   open(machine: RegisteredMachine): MachineView {
     const isObserved = machine.isTransactional;
-    const source = openMachineState(
-      machine,
-      isObserved ? undefined : findShallowCollections(machine.instance),
-    );
+    const findShallow = isObserved ? undefined : findShallowCollections(machine.instance);
+    const call = { machine, method: `${machine.name}.snapshot`, isLarge: true };
+    const source = openMachineState(machine, findShallow, (hook) => this.#calls.runLocal(call, hook));
     const view: OpenView = {
       machine: machine.id,
       source,

@@ -5,9 +5,10 @@
  * and adds the entries of new indexes. The *sweep* visits the directories of all instances of a machine, and does the
  * rewrites that they need. Both stop when their budget is used, and keep their progress in replicated state.
  */
-import type { OrderedKey, Row, RowKey } from '../../../base/index.js';
+import { type OrderedKey, rethrowFault, type Row, type RowKey } from '../../../base/index.js';
 import { decodeKey, toPrefixRange } from '../../../rows/index.js';
 import { encodeRow } from '../../state/table-fields.js';
+import { CallFailed, type UserCalls } from '../calls/user-calls.js';
 import type { PausableWork } from '../pausable.js';
 import { Draft } from './draft.js';
 import { decodeStoredRow, ENTRIES, GARBAGE, readEntityKey, readOwner, VALUES } from './layout.js';
@@ -21,10 +22,15 @@ export const REWRITTEN_ROWS_PER_ROUND = 200;
 export type FailureListener = (table: TableRows, key: OrderedKey, thrown: unknown) => void;
 
 /** Continues the sweep of a store for one round, if one is in progress. Wakes no entity. */
-export function* continueSweep(store: TableStore, onFailure: FailureListener): PausableWork {
+export function* continueSweep(
+  store: TableStore,
+  calls: UserCalls,
+  onFailure: FailureListener,
+): PausableWork {
   const { summary } = store;
   let budget = REWRITTEN_ROWS_PER_ROUND;
-  while (budget > 0 && summary.sweepFrom !== undefined) {
+  const { verdictCount } = calls;
+  while (budget > 0 && summary.sweepFrom !== undefined && calls.verdictCount === verdictCount) {
     yield;
     const [firstRow] = store.rows.list({ from: summary.sweepFrom, to: GARBAGE }, 1);
     if (!firstRow) {
@@ -32,7 +38,7 @@ export function* continueSweep(store: TableStore, onFailure: FailureListener): P
       return;
     }
     const owner = readOwner(firstRow[0]);
-    budget -= rewriteInstance(store, owner, budget, onFailure);
+    budget -= yield* calls.step(() => rewriteInstance(store, calls, owner, budget, onFailure));
     // If the budget is used up, this instance may have further rows, so the next round visits it again.
     summary.sweepFrom = budget > 0 ? toPrefixRange(owner).to : owner;
     budget -= DIRECTORY_COST;
@@ -42,18 +48,28 @@ export function* continueSweep(store: TableStore, onFailure: FailureListener): P
 /** Continues the rewrites of the tables of one instance, and returns the part of the budget that they have used. */
 function rewriteInstance(
   store: TableStore,
+  calls: UserCalls,
   owner: RowKey,
   budget: number,
   onFailure: FailureListener,
 ): number {
   // Index functions and migrations of rows read no field, so the instance of the active class serves for all entities.
   const machine = { ...store.machine.active, key: readEntityKey(owner) };
-  const draft = new Draft(store, machine);
-  let used = 0;
-  for (const name of machine.tables)
-    if (used < budget) used += rewriteRows(new TableRows(draft, name), budget - used, onFailure);
-  draft.save();
-  return used;
+  const rewrite = (failure?: CallFailed): number => {
+    const draft = new Draft(store, machine);
+    let used = 0;
+    for (const name of machine.tables)
+      if (used < budget) used += rewriteRows(new TableRows(draft, name), budget - used, onFailure, failure);
+    draft.save();
+    return used;
+  };
+  const call = { machine, method: `the migration of the rows of ${machine.name}`, key: machine.key };
+  try {
+    return calls.runLogged(call, rewrite);
+  } catch (thrown) {
+    if (thrown instanceof CallFailed) return rewrite(thrown);
+    throw thrown;
+  }
 }
 
 /**
@@ -61,18 +77,26 @@ function rewriteInstance(
  *
  * @param onFailure With it, a row for which the user's code throws stays as it is, and the rewrite continues. The
  *   new indexes of the table then stay unavailable. Without it, this function throws that error.
+ * @param failure Fails each row with this error, and runs no code of the user.
  * @returns The part of the budget that is used. A large last row may exceed the budget.
  */
-export function rewriteRows(table: TableRows, budget: number, onFailure?: FailureListener): number {
+export function rewriteRows(
+  table: TableRows,
+  budget: number,
+  onFailure?: FailureListener,
+  failure?: CallFailed,
+): number {
   const { draft, head } = table;
   if (head?.rewriteAfter === undefined) return 0;
   const { rows, used, stoppedAt } = takeRows(table, head.rewriteAfter, budget);
   for (const [key, bytes] of rows) {
     const before = decodeStoredRow(bytes);
     try {
+      if (failure) throw failure;
       const row = encodeRow(table.field, key, table.decode(key, before).value, table.place);
       table.replace(key, before, { ...row, version: draft.machine.version, weight: before.weight });
     } catch (thrown) {
+      rethrowFault();
       if (!onFailure) throw thrown;
       const isFirstFailure = head.failedBehaviour === 0;
       if (isFirstFailure) onFailure(table, decodeKey(key, 0)[0], thrown);

@@ -167,7 +167,9 @@ export class TableStores {
     if (!isIdle) return;
     for (const store of this.#stores.filter(({ hasWork }) => hasWork)) {
       store.collectGarbage(DELETED_ROWS_PER_ROUND);
-      yield* continueSweep(store, (table, key, thrown) => this.#reportFailedRow(table, key, thrown));
+      yield* continueSweep(store, this.#core.calls, (table, key, thrown) =>
+        this.#reportFailedRow(table, key, thrown),
+      );
     }
     const hasMoreWork = this.nextDueMs !== Infinity;
     this.#nextRoundMs = hasMoreWork ? this.#core.time + ROUND_INTERVAL_MS : 0;

@@ -1,0 +1,223 @@
+/**
+ * # Running the code of users
+ *
+ * A *call* is one use of a machine's code, such as a command together with its access rule and its indexes. A *fault*
+ * is the lack of time, memory or stack in one run of a call, in one process. Another run may have no fault, so a fault
+ * must never be taken for an error that the code has thrown.
+ *
+ * This file detects faults, and declares the port that enforces the limits. `docs/contributing/containment.md`
+ * explains what a group does after a fault.
+ */
+import {
+  callGuard,
+  findLackingResource,
+  MAX_CALL_DEPTH,
+  type Resource,
+  UNLIMITED_DEPTH,
+} from './call-guard.js';
+import type { Logger } from './ports.js';
+
+/** The place of a call in the log: its entry, and the number of the step within that entry. */
+export interface CallPosition {
+  readonly index: number;
+  readonly step: number;
+}
+
+/** Negative if `left` is before `right`, zero if they are equal, positive otherwise. */
+export function compareCallPositions(left: CallPosition, right: CallPosition): number {
+  return left.index - right.index || left.step - right.step;
+}
+
+/** The properties by which a node recognises that a call repeats one that has had a fault. */
+export interface CallIdentity {
+  /** `machine.method`, or a description such as `the migration of carts`. */
+  readonly method: string;
+  /** The caller, unless it is trusted or the node has no authentication. */
+  readonly user?: string | undefined;
+  /** The key of the entity. */
+  readonly key?: string | undefined;
+  /** A hash of the arguments. Only set if there is neither a user nor a key. */
+  readonly argumentsHash?: number | undefined;
+}
+
+export interface Fault {
+  /** `crash` means that the process has ended during the call, for an unknown reason. */
+  readonly cause: Resource | 'crash';
+  /** The time limit of the run, in milliseconds. */
+  readonly limitMs: number;
+  /** The frames at the moment of the fault. Empty if they are unknown. */
+  readonly stack: string;
+  /** Whether the process has ended during the call. */
+  readonly hasEndedProcess?: boolean;
+}
+
+export type RunResult<Value> =
+  | { readonly kind: 'returned'; readonly value: Value }
+  | { readonly kind: 'threw'; readonly thrown: unknown }
+  | { readonly kind: 'fault'; readonly fault: Fault };
+
+/** A fact about a call that must survive the end of the process. */
+export interface CallRecord {
+  /** Milliseconds since 1970. */
+  readonly timeMs: number;
+  /** Set for a call of the log. */
+  readonly position?: CallPosition | undefined;
+  /** A promise: as the leader of these terms, the node has finished no call at or after {@link position}. */
+  readonly terms: readonly number[];
+  /** Set for a call outside of the log, such as a query. */
+  readonly call?: CallIdentity | undefined;
+  readonly fault?: Fault | undefined;
+}
+
+export interface LimitedRun {
+  readonly call: CallIdentity;
+  /** Set for a call of the log. */
+  readonly position: CallPosition | undefined;
+  /** The CPU time that the user's code may take, in milliseconds. */
+  readonly limitMs: number;
+  /** Whether the call may have had a fault before, so that it deserves protection that is too slow for all calls. */
+  readonly isSuspect: boolean;
+  /** Whether the call copies a whole state, so that it may take all free memory. */
+  readonly isLarge: boolean;
+}
+
+/** The port that enforces the limits of one group's calls. All methods are synchronous. */
+export interface Sandbox {
+  /** The records that earlier processes have kept, and one for the call during which the last process has ended. */
+  readonly records: readonly CallRecord[];
+  /** Replaces the stored records, durably. Throws if the disk refuses. */
+  keep(records: readonly CallRecord[]): void;
+  /** Sets the terms that this process has led. If it ends during a call of the log, the call's record has them. */
+  setTerms(terms: readonly number[]): void;
+  /**
+   * Runs `body` through {@link detectFault}, perhaps several times. `body` must leave no trace after a fault. The sandbox
+   * ends the process if it cannot stop the call otherwise.
+   *
+   * @throws If it cannot remove the record of a call that has finished. The outcome must then stay in this process.
+   */
+  run<Value>(run: LimitedRun, body: () => Value): RunResult<Value>;
+}
+
+export type OpenSandbox = (options: {
+  readonly group: string;
+  /** The directory of the group's log, if that has files. */
+  readonly directory: string | undefined;
+  readonly logger: Logger;
+}) => Sandbox;
+
+/** The means by which a sandbox stops a run. */
+export interface Interrupter {
+  /** See `CallGuard.signal`. */
+  readonly signal: Int32Array;
+  /** Calls code of the user. To stop the run, it calls `callGuard.stop()`. */
+  enter<Result>(code: () => Result): Result;
+}
+
+const NO_SIGNAL = /* @__PURE__ */ new Int32Array(1);
+
+/** Only limits the depth of a run. */
+export const NEVER_INTERRUPTS: Interrupter = { signal: NO_SIGNAL, enter: (code) => code() };
+
+/** Whether {@link detectFault} is running. */
+let isDetecting = false;
+/** Set while a run has limits, and is outside of the user's code. */
+let interrupter: Interrupter | undefined;
+
+/**
+ * Runs a call once, and separates faults from its own errors. A run that was stopped counts as out of time.
+ *
+ * @param limits Without them, only the JavaScript engine can cause a fault.
+ */
+export function detectFault<Value>(body: () => Value, limits?: Interrupter): RunResult<Value> {
+  let result: RunResult<Value>;
+  isDetecting = true;
+  callGuard.depth = 0;
+  callGuard.fault = undefined;
+  setLimits(limits);
+  try {
+    result = { kind: 'returned', value: body() };
+  } catch (thrown) {
+    result = { kind: 'threw', thrown };
+  }
+  isDetecting = false;
+  setLimits(undefined);
+  return takeFault() ?? result;
+}
+
+function setLimits(limits: Interrupter | undefined): void {
+  interrupter = limits;
+  callGuard.signal = limits ? limits.signal : NO_SIGNAL;
+  callGuard.maxDepth = limits ? MAX_CALL_DEPTH : UNLIMITED_DEPTH;
+}
+
+function takeFault(): RunResult<never> | undefined {
+  const error = callGuard.fault;
+  if (!error) return undefined;
+  callGuard.fault = undefined;
+  const cause = findLackingResource(error) ?? 'time';
+  return { kind: 'fault', fault: { cause, limitMs: 0, stack: error.stack ?? '' } };
+}
+
+/**
+ * Calls code of the user, and throws if that has had a fault, even one that it has caught. A sandbox may end `code` at
+ * any statement, and then skips its `finally` blocks. So the caller must be the one that cleans up.
+ */
+export function runUserCode<Result>(code: () => Result): Result {
+  const outermost = interrupter;
+  rethrowFault();
+  interrupter = undefined;
+  try {
+    const result = outermost ? outermost.enter(code) : code();
+    rethrowFault();
+    return result;
+  } catch (thrown) {
+    rethrowFault(thrown);
+    throw thrown;
+  } finally {
+    interrupter = outermost;
+  }
+}
+
+/**
+ * Throws if the running call has had a fault, or if `thrown` is one. Each `catch` that changes state because of an
+ * error of the user must call this first: other replicas never start a call that fails for a fault.
+ */
+export function rethrowFault(thrown?: unknown): void {
+  if (!isDetecting) return;
+  if (thrown !== undefined && findLackingResource(thrown)) callGuard.fault ??= thrown as Error;
+  if (callGuard.fault) throw callGuard.fault;
+}
+
+/** Runs work within a call that must not be stopped halfway, such as a rollback. Its faults are ordinary errors. */
+export function withoutLimits<Result>(work: () => Result): Result {
+  const { fault, maxDepth, signal } = callGuard;
+  const outer = { interrupter, isDetecting };
+  isDetecting = false;
+  callGuard.fault = undefined;
+  setLimits(undefined);
+  try {
+    return work();
+  } finally {
+    ({ interrupter, isDetecting } = outer);
+    Object.assign(callGuard, { fault, maxDepth, signal });
+  }
+}
+
+/** Runs optional work after a call has succeeded, such as a check. A fault ends the work, and does not fail the call. */
+export function ignoreFault(work: () => void): void {
+  rethrowFault();
+  try {
+    work();
+  } catch (thrown) {
+    if (!callGuard.fault) throw thrown;
+  }
+  callGuard.fault = undefined;
+}
+
+/** Opens a sandbox that only limits the stack and keeps no records: for nodes whose time is virtual. */
+export const openUntimedSandbox: OpenSandbox = () => ({
+  records: [],
+  keep() {},
+  setTerms() {},
+  run: (_run, body) => detectFault(body, NEVER_INTERRUPTS),
+});

@@ -1,0 +1,278 @@
+/**
+ * # Containment
+ *
+ * A call that runs out of time, memory or stack must fail on all replicas or on none, although such a *fault* depends on
+ * the process. Three rules achieve that, without a change to Raft. `docs/contributing/containment.md` has the proof.
+ *
+ * 1. **Only a leader runs a call first,** with limits, and only after it has committed an entry of its term. Other
+ *    nodes wait until the entry is settled, and run it without limits: see `settlement.ts`.
+ * 2. **Only a verdict fails a call for a fault.** It is a later entry, which every replica reads ahead.
+ * 3. **A verdict needs a promise from the leader of each term since the call's entry,** because each of them may have
+ *    acknowledged the call: see `promises.ts` and `inquiries.ts`.
+ *
+ * This file applies the rules to each call. `quarantine.ts` limits repeated faults, and `fault-log.ts` shows them.
+ */
+import {
+  type CallPosition,
+  DecoraftError,
+  detectFault,
+  type Fault,
+  type LimitedRun,
+  type RunResult,
+  type Sandbox,
+} from '../../base/index.js';
+import { type FailedCall, readEntryTime } from '../../protocol/index.js';
+import type { Entry, LogStore } from '../../raft/index.js';
+import {
+  CallFailed,
+  type CallSupervisor,
+  type Finished,
+  type LoggedResult,
+  type UserCall,
+} from '../../state-machine/index.js';
+import type { HostSettings } from '../common/settings.js';
+import { createReport, FaultLog, identifyCall } from './fault-log.js';
+import { Inquiries, type InquiriesOptions } from './inquiries.js';
+import type { Inquiry } from './inquiry.js';
+import { Promises } from './promises.js';
+import { Quarantine } from './quarantine.js';
+import { hasProposal, Settlement } from './settlement.js';
+
+/** The multiple of the time limit for the migration or the `snapshot()` of a single machine. */
+const LARGE_FACTOR = 10;
+/** The multiple of the time limit for a call that an unreachable leader may have acknowledged. */
+const LONG_TRY_FACTOR = 3;
+/** A record that is younger than this at the start is that of the last process, and has not been reported yet. */
+const RESTART_MS = 60_000;
+
+const SUSPENDED: LoggedResult<never> = { kind: 'suspended' };
+
+export interface ContainmentOptions extends Omit<InquiriesOptions, 'promises' | 'quarantine' | 'settlement'> {
+  readonly log: Pick<LogStore, 'lastIndex' | 'term'>;
+  readonly sandbox: Sandbox;
+  readonly settings: Pick<HostSettings, 'callTimeoutMs'>;
+  /** Stops the node. */
+  readonly fail: (error: unknown) => void;
+}
+
+/** Decides for one node whether and how its replica runs each call. */
+export class Containment implements CallSupervisor {
+  readonly inquiries: Inquiries;
+  readonly quarantine: Quarantine;
+  readonly faults: FaultLog;
+  /** The last applied index that does not separate a call from its verdict. A backup may end there. */
+  completeIndex: number;
+  readonly #options: ContainmentOptions;
+  readonly #settlement = new Settlement();
+  readonly #promises: Promises;
+  /** The end of the log at the start of this node. */
+  readonly #recoveredIndex: number;
+  /** The first entry that was read in the latest term. */
+  #termStartIndex = 0;
+  #isRetry = false;
+
+  constructor(options: ContainmentOptions) {
+    const { clock, log, logger, node, sandbox } = options;
+    this.#options = options;
+    this.#promises = new Promises(options);
+    this.#recoveredIndex = log.lastIndex();
+    this.completeIndex = node.replica.appliedIndex;
+    this.quarantine = new Quarantine(clock);
+    this.faults = new FaultLog(logger, clock);
+    this.inquiries = new Inquiries({
+      ...options,
+      settlement: this.#settlement,
+      promises: this.#promises,
+      quarantine: this.quarantine,
+    });
+    for (const { call, fault, position, timeMs } of sandbox.records) {
+      if (fault && position) this.inquiries.add(position, [{ timeMs, fault }]);
+      if (fault && call)
+        this.#addFailed({ ...call, ...fault, timeMs, args: '' }, clock.now() - timeMs < RESTART_MS);
+    }
+  }
+
+  // The log
+
+  /** Must receive all committed entries in order, before they are applied. */
+  read(entries: readonly Entry[]): void {
+    for (const entry of entries) {
+      if (entry.term !== this.#settlement.readTerm) this.#termStartIndex = entry.index;
+      const verdict = this.#settlement.read(entry);
+      if (!verdict) continue;
+      const timeMs = Math.min(readEntryTime(entry.data), this.#options.clock.now());
+      this.#addFailed(
+        { ...verdict.report, timeMs, index: verdict.position.index },
+        entry.index > this.#recoveredIndex,
+      );
+    }
+  }
+
+  mayApply(entry: Entry): boolean {
+    return entry.index <= this.#settlement.settledIndex || this.#runsFirst || !hasProposal(entry);
+  }
+
+  /** Must be called after entries were applied, or a snapshot was restored. */
+  applied(index: number): void {
+    this.#settlement.applied(index);
+    if (!this.#settlement.hasVerdicts) this.completeIndex = index;
+  }
+
+  /** The index that the messages of this node announce as settled; 0 for none. */
+  get announcement(): number {
+    const { appliedIndex } = this.#options.node.replica;
+    return this.#runsFirst && !this.#settlement.hasVerdicts ? appliedIndex : 0;
+  }
+
+  /** Takes the {@link announcement} of another node. */
+  receiveAnnouncement(index: number): void {
+    const before = this.#settlement.settledIndex;
+    this.#settlement.announce(index);
+    if (this.#settlement.settledIndex > before) this.#options.resume();
+  }
+
+  becameLeader(term: number): void {
+    this.#promises.becameLeader(term);
+  }
+
+  /** Must be called when the group has switched to other code, which may have corrected the faults. */
+  codeChanged(): void {
+    if (this.#options.node.replica.appliedIndex > this.#recoveredIndex) this.quarantine.clear();
+  }
+
+  stop(): void {
+    const { log, node } = this.#options;
+    this.inquiries.stop();
+    if (log.lastIndex() > node.replica.appliedIndex) this.#promises.storeAtStop();
+  }
+
+  /** Whether this node leads and has applied the entries of its predecessors, so that it has seen every logged command. */
+  get hasAppliedInherited(): boolean {
+    return this.#runsFirst && this.#options.node.replica.appliedIndex >= this.#termStartIndex;
+  }
+
+  /** Whether this node leads, and has read a committed entry of its term. It has then read all earlier verdicts. */
+  get #runsFirst(): boolean {
+    const { role, term } = this.#options.node.state;
+    return role === 'leader' && this.#settlement.readTerm === term;
+  }
+
+  // Calls of the log
+
+  runLogged<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value> {
+    const settlement = this.#settlement;
+    const verdict = settlement.hasVerdicts ? settlement.findVerdict(position, identifyCall(call)) : undefined;
+    if (verdict) return { kind: 'failed', verdict };
+    try {
+      if (settlement.isDecided(position)) return runDecided(call, position, body);
+      return this.#runsFirst ? this.#runUndecided(call, position, body) : SUSPENDED;
+    } catch (fatal) {
+      this.#options.fail(fatal);
+      return SUSPENDED;
+    }
+  }
+
+  #runUndecided<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value> {
+    const { clock, sandbox } = this.#options;
+    const inquiry = this.inquiries.find(position);
+    const next = inquiry && this.inquiries.findTurn(inquiry)?.next;
+    if (next === 'wait' || next === 'verdict') return SUSPENDED;
+    if (!next && inquiry?.provenFault) return this.#stopAt(call, inquiry, inquiry.provenFault);
+
+    this.#promises.withdraw();
+    let result: RunResult<Value> | undefined;
+    try {
+      result =
+        next === 'unlimited-run'
+          ? runDecided(call, position, body)
+          : sandbox.run(this.#limitLogged(call, position, next === 'long-try'), body);
+    } finally {
+      // After an error of the sandbox, the call may have finished too.
+      if (result?.kind !== 'fault') this.#promises.finished(position);
+    }
+    if (result.kind !== 'fault') return result;
+    const { fault } = result;
+    return this.#stopAt(
+      call,
+      this.inquiries.add(position, [{ timeMs: clock.now(), fault }]),
+      inquiry?.provenFault ?? fault,
+    );
+  }
+
+  #stopAt(call: UserCall, inquiry: Inquiry, fault: Fault): LoggedResult<never> {
+    this.inquiries.beginTurn(inquiry, createReport(call, fault));
+    return SUSPENDED;
+  }
+
+  #limitLogged(call: UserCall, position: CallPosition, isLongTry: boolean): LimitedRun {
+    const isLarge = call.isLarge === true;
+    const usualMs = this.#getUsualLimitMs(call);
+    // An inherited call may be the reason why the last leader is gone.
+    const isInherited = position.index < this.#termStartIndex;
+    if (isLongTry) return { call, position, isLarge, isSuspect: true, limitMs: LONG_TRY_FACTOR * usualMs };
+    if (!this.quarantine.isActive)
+      return { call, position, isLarge, isSuspect: isInherited, limitMs: usualMs };
+    const isSuspect = isInherited || this.quarantine.isSuspect(identifyCall(call));
+    return { call, position, isLarge, isSuspect, limitMs: this.quarantine.getLimitMs(call, usualMs) };
+  }
+
+  // Calls of this node alone
+
+  runLocal<Value>(call: UserCall, body: () => Value): Finished<Value> {
+    const { clock, sandbox } = this.#options;
+    const { quarantine } = this;
+    const identity = identifyCall(call);
+    let limitMs = this.#getUsualLimitMs(call);
+    let isSuspect = this.#isRetry;
+    if (quarantine.isActive) {
+      const refusal = quarantine.findRefusal(identity);
+      if (refusal) return { kind: 'threw', thrown: refusal };
+      limitMs = quarantine.getLimitMs(identity, limitMs);
+      isSuspect ||= quarantine.isSuspect(identity);
+    }
+    const result = sandbox.run(
+      { call: identity, position: undefined, isLarge: call.isLarge === true, isSuspect, limitMs },
+      body,
+    );
+    if (result.kind !== 'fault') return result;
+    this.#addFailed({ ...createReport(call, result.fault), session: undefined, timeMs: clock.now() }, true);
+    return { kind: 'threw', thrown: new CallFailed(call.method, result.fault) };
+  }
+
+  /** Runs a query that its client repeats. It may have ended the process of another node, and must not end this one. */
+  runRetry<Result>(query: () => Result): Result {
+    this.#isRetry = true;
+    try {
+      return query();
+    } finally {
+      this.#isRetry = false;
+    }
+  }
+
+  #getUsualLimitMs({ isLarge }: UserCall): number {
+    return this.#options.settings.callTimeoutMs * (isLarge ? LARGE_FACTOR : 1);
+  }
+
+  #addFailed(failed: FailedCall, isNew: boolean): void {
+    this.quarantine.add(failed);
+    this.faults.add(failed, isNew);
+  }
+}
+
+/**
+ * Runs a call that may have been acknowledged, so that it has to finish.
+ *
+ * @throws DecoraftError `ResourceExhausted` if this process cannot finish it. The replica must not continue then.
+ */
+export function runDecided<Value>(
+  { method }: UserCall,
+  { index }: CallPosition,
+  body: () => Value,
+): Finished<Value> {
+  const result = detectFault(body);
+  if (result.kind !== 'fault') return result;
+  const remedy =
+    result.fault.cause === 'stack' ? 'start Node.js with a larger --stack-size' : 'give it more memory';
+  const message = `${method} in entry ${index} has to finish, but this process lacks the ${result.fault.cause} for it; ${remedy}`;
+  throw new DecoraftError('ResourceExhausted', message);
+}

@@ -1,0 +1,75 @@
+import { type CallPosition, DecoraftError, noopLogger } from '../base/index.js';
+import { identifyCall, runDecided, Settlement } from '../host/index.js';
+import { describeFault } from '../protocol/index.js';
+import type { Entry } from '../raft/index.js';
+import { openProcessSandbox } from '../sandbox/index.js';
+import { type CallSupervisor, type LoggedResult, runAlone, type UserCall } from '../state-machine/index.js';
+import type { Chain } from './history.js';
+
+/** The time limit of the last calls of a chain. Generous, because the cluster's setting is not known here. */
+const LIMIT_MS = 10_000;
+const LARGE_LIMIT_MS = 100_000;
+
+/**
+ * Reads a chain ahead of its replay, because a verdict follows the call that it fails. The last entries of a chain may
+ * have a verdict that the chain lacks. So their calls run with limits, and a fault ends the replay.
+ */
+export class ReadAhead implements CallSupervisor {
+  /** The reason why a call was suspended. */
+  failure: unknown;
+  readonly runLocal = runAlone;
+  readonly #chain: Chain;
+  readonly #settlement = new Settlement();
+
+  constructor(chain: Chain) {
+    this.#chain = chain;
+  }
+
+  /** Like `Chain.entries`, but yields an entry only when all verdicts on it have been read. Call it once. */
+  async *entries(first: number, last: number): AsyncGenerator<readonly Entry[]> {
+    const settlement = this.#settlement;
+    let waiting: Entry[] = [];
+    for await (const entries of this.#chain.entries(first, this.#chain.end.index)) {
+      for (const entry of entries) {
+        settlement.read(entry);
+        if (entry.index <= last) waiting.push(entry);
+      }
+      const { settledIndex } = settlement;
+      yield waiting.filter(({ index }) => index <= settledIndex);
+      if (settledIndex >= last) return;
+      waiting = waiting.filter(({ index }) => index > settledIndex);
+      settlement.applied(settledIndex);
+    }
+    yield waiting;
+  }
+
+  runLogged<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value> {
+    const settlement = this.#settlement;
+    const verdict = settlement.hasVerdicts ? settlement.findVerdict(position, identifyCall(call)) : undefined;
+    if (verdict) return { kind: 'failed', verdict };
+    try {
+      return settlement.isDecided(position)
+        ? runDecided(call, position, body)
+        : this.#runLimited(call, position, body);
+    } catch (thrown) {
+      this.failure = thrown;
+      return { kind: 'suspended' };
+    }
+  }
+
+  #runLimited<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value> {
+    const { group } = this.#chain;
+    const sandbox = openProcessSandbox({ group, directory: undefined, logger: noopLogger });
+    const isLarge = call.isLarge === true;
+    const result = sandbox.run(
+      { call, position, isLarge, isSuspect: true, limitMs: isLarge ? LARGE_LIMIT_MS : LIMIT_MS },
+      body,
+    );
+    if (result.kind !== 'fault') return result;
+    throw new DecoraftError(
+      'ResourceExhausted',
+      `the history of group ${group} ends before the cluster had decided entry ${position.index}; select the state ` +
+        `before it with --group ${group} --before ${position.index}. ${describeFault(call.method, result.fault)}`,
+    );
+  }
+}

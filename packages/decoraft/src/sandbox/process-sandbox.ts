@@ -1,0 +1,177 @@
+import { type Context, createContext, Script } from 'node:vm';
+import {
+  callGuard,
+  type CallRecord,
+  detectFault,
+  getErrorMessage,
+  type Interrupter,
+  type LimitedRun,
+  type Logger,
+  type OpenSandbox,
+  type RunResult,
+  type Sandbox,
+} from '../base/index.js';
+import { RecordFiles } from './record-files.js';
+import { TimeoutBudget } from './timeout-budget.js';
+import { Watchdog } from './watchdog.js';
+import type { WatchedGroup } from './watchdog-thread.js';
+
+/** A timeout measures the wall clock. It comes this much after the limit, so that the watchdog decides first. */
+const TIMEOUT_FACTOR = 1.25;
+const TIMEOUT_MARGIN_MS = 60;
+/** A call that uses no CPU in this many tries waits for something that never happens. Each try has twice the time. */
+const MAX_TRIES = 6;
+const MAX_TIMEOUT_MS = 2 ** 31 - 1;
+/** The entries into the user's code that get a timeout in one call, which may check thousands of subscribers. */
+const MAX_TIMEOUTS_PER_CALL = 8;
+
+let processRunner: Runner | undefined;
+
+/** Starts the watchdog thread of the process, unless it runs. The thread does not keep the process alive. */
+export const openProcessSandbox: OpenSandbox = ({ directory, group, logger }) => {
+  processRunner ??= new Runner(new Watchdog(logger));
+  const files = directory === undefined ? undefined : new RecordFiles(directory);
+  return new ProcessSandbox({ name: group, files, logger, runner: processRunner });
+};
+
+interface ProcessSandboxOptions {
+  readonly name: string;
+  readonly files: RecordFiles | undefined;
+  readonly logger: Logger;
+  readonly runner: Runner;
+}
+
+class ProcessSandbox implements Sandbox {
+  readonly records: readonly CallRecord[];
+  readonly #options: ProcessSandboxOptions;
+  /** A {@link WatchedGroup} as JSON. */
+  #group = '';
+
+  constructor(options: ProcessSandboxOptions) {
+    this.#options = options;
+    this.records = options.files ? recoverRecords(options.files, options.logger) : [];
+    this.setTerms([]);
+  }
+
+  keep(records: readonly CallRecord[]): void {
+    this.#options.files?.keep(records);
+  }
+
+  setTerms(terms: readonly number[]): void {
+    const { files, name } = this.#options;
+    this.#group = JSON.stringify({ name, path: files?.runningPath, terms } satisfies WatchedGroup);
+  }
+
+  run<Value>(run: LimitedRun, body: () => Value): RunResult<Value> {
+    const { files, runner } = this.#options;
+    const { watchdog } = runner;
+    const { isSuspect, limitMs } = run;
+    let timeoutMs = Math.ceil(limitMs * TIMEOUT_FACTOR + TIMEOUT_MARGIN_MS);
+    for (let tries = 1; ; tries++) {
+      if (isSuspect) files?.markRunning(createCrashRecord(run));
+      watchdog.begin(this.#group, run);
+      const result = runner.run(run, timeoutMs, body);
+      const { fault: exceeded, hasFile } = watchdog.end();
+      if (isSuspect || hasFile) files?.removeRunning();
+      if (result.kind !== 'fault') return result;
+      if (exceeded)
+        return { kind: 'fault', fault: { ...exceeded, stack: exceeded.stack || result.fault.stack } };
+      // Only the timeout has ended the call, so it has not had the CPU for as long as its limit.
+      const getsAnotherTry = result.fault.cause === 'time' && tries < (watchdog.isRunning ? MAX_TRIES : 2);
+      if (!getsAnotherTry) return { kind: 'fault', fault: { ...result.fault, limitMs } };
+      timeoutMs *= 2;
+    }
+  }
+}
+
+/** Runs the user's code within the limits of the current call. */
+class Runner implements Interrupter {
+  readonly watchdog: Watchdog;
+  readonly signal: Int32Array;
+  readonly #budget = new TimeoutBudget();
+  readonly #script = new Script('code()');
+  readonly #context: Context = createContext({ code: undefined });
+  #timeoutMs = 0;
+  #timeoutsLeft = 0;
+
+  constructor(watchdog: Watchdog) {
+    this.watchdog = watchdog;
+    this.signal = watchdog.signal;
+  }
+
+  run<Value>({ call, isSuspect }: LimitedRun, timeoutMs: number, body: () => Value): RunResult<Value> {
+    const hasTimeout = isSuspect || this.#budget.take(call.method, performance.now());
+    this.#timeoutMs = Math.min(timeoutMs, MAX_TIMEOUT_MS);
+    const allowed = isSuspect ? Infinity : MAX_TIMEOUTS_PER_CALL;
+    this.#timeoutsLeft = hasTimeout ? allowed : 0;
+    return detectFault(body, this);
+  }
+
+  enter<Result>(code: () => Result): Result {
+    // A timeout would end a call that stands at a breakpoint.
+    const hasTimeout = this.#timeoutsLeft > 0 && !isDebuggerOpen();
+    if (this.signal[0] !== 0) callGuard.stop();
+    this.watchdog.enterUserCode(hasTimeout);
+    try {
+      return hasTimeout ? this.#runWithTimeout(code) : code();
+    } finally {
+      this.watchdog.leaveUserCode();
+    }
+  }
+
+  #runWithTimeout<Result>(code: () => Result): Result {
+    let finish = (): Result => callGuard.stop();
+    this.#timeoutsLeft -= 1;
+    // Errors stay inside, so that one of the user cannot pass for the timeout.
+    this.#context['code'] = () => {
+      try {
+        const result = code();
+        finish = () => result;
+      } catch (thrown) {
+        finish = () => {
+          throw thrown;
+        };
+      }
+    };
+    try {
+      this.#script.runInContext(this.#context, { timeout: this.#timeoutMs });
+    } catch {
+      // The timeout has passed, perhaps only after the code had ended.
+    }
+    this.#context['code'] = undefined;
+    return finish();
+  }
+}
+
+function isDebuggerOpen(): boolean {
+  return process.features.inspector && process.getBuiltinModule('node:inspector').url() !== undefined;
+}
+
+/** This record promises no terms, so its removal need not be durable. It only breaks a loop of crashes. */
+function createCrashRecord({ call, limitMs, position }: LimitedRun): CallRecord {
+  const fault = { cause: 'crash', limitMs, stack: '' } as const;
+  return { timeMs: Date.now(), terms: [], fault, ...(position ? { position } : { call }) };
+}
+
+const MAX_RECORDS = 32;
+
+/** Adds the call during which the last process has ended to the kept records, and returns all of them. */
+function recoverRecords(files: RecordFiles, logger: Logger): readonly CallRecord[] {
+  const running = files.readRunning();
+  const kept = files.readKept().slice(-MAX_RECORDS);
+  if (!running) return kept;
+  const { call, fault, position } = running;
+  logger.log('warn', 'the last process ended during a call', {
+    index: position?.index,
+    ...call,
+    cause: fault?.cause,
+  });
+  const records = [...kept, { ...running, fault: fault && { ...fault, hasEndedProcess: true } }];
+  try {
+    files.keep(records);
+    files.removeRunning();
+  } catch (thrown) {
+    logger.log('warn', 'could not keep the record of that call', { reason: getErrorMessage(thrown) });
+  }
+  return records;
+}

@@ -1,0 +1,41 @@
+/** A method with more calls per second gets no timeouts at all: protecting a few of them would only cost time. */
+const METHOD_RATE = 250;
+/** The most timeouts per second in the process. They take about 5% of a core. */
+const PROCESS_RATE = 500;
+/** A burst may use the allowance of this many seconds at once. */
+const BURST_SECONDS = 0.4;
+
+/** A token bucket. Its level may be negative, so that it stays empty for as long as its rate is exceeded. */
+class Bucket {
+  readonly #perMs: number;
+  readonly #capacity: number;
+  #level = 0;
+  #updatedMs = -Infinity;
+
+  constructor(perSecond: number) {
+    this.#perMs = perSecond / 1_000;
+    this.#capacity = perSecond * BURST_SECONDS;
+  }
+
+  take(nowMs: number): boolean {
+    const refilled = Math.min(this.#capacity, this.#level + (nowMs - this.#updatedMs) * this.#perMs);
+    this.#level = Math.max(-this.#capacity, refilled - 1);
+    this.#updatedMs = nowMs;
+    return this.#level >= 0;
+  }
+}
+
+/** Decides which runs of a user's code get a timeout of `node:vm`, each of which starts a thread. */
+export class TimeoutBudget {
+  readonly #process = new Bucket(PROCESS_RATE);
+  readonly #methods = new Map<string, Bucket>();
+
+  take(method: string, nowMs: number): boolean {
+    let bucket = this.#methods.get(method);
+    if (!bucket) {
+      bucket = new Bucket(METHOD_RATE);
+      this.#methods.set(method, bucket);
+    }
+    return bucket.take(nowMs) && this.#process.take(nowMs);
+  }
+}

@@ -1,0 +1,225 @@
+/**
+ * # Calls of the user's code
+ *
+ * A call may run out of time, memory or stack on one replica, and not on another. So a replica does not decide by
+ * itself what follows: it passes each call to a {@link CallSupervisor}, which runs it, fails it, or suspends the entry.
+ *
+ * An entry consists of *steps*, each with at most one call. A suspension unwinds the step with an exception, and the
+ * step later starts again from its beginning. So **whatever a step does before its call must be safe to repeat**, and a
+ * call that has a fault must change nothing. Then a replica that has tried a call equals one that has never started it.
+ */
+import {
+  ByteReader,
+  ByteWriter,
+  type CallPosition,
+  compareCallPositions,
+  DecoraftError,
+  detectFault,
+  type Fault,
+  NEVER_INTERRUPTS,
+  type Principal,
+  type RunResult,
+} from '../../../base/index.js';
+import {
+  describeFault,
+  isReservedMachine,
+  isSystemMachine,
+  type MachineId,
+  readMany,
+  type VerdictProposal,
+} from '../../../protocol/index.js';
+import type { PausableWork } from '../pausable.js';
+import type { Section } from '../snapshot/sections.js';
+import { SUSPENDED } from '../entry-result.js';
+
+export interface UserCall {
+  readonly machine: { readonly id: MachineId; readonly name: string; readonly isTransactional: boolean };
+  /** See `CallIdentity.method`. For a call of the log, it must be the same on all replicas. */
+  readonly method: string;
+  readonly key?: string | undefined;
+  readonly principal?: Principal | undefined;
+  readonly session?: number | undefined;
+  readonly args?: Uint8Array | undefined;
+  /** Decodes {@link args}, for the report of a fault. May throw. */
+  readonly reader?: { readonly read?: ((args: Uint8Array) => readonly unknown[]) | undefined } | undefined;
+  /** Whether the call processes the whole state of a single machine, so that it needs higher limits. */
+  readonly isLarge?: boolean;
+}
+
+/** Describes a run of the access rule of an entity, outside of a command. */
+export function describeRule(
+  machine: UserCall['machine'],
+  key: string | undefined,
+  principal?: Principal,
+): UserCall {
+  return { machine, method: `the access rule of ${machine.name}`, key, principal };
+}
+
+/** The result of a call that has run to its end. */
+export type Finished<Value> = Exclude<RunResult<Value>, { readonly kind: 'fault' }>;
+
+export type LoggedResult<Value> =
+  | Finished<Value>
+  | { readonly kind: 'failed'; readonly verdict: VerdictProposal }
+  /** The outcome is not decided yet. `Replica.apply` pauses before the call. */
+  | { readonly kind: 'suspended' };
+
+/** The seam between a replica and the limits of its node. Both methods are synchronous. */
+export interface CallSupervisor {
+  /** Runs a call of the log. Once the result is not `suspended`, it must be the same on all replicas. */
+  runLogged<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value>;
+  /** Runs a call that changes no replicated state. After a fault, the result has a {@link CallFailed}. */
+  runLocal<Value>(call: UserCall, body: () => Value): Finished<Value>;
+}
+
+/** The error of a call that has failed for a fault. It has changed nothing. */
+export class CallFailed extends DecoraftError {
+  constructor(method: string, fault: Fault) {
+    super('ResourceExhausted', describeFault(method, fault), { data: { method, resource: fault.cause } });
+  }
+}
+
+/** Runs a call without a time limit, and fails it after a fault. */
+export function runAlone<Value>({ method }: UserCall, body: () => Value): Finished<Value> {
+  const result = detectFault(body, NEVER_INTERRUPTS);
+  return result.kind === 'fault' ? { kind: 'threw', thrown: new CallFailed(method, result.fault) } : result;
+}
+
+export class UserCalls {
+  /** The default suits a replica without a group, such as that of `testMachine`. */
+  supervisor: CallSupervisor = {
+    runLocal: runAlone,
+    runLogged: (call, _position, body) => runAlone(call, body),
+  };
+  /** Whether the current entry has paused because a call is not decided. */
+  isSuspended = false;
+  /**
+   * The number of calls of the current entry that a verdict names. Each has paused the group. Background work leaves
+   * the rest to later entries when this number rises, so that the commands of clients run in between.
+   */
+  verdictCount = 0;
+  /** The number of commands that have run at this entry. It is here because a repeated step must not count twice. */
+  commandCount = 0;
+  readonly section: Section = {
+    name: 'verdicts',
+    save: () => (this.#failed.length > 0 ? { head: encodePositions(this.#failed) } : undefined),
+    decode: (data) => {
+      const failed = data ? decodePositions(data.head) : [];
+      return () => (this.#failed = failed);
+    },
+    convertForRestore: () => encodePositions([]),
+  };
+  /** The calls that have failed, until the entries of their verdicts are applied. Replicated. */
+  #failed: readonly CallPosition[] = [];
+  #index = 0;
+  #step = 0;
+  #isInCall = false;
+  #nextStep: (() => void) | undefined;
+
+  beginEntry(index: number): void {
+    this.#index = index;
+    this.#step = 0;
+    this.verdictCount = 0;
+    this.commandCount = 0;
+    this.isSuspended = false;
+  }
+
+  /** Runs one step of the entry. Pauses, and starts the step again, for as long as its call is suspended. */
+  *step<Result>(work: () => Result): PausableWork<Result> {
+    const { commandCount } = this;
+    for (;;) {
+      try {
+        const result = work();
+        this.#step += 1;
+        const next = this.#nextStep;
+        this.#nextStep = undefined;
+        if (next) yield* this.step(next);
+        return result;
+      } catch (thrown) {
+        if (thrown !== SUSPENDED) {
+          this.#step += 1;
+          throw thrown;
+        }
+      }
+      this.commandCount = commandCount;
+      this.isSuspended = true;
+      yield;
+      this.isSuspended = false;
+    }
+  }
+
+  /** Makes `work` the step that directly follows the current one: for a further call, after one that has succeeded. */
+  addStep(work: () => void): void {
+    this.#nextStep = work;
+  }
+
+  /**
+   * Runs the call of the current step. Within another call, it only runs `body`.
+   *
+   * @throws What `body` throws; {@link CallFailed}; `SUSPENDED`, which must reach {@link step}.
+   */
+  runLogged<Value>(call: UserCall, body: () => Value): Value {
+    if (this.#isInCall || isOwnMachine(call)) return body();
+    const position = { index: this.#index, step: this.#step };
+    let result: LoggedResult<Value>;
+    this.#isInCall = true;
+    try {
+      result = this.supervisor.runLogged(call, position, body);
+    } finally {
+      this.#isInCall = false;
+    }
+    if (result.kind === 'returned') return result.value;
+    if (result.kind === 'threw') throw result.thrown;
+    if (result.kind === 'suspended') throw SUSPENDED;
+    if (compareCallPositions(result.verdict.position, position) === 0) {
+      this.#failed = [...this.#failed, position];
+      this.verdictCount += 1;
+    }
+    throw new CallFailed(call.method, result.verdict.report);
+  }
+
+  /** Like {@link runLogged}, for a call that only this node runs, such as a query. It is never suspended. */
+  runLocal<Value>(call: UserCall, body: () => Value): Value {
+    if (this.#isInCall || isOwnMachine(call)) return body();
+    this.#isInCall = true;
+    try {
+      const result = this.supervisor.runLocal(call, body);
+      if (result.kind === 'threw') throw result.thrown;
+      return result.value;
+    } finally {
+      this.#isInCall = false;
+    }
+  }
+
+  /**
+   * Applies the entry of a verdict. Its call has failed earlier, because supervisors read verdicts ahead.
+   *
+   * @throws DecoraftError `Corrupted` if this state includes the call. Only `decoraft skip` can cause that.
+   */
+  applyVerdict({ position, report }: VerdictProposal): void {
+    const others = this.#failed.filter((each) => compareCallPositions(each, position) !== 0);
+    if (others.length === this.#failed.length)
+      throw new DecoraftError(
+        'Corrupted',
+        `this node has run ${report.method} in entry ${position.index}, which an operator has skipped since; ` +
+          'restart the node, and if this error remains, restart it with an empty data directory',
+      );
+    this.#failed = others;
+  }
+}
+
+/** The machines of Decoraft have no limits. Those without rollback could not even be stopped. */
+function isOwnMachine({ machine }: UserCall): boolean {
+  return !machine.isTransactional || isSystemMachine(machine.id) || isReservedMachine(machine.id);
+}
+
+function encodePositions(positions: readonly CallPosition[]): Uint8Array {
+  const writer = new ByteWriter().u32(positions.length);
+  for (const { index, step } of positions) writer.u53(index).u32(step);
+  return writer.finish();
+}
+
+function decodePositions(bytes: Uint8Array): readonly CallPosition[] {
+  const reader = new ByteReader(bytes);
+  return readMany(reader, () => ({ index: reader.u53(), step: reader.u32() }));
+}
