@@ -58,7 +58,12 @@ beforeEach(() => {
     reads: { advance: ignore },
     events: { announce: ignore },
     yieldToEventLoop: () => new Promise((resolve) => turns.push(resolve)),
+    soon: setImmediate,
+    containment: { read: ignore, mayApply: () => true, applied: ignore },
+    hasLeader: () => true,
     listener: {
+      caughtUp: ignore,
+      passedAhead: ignore,
       configurationApplied: ignore,
       handleEffects: ignore,
       entriesApplied: ignore,

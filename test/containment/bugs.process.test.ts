@@ -1,0 +1,150 @@
+/** Every kind of bug in every place of user code, on three processes. CI runs each place with one of the bugs. */
+import type { Cluster } from 'decoraft/client';
+import { describeFault } from 'decoraft/internal/protocol';
+import { ClusterAdmin } from 'decoraft/server';
+import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
+import { until } from '../support/node-process.js';
+import { type AppClient, type Bug, BUGS, SECOND_RELEASE } from './buggy-app.js';
+import { BuggyApp, SupervisedCluster } from './supervised-cluster.js';
+
+/** A new user with its own key. */
+interface Caller {
+  readonly key: string;
+  readonly user: Cluster;
+  readonly cart: AppClient;
+}
+
+/** Causes the bug in one place, and returns the error in which the caller or an operator sees it. */
+type Trigger = (bug: Bug, caller: Caller) => Promise<string>;
+
+const PLACES = {
+  command: (bug, { cart }) => getError(cart.add(bug)),
+  'command with an idempotency key': (bug, { cart, key }) => getError(cart.with({ idempotencyKey: key }).add(bug)),
+  'command of a single machine': (bug, { user }) => getError(app.single(user, 'Till').add(bug)),
+  timer: (bug, { cart, key }) => cart.byTimer(bug).then(() => getDeadLetter(key)),
+  message: (bug, { cart, key }) => cart.byMessage(bug).then(() => getDeadLetter(key)),
+  workflow: (bug, { key }) => app.entities(backend, 'Order').get(key).start(bug).then(() => getDeadLetter(key)),
+  index: (bug, { cart }) => getError(cart.arm('index', bug)),
+  'index of a table': (bug, { cart }) => getError(cart.addRow(bug)),
+  'access rule of a command': (bug, { cart }) => cart.arm('access to cmd', bug).then(() => getError(cart.add(''))),
+  'access rule of a query': (bug, { cart }) => cart.arm('access to qry', bug).then(() => getError(cart.read(''))),
+  'access rule of an event': (bug, { cart }) => cart.arm('access to sub', bug).then(() => getError(getFirst(cart.onAdded()))),
+  'access rule of an index': (bug, { user }) => getError(app.entities(user, 'Cart').byName({ prefix: [bug], limit: 1 })),
+  schema: (bug, { cart }) => getError(cart.addChecked(bug)),
+  'snapshot()': (bug, { key }) => getError(getHooked(backend, key).arm('snapshot', bug)),
+  'restore()': (bug, { key }) => getError(getHooked(backend, key).arm('restore', bug)),
+  'restored()': (bug, { key }) => getError(getHooked(backend, key).arm('restored', bug)),
+  async 'sessionEnded()'(bug, { key }) {
+    const client = await cluster.connect();
+    await getHooked(client, key).arm('sessionEnded', bug);
+    await client.close();
+    return getListedFault('hooked.sessionEnded', key);
+  },
+  query: (bug, { cart }) => getError(cart.read(bug)),
+  'live query': (bug, { cart }) => getError(getFirst(cart.live.read(bug))),
+} satisfies Record<string, Trigger>;
+
+type Place = keyof typeof PLACES;
+
+const ALL_PLACES = Object.keys(PLACES) as Place[];
+const ALL_BUGS = Object.keys(BUGS) as Bug[];
+
+let app: BuggyApp;
+let cluster: SupervisedCluster;
+let backend: Cluster;
+let admin: ClusterAdmin;
+let callerCount = 0;
+
+beforeAll(async () => void (app = await BuggyApp.build()));
+afterAll(() => app.project.remove());
+
+it('a bug fails one call in each place, without a restart', async () => {
+  const bugs = ALL_BUGS.filter((bug) => bug !== 'allocation' && bug !== 'growth');
+  await withCluster(async () => {
+    for (const [at, place] of ALL_PLACES.entries()) await expectContained(place, bugs[at % bugs.length]!);
+    expect(cluster.restartCount).toBe(0);
+  });
+});
+
+describe('the whole table', { tags: 'long', timeout: 900_000 }, () => {
+  it.each(ALL_BUGS)('%s fails one call in each place', async (bug) => {
+    await withCluster(async () => {
+      for (const place of ALL_PLACES) await expectContained(place, bug);
+      if (bug !== 'allocation') expect(cluster.restartCount).toBe(0);
+    });
+  });
+
+  it('each bug in a migration or a new index fails only the data that causes it', async () => {
+    await withCluster(async () => {
+      await app.single(backend, 'Note').add('loop');
+      for (const type of ['Note', 'Tag', 'Sheet'])
+        for (const bug of [...ALL_BUGS, 'none']) await app.entities(backend, type).get(bug).add(bug);
+      await app.release(SECOND_RELEASE);
+      for (const node of cluster.nodes) {
+        await node.kill('SIGTERM');
+        await cluster.whenReady();
+      }
+
+      expect(await getListedFault('the migration of note', undefined)).toMatch(BUGS.loop);
+      for (const method of ['the migration or a hook of notes', 'an index of tags', 'the migration of the rows of sheets'])
+        for (const bug of ALL_BUGS) expect(await getListedFault(method, bug), method).toMatch(BUGS[bug]);
+      expect(await app.single(backend, 'Note').count()).toBe('loop'.length);
+      expect(await app.entities(backend, 'Note').get('none').count()).toBe(1);
+      await expect(app.entities(backend, 'Note').get('loop').count()).rejects.toThrow('cannot wake');
+    });
+  });
+});
+
+async function withCluster(story: () => Promise<void>): Promise<void> {
+  cluster = await SupervisedCluster.start(app, { callTimeoutMs: 100, heapMebibytes: 256 });
+  onTestFailed(() => console.log(cluster.output));
+  admin = new ClusterAdmin({ addresses: cluster.addresses, secret: cluster.secret });
+  try {
+    backend = await cluster.connect();
+    await story();
+    await cluster.assertEqualStates();
+    await cluster.assertBackupReplays();
+  } finally {
+    await admin.close();
+    await cluster.close();
+  }
+}
+
+async function expectContained(place: Place, bug: Bug): Promise<void> {
+  const key = `caller-${++callerCount}`;
+  await using user = await cluster.connect(key);
+  const cart = app.entities(user, 'Cart').get(key);
+  await cart.add('');
+  const error = await PLACES[place](bug, { key, user, cart });
+  expect(error, `${bug} in ${place}`).toMatch(new RegExp(`(${BUGS[bug].source}) limit`));
+  // One item and one row, from the call before the bug.
+  const linearizable = { consistency: 'linearizable' };
+  expect(await app.entities(backend, 'Cart').get(key).with(linearizable).count()).toBe(2);
+  expect(await app.single(backend, 'Till').with(linearizable).count()).toBe(0);
+  await cluster.whenReady();
+}
+
+const getHooked = (client: Cluster, key: string): AppClient => app.entities(client, 'Hooked', 'hooked').get(key);
+const getFirst = (items: AsyncIterable<unknown>): Promise<unknown> => items[Symbol.asyncIterator]().next();
+
+async function getError(call: Promise<unknown>): Promise<string> {
+  const error = await call.catch((thrown: unknown) => thrown);
+  expect(String(error)).toContain('ResourceExhausted');
+  return String(error);
+}
+
+function getDeadLetter(key: string): Promise<string> {
+  return until(`${key} has a dead letter`, async () => {
+    const list = await admin.listMessages({ state: 'failed' }).catch(() => undefined);
+    const record = list?.records.find((each) => each.key === key);
+    return record && JSON.stringify(record);
+  });
+}
+
+function getListedFault(method: string, key: string | undefined): Promise<string> {
+  return until(`${method} has failed for ${key}`, async () => {
+    const list = await admin.listFaults().catch(() => undefined);
+    const failed = list?.failed.find((each) => each.method === method && each.key === key);
+    return failed && describeFault(method, failed);
+  }, 180_000);
+}
