@@ -1,7 +1,7 @@
 /** The only file that calls esbuild. Its output never enters a fingerprint. */
 import { compareText } from 'decoraft/internal/base';
 import type { BuildFailure, BuildOptions, buildSync, Metafile, transformSync } from 'esbuild';
-import { createRequire } from 'node:module';
+import { createRequire, SourceMap, type SourceMapPayload } from 'node:module';
 import { basename, dirname, resolve } from 'node:path/posix';
 
 /** On demand: most runs of the generator bundle nothing. */
@@ -18,6 +18,10 @@ export const RELEASE = /\.release(?:\.[cm]?[jt]s)?$/;
 const RELEASES = ['', '.js', '.mjs', '.cjs', '.ts', '.mts', '.cts'].map(
   (extension) => `*.release${extension}`,
 );
+
+/** Replaces `import.meta`, which is a syntax error in the script of a release. */
+export const IMPORT_META = '$$meta';
+const INLINE_MAP = /^\/\/# sourceMappingURL=data:application\/json;base64,(.*)\n(?![^])/m;
 
 /** `@scope/name/file.js` → `@scope/name`. */
 export const getPackageName = (specifier: string): string => /^(?:@[^/]*\/)?[^/]*/.exec(specifier)![0];
@@ -53,11 +57,20 @@ export interface BundleOptions {
   readonly isBuiltIn: boolean;
 }
 
+export interface SourceLine {
+  /** Absolute. */
+  readonly path: string;
+  /** Counts from 1. */
+  readonly line: number;
+}
+
 /** An ES module whose only export is a class. */
 export interface Bundle {
   readonly text: string;
   /** The modules that CommonJS code in it requires. */
   readonly required: readonly string[];
+  /** Takes a position in the text that counts from 0. Returns `undefined` for code that the bundler has added. */
+  readonly findSource: (line: number, column: number) => SourceLine | undefined;
 }
 
 /** @throws Error With the first problem of the bundler. */
@@ -70,7 +83,13 @@ export function bundleClass({
 }: BundleOptions): Bundle {
   const entry = `export { ${exportedName} as default } from ${JSON.stringify(sourcePath)};`;
   const run = (options: BuildOptions, start = '') =>
-    build(start + entry, dirname(sourcePath), { ...options, ...(tsconfig && { tsconfig }) });
+    build(start + entry, dirname(sourcePath), {
+      ...options,
+      ...(tsconfig && { tsconfig }),
+      define: { 'import.meta': IMPORT_META },
+      sourcemap: 'inline',
+      sourcesContent: false,
+    });
   const layers = isBuiltIn ? ['../*/index.js'] : [];
   const own = run({ packages: 'external', external: layers });
   const names = listImports(own.metafile)
@@ -88,7 +107,25 @@ export function bundleClass({
   const { metafile, text } =
     external.length === names.length && !start ? own : run({ external: [...layers, ...external] }, start);
   const required = listImports(metafile).filter(({ kind }) => kind === 'require-call');
-  return { text, required: [...new Set(required.map(({ path }) => path))] };
+  return {
+    ...splitSourceMap(text, dirname(sourcePath)),
+    required: [...new Set(required.map(({ path }) => path))],
+  };
+}
+
+function splitSourceMap(output: string, directory: string): Pick<Bundle, 'findSource' | 'text'> {
+  const [text = '', encoded = ''] = output.split(INLINE_MAP);
+  const map = new SourceMap(JSON.parse(Buffer.from(encoded, 'base64').toString()) as SourceMapPayload);
+  return {
+    text,
+    findSource(line, column) {
+      const entry = map.findEntry(line, column);
+      if (!('generatedLine' in entry) || entry.generatedLine !== line) return undefined;
+      // A source is a URL, in which some characters are escaped.
+      const path = entry.originalSource.replaceAll(/(?:%[\dA-F]{2})+/g, decodeURIComponent);
+      return { path: resolve(directory, path), line: entry.originalLine + 1 };
+    },
+  };
 }
 
 export function toCommonJs(typeScript: string): string {

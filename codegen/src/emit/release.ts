@@ -1,16 +1,27 @@
 import { isBuiltin } from 'node:module';
 import { isAbsolute } from 'node:path';
-import { ts } from 'ts-morph';
-import { type Bundle, isDecoraft, LAYER, RELEASE } from '../bundler.js';
+import { relative } from 'node:path/posix';
+import type { ts } from 'ts-morph';
+import { type Bundle, IMPORT_META, isDecoraft, LAYER } from '../bundler.js';
+import { digest } from '../digest.js';
 import type { Build } from '../releases/plan.js';
+import { listImportedNames, type Script, toScript } from '../releases/script.js';
 import { relativePath } from './imports.js';
 import { emitTableLiteral } from './operations.js';
 import { emitFacts } from './registration.js';
 import { indent, quote } from './source-text.js';
 
+/** The values that a module has without an import, and that a script must receive. */
+const MODULE_VALUES = {
+  [IMPORT_META]: 'import.meta',
+  __dirname: "typeof __dirname === 'string' ? __dirname : undefined",
+  __filename: "typeof __filename === 'string' ? __filename : undefined",
+};
+
 /**
- * Emits a module whose default export is a `Release`. The bundle runs inside a function, because most releases
- * are never needed again. Own names start with `$$`, so that the bundle does not hide them.
+ * Emits a module whose default export is a `Release`. The bundle is a string, so that the compiler and bundler
+ * of the user change neither its behaviour nor its lines. It runs on demand, because most releases are never
+ * needed again. Own names start with `$$`, so that the bundle does not hide them.
  */
 export function emitRelease(build: Build, bundle: Bundle): string {
   const { code, directory, model, version } = build;
@@ -23,12 +34,16 @@ export function emitRelease(build: Build, bundle: Bundle): string {
           )
         : specifier,
     );
-  const { body, className, imports } = splitModule(bundle.text, locate);
+  const locateLayer = (layer: string): string =>
+    locate(isAbsolute(runtime) ? `../${layer}/index.js` : runtime);
+  const script = toScript(bundle);
   // Other modules are optional ones that the bundler has not found.
   const required = bundle.required.filter((name) => isBuiltin(name) || isDecoraft(name, false));
   return [
-    `import { defineOperations as $$define, type Release as $$Release } from ${locate(isAbsolute(runtime) ? '../state-machine/index.js' : runtime)};`,
-    ...imports,
+    emitSourcesComment(build),
+    `import { callGuard as $$guard } from ${locateLayer('base')};`,
+    `import { defineOperations as $$define, runScript as $$run, type Release as $$Release } from ${locateLayer('state-machine')};`,
+    ...script.imports.map((statement) => emitImport(statement, locate)),
     ...required.map(
       (name, at) => `import ${isBuiltin(name) ? '' : '* as '}$$module${at} from ${quote(name)};`,
     ),
@@ -40,9 +55,9 @@ export function emitRelease(build: Build, bundle: Bundle): string {
     '// prettier-ignore',
     'function $$load() {',
     ...(bundle.required.length > 0 ? emitRequire(required) : []),
-    body.trim(),
+    ...emitScript(script, build, bundle),
     '',
-    `return $$define(${className}, ${emitTableLiteral(model, version)}, {`,
+    `return $$define($$run($$script), ${emitTableLiteral(model, version)}, {`,
     ...indent(emitFacts(build)),
     '});',
     '}',
@@ -50,29 +65,49 @@ export function emitRelease(build: Build, bundle: Bundle): string {
   ].join('\n');
 }
 
+/** Identifies the text of the sources, to which the line map of a release refers. */
+export function emitSourcesComment({ model, source }: Build): string {
+  return `// Sources: ${digest(source, Object.values(model.code.sources).toSorted())}`;
+}
+
+function emitImport(statement: ts.ImportDeclaration, locate: (specifier: string) => string): string {
+  const specifier = statement.moduleSpecifier as ts.StringLiteral;
+  return statement.getText().replace(specifier.getText(), () => locate(specifier.text));
+}
+
 function emitRequire(names: readonly string[]): readonly string[] {
   const cases = names.map((name, at) => `if (name === ${quote(name)}) return $$module${at};`);
   return [
-    'function require(name) {',
+    'function $$require(name) {',
     ...indent([...cases, "throw new Error('Cannot find module ' + name);"]),
     '}',
   ];
 }
 
-/** Separates the statements that must stay at the top level. */
-function splitModule(text: string, locate: (specifier: string) => string) {
-  const file = ts.createSourceFile('bundle.js', text, ts.ScriptTarget.Latest);
-  const module = { imports: [] as string[], body: '', className: '' };
-  for (const statement of file.statements) {
-    if (ts.isExportDeclaration(statement)) {
-      module.className = (statement.exportClause as ts.NamedExports).elements[0]!.propertyName!.text;
-    } else if (ts.isImportDeclaration(statement)) {
-      const specifier = statement.moduleSpecifier as ts.StringLiteral;
-      const start = text.slice(statement.getStart(file), specifier.getStart(file));
-      module.body += text.slice(statement.pos, statement.getStart(file)).trimEnd();
-      if (RELEASE.test(specifier.text)) module.body += `\nvar ${/ as (\w+)/.exec(start)![1]};`;
-      else module.imports.push(start + locate(specifier.text) + text.slice(specifier.end, statement.end));
-    } else module.body += statement.getFullText(file);
-  }
-  return module;
+function emitScript(
+  { code, imports, lines, sources }: Script,
+  build: Build,
+  bundle: Bundle,
+): readonly string[] {
+  const variables = [
+    '$$guard',
+    ...imports.flatMap(listImportedNames),
+    ...(bundle.required.length > 0 ? ['require: $$require'] : []),
+    ...Object.entries(MODULE_VALUES).flatMap(([name, value]) =>
+      code.includes(name) ? `${name}: ${value}` : [],
+    ),
+  ];
+  // The directory of a package depends on the package manager.
+  const paths = sources.map((path) => relative(build.root, path).replace(/.*\/(?=node_modules\/)/, ''));
+  return [
+    'const $$script = {',
+    `  release: ${build.code.release},`,
+    `  variables: { ${variables.join(', ')} },`,
+    '  code: `\\',
+    `${code.replaceAll(/[\\`]|\$\{/g, '\\$&')}\`,`,
+    `  sources: [${paths.map((path) => quote(path)).join(', ')}],`,
+    '  lines: `',
+    `${lines.join(' ').replaceAll(/(.{100}\S*) /g, '$1\n')}\`,`,
+    '};',
+  ];
 }

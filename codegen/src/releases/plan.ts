@@ -6,6 +6,7 @@
  *
  * - `plan.ts` places a class after its releases: its number and its ID. `migrations.ts` decides its version.
  * - `losses.ts` and `enums.ts` find data that an edit would lose, and `checks.ts` reports it.
+ * - `script.ts` converts a bundle into the code of a release, with the statements of `guards.ts`.
  * - `release-file.ts` is the format of releases and drafts, and `keep.ts` writes and prunes them.
  */
 import { type Migration, operationText } from 'decoraft/internal/protocol';

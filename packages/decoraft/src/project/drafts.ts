@@ -4,6 +4,7 @@ import { dirname, join } from 'node:path';
 import { compileFunction } from 'node:vm';
 import {
   CALL_METADATA,
+  callGuard,
   contextVariable,
   CURRENT_MEMBER,
   DecoraftError,
@@ -26,6 +27,7 @@ import {
   type MachineClass,
   qry,
   type Release,
+  runScript,
   StateMachine,
   sub,
   table,
@@ -64,7 +66,10 @@ const MAIN_EXPORTS = {
 /** The modules of Decoraft that drafts import. Under tsx or a bundler, `require` would load a second copy. */
 export const OWN_MODULES = new Map<string, object>([
   ['decoraft', MAIN_EXPORTS],
-  ['decoraft/generated/server', { defineOperations, defineService, dependOnKey, invalidateKey }],
+  [
+    'decoraft/generated/server',
+    { callGuard, defineOperations, defineService, dependOnKey, invalidateKey, runScript },
+  ],
 ]);
 
 const classesByPath = new Map<string, MachineClass>();

@@ -1,0 +1,95 @@
+/**
+ * Converts a bundle into the script of a release: the body of a function with guards, and the source of each
+ * line. Decoraft's `source-lines.ts` describes the format, and runs the script.
+ */
+import { ts } from 'ts-morph';
+import { type Bundle, RELEASE, type SourceLine } from '../bundler.js';
+import { emitGuardHelpers, type Insertion, planGuards } from './guards.js';
+
+export interface Script {
+  /** The statements that must stay at the top level of the release. */
+  readonly imports: readonly ts.ImportDeclaration[];
+  readonly code: string;
+  /** Absolute paths. */
+  readonly sources: readonly string[];
+  /** The entry of the line map for each line of the code. */
+  readonly lines: readonly string[];
+}
+
+interface Line {
+  /** Includes the line break. */
+  readonly text: string;
+  /** The bundler joins lines, such as those of a chain of calls. Columns count from 0. */
+  readonly parts: readonly (SourceLine & { readonly column: number })[];
+}
+
+export function toScript(bundle: Bundle): Script {
+  const file = ts.createSourceFile('bundle.js', bundle.text, ts.ScriptTarget.Latest, true);
+  const imports = file.statements.filter(ts.isImportDeclaration);
+  const exported = file.statements.find(ts.isExportDeclaration)!;
+  const className = (exported.exportClause as ts.NamedExports).elements[0]!.propertyName!.text;
+  const insertions = planGuards(file.statements.filter((node) => !isBundlerHelper(node, bundle)));
+  // The bundler gives each of these statements lines of its own.
+  const moved = [...imports, exported].map((node) => ({ start: node.getStart(), end: node.end }));
+  const starts = file.getLineStarts();
+  const body = readLines(file, bundle, insertions).filter(
+    (_, at) => !moved.some(({ end, start }) => starts[at]! >= start && starts[at]! < end),
+  );
+  const omitted = imports.filter(isReleaseImport).flatMap(listImportedNames);
+  const head = [...emitGuardHelpers(insertions), ...omitted.map((name) => `var ${name};`)];
+  const lines = [...head.map((text): Line => ({ text: `${text}\n`, parts: [] })), ...body];
+  return {
+    imports: imports.filter((node) => !isReleaseImport(node)),
+    code: `${lines.map(({ text }) => text).join('')}return ${className};`,
+    ...encodeLines(lines),
+  };
+}
+
+export function listImportedNames({ importClause }: ts.ImportDeclaration): readonly string[] {
+  const bindings = importClause?.namedBindings;
+  const named = bindings && ts.isNamedImports(bindings) ? bindings.elements : [bindings];
+  return [importClause, ...named].flatMap((node) => node?.name?.text ?? []);
+}
+
+function isReleaseImport({ moduleSpecifier }: ts.ImportDeclaration): boolean {
+  return RELEASE.test((moduleSpecifier as ts.StringLiteral).text);
+}
+
+/** Functions such as `__name` always end, so they need guards only if they can catch a fault. */
+function isBundlerHelper(node: ts.Statement, bundle: Bundle): boolean {
+  const { character, line } = node.getSourceFile().getLineAndCharacterOfPosition(node.getStart());
+  const text = node.getText();
+  return text.startsWith('var __') && !text.includes('try {') && !bundle.findSource(line, character);
+}
+
+/** Returns the lines of a bundle with the insertions. Inserted text has the source of the token before it. */
+function readLines(file: ts.SourceFile, bundle: Bundle, insertions: readonly Insertion[]): readonly Line[] {
+  const pending = insertions.toReversed();
+  return file.getLineStarts().map((start, at, starts) => {
+    const parts: Line['parts'][number][] = [];
+    let text = '';
+    for (const { 0: token, index } of file.text.slice(start, starts[at + 1]).matchAll(/\w+| +|[^]/g)) {
+      while (pending.at(-1)?.position === start + index) text += pending.pop()!.text;
+      const source = token.trim() === '' ? undefined : bundle.findSource(at, index);
+      const last = parts.at(-1);
+      if (source && (source.line !== last?.line || source.path !== last.path))
+        parts.push({ ...source, column: last ? text.length : 0 });
+      text += token;
+    }
+    return { text, parts };
+  });
+}
+
+function encodeLines(lines: readonly Line[]): Pick<Script, 'lines' | 'sources'> {
+  const sources = [...new Set(lines.flatMap(({ parts }) => parts.map(({ path }) => path)))];
+  let current = sources[0];
+  const entries = lines.map(({ parts }) => {
+    const texts = parts.map(({ column, line, path }) => {
+      const source = path === current ? '' : `${sources.indexOf(path)}:`;
+      current = path;
+      return `${source}${line}${column > 0 ? `@${column}` : ''}`;
+    });
+    return texts.join('+') || '-';
+  });
+  return { sources, lines: entries };
+}

@@ -1,0 +1,80 @@
+/**
+ * # The lines of released code
+ *
+ * A release keeps its code as a string, which no compiler or bundler changes. That string runs as a script with
+ * a name of its own. So a frame of a stack has the same position in every build, and one map leads to its source.
+ */
+import { stableHash } from '../../../base/index.js';
+import type { MachineClass } from './definition.js';
+
+/** The code in a release file. Old files must keep working, so this is a format. */
+export interface ReleasedScript {
+  /** See `Code.release`. */
+  readonly release: number;
+  /** The values that the code imports, by their names in it. */
+  readonly variables: Readonly<Record<string, unknown>>;
+  /** The body of a function that returns the class. */
+  readonly code: string;
+  /** Paths from the directory of the lock. */
+  readonly sources: readonly string[];
+  /**
+   * One entry for each line of the code, separated by white space:
+   *
+   * - `7` is line 7 of the current source, and `-` is a line without a source.
+   * - `2:7` first makes `sources[2]` the current source. At the start, that is `sources[0]`.
+   * - `7+8@30` is line 7 for the first 30 characters, and then line 8.
+   */
+  readonly lines: string;
+}
+
+/** A part of a line of code that comes from one line of a source. */
+interface LinePart {
+  /** The number of characters before the part. */
+  readonly start: number;
+  /** Such as `src/account.machine.ts:7`. */
+  readonly place: string;
+}
+
+const PART = /(?:(\d+):)?(\d+)(?:@(\d+))?/g;
+const FRAME = /(decoraft-release-\d+-\w+):(\d+):(\d+)(\)?)/g;
+
+/** The scripts that have run, by name. A map is parsed when a stack first needs it. */
+const loaded = new Map<string, { readonly script: ReleasedScript; parts?: readonly LinePart[][] }>();
+
+/** Runs the modules of a release, and returns its class. Called by release files, not by users. */
+export function runScript(script: ReleasedScript): MachineClass {
+  const { code, lines, release, sources, variables } = script;
+  // The ID would not do: two releases with the same ID may differ in their lines.
+  const name = `decoraft-release-${release}-${stableHash([code, sources.join(), lines].join()).toString(16)}`;
+  loaded.set(name, { script });
+  const text = `(function (${Object.keys(variables).join()}) { 'use strict';\n${code}\n})\n//# sourceURL=${name}`;
+  // oxlint-disable-next-line no-eval -- The text is part of the build. `new Function` would add lines of its own.
+  const run = globalThis.eval(text) as (...values: unknown[]) => MachineClass;
+  return run(...Object.values(variables));
+}
+
+/**
+ * Rewrites the frames of loaded releases, as in `at Account.pay (src/account.machine.ts:7) [release 2]`. The
+ * line is that of the source when the release was written. All other text stays as it is.
+ */
+export function toSourceStack(stack: string): string {
+  return stack.replaceAll(FRAME, (frame, name: string, line: string, column: string, end: string) => {
+    const known = loaded.get(name);
+    if (!known) return frame;
+    known.parts ??= parseLines(known.script);
+    // Stacks count from 1, and the head of the function takes the first line.
+    const part = known.parts[Number(line) - 2]?.findLast(({ start }) => start < Number(column));
+    return part ? `${part.place}${end} [release ${known.script.release}]` : frame;
+  });
+}
+
+function parseLines({ lines, sources }: ReleasedScript): readonly LinePart[][] {
+  const entries = lines.trim().split(/\s+/);
+  let path = sources[0];
+  return entries.map((entry) =>
+    Array.from(entry.matchAll(PART), ([, source, line, start = '0']) => {
+      if (source !== undefined) path = sources[Number(source)];
+      return { start: Number(start), place: `${path}:${line}` };
+    }),
+  );
+}

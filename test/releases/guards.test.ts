@@ -1,0 +1,126 @@
+/** The statements that `decoraft release` adds, in a bundle that runs without a node. */
+import { callGuard, MAX_CALL_DEPTH, UNLIMITED_DEPTH } from 'decoraft/internal/base';
+import { runScript, toSourceStack } from 'decoraft/internal/state-machine';
+import { once } from 'node:events';
+import { Worker } from 'node:worker_threads';
+import { afterEach, expect, it } from 'vitest';
+import { bundleClass } from '../../codegen/dist/bundler.js';
+import { toScript } from '../../codegen/dist/releases/script.js';
+import { type Files, Project } from './project.js';
+
+/** Returns a guarded function with this body. */
+function release(body: string, files: Files = {}): (...args: unknown[]) => unknown {
+  const project = new Project({ ...files, 'main.js': `export function main(input) { ${body} }` });
+  try {
+    const options = {
+      exportedName: 'main',
+      isBuiltIn: false,
+      packages: new Set<string>(),
+      tsconfig: undefined,
+    };
+    const { code, lines, sources } = toScript(
+      bundleClass({ ...options, sourcePath: project.path('main.js') }),
+    );
+    const paths = sources.map((path) => path.slice(project.root.length + 1));
+    const variables = { $$guard: callGuard };
+    return runScript({ release: 1, variables, code, sources: paths, lines: lines.join(' ') }) as never;
+  } finally {
+    project.remove();
+  }
+}
+
+afterEach(() => {
+  const { depth } = callGuard;
+  Object.assign(callGuard, {
+    depth: 0,
+    maxDepth: UNLIMITED_DEPTH,
+    fault: undefined,
+    signal: new Int32Array(1),
+  });
+  expect(depth).toBe(0);
+});
+
+it.each([
+  'const f = () => ({ a: 1 }); class A { g = () => this; h = class {} } return [f(), f.name, new A().g.name, new A().h.name]',
+  'function f(a, { b = String(a) } = Object()) { return [this, b, arguments.length] } return [f.length, f.call(1, 2)]',
+  'class A { m() { return 1 } } class B extends A { x = super.m(); constructor() { super(); this.y = new.target.name } } return { ...new B() }',
+  'let n = 0; a: for (const i of [1, 2]) for (;;) if (n++) continue a; else do n++; while (n < 5); return n',
+  'var f; function f() { return 1 } return f()',
+  'try { throw { a: 1 } } catch ({ a }) { return a }',
+  'try { throw undefined } catch { return 1 }',
+  'try { new Array(-1) } catch (error) { throw error } finally { return 2 }',
+  'function* g() { try { yield (yield) + 1 } catch (e) { yield e } finally { yield 9 } } function* h() { return yield* g() } const i = h(); return [i.next(), i.next(1), i.throw(5), i.return(6), i.next()]',
+  'function* g() { yield* [1, 2] } const [first] = g(); return [first, g.constructor.name, g().next()]',
+])('keeps the meaning of %s', (body) => {
+  const plain = runScript({ release: 1, variables: {}, code: body, sources: [], lines: '' });
+  expect(release(body)()).toEqual(plain);
+  expect(callGuard.fault).toBeUndefined();
+});
+
+it.each([
+  'const f = () => input-- && f(); f()',
+  'const f = () => input-- && [0].map(f); f()',
+  'return { get a() { return input-- && this.a } }.a',
+  'return `${{ toString() { return input-- && `${this}` } }}`',
+  'function f(a = input-- && f()) {} f()',
+  'function f({ a = input-- && f({}) }) {} f({})',
+  'class A { a = input-- && new A() } new A()',
+  'function* g() { yield; if (input--) yield* g() } Array.from(g())',
+  'function* g() { yield; if (input--) for (const a of g()) yield a } Array.from(g())',
+])('limits the depth of %s', (body) => {
+  const run = release(body);
+  callGuard.maxDepth = MAX_CALL_DEPTH;
+  run(MAX_CALL_DEPTH - 5);
+  expect(() => run(MAX_CALL_DEPTH)).toThrow(RangeError);
+  expect(callGuard.fault?.stack).toContain('$$enter');
+});
+
+it.each([
+  'const f = () => { try { f() } catch { f() } }; f()',
+  'const f = () => { try { f() } catch ({ message }) { f() } }; f()',
+  'const f = () => { try { f() } finally { return f() } }; f()',
+  'const f = () => f(); for (;;) try { throw 1 } catch { f() } finally { continue }',
+  'try { input(new ArrayBuffer(2 ** 52)) } catch {}',
+])('no handler hides the fault of %s', (body) => {
+  const run = release(body);
+  for (const maxDepth of [MAX_CALL_DEPTH, UNLIMITED_DEPTH]) {
+    Object.assign(callGuard, { maxDepth, fault: undefined });
+    expect(run).toThrow(RangeError);
+    expect(callGuard.fault).toBeInstanceOf(RangeError);
+  }
+});
+
+it('handles other errors while an earlier fault remains', () => {
+  callGuard.fault = new RangeError('earlier');
+  expect(release('try { null.a } catch { input++ } finally { return input }')(1)).toBe(2);
+});
+
+it('another thread stops a loop that the engine has optimised', async () => {
+  const shared = new Int32Array(new SharedArrayBuffer(8));
+  callGuard.signal = shared.subarray(0, 1);
+  const program = `const shared = require('node:worker_threads').workerData;
+    while (Atomics.load(shared, 1) < 1e7);
+    Atomics.store(shared, 0, 1);`;
+  await once(new Worker(program, { eval: true, workerData: shared }), 'online');
+  const run = release('for (let i = 0; ; i = (i + 1) | 0) try { input[1] = i } catch {}');
+  expect(() => run(shared)).toThrow('the call was stopped');
+});
+
+it('maps each frame to its source, also where the bundler has joined lines', () => {
+  const body = [
+    '// A comment.',
+    'return [1]',
+    '.map((a) => String(a))',
+    ".map(require('./a ü.js').fail)",
+    '.join()',
+  ];
+  const run = release(body.join('\n'), { 'a ü.js': '\n\nexport const fail = (a) =>\na.b.c;' });
+  let stack = '';
+  try {
+    run();
+  } catch (error) {
+    stack = toSourceStack((error as Error).stack!);
+  }
+  expect(stack).toMatch(/a ü\.js:4\)? \[release 1]\n.*\n.*at main \(main\.js:4\) \[release 1]/);
+  expect(toSourceStack('at decoraft-release-1-0:3:4')).toBe('at decoraft-release-1-0:3:4');
+});
