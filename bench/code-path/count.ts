@@ -60,7 +60,7 @@ export async function countWork({ tracesSystemCalls = false } = {}): Promise<
 function start(peers: object, ...args: readonly string[]): ChildProcess {
   return fork(getProgramPath('code-path/member'), [JSON.stringify(peers), ...args], {
     execArgv: ['--import', new URL('counters.mjs', import.meta.url).href, ...TYPESCRIPT_FLAGS],
-    env: { ...process.env, NODE_ENV: 'production' },
+    env: { ...process.env, NODE_ENV: 'production', DECORAFT_TEST_UNRELEASED: 'true' },
   });
 }
 

@@ -32,7 +32,13 @@ export class Rig implements AsyncDisposable {
   }
 
   start([program, ...args]: Command, variables: Record<string, string> = {}): Child {
-    const env = { ...process.env, NODE_ENV: 'production', DO_NOT_TRACK: 'true', ...variables };
+    const env = {
+      ...process.env,
+      NODE_ENV: 'production',
+      DECORAFT_TEST_UNRELEASED: 'true',
+      DO_NOT_TRACK: 'true',
+      ...variables,
+    };
     const child = spawn(program, args, { cwd: import.meta.dirname, env });
     const note = (text: unknown) => (this.#errorOutput = (this.#errorOutput + String(text)).slice(-4_000));
     child.on('error', note);

@@ -5,6 +5,7 @@ import { Profiles } from '../../test/security/generated/operations.js';
 import { Hoard, Pile } from '../../test/security/hoard.js';
 
 process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 const [id = '', dataDir = '', peers = ''] = process.argv.slice(2);
 
 await startNode({

@@ -6,6 +6,7 @@ import { Room } from '../../test/entities/generated/operations.js';
 import { Note } from '../state/generated/operations.js';
 
 process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 process.env['DECORAFT_INSECURE'] ??= 'true';
 const [id = '', dataDir = '', peers = '', more = '{}'] = process.argv.slice(2);
 const { hasEntities, placed, ...options } = JSON.parse(more) as Partial<NodeOptions> & {

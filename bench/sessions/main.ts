@@ -125,6 +125,7 @@ async function measure(): Promise<void> {
 }
 
 process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 process.env['DECORAFT_INSECURE'] ??= 'true';
 const [nodeDirectory, nodeAddress] = process.argv.slice(2);
 await (nodeDirectory && nodeAddress ? serve(nodeDirectory, nodeAddress) : measure());

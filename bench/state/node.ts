@@ -9,6 +9,7 @@ import { Customers, Journal, Note, Purchase, Reminder, Till } from './generated/
 import { LinedNote } from './lined-note.js';
 
 process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 if (!process.env['DECORAFT_SECRET']) process.env['DECORAFT_INSECURE'] ??= 'true';
 const [id = '', dataDir = '', peers = '', more = '{}'] = process.argv.slice(2);
 

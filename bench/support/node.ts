@@ -5,6 +5,7 @@ import '../../examples/key-value/src/generated/operations.js';
 
 // As in production: development mode also watches queries, which costs time.
 process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 process.env['DECORAFT_INSECURE'] ??= 'true';
 const [id = '', dataDir = '', peers = '', more = '{}'] = process.argv.slice(2);
 

@@ -121,6 +121,8 @@ function splitSourceMap(output: string, directory: string): Pick<Bundle, 'findSo
     findSource(line, column) {
       const entry = map.findEntry(line, column);
       if (!('generatedLine' in entry) || entry.generatedLine !== line) return undefined;
+      // The bundler maps some of its own tokens to the start of the file.
+      if (entry.originalLine === 0 && entry.originalColumn === 0) return undefined;
       // A source is a URL, in which some characters are escaped.
       const path = entry.originalSource.replaceAll(/(?:%[\dA-F]{2})+/g, decodeURIComponent);
       return { path: resolve(directory, path), line: entry.originalLine + 1 };

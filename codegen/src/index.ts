@@ -34,7 +34,6 @@ export {
   type OpenApiResult,
 } from './project.js';
 export { addRelease, freeze, keepDrafts, prune, listUnreleased, planRelease } from './releases/keep.js';
-export { listChanges } from './releases/losses.js';
-export type { Build } from './releases/plan.js';
+export { type Build, isReleased } from './releases/plan.js';
 export { type KeptCode, readDraft, type ReleaseFile } from './releases/release-file.js';
 export { type StaleFile, staleFiles, writeFiles, type Written } from './write-files.js';

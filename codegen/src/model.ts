@@ -109,7 +109,7 @@ export interface CodeModel {
   readonly migrate: { readonly hash: string; readonly names: ReadonlySet<string> };
   /** The fields that each index may read, by its part of the fingerprint. */
   readonly indexed: Readonly<Record<string, readonly string[]>>;
-  /** A hash of the code that a release runs without an effect on the state: queries and `input` schemas. */
+  /** A hash that also covers code without an effect on the state: queries, roles, schemas and dashboards. */
   readonly queries: string;
   /** The commands of its timers and messages, as `Class.firstName`; `Class.*` if the name is computed. */
   readonly defers: readonly string[];

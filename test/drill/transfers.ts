@@ -22,7 +22,12 @@ const { values } = parseArgs({ options: { transfers: { type: 'string', default: 
 const directory = mkdtempSync(join(tmpdir(), 'decoraft-drill-'));
 const backup = pathToFileURL(join(directory, 'backup')).href;
 const secret = randomBytes(32).toString('base64url');
-Object.assign(process.env, { NODE_ENV: 'production', DECORAFT_BACKUP: backup, DECORAFT_SECRET: secret });
+Object.assign(process.env, {
+  NODE_ENV: 'production',
+  DECORAFT_TEST_UNRELEASED: 'true',
+  DECORAFT_BACKUP: backup,
+  DECORAFT_SECRET: secret,
+});
 const peers = await freePeers();
 const [ids, addresses] = [Object.keys(peers), Object.values(peers)];
 const nodes = new Map<string, NodeProcess>();

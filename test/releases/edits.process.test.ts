@@ -72,12 +72,9 @@ beforeAll(async () => {
   change(({ changes }) => changes);
   refusals = await project.decoraft('generate', 1);
   change(({ refusal }) => refusal?.fix);
-  const list = (isHarmless: true | undefined): string =>
-    ROWS.filter((row) => row.isHarmless === isHarmless)
-      .map(({ folder }) => `${folder}/shop.machine.ts`)
-      .join(' ');
-  await project.decoraft(`release ${list(undefined)}`);
-  await project.decoraft(`generate ${list(true)}`);
+  const lines = (await project.decoraft('release')).split('\n');
+  for (const { folder } of ROWS.filter(({ isHarmless }) => isHarmless))
+    expect(lines.find((line) => line.includes(` ${folder}/`)) ?? '').not.toMatch(/changes (?!no behaviour)/);
   await project.decoraft('release --check');
   builds.after = await project.bundle('node.ts', 'after');
 }, 600_000);

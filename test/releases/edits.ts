@@ -7,7 +7,7 @@ export type Replacement = readonly [before: string, after: string, file?: keyof 
 export interface Edit {
   readonly name: string;
   readonly changes: readonly Replacement[];
-  /** Set if it is deployed without a release. */
+  /** Set if the new code can run the old entries. */
   readonly isHarmless?: true;
   /** The result of `buy` afterwards, if that changes. */
   readonly charge?: number;

@@ -109,12 +109,12 @@ it(
 );
 
 it(
-  'a query that was corrected without a release stays correct during the next upgrade',
+  'a query that was corrected in its release stays correct during the next upgrade',
   { tags: 'long' },
   async () => {
     const masked = `${ADD} @qry get(): string { return 'masked'; }`;
     await edit(masked.replace('masked', 'secret'));
-    await edit(masked, 'generate');
+    await edit(masked);
     await deploy();
     await cluster.during(cluster.node('a').holdUpgrades());
     await edit(masked.replace('+=', '-='));

@@ -113,7 +113,7 @@ export class Swarm {
     let report: SimulationReport | undefined;
     let violation: SeedResult['violation'];
     try {
-      process.env = { ...env, NODE_ENV: this.#mode };
+      process.env = { ...env, NODE_ENV: this.#mode, DECORAFT_TEST_UNRELEASED: 'true' };
       report = await simulateWith(this.#options, this.#extension);
       this.#fresh.replay(listReplicas(this.#stage));
       for (const part of this.#parts)

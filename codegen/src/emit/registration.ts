@@ -1,12 +1,16 @@
 import { compareText } from 'decoraft/internal/base';
+import { readFileSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { createStateTypes } from '../lock/state-types.js';
 import type { NamedClass } from '../model.js';
+import { findNearest } from '../project.js';
 import { readSource } from '../read/fingerprint/modules.js';
-import type { Build } from '../releases/plan.js';
+import { type Build, isReleased } from '../releases/plan.js';
 import { getImportSpecifier, Imports, type OutputFile, relativePath, tableFileName } from './imports.js';
 import { emitErrorCodes, TABLE_NAME } from './operations.js';
 import { emitLiteral, header, indent, propertyName, quote, wrapLines } from './source-text.js';
+
+const OWN_PACKAGE = /^ {2}"name": "(?:decoraft|@decoraft\/collections)"/m;
 
 /**
  * Emits the file that assigns a table to its class and exports the class. Code that imports the class from
@@ -55,11 +59,8 @@ export function emitFacts({
   });
 }
 
-function emitProjectFacts(
-  { model, releases }: Build,
-  { path }: OutputFile,
-  imports: Imports,
-): readonly string[] {
+function emitProjectFacts(build: Build, { path }: OutputFile, imports: Imports): readonly string[] {
+  const { model, releases } = build;
   const names = releases.map((release) => imports.value(release.path, 'default', `release${release.number}`));
   // A node looks for a package from the generated file, where another version may be installed.
   const sources = Object.entries(model.code.sources)
@@ -71,8 +72,17 @@ function emitProjectFacts(
     .toSorted(([one], [other]) => compareText(one, other));
   return [
     ...(names.length > 0 ? [`releases: [${names.join(', ')}],`] : []),
-    ...emitProperties({ sources: Object.fromEntries(sources) }),
+    ...emitProperties({
+      isReleased: isReleased(build) || undefined,
+      isBuiltIn: isBuiltIn(model) || undefined,
+      sources: Object.fromEntries(sources),
+    }),
   ];
+}
+
+function isBuiltIn({ sourcePath }: NamedClass): boolean {
+  const manifest = findNearest(sourcePath, 'package.json');
+  return manifest !== undefined && OWN_PACKAGE.test(readFileSync(manifest, 'utf8'));
 }
 
 function emitProperties(object: object): readonly string[] {

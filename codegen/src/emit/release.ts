@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { isAbsolute } from 'node:path';
 import { relative } from 'node:path/posix';
@@ -67,7 +68,10 @@ export function emitRelease(build: Build, bundle: Bundle): string {
 
 /** Identifies the text of the sources, to which the line map of a release refers. */
 export function emitSourcesComment({ model, source }: Build): string {
-  return `// Sources: ${digest(source, Object.values(model.code.sources).toSorted())}`;
+  // The hashes in the model ignore line breaks.
+  const paths = Object.keys(model.code.sources).filter((path) => isAbsolute(path));
+  const texts = paths.map((path) => readFileSync(path, 'utf8').replaceAll('\r\n', '\n'));
+  return `// Sources: ${digest(source, texts.toSorted())}`;
 }
 
 function emitImport(statement: ts.ImportDeclaration, locate: (specifier: string) => string): string {

@@ -5,11 +5,11 @@ import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { dirname } from 'node:path/posix';
 import { bundleClass, RELEASE, toCommonJs } from '../bundler.js';
-import { emitRelease } from '../emit/release.js';
+import { emitRelease, emitSourcesComment } from '../emit/release.js';
 import type { LockedMachine } from '../lock/lock.js';
 import { writeFiles } from '../write-files.js';
 import { listChanges } from './losses.js';
-import { type Build, findRelease } from './plan.js';
+import { type Build, findRelease, isReleased } from './plan.js';
 import {
   createKeptCode,
   getDraftPath,
@@ -93,22 +93,23 @@ export function listUnreleased(build: Build): readonly string[] | undefined {
   return last && listChanges(last, build);
 }
 
-/** Returns the next release of a machine, or its last one with new queries; `undefined` if that is up to date. */
+/**
+ * Returns the next release of a machine, or its last one with the current queries and line numbers. Returns
+ * `undefined` if the last one is up to date.
+ */
 export function planRelease(build: Build): ReleaseFile | undefined {
-  const last = build.releases.at(-1)?.code;
-  if (last?.id === build.code.id && last.queries === build.code.queries) return undefined;
+  if (isReleased(build) && build.releases.at(-1)!.text.includes(emitSourcesComment(build))) return undefined;
   return toReleaseFile(freeze(build), build.directory, build.code.release);
 }
 
-/** Adds earlier code to the releases in a directory, or its queries. Returns `undefined` if they have both. */
+/** Adds earlier code to the releases in a directory. Returns `undefined` if they have it already. */
 export function addRelease(kept: KeptCode, directory: string): ReleaseFile | undefined {
   const releases = readReleases(directory);
-  const known = findRelease({ releases }, kept.code.id);
-  if (known?.code.queries === kept.code.queries) return undefined;
+  if (findRelease({ releases }, kept.code.id)) return undefined;
   // Its own number keeps it before the releases that have followed it.
   const isTaken = releases.some(({ number }) => number === kept.code.release);
   const number = Math.min(kept.code.release - (isTaken ? 1 : 0), getNextNumber(releases));
-  const release = known ? { ...known, ...kept } : toReleaseFile(kept, directory, number);
+  const release = toReleaseFile(kept, directory, number);
   writeFiles({ files: [release], orphans: [] });
   return release;
 }

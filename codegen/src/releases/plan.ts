@@ -66,8 +66,8 @@ export function planBuild(
   const kept = needsDraft ? readDraft(root, draft.code.id) : undefined;
   if (kept) releases = sortReleases([...releases, toReleaseFile(kept, directory, getNextNumber(releases))]);
   const last = releases.at(-1);
-  const isReleased = last !== undefined && identify(now, last.code.migrations ?? []).id === last.code.id;
-  const migrations = planMigrations(now, releases, { isReleased, repairsMigration });
+  const hasLastId = last !== undefined && identify(now, last.code.migrations ?? []).id === last.code.id;
+  const migrations = planMigrations(now, releases, { isReleased: hasLastId, repairsMigration });
   const { fingerprint, id, version } = identify(now, migrations);
   const { defers, queries } = now.model.code;
   const enums = listStoredEnums(now.model);
@@ -124,6 +124,12 @@ function describeOperations({ operations, types }: LockedClass): readonly string
   return logged
     .map((each) => `${each.id} ${each.kind} ${each.isInternal} ${operationText(each, types)}`)
     .toSorted();
+}
+
+/** Whether the last release has all code of a machine. In production, a node refuses any other build. */
+export function isReleased({ code, releases }: Build): boolean {
+  const last = releases.at(-1)?.code;
+  return last?.id === code.id && last.queries === code.queries;
 }
 
 /** Returns the migrations from a version to that of a build; `undefined` if a release on the way is missing. */

@@ -71,7 +71,7 @@ class Repository extends Workspace {
 }
 
 describe('decoraft release', () => {
-  test('--check refuses stale files, unreleased changes and edited releases, but no additions', async () => {
+  test('--check refuses stale files, unreleased changes and additions, and edited releases', async () => {
     const project = new Repository();
     await project.commit('generate');
     expect(await project.refuse('release', '--check')).toContain('Till has no release');
@@ -79,23 +79,28 @@ describe('decoraft release', () => {
     project.edit('@cmd sell', '@cmd tip(): void { this.sales += 30; } @cmd sell');
     expect(await project.refuse('release', '--check')).toContain('till.operations.ts');
     await project.commit('generate');
-    expect((await project.run('release', '--check')).code).toBe(0);
+    expect(await project.refuse('release', '--check')).toContain('unreleased changes (additions');
     await project.edit('10', '11').commit('generate');
     expect(await project.refuse('release', '--check')).toContain('unreleased changes (command sell)');
     project.edit('+= 10', '+= 11', `releases/till/0001-${first}.release.ts`);
     expect(await project.refuse('release', '--check')).toContain('release-edited');
   });
 
-  test('keeps a committed addition once it changes, which --check demands', async () => {
+  test('writes the last release again for edits that cannot affect the state', async () => {
     const project = new Repository();
+    project.write('unit.js', "export const UNIT = 'cent';");
+    project.edit('import { cmd,', "import { UNIT } from './unit.js'; import { qry, cmd,");
+    project.edit('@cmd sell', "@qry({ roles: ['clerk'] }) unit(): string { return UNIT; } @cmd sell");
     const first = await project.commit('release');
-    const added = await project
-      .edit('@cmd sell', '@cmd tip(): void { this.sales += 30; } @cmd sell')
-      .commit('generate');
-    await project.edit('30', '31').commit('generate');
-    expect(await project.refuse('release', '--check')).toContain('unreleased changes (command tip)');
-    const last = await project.commit('release');
-    expect(project.ids).toEqual([first, added, last]);
+    expect((await project.edit('clerk', 'owner').run('release')).output).toContain('current queries');
+    expect((await project.edit('cent', 'euro', 'unit.js').run('release')).output).toContain(
+      'current queries',
+    );
+    expect((await project.edit('export', '\nexport').run('release')).output).toContain(
+      'current line numbers',
+    );
+    expect((await project.run('release', '--check')).code).toBe(0);
+    expect(project.ids).toEqual([first]);
   });
 
   test.each(['ID', 'revision', 'directory'] as const)(

@@ -21,6 +21,7 @@ import { startS3 } from './servers.mjs';
 const MIB = 1 << 20;
 // In development, nodes repeat every command to check its determinism.
 process.env.NODE_ENV = 'production';
+process.env.DECORAFT_TEST_UNRELEASED = 'true';
 const s3 = await startS3();
 const { proxy } = s3;
 after(() => s3.close());

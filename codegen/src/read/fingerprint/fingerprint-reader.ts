@@ -12,6 +12,7 @@
 import { hashSource, INDEX_PART, toTableIndexPart } from 'decoraft/internal/protocol';
 import { isAbsolute } from 'node:path';
 import { type Project, ts } from 'ts-morph';
+import { getPackageName } from '../../bundler.js';
 import { digest } from '../../digest.js';
 import { GENERATED_MARK } from '../../emit/source-text.js';
 import {
@@ -26,9 +27,9 @@ import { readIndexes } from '../table-reader.js';
 import { Bindings } from './bindings.js';
 import { isMutable, listLoadSteps } from './loading.js';
 import { getName, isStatic, Members } from './members.js';
-import { OpaqueModules } from './modules.js';
+import { OpaqueModules, readSource } from './modules.js';
 import { hasEffects } from './syntax.js';
-import { findOption, Unit, type UnitContext } from './unit.js';
+import { Unit, type UnitContext } from './unit.js';
 
 export const NO_CODE: CodeModel = {
   fingerprint: {},
@@ -44,7 +45,6 @@ export const NO_CODE: CodeModel = {
 
 const HOOKS = ['snapshot', 'restore', 'restored', 'sessionEnded'];
 
-/** Packages that only queries use are neither hashed nor kept. */
 const NO_MODULES = { read: () => ({ hash: '', sources: {}, packages: [], fault: undefined }) };
 
 type Machine = Pick<MachineModel, 'members' | 'name' | 'runtime' | 'state'>;
@@ -75,15 +75,22 @@ export class FingerprintReader {
       isAbsolute(machine.runtime.machine),
     );
     const context = { bindings, members, options: this.#project.getCompilerOptions() };
-    const outline = new Graph({ ...context, modules: NO_MODULES });
-    const graph = new Graph({ ...context, modules: this.#modules }, outline.listWriters());
+    const writers = new Graph({ ...context, modules: NO_MODULES }).listWriters();
+    const graph = new Graph({ ...context, modules: this.#modules }, writers);
     const parts = listParts(machine, members, graph);
     const migrate = graph.close([...members.find('migrate'), ...members.find('migrateRows')]);
     const units = [...new Set([...parts.values(), migrate].flatMap((closure) => closure.units))];
     const modules = units.flatMap((unit) => unit.modules);
+    const packages = new Set([
+      ...[...units, ...modules].flatMap((each) => [...each.packages]),
+      ...graph.bases.packages,
+    ]);
+    const bundled = selectBundled(this.#modules, packages);
+    const whole = closeClass(members, new Graph({ ...context, modules: bundled }, writers));
+    const allUnits = [...units, ...whole.units];
     const files = new Set([
       ...members.classes.map((node) => node.getSourceFile()),
-      ...units.flatMap((unit) => [...unit.files]),
+      ...allUnits.flatMap((unit) => [...unit.files]),
     ]);
     const sources = [...files]
       .filter(({ text }) => !text.startsWith(GENERATED_MARK))
@@ -96,17 +103,14 @@ export class FingerprintReader {
       indexed: Object.fromEntries(
         [...parts].flatMap(([name, { fields }]) => (name.startsWith(INDEX_PART) ? [[name, fields]] : [])),
       ),
-      queries: hashQueries(machine, members, outline),
+      queries: whole.hash,
       defers: [...new Set(units.flatMap(({ defers }) => defers))].toSorted(),
       takesArguments: (members.all.find(ts.isConstructorDeclaration)?.parameters.length ?? 0) > 0,
       sources: Object.fromEntries([
         ...sources,
-        ...modules.flatMap((module) => Object.entries(module.sources)),
+        ...allUnits.flatMap((unit) => unit.modules).flatMap((module) => Object.entries(module.sources)),
       ]),
-      packages: new Set([
-        ...[...units, ...modules].flatMap(({ packages }) => [...packages]),
-        ...graph.bases.packages,
-      ]),
+      packages,
       faults: [...new Set(modules.flatMap(({ fault }) => fault ?? []))],
     };
   }
@@ -184,13 +188,30 @@ function usesThis(node: ts.Node): boolean {
   return node.kind === ts.SyntaxKind.ThisKeyword || ts.forEachChild(node, usesThis) === true;
 }
 
-function hashQueries({ members: operations }: Machine, members: Members, graph: Graph): string {
-  const names = operations
-    .filter(({ decorators }) => decorators[0]?.name === 'qry')
-    .map(({ name }) => name)
-    .toSorted();
-  const inputs = members.all.flatMap((node) => ['input', 'access'].flatMap((name) => findOption(node, name)));
-  return digest(names, graph.close(...names.map((name) => members.find(name)), inputs).hash);
+/** Production runs the whole class from its release, so every member and every option of a decorator counts. */
+function closeClass(members: Members, graph: Graph): Closure {
+  const names = [...new Set(members.all.map(getName))].toSorted();
+  const roots = names.map((name) => members.find(name).flatMap((node) => [node, ...listOptions(node)]));
+  const closure = graph.close(...roots);
+  return { ...closure, hash: digest(members.className, names, closure.hash) };
+}
+
+function listOptions(member: ts.Node): readonly ts.Node[] {
+  const decorators = (ts.canHaveDecorators(member) && ts.getDecorators(member)) || [];
+  return decorators.flatMap(({ expression }) =>
+    ts.isCallExpression(expression) ? expression.arguments : [],
+  );
+}
+
+/** A release imports the installed packages that its fingerprint does not cover, so they need no hash. */
+function selectBundled(modules: OpaqueModules, packages: ReadonlySet<string>): UnitContext['modules'] {
+  return {
+    read(specifier, importer) {
+      const name = getPackageName(specifier);
+      const isInstalled = !name.startsWith('.') && readSource(name, importer) !== '';
+      return isInstalled && !packages.has(name) ? NO_MODULES.read() : modules.read(specifier, importer);
+    },
+  };
 }
 
 /** Code that runs at load time, with the variables that it reaches. */

@@ -317,7 +317,7 @@ function isRequired(node: ts.Node): node is ts.StringLiteralLike {
 }
 
 /** Returns the values of an option in the decorators of a member. */
-export function findOption(member: ts.Node, name: string): readonly ts.ObjectLiteralElementLike[] {
+function findOption(member: ts.Node, name: string): readonly ts.ObjectLiteralElementLike[] {
   return ((ts.canHaveDecorators(member) && ts.getDecorators(member)) || [])
     .flatMap(({ expression }) =>
       ts.isCallExpression(expression) ? expression.arguments.filter(ts.isObjectLiteralExpression) : [],

@@ -1,12 +1,10 @@
 /** Finds code that may have been deployed without a release: among the drafts, in git, or in another checkout. */
 import {
-  type Build,
   freeze,
   generate,
   type GenerateOptions,
   isLockedMachine,
   type KeptCode,
-  listChanges,
   LOCK_FILE_NAME,
   type LockedMachine,
   readDraft,
@@ -21,18 +19,10 @@ import { findCommit, git } from '../git.js';
 import { describeProblem } from '../report.js';
 
 const ID = /^[\da-f]{12}$/;
-/** How far back the history of the lock is searched for additions. */
-const MAX_COMMITS = 50;
-
-type History = readonly (LockedMachine & { readonly commit: string })[];
-
-const isEdited = ({ code, releases }: Build): boolean =>
-  releases.length > 0 && releases.at(-1)!.code.id !== code.id;
 
 export class EarlierCode {
   readonly #options: GenerateOptions;
   readonly #root: string;
-  #history: History | undefined;
 
   constructor(options: GenerateOptions & { readonly lockPath: string }) {
     this.#options = options;
@@ -55,49 +45,12 @@ export class EarlierCode {
     );
   }
 
-  /** Returns the code that needed no release, and so may be running: additions, queries and `input` schemas. */
-  findUnreleased(builds: readonly Build[]): readonly KeptCode[] {
-    const additions = this.findAdditions(builds);
-    return builds.filter(isEdited).flatMap((build) => {
-      const { id, queries } = (additions.get(build) ?? build.releases.at(-1)!).code;
-      const committed = this.#readHistory().find(({ code }) => code.id === id);
-      if (committed && !additions.has(build) && committed.code.queries === queries) return [];
-      const found = committed ? this.#readCommit(committed.commit) : [readDraft(this.#root, id) ?? []].flat();
-      return found.filter(({ code }) => code.id === id);
-    });
-  }
-
-  /**
-   * Returns the last committed code that has only added to the last release of a machine, if the build cannot run
-   * its entries. Such code needed no release, so it may be running.
-   */
-  findAdditions(builds: readonly Build[]): ReadonlyMap<Build, LockedMachine> {
-    const pairs = builds.filter(isEdited).flatMap((build) => {
-      const last = build.releases.at(-1)!;
-      const since = this.#readHistory().filter(
-        ({ code }) => code.releases === build.code.releases && code.release > last.number,
-      );
-      const added = since.find(
-        (locked) => listChanges(last, locked).length === 0 && listChanges(locked, build).length > 0,
-      );
-      return added && listChanges(added, last).length > 0 ? [[build, added] as const] : [];
-    });
-    return new Map(pairs);
-  }
-
   #findById(id: string): readonly KeptCode[] | undefined {
     const draft = readDraft(this.#root, id);
     if (draft) return [draft];
     const hasId = ({ code }: LockedMachine): boolean => code.id === id;
     const commit = this.#log('--all', '--reflog', `-S${id}`).find((each) => this.#readLock(each).some(hasId));
     return commit === undefined ? undefined : this.#readCommit(commit).filter(hasId);
-  }
-
-  /** Returns the recent entries of the lock, the newest first. */
-  #readHistory(): History {
-    return (this.#history ??= this.#log(`-${MAX_COMMITS}`).flatMap((commit) =>
-      this.#readLock(commit).map((locked) => ({ ...locked, commit })),
-    ));
   }
 
   #log(...filters: readonly string[]): readonly string[] {

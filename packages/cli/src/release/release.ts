@@ -6,8 +6,8 @@ import {
   type GenerateResult,
   type Generator,
   isLockedMachine,
+  isReleased,
   type KeptCode,
-  listChanges,
   listUnreleased,
   type LockedMachine,
   matchClasses,
@@ -82,8 +82,7 @@ async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: T
   const options = { ...toGenerateOptions(patterns, flags, terminal), lockPath: findLockPath(terminal.cwd) };
   const generator = createGenerator({ ...options, repairsMigration: flags.repair ?? false });
   const result = generator.generate();
-  const earlier = new EarlierCode(options);
-  if (flags.check) return check(result, earlier, terminal);
+  if (flags.check) return check(result, terminal);
   if (flags.prune !== undefined) {
     if (reportProblems(result, terminal)) return EXIT.failed;
     const lock = readReleasedLock(flags.prune, {
@@ -95,8 +94,8 @@ async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: T
     return write(generator.generate(), terminal, true);
   }
   // Before the problems are reported: the earlier code may solve them.
-  if (result.builds.length > 0) {
-    const found = flags.from === undefined ? earlier.findUnreleased(result.builds) : earlier.find(flags.from);
+  if (flags.from !== undefined && result.builds.length > 0) {
+    const found = new EarlierCode(options).find(flags.from);
     for (const kept of found) keepEarlier(kept, result.builds, terminal);
   }
   return release(generator, terminal);
@@ -126,25 +125,24 @@ function release(generator: Generator, terminal: Terminal): ExitCode {
 function describeRelease(build: Build): string {
   const changed = listUnreleased(build);
   if (!changed) return 'is the first';
+  if (isReleased(build)) return 'now has the current line numbers';
   if (build.releases.at(-1)!.code.id === build.code.id) return 'now has the current queries';
   return changed.length > 0 ? `changes ${changed.join(', ')}` : 'changes no behaviour';
 }
 
-function check(result: GenerateResult, earlier: EarlierCode, terminal: Terminal): ExitCode {
+function check(result: GenerateResult, terminal: Terminal): ExitCode {
   if (reportProblems(result, terminal) || reportStale(result, staleFiles(result), terminal))
     return EXIT.failed;
-  const additions = earlier.findAdditions(result.builds);
-  const unreleased = result.builds.filter(
-    (build) => additions.has(build) || listUnreleased(build)?.length !== 0,
-  );
-  for (const build of unreleased) {
-    const added = additions.get(build);
-    const changed = (added ? listChanges(added, build) : listUnreleased(build))?.join(', ');
-    terminal.printError(
-      `${build.name} has ${changed ? `unreleased changes (${changed})` : 'no release'}: run \`npx decoraft release\`.`,
-    );
-  }
+  const unreleased = result.builds.filter((build) => !isReleased(build));
+  for (const build of unreleased)
+    terminal.printError(`${build.name} has ${describeUnreleased(build)}: run \`npx decoraft release\`.`);
   return unreleased.length > 0 ? EXIT.failed : EXIT.done;
+}
+
+function describeUnreleased(build: Build): string {
+  const changed = listUnreleased(build);
+  if (!changed) return 'no release';
+  return `unreleased changes (${changed.join(', ') || 'additions, types, queries or options'})`;
 }
 
 function keepEarlier(kept: KeptCode, builds: readonly Build[], { cwd, print, printError }: Terminal): void {

@@ -7,7 +7,7 @@ import { dirname, join } from 'node:path';
 import { DecoraftError, getErrorMessage, type Logger } from '../base/index.js';
 import { hashSource } from '../protocol/index.js';
 import { type ClassDefinition, listGeneratedClasses } from '../state-machine/index.js';
-import { findNearest, toPath } from './paths.js';
+import { toPath } from './paths.js';
 
 const FILE_NAME = 'compiled-code';
 
@@ -39,8 +39,8 @@ export function checkCompiledCode(dataDir: string, logger: Logger): () => void {
   const stale = added.find(({ generated }) => noted.some((line) => line.startsWith(generated)))?.name;
   if (stale !== undefined) {
     const message =
-      `the compiled code of ${stale} has changed, but its generated files have not, so old entries would run through ` +
-      `new code; run \`npx decoraft release\` and build again. If only the compiler has changed, delete ${path}`;
+      `the compiled code of ${stale} has changed, but its generated files have not; ` +
+      `run \`npx decoraft release\` and build again. If only the compiler has changed, delete ${path}`;
     throw new DecoraftError('SchemaMismatch', message, { data: { stale } });
   }
   return () => {
@@ -55,16 +55,19 @@ export function checkCompiledCode(dataDir: string, logger: Logger): () => void {
   };
 }
 
-function readCompiled({ origin = '', sources = {}, table }: ClassDefinition): readonly CompiledClass[] {
-  if (!/\.operations\.[cm]?js$/.test(origin)) return [];
-  const directory = dirname(toPath(origin));
+function readCompiled({
+  isBuiltIn,
+  origin = '',
+  sources = {},
+  table,
+}: ClassDefinition): readonly CompiledClass[] {
   // The user cannot generate the classes of Decoraft.
-  if (/"name": "@?decoraft["/]/.test(read(findNearest(directory, 'package.json')))) return [];
+  if (isBuiltIn || !/\.operations\.[cm]?js$/.test(origin)) return [];
+  const directory = dirname(toPath(origin));
   const files = Object.keys(sources).filter((source) => source.startsWith('.'));
   const code = files.map((source) => read(join(directory, source.replace(/tsx?$/, 'js'))));
   const generated = `${table.machine} ${hashSource(JSON.stringify(sources))} `;
   return [{ name: table.machine, generated, line: generated + hashSource(code.join()) }];
 }
 
-const read = (path: string | undefined): string =>
-  path && existsSync(path) ? readFileSync(path, 'utf8') : '';
+const read = (path: string): string => (existsSync(path) ? readFileSync(path, 'utf8') : '');

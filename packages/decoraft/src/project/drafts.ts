@@ -36,6 +36,7 @@ import {
   workflow,
 } from '../state-machine/index.js';
 import { findNearest, toPath } from './paths.js';
+import { isProduction } from './production.js';
 
 const MAIN_EXPORTS = {
   CALL_METADATA,
@@ -76,6 +77,7 @@ const classesByPath = new Map<string, MachineClass>();
 
 /** See `Project.findDraft`. */
 export function findDraft({ origin }: ClassDefinition, id: string): MachineClass | undefined {
+  if (isProduction()) return undefined;
   // The ID comes from a log or a backup, which must not choose any other file.
   if (origin === undefined || !/^[\da-f]+$/.test(id)) return undefined;
   const lock = findNearest(dirname(toPath(origin)), LOCK_FILE_NAME);

@@ -6,12 +6,14 @@
  *
  * - `sources.ts` refuses a class that was edited after the generator has computed its fingerprint.
  * - `compiled.ts` does the same for the output of `tsc`, by the builds that have run before.
- * - `drafts.ts` loads code that was never released, so that an edit needs no release to keep the data.
+ * - `production.ts` decides which classes run only from their releases.
+ * - `drafts.ts` loads code that was never released, so that an edit in development keeps the data.
  */
 import type { Project } from '../state-machine/index.js';
 import { findDraft } from './drafts.js';
+import { requiresRelease } from './production.js';
 import { assertGenerated } from './sources.js';
 
 export { checkCompiledCode } from './compiled.js';
 
-export const localProject: Project = { assertGenerated, findDraft };
+export const localProject: Project = { assertGenerated, findDraft, requiresRelease };

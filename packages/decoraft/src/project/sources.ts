@@ -4,6 +4,7 @@ import { DecoraftError } from '../base/index.js';
 import { hashSource } from '../protocol/index.js';
 import type { ClassDefinition } from '../state-machine/index.js';
 import { findNearest, toPath } from './paths.js';
+import { isProduction } from './production.js';
 
 /** Later edits do not reach a class that is loaded already. */
 const checked = new WeakSet<ClassDefinition>();
@@ -23,7 +24,8 @@ export function assertGenerated(definition: ClassDefinition): void {
   const stale = Object.keys(sources).find((source) => (read(source) ?? sources[source]) !== sources[source]);
   if (stale === undefined) return void checked.add(definition);
   const subject = stale.startsWith('.') ? join(dirname(path), stale) : `the package ${stale}`;
-  const message = `${subject} has changed since ${table.machine} was generated; run \`npx decoraft generate\``;
+  const command = isProduction() ? 'release' : 'generate';
+  const message = `${subject} has changed since ${table.machine} was generated; run \`npx decoraft ${command}\``;
   throw new DecoraftError('SchemaMismatch', message, { data: { stale } });
 }
 

@@ -35,7 +35,8 @@ const IN_MEMORY = ':memory:';
  * Starts a node in this process, with the system clock, files and WebSockets. {@link assembleNode} accepts
  * other ones. Omitted options come from `DECORAFT_ID`, `DECORAFT_PEERS`, `DECORAFT_DATA`, `DECORAFT_LISTEN`,
  * `DECORAFT_ADVERTISE`, `DECORAFT_SECRET`, `DECORAFT_INSECURE` and `DECORAFT_BACKUP`. With
- * `NODE_ENV=production`, the node needs authentication or `insecure: true`.
+ * `NODE_ENV=production`, the node needs authentication or `insecure: true`, and runs only the code that
+ * `decoraft release` has kept.
  *
  * @throws DecoraftError `InvalidArgument`, `Corrupted`, `DiskFailed`, `Unavailable` if the port is in use,
  *   `SchemaMismatch` if the stored data does not fit the machines, `Unimplemented` if it has a format or

@@ -10,6 +10,7 @@ import {
 } from '../../../protocol/index.js';
 import type { StateMachine } from '../../api/machine.js';
 import type { RegisteredMachine } from '../machines/registration.js';
+import { getOriginal } from '../machines/released-instance.js';
 
 /**
  * Returns the key of an event with its parameters.
@@ -78,7 +79,9 @@ export function selectEvent(
       `observe: machine must be a registered machine or its name, got ${String(machine)}`,
     );
   }
-  const found = [...registered].find(({ instance, name }) => name === machine || instance === machine);
+  const found = [...registered].find(({ instance, name }) =>
+    [name, instance, getOriginal(instance)].includes(machine),
+  );
   if (!found) {
     const message = typeof machine === 'string' ? machine : `of class ${machine.constructor.name}`;
     throw new DecoraftError('NotFound', `no machine ${message} is registered on this node`);

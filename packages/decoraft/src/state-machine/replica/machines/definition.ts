@@ -32,6 +32,10 @@ export interface MachineFacts {
   readonly takesArguments?: boolean;
   /** The oldest first. */
   readonly releases?: readonly Release[];
+  /** Whether the last release has all code of the class, including its queries. */
+  readonly isReleased?: boolean;
+  /** Whether the class is part of Decoraft, so that it runs from its package in production too. */
+  readonly isBuiltIn?: boolean;
   readonly sources?: Sources;
 }
 
@@ -91,6 +95,10 @@ function findCallerFile(): string | undefined {
   } finally {
     Reflect.set(Error, 'prepareStackTrace', original);
   }
+}
+
+export function findDefinition({ prototype }: Pick<Function, 'prototype'>): ClassDefinition | undefined {
+  return definitions.get(prototype as object);
 }
 
 /** @throws DecoraftError `InvalidArgument` that names the missing import. */

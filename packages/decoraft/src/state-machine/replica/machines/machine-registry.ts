@@ -6,10 +6,12 @@ import type { Features } from '../seams.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
 import type { TableOpener } from '../tables/open-tables.js';
 import type { Receiver } from '../timer-scheduler.js';
+import { findDefinition } from './definition.js';
 import { createInspector, type StateInspector } from './inspector.js';
 import type { InstanceKeys, Instances } from './instances.js';
 import { type ActivatedOperations, ActivatedVersions, type RunnableVersion } from './machine-versions.js';
 import { type RegisteredMachine, validateBuiltInMachine, validateMachine } from './registration.js';
+import { createReleasedInstance } from './released-instance.js';
 import { createSingleInstance } from './single-instance.js';
 import { VersionedMachine, type VersionedMachineOptions } from './versioned-machine.js';
 
@@ -37,7 +39,8 @@ export class MachineRegistry {
   }
 
   /** See `ReplicaCore.register`. */
-  register(name: string, instance: StateMachine): void {
+  register(name: string, original: StateMachine): void {
+    const instance = this.#selectInstance(original);
     const newest = validateMachine(name, instance, getEntityOptions(instance));
     const { id } = newest;
     const other = isReservedMachine(id) ? undefined : this.#machines.get(id);
@@ -124,6 +127,16 @@ export class MachineRegistry {
   /** The machines that have state, sorted by ID: the order is the same on every replica. */
   active(): readonly RunnableVersion[] {
     return this.activations.all.map(({ machine }) => this.#machines.get(machine)!.active);
+  }
+
+  /** Returns the instance that runs for one that the program has passed. */
+  #selectInstance(original: StateMachine): StateMachine {
+    const { project } = this.#options;
+    const definition = findDefinition(original.constructor);
+    // The validation reports a class without a definition.
+    if (!project || !definition) return original;
+    project.assertGenerated(definition);
+    return project.requiresRelease(definition) ? createReleasedInstance(original) : original;
   }
 
   #add(newest: RegisteredMachine): void {

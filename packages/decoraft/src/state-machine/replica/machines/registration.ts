@@ -179,6 +179,12 @@ export function validateMachine(
   };
 }
 
+/** Compares only the decorators with the generated table, and runs no method. Throws like {@link validateMachine}. */
+export function assertGeneratedMembers(instance: StateMachine): void {
+  const { name } = instance.constructor;
+  assertTableUpToDate(name, mergeTags(name, getMemberTags(instance)), getOperations(instance).operations);
+}
+
 /** Returns the operations of a machine as clients call them: those of entities take a key. */
 export function getHostedOperations(machine: StateMachine): OperationTable {
   const table = getOperations(machine);

@@ -21,13 +21,16 @@ import {
   hasBehaviour,
 } from './mismatches.js';
 import { type RegisteredMachine, validateMachine } from './registration.js';
+import { getOriginal } from './released-instance.js';
 import type { MigrationStep } from './row-migration.js';
 
 /** The port to the project in which a node may run. */
 export interface Project {
   /** @throws DecoraftError `SchemaMismatch` if a source of the class has changed since the generator read it. */
   assertGenerated(definition: ClassDefinition): void;
-  /** Returns the code with this ID, if the generator has seen it in the project of a class. */
+  /** Whether a class may run only from its releases. */
+  requiresRelease(definition: ClassDefinition): boolean;
+  /** Returns the code with this ID in development, if the generator has seen it in the project of a class. */
   findDraft(definition: ClassDefinition, id: string): MachineClass | undefined;
 }
 
@@ -44,7 +47,7 @@ type Start = Pick<OperationTable, 'arguments' | 'version'>;
 export class VersionedMachine {
   readonly id: MachineId;
   readonly name: string;
-  /** The class that was registered. */
+  /** The class that was registered, or in production its last release. */
   readonly newest: RunnableVersion;
   readonly #options: VersionedMachineOptions;
   readonly #definition: ClassDefinition;
@@ -55,8 +58,7 @@ export class VersionedMachine {
 
   constructor(newest: RegisteredMachine, options: VersionedMachineOptions) {
     this.#options = options;
-    this.#definition = getDefinition(newest.instance.constructor);
-    options.project?.assertGenerated(this.#definition);
+    this.#definition = getDefinition(getOriginal(newest.instance).constructor);
     this.id = newest.id;
     this.name = newest.name;
     this.#active = this.newest = options.connect(newest);
