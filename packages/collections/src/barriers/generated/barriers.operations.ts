@@ -34,6 +34,7 @@ export const Barriers: typeof Source = defineOperations(Source, TABLE, {
       hooks: '91429e05ec3e',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/wait-line.ts': 'be049659',

@@ -13,6 +13,7 @@ export const Channels: typeof Source = defineOperations(Source, TABLE, {
       hooks: '070aec2b903f',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../channels.machine.ts': '3b37d306',
   },

@@ -22,6 +22,7 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
       hooks: '070aec2b903f',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../counter.machine.ts': '3b9430bb',
   },

@@ -37,9 +37,14 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
       hooks: '885986c96555',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',
+    '../../support/count-bytes.ts': '7ad42941',
+    '../../support/dashboard-support.ts': '97d3fe42',
     '../../support/data.ts': 'f1ca5441',
+    '../../support/listing.ts': '55ee346a',
+    '../cron-dashboard.ts': '7bbba1ca',
     '../cron-jobs.machine.ts': 'f250482f',
   },
 });

@@ -31,6 +31,7 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
       hooks: '78095bc10289',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../../support/wait-line.ts': 'be049659',
     '../elections.machine.ts': '0cfcca92',

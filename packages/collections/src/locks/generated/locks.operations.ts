@@ -34,8 +34,13 @@ export const Locks: typeof Source = defineOperations(Source, TABLE, {
       hooks: '69979033150d',
     },
   },
+  isBuiltIn: true,
   sources: {
+    '../../support/checks.ts': '8f87f340',
+    '../../support/count-bytes.ts': '7ad42941',
+    '../../support/listing.ts': '55ee346a',
     '../../support/wait-line.ts': 'be049659',
+    '../locks-dashboard.ts': '90018735',
     '../locks.machine.ts': 'daebc853',
   },
 });

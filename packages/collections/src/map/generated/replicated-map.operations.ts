@@ -48,8 +48,10 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
       hooks: '26f134d9f9e8',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',
+    '../../support/count-bytes.ts': '7ad42941',
     '../../support/entry-ends.ts': 'ac4b205b',
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': 'b2c6165d',

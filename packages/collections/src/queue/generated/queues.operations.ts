@@ -74,12 +74,15 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
       hooks: '9672d2d4b0d3',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/copy-with.ts': '48ac5481',
     '../../support/count-bytes.ts': '7ad42941',
+    '../../support/dashboard-support.ts': '97d3fe42',
     '../../support/data.ts': 'f1ca5441',
     '../../support/entry-ends.ts': 'ac4b205b',
+    '../../support/listing.ts': '55ee346a',
     '../../support/sorted-keys.ts': 'b2c6165d',
     '../../support/wait-line.ts': 'be049659',
     '../activity.ts': 'a90a506a',
@@ -88,6 +91,7 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
     '../queue-items.ts': '1b473462',
     '../queue-state.ts': '702f0795',
     '../queue-transitions.ts': 'e09a423c',
+    '../queues-dashboard.ts': 'b4977222',
     '../queues.machine.ts': '926053a0',
   },
 });

@@ -25,6 +25,7 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
       hooks: '110d5fbda8b7',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/entry-ends.ts': 'ac4b205b',

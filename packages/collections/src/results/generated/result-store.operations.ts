@@ -40,6 +40,7 @@ export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
       hooks: '90bd697e607d',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/copy-with.ts': '48ac5481',

@@ -32,6 +32,7 @@ export const Semaphores: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'e9d12b8765fc',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/wait-line.ts': 'be049659',

@@ -27,7 +27,10 @@ export const ReplicatedSet: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'cf45f9f22012',
     },
   },
+  isBuiltIn: true,
   sources: {
+    '../../support/checks.ts': '8f87f340',
+    '../../support/count-bytes.ts': '7ad42941',
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': 'b2c6165d',
     '../replicated-set.machine.ts': '88221257',

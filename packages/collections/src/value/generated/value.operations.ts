@@ -27,6 +27,7 @@ export const Value: typeof Source = defineOperations(Source, TABLE, {
       hooks: '070aec2b903f',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../value.machine.ts': '2f5fbad5',

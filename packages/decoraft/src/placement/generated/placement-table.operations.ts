@@ -37,6 +37,7 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'd08928d98354',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../placement-table.machine.ts': '98cbe3be',
     '../splits.ts': '6649591b',

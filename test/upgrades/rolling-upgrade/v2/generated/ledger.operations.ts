@@ -35,6 +35,7 @@ export const Ledger: typeof Source = defineOperations(Source, TABLE, {
     ],
   },
   releases: [release1, release2],
+  isReleased: true,
   sources: {
     '../ledger.machine.ts': '109d490b',
   },

@@ -33,6 +33,7 @@ export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
       hooks: '070aec2b903f',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../member-registry.machine.ts': 'da896253',
     '../membership-state.ts': 'c881e963',

@@ -13,6 +13,7 @@ export const Configuration: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   takesArguments: true,
+  isBuiltIn: true,
   sources: {
     '../configuration.machine.ts': '24be2a29',
   },

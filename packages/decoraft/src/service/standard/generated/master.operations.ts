@@ -13,6 +13,7 @@ export const Master: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   takesArguments: true,
+  isBuiltIn: true,
   sources: {
     '../master.machine.ts': '92e379c7',
   },

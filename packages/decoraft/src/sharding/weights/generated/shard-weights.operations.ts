@@ -23,6 +23,7 @@ export const ShardWeights: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'd08928d98354',
     },
   },
+  isBuiltIn: true,
   sources: {
     '../../ring.ts': '3c747ed4',
     '../shard-weights.machine.ts': 'cd1a91f2',

@@ -1,5 +1,5 @@
 // Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.
-// Checksum: b20f5ccd6015
+// Checksum: a6791f366b8f
 // @ts-nocheck
 /* eslint-disable */
 //| {
@@ -28,14 +28,16 @@
 //|           "field total": "731e8a229f21",
 //|           "hooks": "d08928d98354"
 //|         },
-//|         "queries": "c12301e2fd49",
+//|         "queries": "4c049a3e7597",
 //|         "defers": []
 //|       }
 //|     }
 //|   ]
 //| }
 
-import { defineOperations as $$define, type Release as $$Release } from 'decoraft/generated/server';
+// Sources: ca777e85a2df
+import { callGuard as $$guard } from 'decoraft/generated/server';
+import { defineOperations as $$define, runScript as $$run, type Release as $$Release } from 'decoraft/generated/server';
 import { cmd, qry, StateMachine } from 'decoraft';
 
 let $$class;
@@ -44,6 +46,15 @@ export default $$release;
 
 // prettier-ignore
 function $$load() {
+const $$script = {
+  release: 1,
+  variables: { $$guard, cmd, qry, StateMachine },
+  code: `\
+const $$enter = () => {
+  if (++$$guard.depth > $$guard.maxDepth || $$guard.signal[0] !== 0)
+    try { $$guard.stop(); } finally { $$guard.depth--; }
+};
+const $$nest = (run) => { $$enter(); try { return run(); } finally { $$guard.depth--; } };
 var __defProp = Object.defineProperty;
 var __getOwnPropDesc = Object.getOwnPropertyDescriptor;
 var __name = (target, value) => __defProp(target, "name", { value, configurable: true });
@@ -62,18 +73,18 @@ var Ledger = class extends StateMachine {
     __name(this, "Ledger");
   }
   total = 0;
-  times = /* @__PURE__ */ new Map();
-  add(id, amount) {
+  times = /* @__PURE__ */ $$nest(() => (new Map()));
+  add(id, amount) { $$enter(); try {
     this.times.set(id, (this.times.get(id) ?? 0) + 1);
     this.total += amount;
     return this.total;
-  }
-  sum() {
+  } finally { $$guard.depth--; } }
+  sum() { $$enter(); try {
     return this.total;
-  }
-  additions() {
+  } finally { $$guard.depth--; } }
+  additions() { $$enter(); try {
     return this.times;
-  }
+  } finally { $$guard.depth--; } }
 };
 __decorateClass([
   cmd
@@ -84,8 +95,14 @@ __decorateClass([
 __decorateClass([
   qry
 ], Ledger.prototype, "additions", 1);
+return Ledger;`,
+  sources: ['upgrades/rolling-upgrade/v1/ledger.machine.ts'],
+  lines: `
+- - - - - - - - - - - - - - - - - - 4 4 4 4 5 6 13 14 15 16 17 19 20 21 24 25 26 27 13 13 13+4@3+13@10
+19 19 19+4@3+19@10 24 24 24+4@3+24@10 -`,
+};
 
-return $$define(Ledger, `
+return $$define($$run($$script), `
 machine Ledger
 cmd add(id: string, amount: number): number
 qry sum(): number

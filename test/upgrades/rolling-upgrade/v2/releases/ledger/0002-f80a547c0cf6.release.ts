@@ -1,5 +1,5 @@
 // Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.
-// Checksum: 578e765dd0c5
+// Checksum: 99e96ae0ef77
 // @ts-nocheck
 /* eslint-disable */
 //| {
@@ -42,7 +42,7 @@
 //|             "types": "b8a2d0745b61"
 //|           }
 //|         ],
-//|         "queries": "ec6ea2ea8771",
+//|         "queries": "94ba900fda1d",
 //|         "defers": [],
 //|         "releases": "upgrades/rolling-upgrade/v2/releases/ledger"
 //|       }
@@ -50,7 +50,9 @@
 //|   ]
 //| }
 
-import { defineOperations as $$define, type Release as $$Release } from 'decoraft/generated/server';
+// Sources: 81cdfaab7811
+import { callGuard as $$guard } from 'decoraft/generated/server';
+import { defineOperations as $$define, runScript as $$run, type Release as $$Release } from 'decoraft/generated/server';
 import { cmd, qry, StateMachine } from 'decoraft';
 
 let $$class;
@@ -59,6 +61,15 @@ export default $$release;
 
 // prettier-ignore
 function $$load() {
+const $$script = {
+  release: 2,
+  variables: { $$guard, cmd, qry, StateMachine },
+  code: `\
+const $$enter = () => {
+  if (++$$guard.depth > $$guard.maxDepth || $$guard.signal[0] !== 0)
+    try { $$guard.stop(); } finally { $$guard.depth--; }
+};
+const $$nest = (run) => { $$enter(); try { return run(); } finally { $$guard.depth--; } };
 var __defProp = Object.defineProperty;
 var __getOwnPropDesc = Object.getOwnPropertyDescriptor;
 var __name = (target, value) => __defProp(target, "name", { value, configurable: true });
@@ -76,29 +87,29 @@ var Ledger = class extends StateMachine {
   static {
     __name(this, "Ledger");
   }
-  totals = /* @__PURE__ */ new Map();
-  times = /* @__PURE__ */ new Map();
-  migrate({ total }) {
+  totals = /* @__PURE__ */ $$nest(() => (new Map()));
+  times = /* @__PURE__ */ $$nest(() => (new Map()));
+  migrate({ total }) { $$enter(); try {
     return { totals: /* @__PURE__ */ new Map([["all", total]]) };
-  }
-  add(id, amount, account = "all") {
+  } finally { $$guard.depth--; } }
+  add(id, amount, account = "all") { $$enter(); try {
     this.times.set(id, (this.times.get(id) ?? 0) + 1);
     const total = (this.totals.get(account) ?? 0) + amount;
     this.totals.set(account, total);
     return total;
-  }
-  move(from, to, amount) {
+  } finally { $$guard.depth--; } }
+  move(from, to, amount) { $$enter(); try {
     this.totals.set(from, (this.totals.get(from) ?? 0) - amount);
     const total = (this.totals.get(to) ?? 0) + amount;
     this.totals.set(to, total);
     return total;
-  }
-  sum(account = "all") {
+  } finally { $$guard.depth--; } }
+  sum(account = "all") { $$enter(); try {
     return this.totals.get(account) ?? 0;
-  }
-  additions() {
+  } finally { $$guard.depth--; } }
+  additions() { $$enter(); try {
     return this.times;
-  }
+  } finally { $$guard.depth--; } }
 };
 __decorateClass([
   cmd
@@ -112,8 +123,14 @@ __decorateClass([
 __decorateClass([
   qry
 ], Ledger.prototype, "additions", 1);
+return Ledger;`,
+  sources: ['upgrades/rolling-upgrade/v2/ledger.machine.ts'],
+  lines: `
+- - - - - - - - - - - - - - - - - - 5 5 5 5 6 7 9 10 11 18 19 20 21 22 23 30 31 32 33 34 35 37 38 39
+42 43 44 45 18 18 18+5@3+18@10 30 30 30+5@3+30@10 37 37 37+5@3+37@10 42 42 42+5@3+42@10 -`,
+};
 
-return $$define(Ledger, `
+return $$define($$run($$script), `
 machine Ledger version 2
 cmd add(id: string, amount: number, account?: string): number
 cmd move(from: string, to: string, amount: number): number
