@@ -1,6 +1,7 @@
+import { machineId } from 'decoraft/internal/protocol';
 import { hashSnapshot } from 'decoraft/internal/state-machine';
 import { describe, expect, it } from 'vitest';
-import { Office } from './office.js';
+import { createReplica, Office } from './office.js';
 
 const LARGE = 'x'.repeat(3 * 2 ** 20);
 const NONE = { pending: 0, waiting: 0, failed: 0 };
@@ -19,14 +20,16 @@ it('runs a chain of four messages at the entry of its command', () => {
 describe('a full group', () => {
   it('refuses clients, and runs all that it has accepted', () => {
     const office = new Office({ messages: 8 });
-    expect(office.call('a', 'spread', 1, 9)).toBe('Overloaded');
+    expect(office.call('a', 'spread', 1, 9)).toBe('InvalidArgument');
     office.call('a', 'spread', 3, 8);
     office.pass(100);
     expect([office.read('a', 'countLeaves'), office.status]).toEqual([512, NONE]);
   });
 
   it('counts bytes too', () => {
-    expect(new Office({ messageBytes: 2_000 }).call('a', 'tell', 'b', 'x'.repeat(2_000))).toBe('Overloaded');
+    expect(new Office({ messageBytes: 2_000 }).call('a', 'tell', 'b', 'x'.repeat(2_000))).toBe(
+      'InvalidArgument',
+    );
   });
 
   it('continues a repeating timer while clients hold all timers', () => {
@@ -51,10 +54,10 @@ describe('an endless chain', () => {
   it('that multiplies waits at its budget, while others continue', { tags: 'slow' }, () => {
     const office = Object.assign(new Office(), { twin: undefined });
     office.call('a', 'spread', -1, 2, LARGE);
-    expect(office.status).toEqual({ pending: 41, waiting: 41, failed: 0 });
+    expect(office.status).toEqual({ pending: 42, waiting: 42, failed: 0 });
     office.call('b', 'spread', 5, 2);
     expect(office.read('b', 'countLeaves')).toBe(32);
-    expect(office.resolve('discard', { state: 'waiting', command: 'boxes.spread' })).toBe(41);
+    expect(office.resolve('discard', { state: 'waiting', command: 'boxes.spread' })).toBe(42);
     expect(office.status).toEqual(NONE);
   });
 });
@@ -71,12 +74,27 @@ describe('while a machine is not active', () => {
     const office = new Office();
     office.call('a', 'tell', 'b', '1', '!2', '3');
     office.call('a', 'tell', 'c', 'other');
-    expect(office.pass(1_000)).toBe(4);
+    expect(office.pass(1_000)).toBe(1);
     expect([office.read('b'), office.read('c')]).toEqual([['1'], ['other']]);
-    const { records } = office.replica.messages.list({ state: 'waiting' });
+    const { records } = office.twin!.messages.list({ state: 'waiting' });
     expect(records).toMatchObject([{ args: '"!2"', error: { code: 'NotFound' } }, { args: '"3"' }]);
     activateLate(office);
     expect([office.read('b'), office.read('late'), office.status]).toEqual([['1', '!2', '3'], ['2'], NONE]);
+  });
+
+  it('a node that starts from a snapshot finds the machine that a message waits for', () => {
+    const office = new Office();
+    office.call('a', 'tell', 'b', '!1');
+    const restarted = createReplica(0);
+    restarted.restore(office.replica.snapshot());
+    expect([...restarted.machines.missedReceivers]).toEqual([machineId('late')]);
+  });
+
+  it('the next message runs when the waiting one is discarded', () => {
+    const office = new Office();
+    office.call('a', 'tell', 'b', '!1', '2');
+    office.resolve('discard', { state: 'waiting', to: 1 });
+    expect([office.read('b'), office.status]).toEqual([['2'], NONE]);
   });
 
   it('one receiver cannot take the room of all', () => {

@@ -17,7 +17,7 @@ import { listVersions } from '../support/releases.js';
 import { Box } from './generated/operations.js';
 import { NewBox } from './new-box.js';
 
-function createReplica(cacheBytes: number): Replica {
+export function createReplica(cacheBytes: number): Replica {
   const replica = new Replica({ encode: encodeValue, decode: decodeValue });
   replica.register('boxes', entities(NewBox, { cacheBytes }));
   for (const name of ['desk', 'late']) replica.register(name, new Box());

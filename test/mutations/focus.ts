@@ -61,6 +61,7 @@ export const FOCUS = {
   chains: 'splits maxSplits=1 messages longRouteShare=0.5 thinkMs=1000 durationMs=2000',
   subscribers: 'splits maxSplits=1 events named-subscriptions durationMs=3000',
   busy: 'messages timers named-subscriptions limits limits.pendingEvents=30 batchMs=200 nodes=3',
+  crowded: 'quotas nodes=1',
   letters: 'dead-letters nodes=1',
   values: 'odd-values lifecycles nodes=1',
   full: 'full-nodes splits firstSplitMs=3500',

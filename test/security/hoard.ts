@@ -42,6 +42,12 @@ export class Pile extends StateMachine {
     for (let left = count; left > 0; left--) this.send(Hoard, 'hoards', to).receive(++this.sent);
   }
 
+  /** Makes a hoard schedule timers that fire soon. */
+  @cmd order(to: string, count: number): void {
+    if (to !== this.key) return this.send(Hoard, 'hoards', to).order(to, count);
+    for (let left = count; left > 0; left--) this.schedule(1_200, 'clear');
+  }
+
   @cmd receive(number: number): void {
     if (this.key === 'closed') throw new Error('closed');
     this.received.push(number);
@@ -83,6 +89,7 @@ cmd remove(): void
 cmd addLater(delayMs: number, text: string, times: number, replaced?: number): number
 cmd tick(left: number): void
 cmd post(to: string, count: number): void
+cmd order(to: string, count: number): void
 cmd receive(number: number): void
 cmd spin(steps: number, timers: number, messages: number): void
 qry read(): { length: number; sent: number; received: number[] }

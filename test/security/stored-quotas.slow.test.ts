@@ -51,7 +51,7 @@ describe('holdings', () => {
     },
   );
 
-  test('a user whose messages have created too many entities is refused before one fails', () => {
+  test('a user whose messages have created too many entities is refused before one waits', () => {
     const [log, eve] = [new UserLog(), createUser('eve', { entities: 2 })];
     for (const key of ['b', 'c']) log.run(eve, hoard('a', 'post', key, 1));
     expect(() => log.run(eve, hoard('a', 'post', 'd', 1))).toThrow('quota of 2 entities');
@@ -122,15 +122,15 @@ describe('holdings', () => {
     log.run(eve, pile('post', 'a', 5));
   });
 
-  test('accepted work may fill twice the quota; more is kept, and runs under a higher one', () => {
+  test('accepted work may fill twice the quota; more waits, and runs under a higher one', () => {
     const [log, eve] = [new UserLog(), createUser('eve', { storedBytes: 10_000 })];
     log.run(eve, hoard('a', 'addLater', 0, 'x', 15_000), hoard('a', 'addLater', 0, 'x', 15_000));
     log.append({ kind: 'advance-time' });
     log.giveTurn(eve);
-    expect([log.read('a').length, log.replica.messages.status.failed]).toEqual([15_000, 1]);
-    log.append({ kind: 'resolve-messages', action: 'retry', selection: { state: 'failed' } });
+    expect([log.read('a').length, log.replica.messages.status.waiting]).toEqual([15_000, 1]);
+    log.append({ kind: 'resolve-messages', action: 'retry', selection: { state: 'waiting' } });
     log.giveTurn(createUser('eve'));
-    expect([log.read('a').length, log.replica.messages.status.failed]).toEqual([30_000, 0]);
+    expect([log.read('a').length, log.replica.messages.status.waiting]).toEqual([30_000, 0]);
   });
 
   test('at resultBytes, a user can repeat its idempotency keys, but add none', () => {

@@ -1,6 +1,6 @@
 import type { Cluster, Unsubscribe } from 'decoraft/client';
 import { MachineClient } from 'decoraft/generated/client';
-import type { Random } from 'decoraft/internal/base';
+import { hasCode, type Random } from 'decoraft/internal/base';
 import {
   type Extension,
   InvariantViolated,
@@ -110,4 +110,10 @@ export class Caller extends MachineClient {
 /** Calls an entity, or without a key a single machine. */
 export function call(client: Cluster, machine: string, key?: string): Caller {
   return key === undefined ? new Caller(client, machine) : Caller.entities(client, machine).get(key);
+}
+
+/** Whether a limit or a quota has refused a command, for now or for good. */
+export function isAboveLimit(thrown: unknown): boolean {
+  const isTooLarge = hasCode(thrown, 'InvalidArgument') && String(thrown).includes('can never fit');
+  return isTooLarge || hasCode(thrown, 'Overloaded');
 }

@@ -46,12 +46,12 @@ it('a user at its quota of timers cannot start a run, but its runs continue', ()
   call(eve, '2', 'start', FOREVER);
 });
 
-it('a step above a quota is a dead letter of a stuck run, and throws if an operator discards it', () => {
+it('a step above a quota waits in a stuck run, and throws if an operator discards it', () => {
   const { call, getStatus, log } = createGroup();
   const { messages, workflows } = log.replica;
   call(createUser('eve', { entities: 1 }), '1', 'start', ['sell', 'first'], ['try', [['sell', 'second']]]);
   const listStuck = (afterMs: number) => [...workflows.listStuck(SCRIPTS, log.replica.time + afterMs)];
-  expect([messages.status.failed, listStuck(59_000), listStuck(60_000)]).toEqual([1, [], ['1']]);
-  log.append({ kind: 'resolve-messages', action: 'discard', selection: { state: 'failed' } });
+  expect([messages.status.waiting, listStuck(59_000), listStuck(60_000)]).toEqual([1, [], ['1']]);
+  log.append({ kind: 'resolve-messages', action: 'discard', selection: { state: 'waiting' } });
   expect(getStatus('1')).toMatchObject({ result: [undefined, 'Unavailable'] });
 });

@@ -1,20 +1,21 @@
 import type { Cluster } from 'decoraft/client';
-import { hasCode } from 'decoraft/internal/base';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { type Contents, Hoard } from '../../security/hoard.js';
-import { call, check, type Feature, listReplicas, sum } from '../feature.js';
+import { call, check, type Feature, isAboveLimit, listReplicas, sum } from '../feature.js';
 
 const USERS = ['ada', 'eve'];
 const QUOTAS = { entities: 7, timers: 4, messages: 60, workMs: 20 };
 /** Each sends its messages to the next. */
 const RING = ['r0', 'r1', 'r2', 'r3'];
 const BOXES = ['b0', 'b1', 'b2', 'b3', 'b4', 'b5'];
+/** Receive messages that schedule so many timers that they wait for the quota. */
+const SHELVES = ['s0', 's1'];
 const LIFE_MS = 1_000;
 
 const getNext = (key: string): string => RING[(RING.indexOf(key) + 1) % RING.length]!;
 
-/** Two users share entities, reach their quotas and wait for turns. Nothing is lost, or stays counted. */
+/** Two users share entities, reach their quotas and wait for turns and for room. Nothing is lost, or stays counted. */
 export const quotas: Feature = {
   name: 'quotas',
   needs: ['entities'],
@@ -26,12 +27,13 @@ export const quotas: Feature = {
         const sender = choose(random, RING);
         const drawBox = () => call(client, 'hoards', choose(random, BOXES));
         const results = await Promise.allSettled([
+          drawBox().run('order', choose(random, SHELVES), choose(random, [3, 6])),
           call(client, 'hoards', sender).run('post', getNext(sender), choose(random, [1, 40, 70])),
           drawBox().run('addLater', choose(random, [0, 400, 1e9]), 'x', choose(random, [1, 5_000])),
           drawBox().run(choose(random, ['clear', 'remove'])),
         ]);
         for (const result of results)
-          if (result.status === 'rejected' && !hasCode(result.reason, 'Overloaded')) throw result.reason;
+          if (result.status === 'rejected' && !isAboveLimit(result.reason)) throw result.reason;
         await client.close();
       }
       return {
@@ -60,7 +62,7 @@ export const quotas: Feature = {
         );
         if (sent + next.sent > 0) existing += 1;
       }
-      await Promise.all(BOXES.map((key) => call(client, 'hoards', key).run('remove')));
+      await Promise.all([...BOXES, ...SHELVES].map((key) => call(client, 'hoards', key).run('remove')));
       const used = (['entities', 'timers', 'messages'] as const)
         .map((holding) => getUsed(stage, holding))
         .join();

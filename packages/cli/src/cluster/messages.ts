@@ -21,7 +21,7 @@ export const messagesCommand = defineClusterCommand({
       .option('--command <name>', 'Only those for this machine, or machine.method.')
       .option('--key <key>', 'Only those for this entity.')
       .option('--waiting', 'Only those that wait. Without it, a change only affects dead letters.')
-      .option('--retry', 'Send the selected dead letters again.')
+      .option('--retry', 'Run the selected messages again.')
       .option('--discard', 'Delete the selected messages for good.')
       .option('--all', 'Confirms a change without an ID, a command or a key.'),
   async run(invocation) {
@@ -59,8 +59,6 @@ function parseId(id: string | undefined): { group?: string; from?: number; to?: 
 function parseAction(options: Invocation['options'], filter: Filter): 'retry' | 'discard' | undefined {
   const [action, other] = (['retry', 'discard'] as const).filter((name) => options[name]);
   if (other) throw new UsageError('pass either --retry or --discard');
-  if (action === 'retry' && options['waiting'])
-    throw new UsageError('messages that wait are retried by themselves; omit --waiting');
   if (action && !options['all'] && Object.keys(filter).length === 0)
     throw new UsageError(`--${action} needs an ID, --command, --key or --all`);
   return action;

@@ -14,7 +14,7 @@ export const MAX_LISTED_MESSAGES = 100;
 /** Selects messages and timers in one part of a group. All given conditions apply, and none may be `undefined`. */
 export interface MessageSelection {
   /**
-   * - `failed`: dead letters, whose command has thrown.
+   * - `failed`: dead letters, whose command has thrown or can never fit.
    * - `waiting`: those that a transient condition holds up, and those after them for the same receiver.
    */
   readonly state: 'failed' | 'waiting';
@@ -43,7 +43,7 @@ export interface MessageRecord {
   readonly principal: string | undefined;
   /** The log time at which it was sent or due, in milliseconds since 1970. */
   readonly timeMs: number;
-  /** Why it has failed or waits. The latter is `undefined` from a restart until the next attempt. */
+  /** Why it has failed or waits. After a restart, `undefined` while it waits for the turn of its user. */
   readonly error: MessageError | undefined;
 }
 

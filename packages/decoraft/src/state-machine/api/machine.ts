@@ -364,9 +364,9 @@ export abstract class StateMachine {
    * @param method The name of a public `@cmd` method of this class, usually an `internal` one.
    * @param args Its arguments, copied immediately.
    * @returns The timer's ID: store it in a field to {@link cancel} the timer.
-   * @throws DecoraftError `InvalidArgument` outside of a command and for an invalid delay, name or argument;
-   *   `Overloaded` in a client's command at the limit of pending timers: by default 100,000 for the group, or
-   *   1,000 for an entity. Uncaught, these errors become the command's error.
+   * @throws DecoraftError `InvalidArgument` outside of a command and for an invalid delay, name or argument,
+   *   and if this command alone exceeds the limit of pending timers: by default 100,000 for the group, or 1,000
+   *   for an entity. If other timers fill that limit, the command is rolled back after its end, with `Overloaded`.
    *
    * @example
    * ```ts
@@ -396,7 +396,7 @@ export abstract class StateMachine {
    * keeps a single timer for the earliest one, as the collections do. The timer and all that follows from it
    * count towards no user's quotas, so no user can stop the clock of a shared entity. Limit that work yourself.
    *
-   * @throws DecoraftError Like {@link schedule}; `Overloaded` only if the reserve is used up too, and the
+   * @throws DecoraftError Like {@link schedule}. The limit only applies if the reserve is used up too, and the
    *   machine has another timer.
    */
   protected scheduleReserved<Method extends string, const Args extends readonly unknown[]>(
@@ -437,8 +437,8 @@ export abstract class StateMachine {
    * @param machine The name under which the receiver is registered.
    * @param key The key of the receiver, if it is an entity.
    * @returns The commands of the receiver. They copy their arguments immediately, and throw `NotFound` for an
-   *   unknown machine, `InvalidArgument` for an invalid key, method or argument, and `Overloaded` at the
-   *   group's limits `messages` and `messageBytes`.
+   *   unknown machine, and `InvalidArgument` for an invalid key, method or argument. Above the group's limits
+   *   `messages` and `messageBytes`, the whole command is rolled back, even if it catches the error.
    * @throws DecoraftError `InvalidArgument` outside of a command.
    */
   protected send<Machine extends StateMachine>(

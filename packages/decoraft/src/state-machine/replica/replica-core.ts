@@ -249,8 +249,13 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    */
   get nextDueMs(): number {
     if (!this.features.ownership.isReady) return Infinity;
+    return Math.min(this.#nextWorkMs, this.messages.nextDueMs);
+  }
+
+  /** Like {@link nextDueMs}, without messages. */
+  get #nextWorkMs(): number {
     if (this.sessions.firstEnded) return 0;
-    let dueMs = Math.min(this.timers.nextDueMs, this.tables.nextDueMs, this.messages.nextDueMs);
+    let dueMs = Math.min(this.timers.nextDueMs, this.tables.nextDueMs);
     for (const { nextDueMs = Infinity } of this.features.all) dueMs = Math.min(dueMs, nextDueMs);
     return dueMs;
   }
@@ -559,6 +564,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     // The entry that makes a group ready runs no messages yet. It moves the log time after its start, so their
     // commands would see the old time.
     const wasReady = this.features.ownership.isReady;
+    if (kind !== 'advance-time' || this.#nextWorkMs <= this.#time) this.messages.noteChange();
     if (this.nextDueMs <= this.#time) yield* this.#runDue(limit, kind === 'advance-time');
     this.#payer = this.#principal;
     this.quotas.bill(this.#payer);
@@ -694,6 +700,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
         return reply(EMPTY_OUTCOME);
       case 'agree-machines':
         yield* this.upgrades.activate(proposal, index);
+        this.messages.wakeAll();
         return reply(EMPTY_OUTCOME);
       default: {
         const apply = this.features.entries[proposal.kind] as (own: Proposal) => Uint8Array | undefined;

@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessageWithoutCode, withoutQuotas } from '../../base/index.js';
+import { DecoraftError, getErrorMessageWithoutCode, NO_BYTES, withoutQuotas } from '../../base/index.js';
 import {
   type Call,
   checkArguments,
@@ -11,11 +11,12 @@ import {
 } from '../../protocol/index.js';
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.js';
 import type { CommandPosition, CommandRun } from './calls/running-command.js';
-import { demand } from './calls/transient-errors.js';
+import { demand, noteShortage } from './calls/transient-errors.js';
 import type { Address, Delivery, NewMessage } from './messages/delivery.js';
 import type { CallTable, RegisteredMachine } from './machines/registration.js';
 import type { Timer, Timers, TimerStore } from './timers.js';
 import { getUser, type Holding, weighCall } from './quotas/holdings.js';
+import type { Shortage } from './shortage.js';
 
 /** A machine that receives a message, in this group or in another. */
 export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {
@@ -31,8 +32,10 @@ export interface SchedulingGroup {
   /** @throws DecoraftError `NotFound` unless the group runs a machine of this name. */
   readonly getReceiver: (name: string) => Receiver;
   readonly messages: Delivery;
-  /** See `UserQuotas.assertRoom`. */
-  readonly quotas: { assertRoom(command: CommandPosition, holding: Holding, added: number): void };
+  /** See `UserQuotas.findShortage`. */
+  readonly quotas: {
+    findShortage(command: CommandPosition, holding: Holding, added: number): Shortage | undefined;
+  };
   /** Returns the command that is running. */
   readonly getRun: () => CommandRun;
 }
@@ -82,9 +85,9 @@ export class MachineTimerScheduler implements TimerScheduler {
     const principal = isReserved ? withoutQuotas(position.principal) : position.principal;
     const call = this.#createCall(this.#machine, key, request);
     const uncommitted = this.#added.length - (this.#cancelled?.size ?? 0);
+    noteShortage(run, this.#own.findShortage(uncommitted, position.cause, isReserved ? id : undefined));
     if (principal?.quotas)
-      demand(run, () => quotas.assertRoom(position, 'timers', this.#timerWeight + weighCall(call)));
-    demand(run, () => this.#own.assertBelowLimit(uncommitted, position.cause, isReserved ? id : undefined));
+      noteShortage(run, quotas.findShortage(position, 'timers', this.#timerWeight + weighCall(call)));
     if (principal?.quotas) this.#timerWeight += weighCall(call);
     this.#added.push({ ...call, dueMs: nowMs + delayMs, ...(principal && { principal }) });
     return (this.#own.getNextId(id) + this.#added.length - 1) as TimerId;
@@ -149,12 +152,11 @@ export class MachineTimerScheduler implements TimerScheduler {
     });
     const uncommitted = { count: this.#messages.length + 1, bytes: this.#messageBytes + message.args.length };
     const weight = this.#messageWeight + weighCall(message);
-    demand(run, () => {
-      quotas.assertRoom(position, 'messages', weight);
-      messages.assertRoom(message, uncommitted, position.cause);
-    });
+    noteShortage(run, messages.findShortage(message, uncommitted, position.cause));
+    noteShortage(run, quotas.findShortage(position, 'messages', weight));
     this.#messageWeight = weight;
-    this.#messages.push(message);
+    // After a shortage, the command only continues to be measured, so its arguments need not take memory.
+    this.#messages.push(run.position.shortage ? { ...message, args: NO_BYTES } : message);
     this.#messageBytes = uncommitted.bytes;
   }
 

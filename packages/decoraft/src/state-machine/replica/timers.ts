@@ -1,4 +1,4 @@
-import { assertInvariant, DecoraftError, Heap, type LoggedPrincipal } from '../../base/index.js';
+import { assertInvariant, Heap, type LoggedPrincipal } from '../../base/index.js';
 import {
   DEFAULT_GROUP_LIMITS,
   type MachineId,
@@ -8,6 +8,7 @@ import {
 import { type CommandCause, getAllowance } from './messages/delivery.js';
 import type { AgreedLimits } from './sessions.js';
 import { CallsByUser } from './quotas/holdings.js';
+import type { Shortage } from './shortage.js';
 
 /** A queue is rebuilt when more cancelled timers than this, and more than are waiting, are left in it. */
 const MIN_CANCELLED = 1_024;
@@ -29,7 +30,7 @@ export interface Timer {
 }
 
 /** Holds the timers of a machine: {@link Timers}, or an entity. */
-export type TimerStore = Pick<Timers, 'add' | 'assertBelowLimit' | 'cancel' | 'find' | 'getNextId'>;
+export type TimerStore = Pick<Timers, 'add' | 'cancel' | 'find' | 'findShortage' | 'getNextId'>;
 
 /** The pending timers of a machine. */
 export interface PendingMachineTimers {
@@ -86,23 +87,26 @@ export class Timers {
   }
 
   /**
+   * Checks the group's limit for one more timer.
+   *
    * @param uncommitted The timers that the running command has scheduled, less those that it has cancelled.
    * @param reservedFor The machine, if the timer may use the reserve.
-   * @throws DecoraftError `Overloaded` if the group's limit of timers is reached.
    */
-  assertBelowLimit(uncommitted: number, cause: CommandCause, reservedFor?: MachineId): void {
+  findShortage(uncommitted: number, cause: CommandCause, reservedFor?: MachineId): Shortage | undefined {
     const { timers: limit } = this.#limits.current;
-    const excess = this.#count + uncommitted - getAllowance(cause, limit, DEFAULT_GROUP_LIMITS.timers);
-    if (excess < 0) return;
+    const reserve = reservedFor === undefined ? 0 : RESERVED_TIMERS;
+    const allowance = getAllowance(cause, limit, DEFAULT_GROUP_LIMITS.timers) + reserve;
+    if (this.#count + uncommitted < allowance) return undefined;
     if (reservedFor !== undefined) {
       // The timers of messages may have used up the reserve.
       const isOnlyTimer = (this.#byMachine.get(reservedFor)?.waiting.size ?? 0) + uncommitted <= 0;
-      if (isOnlyTimer || excess < RESERVED_TIMERS) return;
+      if (isOnlyTimer) return undefined;
     }
-    throw new DecoraftError(
-      'Overloaded',
-      `the group has reached its limit of ${limit} pending timers; cancel some, or raise the limit \`timers\``,
-    );
+    return {
+      need: { kind: 'timers', uncommitted, reservedFor },
+      isTooLarge: uncommitted >= allowance,
+      message: `the group has reached its limit of ${limit} pending timers; cancel some, or raise the limit \`timers\``,
+    };
   }
 
   add(timer: Omit<Timer, 'id'>): TimerId {

@@ -79,6 +79,7 @@ export function createEntityInstances(
       listKeys: (prefix, after) => store.listKeys(prefix, after),
       getBytes: (key) => store.getBytes(key) + (tables.open({ ...store.machine, key })?.bytes ?? 0),
       getUsage: (user) => store.getUsage(user),
+      getTimers: (key) => store.load(key),
     },
     read: (key) => store.read(key),
     run(bound, args, position, execute) {

@@ -1,4 +1,4 @@
-import { assertInvariant, DecoraftError, runUserCode } from '../../../base/index.js';
+import { assertInvariant, runUserCode } from '../../../base/index.js';
 import type { MachineId, TimerId } from '../../../protocol/index.js';
 import type { DeferredRow } from '../../../rows/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
@@ -8,6 +8,7 @@ import { listDeletedFields, migrateState, type StoredFields } from '../../replic
 import { copyMachine, type RegisteredMachine } from '../../replica/machines/registration.js';
 import type { MigrationStep } from '../../replica/machines/row-migration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
+import type { Shortage } from '../../replica/shortage.js';
 import type { Timer, TimerStore } from '../../replica/timers.js';
 import {
   adoptState,
@@ -178,10 +179,11 @@ export class Entity implements TimerStore {
     return machine;
   }
 
-  assertBelowLimit(uncommitted: number, cause: CommandCause): void {
-    if (this.header.timers.length + uncommitted < getAllowance(cause, MAX_TIMERS)) return;
+  findShortage(uncommitted: number, cause: CommandCause): Shortage | undefined {
+    const allowance = getAllowance(cause, MAX_TIMERS);
+    if (this.header.timers.length + uncommitted < allowance) return undefined;
     const message = `entity ${this.key} has reached its limit of ${MAX_TIMERS} pending timers; keep due times in a field, and one timer for the earliest`;
-    throw new DecoraftError('Overloaded', message);
+    return { need: { kind: 'timers', uncommitted }, isTooLarge: uncommitted >= allowance, message };
   }
 
   getNextId(): TimerId {

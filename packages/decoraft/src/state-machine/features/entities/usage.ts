@@ -3,6 +3,7 @@ import type { CommandPosition } from '../../replica/calls/running-command.js';
 import type { OpenTables } from '../../replica/tables/open-tables.js';
 import { getUser, type Usage, weighCall } from '../../replica/quotas/holdings.js';
 import type { UserQuotas } from '../../replica/quotas/user-quotas.js';
+import { ShortageError } from '../../replica/shortage.js';
 import type { Entity } from './entity.js';
 import {
   addMeasurement,
@@ -73,7 +74,7 @@ export class MeteredCommand {
       this.#measure(NO_USER, options.tables?.bytes);
   }
 
-  /** Updates {@link meter} after the command. @throws QuotaError The entity has its earlier fields then. */
+  /** Updates {@link meter} after the command. @throws ShortageError The entity has its earlier fields then. */
   verify(tableBytes = 0): void {
     const { argumentBytes, entity, position, quotas } = this.#options;
     const { shares } = this.meter;
@@ -82,13 +83,12 @@ export class MeteredCommand {
     if (this.#isExact || needsMeasurement(this.meter, position.time) || entity.isLargerThan(allowedBytes))
       this.#measure(this.#user, tableBytes);
     if (!this.#isExact) return;
-    try {
-      quotas.assertRoom(position, 'entities', Number(!entity.exists));
-      quotas.assertRoom(position, 'storedBytes', sumBytes(this.meter.shares) - sumBytes(shares));
-    } catch (thrown) {
-      entity.machine = undefined;
-      throw thrown;
-    }
+    const shortage =
+      quotas.findShortage(position, 'storedBytes', sumBytes(this.meter.shares) - sumBytes(shares)) ??
+      quotas.findShortage(position, 'entities', Number(!entity.exists));
+    if (!shortage) return;
+    entity.machine = undefined;
+    throw new ShortageError(shortage);
   }
 
   #measure(payer: string, tableBytes = 0): void {

@@ -42,6 +42,7 @@ import type { ActivatedOperations } from '../../replica/machines/machine-version
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature, SystemCalls } from '../../replica/seams.js';
+import { ShortageError } from '../../replica/shortage.js';
 import { NamedCalls, SubscriptionsMachine } from './named-calls.js';
 import { createNamedSection } from './named-section.js';
 import { getTopicKey, NamedTopic, type PendingLimits } from './named-topic.js';
@@ -185,8 +186,17 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
       if (own?.length === 0 || (isAccepted && topic.getUsedFraction(share) < ACCEPTED_FRACTION)) continue;
       const bytes = own?.reduce((sum, { key, value }) => sum + key.length + value.length, 0) ?? 1;
       if (topic.getUsedFraction(share, own?.length ?? 1, bytes) <= 1) continue;
-      throw createFullError(topic, 'is full', `${machine.name}.${method}: `);
+      // A message or timer may add any number of events, as soon as the subscription is below its limit.
+      const isTooLarge =
+        !isAccepted && ((own?.length ?? 1) > share.pendingEvents || bytes > share.pendingEventBytes);
+      const problem = isTooLarge ? `has no room for ${own?.length} more events of ${bytes} bytes` : 'is full';
+      throw createFullError(topic, problem, `${machine.name}.${method}: `, isTooLarge);
     }
+  }
+
+  isFull(queue: string): boolean {
+    const topic = this.#byKey.get(queue);
+    return topic?.whenFull === 'refuse' && topic.getUsedFraction(this.share) >= ACCEPTED_FRACTION;
   }
 
   /** Returns the condition that an event from another group must wait for, if any. */
@@ -351,13 +361,20 @@ function createDeletedError([name]: NamedSelection): DecoraftError {
   return new DecoraftError('NotFound', `subscription ${name} was deleted, with its events`);
 }
 
-function createFullError({ bytes, count, name }: NamedTopic, problem: string, place = ''): DecoraftError {
-  return new DecoraftError(
-    'Overloaded',
-    `${place}subscription ${name} ${problem}, with ${count} events of ${bytes} bytes; ` +
+function createFullError(
+  { bytes, count, key, name }: NamedTopic,
+  problem: string,
+  place = '',
+  isTooLarge = false,
+): DecoraftError {
+  return new ShortageError({
+    need: { kind: 'events', queue: key },
+    isTooLarge,
+    message:
+      `${place}subscription ${name} ${problem}, with ${count} events of ${bytes} bytes; ` +
       'start its consumer, raise the limits pendingEvents and pendingEventBytes, or delete it',
-    { data: { subscription: name } },
-  );
+    data: { subscription: name },
+  });
 }
 
 function createOverflowError({ acknowledged, name }: NamedTopic): DecoraftError {

@@ -1,4 +1,4 @@
-import { areEqualBytes, ByteReader, ByteWriter, DecoraftError } from '../../../base/index.js';
+import { areEqualBytes, ByteReader, ByteWriter } from '../../../base/index.js';
 import {
   type EventPosition,
   isSystemMachine,
@@ -12,9 +12,13 @@ import { ACCEPTED_FRACTION, type EventSink, type NewEvent } from '../../replica/
 import { type ActivatedOperations, toActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Session } from '../../replica/sessions.js';
+import { ShortageError } from '../../replica/shortage.js';
 import type { EventItem, RootItem, Settings, SharedSession } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import type { SplittableReplica } from './splittable-replica.js';
+
+/** The name of the queue of events to the parent: see `EventSink.isFull`. */
+const TO_PARENT = 'parent';
 
 const toShared = ({ id, principal, timeoutMs }: Session): SharedSession => [id, timeoutMs, principal ?? null];
 
@@ -107,6 +111,7 @@ export class RootState implements EventSink {
     const settings = this.#readSettings();
     limits.restore(settings.limits);
     machines.activations.isHeld = settings.areUpgradesHeld;
+    this.#replica.messages.wakeAll();
   }
 
   /** @returns The condition that the item waits for, if it was not taken. */
@@ -142,7 +147,11 @@ export class RootState implements EventSink {
     const prefixes = events?.map(({ key }) => getEventPrefix(key)) ?? [...this.#events.keys()];
     if (!prefixes.some((one) => this.#events.get(one) && parseEventPrefix(one).machine === id)) return;
     const message = `${name}.${method}: the events for named subscriptions are not taken by the group ${this.#split.state.parent}; start their consumers, or check that group`;
-    throw new DecoraftError('Overloaded', message);
+    throw new ShortageError({ need: { kind: 'events', queue: TO_PARENT }, isTooLarge: false, message });
+  }
+
+  isFull(queue: string): boolean {
+    return queue === TO_PARENT && this.#usedFraction >= ACCEPTED_FRACTION;
   }
 
   publish(event: NewEvent, _position: EventPosition, timeMs: number): readonly DeliveryNotice[] {

@@ -22,10 +22,10 @@ import type { MachineRegistry } from '../machines/machine-registry.js';
 import type { RunnableVersion } from '../machines/machine-versions.js';
 import { copyMachine, type RegisteredMachine } from '../machines/registration.js';
 import type { PausableWork } from '../pausable.js';
-import { QuotaError } from '../quotas/holdings.js';
 import type { UserQuotas } from '../quotas/user-quotas.js';
 import type { Features } from '../seams.js';
 import type { Session } from '../sessions.js';
+import { ShortageError } from '../shortage.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
 import type { TableStores } from '../tables/table-stores.js';
 import { MachineTimerScheduler, type SchedulingGroup } from '../timer-scheduler.js';
@@ -48,7 +48,7 @@ import {
   RunningCommand,
 } from './running-command.js';
 import { type ChangeObservers, runTransaction } from './transaction.js';
-import { chooseClientError, demand } from './transient-errors.js';
+import { demand, findObstacle } from './transient-errors.js';
 import { CallFailed, type UserCalls } from './user-calls.js';
 
 /** Receives each command of a client, timer or message after its run. Must not throw or touch the state. */
@@ -162,7 +162,7 @@ export class CommandRunner {
       const bound = dispatcher.resolve('cmd', call);
       outcome = { kind: 'value', value: body(bound, call.args, position) };
     } catch (thrown) {
-      outcome = toErrorOutcome(codec, chooseClientError(position, thrown));
+      outcome = toErrorOutcome(codec, findObstacle(position) ?? thrown);
     }
     listeners.onCommand?.(call, position, outcome);
     return outcome;
@@ -184,10 +184,10 @@ export class CommandRunner {
       listeners.onCommand?.(message, position, { kind: 'value', value });
       return { kind: 'succeeded', result: value };
     } catch (thrown) {
-      const reason = thrown === SUSPENDED ? thrown : (position.transientError ?? thrown);
+      if (thrown === SUSPENDED) throw thrown;
+      const reason = findObstacle(position) ?? thrown;
       const error = toErrorOutcome(codec, reason);
-      if (reason instanceof QuotaError && bound?.machine.isTransactional)
-        return { kind: 'above-quota', error };
+      if (reason instanceof ShortageError) return { kind: 'no-room', error, shortage: reason.shortage };
       // A valid call only fails before its start if its instance cannot run yet.
       const isTransient = hasStarted
         ? position.transientError !== undefined
@@ -209,7 +209,7 @@ export class CommandRunner {
     return instances.run(bound, args, position, execute).result;
   };
 
-  /** @throws DecoraftError `Overloaded` if a receiver of events, such as a named subscription, has no room. */
+  /** @throws ShortageError If a receiver of events, such as a named subscription, has no room. */
   #assertRoom(
     { cause }: CommandPosition,
     machine: RegisteredMachine,
@@ -428,8 +428,8 @@ export class CommandRunner {
       // The result may have run code of the user, such as a getter.
       rethrowFault();
       // Both checks follow the method, so that it cannot catch their errors.
-      const { cause, transientError } = run.position;
-      if (transientError && (cause === 'message' || cause === 'timer')) throw transientError;
+      const obstacle = findObstacle(run.position);
+      if (obstacle) throw obstacle;
       if (notifications.length > 0 && run.machine.isTransactional)
         demand(run, () => this.#assertRoom(run.position, run.machine, method.name, notifications));
       return { result, notifications, isDestroyed };

@@ -7,6 +7,7 @@ import type { CommandCause } from '../messages/delivery.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from '../tables/open-tables.js';
 import { createRandom } from './random.js';
+import { type Shortage, ShortageError } from '../shortage.js';
 
 /** The position and identity of one command, which all attempts to run it share. */
 export interface CommandPosition {
@@ -24,6 +25,8 @@ export interface CommandPosition {
   readonly ordinals: { next: number };
   /** The first transient error that the command has met: see `transient-errors.ts`. */
   transientError: DecoraftError | undefined;
+  /** Set if the group has no room for the messages or timers of the command. */
+  shortage?: Shortage;
 }
 
 /** The machine, timers, tables and position that a command runs with. */
@@ -90,9 +93,9 @@ export class RunningCommand implements Running {
     return this.run.timers;
   }
 
-  /** Whether an error is transient. The command must not store such an error as an outcome. */
+  /** Whether an error is transient, or due to a limit. The command must not store such an error as an outcome. */
   isTransient(thrown: unknown): boolean {
-    return thrown === this.run.position.transientError;
+    return thrown instanceof ShortageError || thrown === this.run.position.transientError;
   }
 
   destroy(): void {

@@ -25,7 +25,7 @@ export interface EventSink {
    * @param events `undefined` for a command that cannot be rolled back, before it runs: any event of the
    *   machine must fit then.
    * @param isAccepted For a message or timer: see {@link ACCEPTED_FRACTION}.
-   * @throws DecoraftError `Overloaded`, which refuses the command, or makes it wait.
+   * @throws ShortageError That refuses the command, or makes it wait.
    */
   assertRoom(
     machine: RegisteredMachine,
@@ -33,6 +33,8 @@ export interface EventSink {
     events: readonly NewEvent[] | undefined,
     isAccepted: boolean,
   ): void;
+  /** Whether messages and timers must still wait for a queue that {@link assertRoom} has named. False for others. */
+  isFull(queue: string): boolean;
   /** Receives every encoded event of a successful command. Must not throw. */
   publish(event: NewEvent, position: EventPosition, timeMs: number): readonly DeliveryNotice[];
   /** Set if sessions can subscribe to the events that it has taken. */

@@ -6,6 +6,7 @@ import type { Usage } from '../quotas/holdings.js';
 import type { Session } from '../sessions.js';
 import type { MachineView } from '../snapshot/replica-view.js';
 import type { ActivatedOperations, RunnableVersion } from './machine-versions.js';
+import type { TimerStore } from '../timers.js';
 
 /** Runs a method on its instance, as a transaction. Throws what the method throws. */
 export type Execute = (
@@ -27,6 +28,8 @@ export interface InstanceKeys {
   readonly getBytes: (key: string) => number;
   /** Returns how much of its quotas a user has filled with these instances. */
   getUsage(user: string): Usage;
+  /** Returns the timers of an instance, without running its code. Throws like {@link exists}. */
+  getTimers(key: string): TimerStore;
 }
 
 /** Holds the state of one machine: a single instance, which ignores every `key`, or one instance per key. */

@@ -14,6 +14,7 @@ import { type RegisteredMachine, validateBuiltInMachine, validateMachine } from 
 import { createReleasedInstance } from './released-instance.js';
 import { createSingleInstance } from './single-instance.js';
 import { VersionedMachine, type VersionedMachineOptions } from './versioned-machine.js';
+import { ShortageError } from '../shortage.js';
 
 export interface MachineRegistryOptions extends VersionedMachineOptions {
   readonly features: Features;
@@ -101,9 +102,10 @@ export class MachineRegistry {
     const machine = this.#machines.get(id);
     if (machine?.name === name && !isSystemMachine(id) && this.activations.of(id)) return machine.active;
     if (machine) this.missedReceivers.add(id);
-    throw new DecoraftError(
+    const message = `send: the group runs no machine ${name}; check the name, and that all nodes register it`;
+    throw new ShortageError(
+      { need: { kind: 'release', missing: id }, isTooLarge: false, message },
       'NotFound',
-      `send: the group runs no machine ${name}; check the name, and that all nodes register it`,
     );
   }
 

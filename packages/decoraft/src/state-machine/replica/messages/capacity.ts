@@ -6,11 +6,11 @@
  * waited for room, none would free any. So they may fill a multiple of the limit, in stages: the senders that are
  * most likely a bug stop first, and leave room for the others.
  */
-import { DecoraftError } from '../../../base/index.js';
 import { DEFAULT_GROUP_LIMITS } from '../../../protocol/index.js';
 import type { ReplicaContext } from '../replica-context.js';
+import type { Shortage } from '../shortage.js';
 import type { Address, Backlog, Message } from './delivery.js';
-import { weigh } from './message.js';
+import { tally, weigh } from './message.js';
 import type { MessageState } from './message-state.js';
 
 /**
@@ -62,58 +62,80 @@ export class Capacity {
    * Checks the messages of a client's command.
    *
    * @param added All messages of that command so far.
-   * @throws DecoraftError `Overloaded`
    */
-  admitFromClient(receiver: Address, added: Backlog): void {
+  checkClient(receiver: Address, added: Backlog): Shortage | undefined {
+    const excess = this.#findClientExcess(receiver, added);
+    return excess && toShortage(excess, receiver, added);
+  }
+
+  #findClientExcess(receiver: Address, added: Backlog): Excess | undefined {
     const { features, limits } = this.#core;
     const { messageBytes: maxBytes, messages: maxCount } = limits.current;
     const { mailboxes } = this.#owner.state;
 
+    if (added.count > maxCount) return tooLarge(`it sends more than ${maxCount} messages`, 'messages');
+    if (weigh(added) > maxBytes) return tooLarge(`it sends more than ${maxBytes} bytes`, 'messageBytes');
+
     // In a split group, the queue to each neighbour has its own limit on the number of messages.
     const neighbour = features.ownership.findRoute(receiver.key);
     const queued =
-      neighbour === undefined ? this.#outsideOfChains : features.ownership.getOutgoing(neighbour);
+      neighbour === undefined ? this.#countedForClients : features.ownership.getOutgoing(neighbour);
     if (queued.count + added.count > maxCount) {
       const target = neighbour ? `the group ${neighbour}` : 'this group';
-      refuse(`more than ${maxCount} messages would wait for ${target}`, 'messages');
+      return noRoom(`more than ${maxCount} messages would wait for ${target}`, 'messages');
     }
 
     const totalBytes = this.#totalBytes + weigh(added);
-    const bytesOutsideOfChains = totalBytes - weigh(mailboxes.inChains);
-    if (bytesOutsideOfChains > maxBytes || totalBytes > STOPS_AT.client * this.#budgetBytes)
-      refuse(`the pending messages would take ${totalBytes} bytes`, 'messageBytes');
+    const countedBytes = totalBytes - weigh(mailboxes.exempt);
+    if (countedBytes > maxBytes || totalBytes > STOPS_AT.client * this.#budgetBytes)
+      return noRoom(`the pending messages would take ${totalBytes} bytes`, 'messageBytes');
 
     // One receiver that cannot run must not fill the limits for all other receivers.
     const mailbox = mailboxes.waiting.size > 0 ? mailboxes.findMessages(receiver) : undefined;
-    if (!mailbox?.isWaiting) return;
+    if (!mailbox?.isWaiting) return undefined;
     const problem = `${mailbox.count} messages already wait for this receiver`;
-    if (mailbox.count > WAITING_FRACTION * maxCount) refuse(problem, 'messages');
-    if (weigh(mailbox) > WAITING_FRACTION * maxBytes) refuse(problem, 'messageBytes');
+    if (mailbox.count > WAITING_FRACTION * maxCount) return noRoom(problem, 'messages');
+    if (weigh(mailbox) > WAITING_FRACTION * maxBytes) return noRoom(problem, 'messageBytes');
+    return undefined;
   }
 
   /**
    * Checks the messages that the command of a message or timer sends.
    *
-   * @param running The message or timer whose command is running.
+   * @param running The message or timer whose command is running, or waits.
    * @param added All messages of that command so far.
-   * @throws DecoraftError `Overloaded`, which makes `running` wait.
    */
-  admitFromAccepted(running: Message, receiver: Address, added: Backlog): void {
+  checkAccepted(running: Message, receiver: Address, added: Backlog): Shortage | undefined {
+    const excess = this.#findAcceptedExcess(running, receiver, added);
+    return excess && toShortage(excess, receiver, added);
+  }
+
+  #findAcceptedExcess(running: Message, receiver: Address, added: Backlog): Excess | undefined {
     const isRelay = running.timer === undefined && added.count === 1;
     // The new message takes the place of the running one. If it is not larger, it needs no room.
-    if (isRelay && added.bytes <= running.args.length) return;
+    if (isRelay && added.bytes <= running.args.length) return undefined;
 
     const budgetBytes = this.#budgetBytes;
-    const totalBytes = this.#totalBytes + weigh(added);
-    if (totalBytes > (isRelay ? STOPS_AT.relay : STOPS_AT.accepted) * budgetBytes)
-      refuse(`the pending messages would take ${totalBytes} bytes`, 'messageBytes');
-    if (isRelay) return;
+    const maxBytes = (isRelay ? STOPS_AT.relay : STOPS_AT.accepted) * budgetBytes;
+    if (weigh(added) > maxBytes) return tooLarge(`it sends more than ${maxBytes} bytes`, 'messageBytes');
+    if (this.#totalBytes + weigh(added) <= STOPS_AT.largeChain * budgetBytes) return undefined;
 
+    // The running letter frees its own room when it succeeds. If it counted, it could wait for itself.
     const { mailboxes } = this.#owner.state;
-    if (totalBytes > STOPS_AT.largeChain * budgetBytes && this.#isLarge(mailboxes.findChain(running.chain)))
-      refuse('one message keeps multiplying', 'messageBytes');
-    if (totalBytes > STOPS_AT.largeMailbox * budgetBytes && this.#isLarge(mailboxes.findMessages(receiver)))
-      refuse('the messages for this receiver fill the group', 'messageBytes');
+    const own = { count: 0, bytes: 0 };
+    if (mailboxes.isStored(running)) tally(own, running, 1);
+    const totalBytes = this.#totalBytes - weigh(own) + weigh(added);
+    if (totalBytes > maxBytes)
+      return noRoom(`the pending messages would take ${totalBytes} bytes`, 'messageBytes');
+    if (isRelay) return undefined;
+
+    const isLarge = (backlog: Backlog | undefined): boolean =>
+      backlog !== undefined && weigh(backlog) - weigh(own) > LARGE_FRACTION * budgetBytes;
+    if (totalBytes > STOPS_AT.largeChain * budgetBytes && isLarge(mailboxes.findChain(running.chain)))
+      return noRoom('one message keeps multiplying', 'messageBytes');
+    if (totalBytes > STOPS_AT.largeMailbox * budgetBytes && isLarge(mailboxes.findMessages(receiver)))
+      return noRoom('the messages for this receiver fill the group', 'messageBytes');
+    return undefined;
   }
 
   /** Whether this group has no room for messages from another part of a split group, which then sends them later. */
@@ -128,18 +150,14 @@ export class Capacity {
     // waiting mailbox may keep its letters for a long time.
     if (this.#owner.state.mailboxes.waiting.size > 0) return false;
     const { messageBytes: maxBytes, messages: maxCount } = limits.current;
-    const pending = this.#outsideOfChains;
+    const pending = this.#countedForClients;
     return pending.count >= maxCount || weigh(pending) >= maxBytes;
   }
 
-  #isLarge(backlog: Backlog | undefined): boolean {
-    return backlog !== undefined && weigh(backlog) > LARGE_FRACTION * this.#budgetBytes;
-  }
-
-  /** The letters in this group's mailboxes, without the messages that other messages have sent. */
-  get #outsideOfChains(): Backlog {
-    const { inChains, total } = this.#owner.state.mailboxes;
-    return { count: total.count - inChains.count, bytes: total.bytes - inChains.bytes };
+  /** The letters in this group's mailboxes, without those in `Mailboxes.exempt`. */
+  get #countedForClients(): Backlog {
+    const { exempt, total } = this.#owner.state.mailboxes;
+    return { count: total.count - exempt.count, bytes: total.bytes - exempt.bytes };
   }
 
   /** The size of the letters in this group's mailboxes, and of the messages on their way to other groups. */
@@ -156,7 +174,18 @@ export class Capacity {
   }
 }
 
-function refuse(problem: string, limit: 'messageBytes' | 'messages'): never {
+type Limit = 'messageBytes' | 'messages';
+type Excess = Omit<Shortage, 'need'>;
+
+function noRoom(problem: string, limit: Limit): Excess {
   const remedy = `retry later, see \`decoraft messages\`, or raise the limit \`${limit}\``;
-  throw new DecoraftError('Overloaded', `send: ${problem}; ${remedy}`);
+  return { isTooLarge: false, message: `send: ${problem}; ${remedy}` };
+}
+
+function tooLarge(problem: string, limit: Limit): Excess {
+  return { isTooLarge: true, message: `${problem}; or raise the limit \`${limit}\`` };
+}
+
+function toShortage(excess: Excess, { key, machine }: Address, { bytes, count }: Backlog): Shortage {
+  return { ...excess, need: { kind: 'messages', machine, key, count, bytes } };
 }

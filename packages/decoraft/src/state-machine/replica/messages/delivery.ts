@@ -3,6 +3,7 @@
  */
 import type { LoggedPrincipal } from '../../../base/index.js';
 import type { Call, MachineId, MessageError, TimerId } from '../../../protocol/index.js';
+import type { Shortage } from '../shortage.js';
 
 /** The reason why a command runs. */
 export type CommandCause = 'client' | 'message' | 'timer' | 'session-end';
@@ -51,10 +52,10 @@ export interface Backlog {
 export type DeliveryOutcome = { readonly kind: 'succeeded'; readonly result: Uint8Array } | DeliveryFailure;
 
 export type DeliveryFailure =
-  /** The command has met a condition that will end, such as a full queue. It has had no effect, and can run again. */
+  /** The command needs other code, or an index that is being built. It has had no effect, and can run again. */
   | { readonly kind: 'transient'; readonly error: MessageError }
-  /** The command would exceed a quota of its user. It has had no effect. */
-  | { readonly kind: 'above-quota'; readonly error: MessageError }
+  /** The command does not fit, now or ever. It has had no effect. */
+  | { readonly kind: 'no-room'; readonly error: MessageError; readonly shortage: Shortage }
   /** The call is invalid, or the method has thrown. */
   | { readonly kind: 'failed'; readonly error: MessageError; readonly thrown: unknown };
 
@@ -67,9 +68,8 @@ export interface Delivery {
    * Checks that the running command may send another message.
    *
    * @param uncommitted The messages that the command has sent so far, including the new one.
-   * @throws DecoraftError `Overloaded`
    */
-  assertRoom(receiver: Address, uncommitted: Backlog, cause: CommandCause): void;
+  findShortage(receiver: Address, uncommitted: Backlog, cause: CommandCause): Shortage | undefined;
   /** Accepts the messages of a command that has succeeded. */
   send(messages: readonly NewMessage[], sender: Address): void;
   /** Returns a timer that is due but has not run yet. Its owner can still cancel it. */

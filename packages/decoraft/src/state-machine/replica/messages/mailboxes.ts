@@ -1,12 +1,14 @@
 /**
  * The order in which letters run: the messages and due timers that a group stores. A mailbox is a queue of letters that must run in order, and a receiver can have
- * three kinds of them:
+ * four kinds of them:
  *
  * - One **shared** mailbox for the messages of all senders.
  * - One for the due **timers** of each user. Timers must not queue after messages, because a message may be waiting
  *   for the receiver's timers to fire.
  * - One for each sender whose message was **set aside**, because that message waits for the turn of its user and
  *   must not delay other senders.
+ * - One for each sender and user whose message waits for room in a **quota**. A user can keep its quota full forever, so
+ *   that message must not even delay those that the same sender sends for other users.
  *
  * A mailbox exists while it has a letter. It is in exactly one queue of mailboxes: see {@link MailboxPlace}.
  */
@@ -18,15 +20,16 @@ import {
 } from '../../../base/index.js';
 import type { MachineId, MessageError, TimerId } from '../../../protocol/index.js';
 import { CallsByUser, getUser } from '../quotas/holdings.js';
+import type { Need } from '../shortage.js';
 import type { Address, Backlog, Message } from './delivery.js';
-import { getKind, type Letter, tally } from './message.js';
+import { type Aside, getKind, type Letter, tally } from './message.js';
 
 /** The queue that a mailbox is in, which depends on its first letter. */
 type MailboxPlace =
   /** The first letter can run. */
   | { readonly kind: 'ready'; readonly entry: WaitQueueEntry<Mailbox> }
-  /** The first letter has met a transient error, and is retried at intervals. */
-  | { readonly kind: 'waiting'; readonly entry: WaitQueueEntry<Mailbox> }
+  /** The first letter cannot run until its need is met. */
+  | { readonly kind: 'waiting'; readonly entry: WaitQueueEntry<Mailbox>; readonly need: Need }
   /** The first letter waits for the turn of the user that has caused it. */
   | { readonly kind: 'held'; readonly entry: WaitQueueEntry<Mailbox>; readonly user: string };
 
@@ -37,7 +40,7 @@ export class Mailbox implements Backlog {
   bytes = 0;
   /** Only {@link Mailboxes} changes the place. It is `undefined` after the last letter has been removed. */
   place: MailboxPlace | undefined;
-  /** The reason why the first letter cannot run, for operators. Snapshots omit it: the next attempt sets it again. */
+  /** The reason why the first letter cannot run, for operators. Replicas do not compare it. */
   reason: MessageError | undefined;
 
   get first(): Letter {
@@ -50,14 +53,20 @@ export class Mailbox implements Backlog {
     return entry;
   }
 
+  /** The need of a mailbox that {@link isWaiting}. */
+  get need(): Need {
+    assertInvariant(this.place?.kind === 'waiting', 'only a waiting mailbox has a need');
+    return this.place.need;
+  }
+
   get isWaiting(): boolean {
     return this.place?.kind === 'waiting';
   }
 
   /** Whether this is the mailbox that takes the messages of all senders. */
   get isShared(): boolean {
-    const { isAside, message } = this.first;
-    return !isAside && message.timer === undefined;
+    const { aside, message } = this.first;
+    return !aside && message.timer === undefined;
   }
 }
 
@@ -80,16 +89,19 @@ export class Mailboxes {
   readonly byUser = { message: new CallsByUser(), timer: new CallsByUser() };
   /** The letters in all mailboxes. */
   readonly total: Backlog = { count: 0, bytes: 0 };
-  /** The part of {@link total} that other messages have sent. */
-  readonly inChains: Backlog = { count: 0, bytes: 0 };
+  /**
+   * The part of {@link total} that the limits for clients do not count: the messages that other messages have sent, and
+   * the letters that a full quota may stop. Otherwise a few users could keep those limits full.
+   */
+  readonly exempt: Backlog = { count: 0, bytes: 0 };
   /** See {@link getMailboxName}. */
   readonly #byName = new Map<string, Mailbox>();
   /** The due timers by the address of their owner, which can still cancel them. */
   readonly #timersByOwner = new Map<string, Map<TimerId, LetterPlace>>();
-  /** {@link inChains}, by the ID of each chain. */
+  /** The messages that other messages have sent, by the ID of each chain. */
   readonly #chains = new Map<number, Backlog>();
   readonly #timerCounts = new Map<MachineId, number>();
-  /** The number of letters that are set aside. It is usually 0, which spares {@link hasEarlier} a lookup. */
+  /** The number of letters that are set aside. It is usually 0, which spares {@link findEarlier} a lookup. */
   #asideCount = 0;
 
   /** Returns the shared mailbox of a receiver. */
@@ -113,14 +125,22 @@ export class Mailboxes {
     return this.#chains.get(chain);
   }
 
-  /**
-   * Whether running a message now would overtake a letter that has to run before it. For a timer that has just
-   * become due, that is an earlier timer of the same owner and user. For the first message of a shared mailbox, it is
-   * a message of the same sender that was set aside.
-   */
-  hasEarlier(message: Message): boolean {
-    const candidates = message.timer === undefined ? this.#asideCount : this.countTimers(message.machine);
-    return candidates > 0 && this.#byName.has(getMailboxName({ message, isAside: true }));
+  /** Whether a running or waiting letter is in a mailbox. Only the first attempt of a timer runs outside of one. */
+  isStored(message: Message): boolean {
+    if (message.timer === undefined) return true;
+    return this.findTimers(message)?.get(message.timer)?.entry.item.message === message;
+  }
+
+  /** Whether a timer that has just become due would overtake an earlier timer of the same owner and user. */
+  hasEarlierTimer(message: Message): boolean {
+    return this.countTimers(message.machine) > 0 && this.#byName.has(getMailboxName({ message }));
+  }
+
+  /** Returns the kind of mailbox with messages that were set aside, and that this letter must not overtake. */
+  findEarlier({ aside, message }: Letter): Aside | undefined {
+    if (this.#asideCount === 0 || message.timer !== undefined || aside === 'user') return undefined;
+    if (!aside && this.#byName.has(getMailboxName({ message, aside: 'sender' }))) return 'sender';
+    return this.#byName.has(getMailboxName({ message, aside: 'user' })) ? 'user' : undefined;
   }
 
   /** Returns the mailboxes that wait for the turn of any user. */
@@ -128,7 +148,7 @@ export class Mailboxes {
     return [...this.held.values()].flatMap((queue) => queue.toArray());
   }
 
-  /** Returns the mailboxes that cannot run now: after a transient error, or until the turn of a user. */
+  /** Returns the mailboxes that cannot run now: until their need is met, or until the turn of a user. */
   listStopped(): Mailbox[] {
     return [...this.waiting.toArray(), ...this.listHeld()];
   }
@@ -140,7 +160,7 @@ export class Mailboxes {
     if (!mailbox) {
       mailbox = new Mailbox();
       this.#byName.set(name, mailbox);
-      this.requeue(mailbox, 'ready');
+      this.requeue(mailbox);
     }
     const entry = mailbox.letters.add(letter);
     const { message } = letter;
@@ -152,15 +172,15 @@ export class Mailboxes {
   /** Removes the first letter of a mailbox. Its next letter runs after those of the other ready mailboxes. */
   shift(mailbox: Mailbox): void {
     this.remove({ mailbox, entry: mailbox.firstEntry });
-    if (mailbox.count > 0) this.requeue(mailbox, 'ready');
+    if (mailbox.count > 0) this.requeue(mailbox);
   }
 
   /** Removes a letter, and its mailbox if that is empty then. */
   remove({ entry, mailbox }: LetterPlace): void {
     const letter = entry.item;
     const { message } = letter;
-    // A mailbox is held for the user of its first letter. The next letter may belong to another user.
-    if (mailbox.place?.kind === 'held' && entry === mailbox.firstEntry) this.requeue(mailbox, 'ready');
+    // A mailbox stops for its first letter. The next letter may have another user or another need.
+    if (mailbox.place?.kind !== 'ready' && entry === mailbox.firstEntry) this.requeue(mailbox);
     mailbox.letters.remove(entry);
     if (message.timer !== undefined) this.#forgetTimer(message, message.timer);
     this.#tally(mailbox, letter, -1);
@@ -187,21 +207,23 @@ export class Mailboxes {
     return selected;
   }
 
-  /** Moves a mailbox to the end of a queue: of those that can run, or of those that wait for a retry. */
-  requeue(mailbox: Mailbox, kind: 'ready' | 'waiting'): void {
+  /** Moves a mailbox to the end of those that can run. */
+  requeue(mailbox: Mailbox): void {
     this.#dequeue(mailbox);
-    mailbox.place = { kind, entry: this[kind].add(mailbox) };
+    mailbox.place = { kind: 'ready', entry: this.ready.add(mailbox) };
   }
 
-  /**
-   * Moves the first letter of a shared mailbox to a mailbox for its sender, so that it delays no other sender.
-   *
-   * @returns The mailbox of that sender.
-   */
-  setAside(shared: Mailbox): Mailbox {
-    const letter = shared.first;
-    this.shift(shared);
-    return this.add({ ...letter, isAside: true });
+  /** Moves a mailbox to the end of those that wait. */
+  wait(mailbox: Mailbox, need: Need): void {
+    this.#dequeue(mailbox);
+    mailbox.place = { kind: 'waiting', entry: this.waiting.add(mailbox), need };
+  }
+
+  /** Moves the first message of a mailbox to a mailbox in which it delays fewer others, and returns that mailbox. */
+  setAside(mailbox: Mailbox, aside: Aside): Mailbox {
+    const letter = mailbox.first;
+    this.shift(mailbox);
+    return this.add({ ...letter, aside });
   }
 
   /** Stops a mailbox until the turn of the user that has caused its first letter. Returns that user. */
@@ -220,7 +242,7 @@ export class Mailboxes {
     for (let left = limit; left > 0; left--) {
       const mailbox = this.held.get(user)?.first;
       if (!mailbox) break;
-      this.requeue(mailbox, 'ready');
+      this.requeue(mailbox);
     }
     return this.held.has(user);
   }
@@ -252,27 +274,30 @@ export class Mailboxes {
   }
 
   /** Adds a letter to all counts that include it, or subtracts it. */
-  #tally(mailbox: Mailbox, { isAside, message }: Letter, change: 1 | -1): void {
+  #tally(mailbox: Mailbox, { aside, message }: Letter, change: 1 | -1): void {
     const { chain, hops, machine, timer } = message;
     tally(mailbox, message, change);
     tally(this.total, message, change);
     if (timer !== undefined) this.#timerCounts.set(machine, this.countTimers(machine) + change);
-    if (isAside) this.#asideCount += change;
+    if (aside) this.#asideCount += change;
     this.byUser[getKind(message)].count(message, change);
+    const mayWaitForQuota = timer === undefined ? aside === 'user' : message.principal?.quotas !== undefined;
+    if (hops > 0 || mayWaitForQuota) tally(this.exempt, message, change);
     if (hops === 0) return;
     const ofChain = this.#chains.get(chain) ?? { count: 0, bytes: 0 };
     tally(ofChain, message, change);
-    tally(this.inChains, message, change);
     if (ofChain.count > 0) this.#chains.set(chain, ofChain);
     else this.#chains.delete(chain);
   }
 }
 
 /** Returns a text that is equal for the letters of one mailbox. A shared mailbox has the address of its receiver. */
-function getMailboxName({ isAside, message }: Omit<Letter, 'id'>): string {
+function getMailboxName({ aside, message }: Omit<Letter, 'id'>): string {
   const address = formatAddress(message);
   if (message.timer !== undefined) return JSON.stringify({ address, user: getUser(message.principal) });
-  return isAside ? JSON.stringify({ address, sender: message.sender }) : address;
+  if (aside === 'user')
+    return JSON.stringify({ address, sender: message.sender, user: message.principal?.id });
+  return aside ? JSON.stringify({ address, sender: message.sender }) : address;
 }
 
 function formatAddress({ key = '', machine }: Address): string {

@@ -1,10 +1,11 @@
 /**
  * The replicated state of messages, and its form in snapshots. The head of the section has three counters. Each
- * chunk begins with its {@link CHUNK} kind, and then lists letters, or the errors of dead letters, after their IDs.
+ * chunk begins with its {@link CHUNK} kind, and then lists letters, their needs or their errors, after their IDs.
  */
 import { ByteReader, ByteWriter, type ErrorCode } from '../../../base/index.js';
 import type { MessageError } from '../../../protocol/index.js';
 import { PIECE_BYTES } from '../../state/state-source.js';
+import type { Need } from '../shortage.js';
 import { assertUncorrupted } from '../snapshot/replica-snapshot.js';
 import type { SectionData } from '../snapshot/sections.js';
 import type { Backlog } from './delivery.js';
@@ -19,17 +20,20 @@ export interface StoppedLetter extends Letter {
 
 /**
  * A snapshot stores the messages in chunks, and the first byte of a chunk says what it lists. `ready` messages can run,
- * `waiting` ones have met a transient error, and `held` ones wait for the turn of their user.
+ * `waiting` ones have a need that is not met, and `held` ones wait for the turn of their user.
  */
-const CHUNK = { ready: 1, waiting: 2, held: 3, deadLetters: 4, errors: 5 } as const;
+const CHUNK = { ready: 1, waiting: 2, held: 3, deadLetters: 4, needs: 5, errors: 6 } as const;
+
+/** The values of `Letter.aside`, by their byte in a snapshot. */
+const ASIDES = [undefined, 'sender', 'user'] as const;
 
 export class MessageState {
   /** The highest ID that a letter has received. */
   lastId = 0;
   /** The highest ID that a chain has received. */
   lastChain = 0;
-  /** The log time at which the waiting mailboxes are tried again. */
-  retryMs = 0;
+  /** The number of waiting mailboxes that have been checked in vain since the group last changed. */
+  checkedCount = 0;
   readonly mailboxes = new Mailboxes();
   /** The messages and timers whose command has thrown, by ID. */
   readonly deadLetters = new Map<number, StoppedLetter>();
@@ -42,9 +46,10 @@ export class MessageState {
     const reader = new ByteReader(head);
     state.lastId = reader.u53();
     state.lastChain = reader.u53();
-    state.retryMs = reader.f64();
+    state.checkedCount = reader.u53();
     reader.end();
-    for (const chunk of chunks) state.#readChunk(new ByteReader(chunk));
+    const waiting = new Map<number, Mailbox>();
+    for (const chunk of chunks) state.#readChunk(new ByteReader(chunk), waiting);
     return state;
   }
 
@@ -66,17 +71,21 @@ export class MessageState {
     const waiting = listLetters(this.mailboxes.waiting.toArray());
     const held = listLetters(this.mailboxes.listHeld());
     const deadLetters = [...this.deadLetters.values()];
+    const stopped = this.mailboxes.waiting
+      .toArray()
+      .map(({ first, need, reason }) => ({ ...first, need, error: reason }));
     function* writeLetters(): Iterable<Uint8Array> {
       yield* writeChunks(CHUNK.ready, ready, writeLetter);
       yield* writeChunks(CHUNK.waiting, waiting, writeLetter);
       yield* writeChunks(CHUNK.held, held, writeLetter);
       yield* writeChunks(CHUNK.deadLetters, deadLetters, writeLetter);
+      yield* writeChunks(CHUNK.needs, stopped, (writer, { need }) => writer.text(JSON.stringify(need)));
     }
     return {
-      head: new ByteWriter().u53(this.lastId).u53(this.lastChain).f64(this.retryMs).finish(),
+      head: new ByteWriter().u53(this.lastId).u53(this.lastChain).u53(this.checkedCount).finish(),
       chunks: writeLetters(),
       // Replicas do not compare the errors, whose texts may depend on the version of Node.js.
-      texts: writeChunks(CHUNK.errors, deadLetters.filter(hasError), writeError),
+      texts: writeChunks(CHUNK.errors, [...deadLetters, ...stopped].filter(hasError), writeError),
     };
   }
 
@@ -86,28 +95,39 @@ export class MessageState {
     this.mailboxes.byUser[getKind(message)].count(message, change);
   }
 
-  #readChunk(reader: ByteReader): void {
+  /** @param waiting The waiting mailboxes that have been read so far, by the IDs of their first letters. */
+  #readChunk(reader: ByteReader, waiting: Map<number, Mailbox>): void {
     const kind = reader.u8();
     assertUncorrupted(kind >= CHUNK.ready && kind <= CHUNK.errors, `a chunk has the unknown kind ${kind}`);
     while (reader.remaining > 0) {
       const id = reader.u53();
-      if (kind === CHUNK.errors) this.#readError(id, reader);
-      else this.#restoreLetter(kind, readLetter(id, reader));
+      if (kind === CHUNK.errors) this.#readError(id, reader, waiting.get(id));
+      else if (kind === CHUNK.needs) this.#readNeed(id, reader, waiting.get(id));
+      else this.#restoreLetter(kind, readLetter(id, reader), waiting);
     }
   }
 
-  #restoreLetter(kind: number, letter: Letter): void {
+  #restoreLetter(kind: number, letter: Letter, waiting: Map<number, Mailbox>): void {
     // The error of a dead letter follows in a later chunk.
     if (kind === CHUNK.deadLetters) return this.addDeadLetter({ ...letter, error: undefined });
     const mailbox = this.mailboxes.add(letter);
     if (kind === CHUNK.held) this.mailboxes.hold(mailbox);
-    else this.mailboxes.requeue(mailbox, kind === CHUNK.waiting ? 'waiting' : 'ready');
+    if (kind === CHUNK.waiting) waiting.set(mailbox.first.id, mailbox);
   }
 
-  #readError(id: number, reader: ByteReader): void {
+  #readNeed(id: number, reader: ByteReader, mailbox: Mailbox | undefined): void {
+    assertUncorrupted(mailbox !== undefined, `a need belongs to the missing letter ${id}`);
+    this.mailboxes.wait(mailbox, JSON.parse(reader.text()) as Need);
+  }
+
+  #readError(id: number, reader: ByteReader, mailbox: Mailbox | undefined): void {
+    const error = { code: reader.text() as ErrorCode, message: reader.text() };
+    if (mailbox) {
+      mailbox.reason = error;
+      return;
+    }
     const letter = this.deadLetters.get(id);
     assertUncorrupted(letter !== undefined, `an error belongs to the missing dead letter ${id}`);
-    const error = { code: reader.text() as ErrorCode, message: reader.text() };
     this.deadLetters.set(id, { ...letter, error });
   }
 }
@@ -116,13 +136,13 @@ function listLetters(mailboxes: readonly Mailbox[]): Letter[] {
   return mailboxes.flatMap(({ letters }) => letters.toArray());
 }
 
-function writeLetter(writer: ByteWriter, { isAside, message }: Letter): void {
-  writer.u8(isAside ? 1 : 0);
+function writeLetter(writer: ByteWriter, { aside, message }: Letter): void {
+  writer.u8(ASIDES.indexOf(aside));
   writeMessage(writer, message);
 }
 
 function readLetter(id: number, reader: ByteReader): Letter {
-  return { id, isAside: reader.u8() === 1, message: readMessage(reader) };
+  return { id, aside: ASIDES[reader.u8()], message: readMessage(reader) };
 }
 
 function hasError(letter: StoppedLetter): letter is Letter & { readonly error: MessageError } {

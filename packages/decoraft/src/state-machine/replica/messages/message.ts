@@ -22,9 +22,12 @@ export interface Letter {
   /** See `MessageRecord.id`. */
   readonly id: number;
   readonly message: Message;
-  /** Whether the letter has moved from the shared mailbox to one of its sender: see `Mailboxes.setAside`. */
-  readonly isAside?: boolean;
+  /** Set if the letter has left the shared mailbox: see `Mailboxes.setAside`. */
+  readonly aside?: Aside | undefined;
 }
+
+/** The messages that share a mailbox after they were set aside: all of one sender, or only those of one user. */
+export type Aside = 'sender' | 'user';
 
 export const getKind = ({ timer }: Message): MessageRecord['kind'] =>
   timer === undefined ? 'message' : 'timer';

@@ -9,11 +9,11 @@
  *
  * 1. The command **succeeds**, and the letter is removed. Messages run at the end of the entry that has sent them,
  *    or at later entries if there are many.
- * 2. The command meets a transient error, such as a full queue. The letter **waits**, and so do the later letters in
- *    its mailbox, which keeps their order. It is tried again four times a second.
+ * 2. The command lacks something, such as room in a queue. The letter **waits**, and so do the later letters in
+ *    its mailbox, which keeps their order. It runs again when its need is met: see `../shortage.ts`.
  * 3. The user that has caused the letter has used up its share of time. The letter is **held** until that user's
  *    next turn: see `quotas/user-quotas.ts`. It only delays later messages of the same sender.
- * 4. The command throws. The letter becomes a **dead letter**, which stays until an operator retries or discards
+ * 4. The command throws, or can never fit. The letter becomes a **dead letter**, which stays until an operator retries or discards
  *    it. If there is no room for another dead letter, it waits instead.
  *
  * A message may request a **reply**: a further message that carries its result or error back to the sender.
@@ -24,7 +24,7 @@
  * - `delivery.ts`: the types of a message and of its outcome. `message.ts` has its size and encoding.
  * - `mailboxes.ts`: the order in which letters run.
  * - This file: accepts letters, runs them, and acts on their outcomes.
- * - `capacity.ts`: the limits on sending.
+ * - `capacity.ts`: the limits on sending. `needs.ts`: the end of a wait.
  * - `message-state.ts`: snapshots. `selection.ts`: the lists for operators.
  *
  * The numbers in this folder are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
@@ -39,8 +39,7 @@ import type {
 } from '../../../protocol/index.js';
 import { encodeStableError } from '../calls/replies.js';
 import type { PausableWork } from '../pausable.js';
-import type { UserQuotas } from '../quotas/user-quotas.js';
-import type { ReplicaContext } from '../replica-context.js';
+import type { Need, Shortage } from '../shortage.js';
 import type { Section } from '../snapshot/sections.js';
 import type { Timer } from '../timers.js';
 import { Capacity, MAX_ERROR_LENGTH } from './capacity.js';
@@ -57,6 +56,7 @@ import type {
 import type { Mailbox } from './mailboxes.js';
 import { getKind, type Letter } from './message.js';
 import { MessageState } from './message-state.js';
+import { isMet, type Resources } from './needs.js';
 import { createFilter, formatCommand, listMessages, shorten } from './selection.js';
 
 /**
@@ -64,27 +64,17 @@ import { createFilter, formatCommand, listMessages, shorten } from './selection.
  * could add messages faster than the group runs them.
  */
 const RUNS_PER_ADDED = 100;
-/** The most messages and due timers that one entry runs, without the retries of waiting ones. */
+/** The most messages and due timers that one entry runs, without those that have waited. */
 const MAX_RUNS = 4_000;
 /** After this many hops, a chain continues at the next entry. So an endless chain cannot delay the commands of clients. */
 const HOPS_PER_ENTRY = 16;
-/** The log time between two rounds of retries for the waiting mailboxes. */
-const RETRY_INTERVAL_MS = 250;
-/** A round of retries ends early when this many mailboxes have been tried and still have to wait. */
-const MAX_FUTILE_RETRIES = 100;
 /** The most due timers of one machine in the mailboxes, which are in the heap. Further timers stay with their owners, which may be on disk. */
 const MAX_WAITING_TIMERS = 50_000;
 /** A machine without rollback may fill this multiple of the room for dead letters: see `Messages.#attempt`. */
 const RESERVE_WITHOUT_ROLLBACK = 2;
 
-const NO_ROOM: DeliveryFailure = {
-  kind: 'transient',
-  error: {
-    code: 'Overloaded',
-    message:
-      'there is no room for more dead letters; retry or discard some, or raise the limit `messageBytes`',
-  },
-};
+const NO_ROOM =
+  'there is no room for more dead letters; retry or discard some, or raise the limit `messageBytes`';
 
 const NO_TURN: MessageError = {
   code: 'Overloaded',
@@ -97,16 +87,15 @@ const DISCARDED: MessageError = { code: 'Unavailable', message: 'an operator has
 export interface MessageStatus {
   /** The messages and due timers that have not run yet. */
   readonly pending: number;
-  /** The part of {@link pending} that a transient error stops. */
+  /** The part of {@link pending} that waits for room, an index or a release. */
   readonly waiting: number;
   /** The messages and timers whose command has thrown: the dead letters. */
   readonly failed: number;
 }
 
-interface Core extends ReplicaContext {
+interface Core extends Resources {
   /** See `CommandRunner.deliver`. */
   readonly commands: { deliver(message: Message): DeliveryOutcome };
-  readonly quotas: UserQuotas;
 }
 
 /** Keeps the messages and due timers of one group, and runs each of them once. */
@@ -140,14 +129,22 @@ export class Messages implements Delivery {
   reset(state = new MessageState()): void {
     this.state = state;
     this.#added = { index: 0, count: 0 };
+    // No attempt follows a restart, so the leader would never activate a new machine that a letter waits for.
+    for (const { need } of state.mailboxes.waiting.toArray())
+      if (need.kind === 'release' && need.missing !== undefined)
+        this.#core.machines.missedReceivers.add(need.missing);
+  }
+
+  get running(): Message | undefined {
+    return this.#running;
   }
 
   // Accepting messages and timers
 
-  assertRoom(receiver: Address, uncommitted: Backlog, cause: CommandCause): void {
-    if (cause === 'client') this.capacity.admitFromClient(receiver, uncommitted);
-    else if (this.#running) this.capacity.admitFromAccepted(this.#running, receiver, uncommitted);
+  findShortage(receiver: Address, uncommitted: Backlog, cause: CommandCause): Shortage | undefined {
+    if (cause === 'client') return this.capacity.checkClient(receiver, uncommitted);
     // `sessionEnded()` has no limit, because it cannot wait: see `getAllowance`.
+    return this.#running && this.capacity.checkAccepted(this.#running, receiver, uncommitted);
   }
 
   /** @param cause The letter whose command has sent the messages, if any. */
@@ -198,7 +195,7 @@ export class Messages implements Delivery {
     const message = this.#toMessage(timer, key);
     const { calls, quotas } = this.#core;
     const mayRunNow =
-      calls.verdictCount === 0 && !mailboxes.hasEarlier(message) && quotas.mayRun(timer.principal, 'calls');
+      calls.verdictCount === 0 && !mailboxes.hasEarlierTimer(message) && quotas.mayRun(timer.principal, 'calls');
     const failure = mayRunNow ? this.#attempt(message) : undefined;
     if (mayRunNow && !failure) return;
     // The arguments are copied, because they may be a view of a much larger buffer.
@@ -236,20 +233,32 @@ export class Messages implements Delivery {
    * For the present time, it waits until its next tick, which slows down an endless chain.
    */
   get nextDueMs(): number {
-    const { mailboxes, retryMs } = this.state;
-    if (mailboxes.ready.size > 0) return this.#isBehind ? 0 : this.#core.time;
-    return mailboxes.waiting.size > 0 ? retryMs : Infinity;
+    const { checkedCount, mailboxes } = this.state;
+    if (mailboxes.ready.size === 0 && checkedCount >= mailboxes.waiting.size) return Infinity;
+    return this.#isBehind ? 0 : this.#core.time;
+  }
+
+  /** Must be called for each entry and each letter that may free any room. The needs are then checked again. */
+  noteChange(): void {
+    this.state.checkedCount = 0;
+  }
+
+  /** Gives every waiting mailbox another attempt. Must be called after an upgrade, because other code has other needs. */
+  wakeAll(): void {
+    const { mailboxes } = this.state;
+    for (const mailbox of mailboxes.waiting.toArray()) mailboxes.requeue(mailbox);
   }
 
   /**
-   * Runs messages and due timers at the end of an entry: first those that have met a transient error, if their retry
-   * is due, and then those that have not been tried yet.
+   * Runs messages and due timers at the end of an entry: first those whose wait has ended, and then those that have
+   * not been tried yet.
    *
    * @param limit The number of runs for each of these two, if the entry has added no messages.
    */
   *runPending(limit: number): PausableWork {
     const addedCount = this.#added.index === this.#core.visibleIndex ? this.#added.count : 0;
-    if (this.state.retryMs <= this.#core.time) yield* this.#retryWaiting(limit);
+    this.#isBehind = false;
+    if (this.state.mailboxes.waiting.size > 0) yield* this.#runWaiting(limit);
     yield* this.#runReady(Math.min(limit + RUNS_PER_ADDED * addedCount, MAX_RUNS));
   }
 
@@ -269,55 +278,61 @@ export class Messages implements Delivery {
       const isNew = id > lastIdBefore;
       if (isNew && message.hops % HOPS_PER_ENTRY === 0) {
         skippedInARow += 1;
-        mailboxes.requeue(mailbox, 'ready');
+        mailboxes.requeue(mailbox);
       } else {
         skippedInARow = 0;
         yield* calls.step(() => this.#runFirst(mailbox));
       }
     }
-    this.#isBehind = left === 0;
-  }
-
-  /** Tries the first letter of each waiting mailbox again. A mailbox that still has to wait moves to the end. */
-  *#retryWaiting(limit: number): PausableWork {
-    const { waiting } = this.state.mailboxes;
-    let left = limit;
-    let futile = 0;
-    while (futile < Math.min(waiting.size, MAX_FUTILE_RETRIES)) {
-      // `retryMs` stays in the past, so the next entry continues this round.
-      if (left === 0) return;
-      yield;
-      const mailbox = waiting.first;
-      if (!mailbox) break;
-      const failure = yield* this.#core.calls.step(() => this.#runFirst(mailbox));
-      if (failure?.kind === 'transient') futile += 1;
-      else left -= 1;
-    }
-    this.state.retryMs = this.#core.time + RETRY_INTERVAL_MS;
+    this.#isBehind ||= left === 0;
   }
 
   /**
-   * Runs the first letter of a mailbox, unless another letter or its user's turn must come first.
-   *
-   * @returns The failure, if the letter was tried and has failed.
+   * Checks up to `limit` waiting mailboxes in turn, until each has been checked since the last change. A letter runs
+   * before the next check, so that room for one letter does not wake all of them.
    */
-  #runFirst(mailbox: Mailbox): DeliveryFailure | undefined {
+  *#runWaiting(limit: number): PausableWork {
+    const { state } = this;
+    const { waiting } = state.mailboxes;
+    let hasRun = false;
+    for (let left = limit; left > 0; left--) {
+      yield;
+      const mailbox = waiting.first;
+      if (!mailbox || state.checkedCount >= waiting.size) return;
+      if (this.#mayContinue(mailbox)) {
+        this.#runFirst(mailbox);
+        hasRun = true;
+      } else {
+        state.mailboxes.wait(mailbox, mailbox.need);
+        state.checkedCount += 1;
+      }
+    }
+    this.#isBehind = hasRun;
+  }
+
+  #mayContinue({ first: { message }, isShared, need }: Mailbox): boolean {
+    // The room may be gone again at the user's turn, so the mailbox keeps its need until then. A shared mailbox
+    // cannot wait for a turn, because it has the messages of other users.
+    if (!isShared && !this.#core.quotas.mayRun(message.principal, 'calls')) return false;
+    return isMet(this.#core, need, message);
+  }
+
+  /** Runs the first letter of a mailbox, unless another letter or its user's turn must come first. */
+  #runFirst(mailbox: Mailbox): void {
     const { mailboxes } = this.state;
     const { message } = mailbox.first;
-    if (mailbox.isShared && mailboxes.hasEarlier(message)) {
+    this.noteChange();
+    const earlier = mailboxes.findEarlier(mailbox.first);
+    if (earlier) {
       // An earlier message of the same sender was set aside, so this one queues after it.
-      mailboxes.setAside(mailbox);
-      return undefined;
+      mailboxes.setAside(mailbox, earlier);
+      return;
     }
-    if (!this.#core.quotas.mayRun(message.principal, 'calls')) {
-      this.#holdFirst(mailbox);
-      return undefined;
-    }
+    if (!this.#core.quotas.mayRun(message.principal, 'calls')) return this.#holdFirst(mailbox);
     // The letter stays in its mailbox during the attempt. If it has to wait, it is still ahead of all later ones.
     const failure = this.#attempt(message);
     if (failure) this.#handleFailure(mailbox, failure);
     else mailboxes.shift(mailbox);
-    return failure;
   }
 
   /** Runs the command of a letter, and sends its reply. Returns `undefined` if that has finished the letter. */
@@ -327,8 +342,9 @@ export class Messages implements Delivery {
     // rollback cannot run a command twice. So it has a reserve for dead letters, and beyond that waits before it runs.
     const usedFraction = this.capacity.deadLetterFraction;
     const usesReserve = usedFraction >= 1 && machines.find(message.machine)?.active.isTransactional === false;
-    const hasRoom = usedFraction < (usesReserve ? RESERVE_WITHOUT_ROLLBACK : 1);
-    if (usesReserve && !hasRoom) return NO_ROOM;
+    const maxFraction = usesReserve ? RESERVE_WITHOUT_ROLLBACK : 1;
+    const hasRoom = usedFraction < maxFraction;
+    if (usesReserve && !hasRoom) return waitForDeadLetter(maxFraction);
 
     const outcome = this.#deliver(message);
 
@@ -336,15 +352,16 @@ export class Messages implements Delivery {
       this.#reply(message, 'value', outcome.result);
       return undefined;
     }
-    if (outcome.kind === 'transient') return outcome;
-    // An exceeded quota is not sent as a reply, because the command itself has not failed. It may be the step that
+    if (outcome.kind === 'transient' || (outcome.kind === 'no-room' && !outcome.shortage.isTooLarge))
+      return outcome;
+    // An exceeded limit is not sent as a reply, because the command itself has not failed. It may be the step that
     // undoes an earlier one, such as a refund, so it stays where an operator can retry it.
     if (outcome.kind === 'failed' && message.reply) {
       const error = encodeStableError(this.#core, outcome.thrown, formatCommand(this.#core, message));
       this.#reply(message, 'error', error);
       return undefined;
     }
-    return hasRoom ? outcome : NO_ROOM;
+    return hasRoom ? outcome : waitForDeadLetter(maxFraction);
   }
 
   #deliver(message: Message): DeliveryOutcome {
@@ -377,13 +394,15 @@ export class Messages implements Delivery {
     const { state } = this;
     const letter = mailbox.first;
     const error = { code: failure.error.code, message: shorten(failure.error.message, MAX_ERROR_LENGTH) };
-    if (failure.kind === 'transient') {
-      if (!mailbox.isWaiting) this.#report('waits', letter, error);
-      mailbox.reason = error;
-      state.mailboxes.requeue(mailbox, 'waiting');
-    } else if (failure.kind === 'above-quota' && this.#mayHaveOldQuotas(letter.message)) {
-      // The turn of the user is an entry with its current quotas. If the letter exceeds those too, it fails there.
+    const shortage = failure.kind === 'no-room' ? failure.shortage : undefined;
+    if (shortage?.need.kind === 'quota' && this.#mayHaveOldQuotas(letter.message)) {
+      // The turn of the user is an entry with its current quotas, which decide whether the letter runs, waits or fails.
       this.#holdFirst(mailbox);
+    } else if (shortage && !shortage.isTooLarge) {
+      this.#waitFor(shortage.need, mailbox, error);
+    } else if (failure.kind === 'transient') {
+      const isRewriting = this.#core.tables.isRewriting(letter.message.machine, letter.message.key);
+      this.#waitFor({ kind: isRewriting ? 'index' : 'release' }, mailbox, error);
     } else {
       // The dead letter gets a new, highest ID. An operator who has listed a range of IDs can then discard that
       // range, and never removes a letter that has failed in the meantime.
@@ -392,6 +411,16 @@ export class Messages implements Delivery {
       state.addDeadLetter(dead);
       state.mailboxes.shift(mailbox);
     }
+  }
+
+  #waitFor(need: Need, mailbox: Mailbox, reason: MessageError): void {
+    const { mailboxes } = this.state;
+    const letter = mailbox.first;
+    if (!mailbox.isWaiting) this.#report('waits', letter, reason);
+    const hasOtherUsers = letter.message.timer === undefined && letter.aside !== 'user';
+    const own = need.kind === 'quota' && hasOtherUsers ? mailboxes.setAside(mailbox, 'user') : mailbox;
+    own.reason = reason;
+    mailboxes.wait(own, need);
   }
 
   /**
@@ -405,7 +434,7 @@ export class Messages implements Delivery {
   /** Makes the first letter of a mailbox wait for the turn of its user, without delaying other senders. */
   #holdFirst(mailbox: Mailbox): void {
     const { mailboxes } = this.state;
-    const own = mailbox.isShared ? mailboxes.setAside(mailbox) : mailbox;
+    const own = mailbox.isShared ? mailboxes.setAside(mailbox, 'sender') : mailbox;
     own.reason = NO_TURN;
     const user = mailboxes.hold(own);
     this.#core.quotas.hold(user);
@@ -425,8 +454,7 @@ export class Messages implements Delivery {
 
   /** Retries or discards the failed or waiting messages and timers that an operator has selected. Returns their number. */
   resolve({ action, selection }: ResolveMessagesProposal): number {
-    // Messages that wait after a transient error are retried at intervals anyway.
-    if (action === 'retry' && selection.state === 'waiting') return 0;
+    if (action === 'retry' && selection.state === 'waiting') return this.#wakeSelected(selection);
     const letters = this.#removeSelected(selection);
     for (const { message } of letters) {
       // A failed timer is retried as a message. It has fired, so its owner can no longer cancel it, and may have
@@ -435,6 +463,19 @@ export class Messages implements Delivery {
       else this.#reply(message, 'error', this.#core.codec.encode(DISCARDED));
     }
     return letters.length;
+  }
+
+  /** Gives each waiting mailbox with a selected letter another attempt, which keeps the order of its letters. */
+  #wakeSelected(selection: MessageSelection): number {
+    const { mailboxes } = this.state;
+    const isSelected = createFilter(this.#core, selection);
+    let total = 0;
+    for (const mailbox of mailboxes.listStopped()) {
+      const count = mailbox.letters.toArray().filter(isSelected).length;
+      if (count > 0 && mailbox.isWaiting) mailboxes.requeue(mailbox);
+      total += count;
+    }
+    return total;
   }
 
   #removeSelected(selection: MessageSelection): readonly Letter[] {
@@ -481,4 +522,14 @@ export class Messages implements Delivery {
     const name = this.#core.machines.findName(machine) ?? `#${machine}`;
     return key === undefined ? name : `${name}/${key}`;
   }
+}
+
+/** Returns the failure of a letter for which the dead letters have no room. */
+function waitForDeadLetter(maxFraction: number): DeliveryFailure {
+  const shortage: Shortage = {
+    need: { kind: 'dead-letter', maxFraction },
+    isTooLarge: false,
+    message: NO_ROOM,
+  };
+  return { kind: 'no-room', error: { code: 'Overloaded', message: NO_ROOM }, shortage };
 }

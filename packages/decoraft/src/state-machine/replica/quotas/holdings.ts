@@ -1,5 +1,5 @@
 /** The things that count towards the quotas of a user: a principal that the leader has logged with quotas. */
-import { DecoraftError, type LoggedPrincipal } from '../../../base/index.js';
+import type { LoggedPrincipal } from '../../../base/index.js';
 
 /** The things that count for a user while the group keeps them. */
 export type Holding = 'entities' | 'storedBytes' | 'timers' | 'messages';
@@ -9,14 +9,6 @@ export type Usage = Record<Exclude<Holding, 'messages'>, number>;
 
 /** The runs of each kind of deferred work between two turns of a user. A change needs a new `SEMANTICS_VERSION`. */
 export const RUNS_PER_TURN = 32;
-
-export class QuotaError extends DecoraftError {
-  constructor(user: string, quota: Holding, limit: number) {
-    const advice = `release some, or raise quotas.${quota} in startNode`;
-    const message = `${JSON.stringify(user)} would exceed its quota of ${limit} ${quota}; ${advice}`;
-    super('Overloaded', message, { data: { quota } });
-  }
-}
 
 /** Returns the ID of a user; `undefined` for a principal without quotas. */
 export const getUser = (principal: LoggedPrincipal | undefined): string | undefined =>

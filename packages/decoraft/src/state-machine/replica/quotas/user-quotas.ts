@@ -16,12 +16,15 @@ import { ByteReader, ByteWriter, type LoggedPrincipal } from '../../../base/inde
 import { readMany, readPrincipal, writePrincipal } from '../../../protocol/index.js';
 import type { CommandPosition } from '../calls/running-command.js';
 import { SUSPENDED } from '../entry-result.js';
+import type { Message } from '../messages/delivery.js';
+import { getKind } from '../messages/message.js';
 import type { MessageState } from '../messages/message-state.js';
 import type { ReplicaContext } from '../replica-context.js';
 import type { Sessions } from '../sessions.js';
+import type { QuotaNeed, Shortage } from '../shortage.js';
 import type { Section, SectionData } from '../snapshot/sections.js';
 import type { Timers } from '../timers.js';
-import { type Holding, QuotaError, RUNS_PER_TURN } from './holdings.js';
+import { getUser, type Holding, RUNS_PER_TURN, weighCall } from './holdings.js';
 
 /** The part of a quota that each cause may fill. Accepted work needs room to finish: see `getAllowance`. */
 const STOPS_AT = { client: 1, message: 2, timer: 2, 'session-end': Infinity } as const;
@@ -40,7 +43,7 @@ export interface UserRuns extends Record<DeferredWork, number> {
 interface Core extends ReplicaContext {
   readonly sessions: Sessions;
   readonly timers: Timers;
-  readonly messages: { readonly state: MessageState };
+  readonly messages: { readonly state: MessageState; readonly running: Message | undefined };
 }
 
 export class UserQuotas {
@@ -114,30 +117,58 @@ export class UserQuotas {
   /** Returns the part of its quota that the principal would fill with `added` more: 1 is full. */
   getFraction(principal: LoggedPrincipal | undefined, holding: Holding, added: number): number {
     if (!principal?.quotas) return 0;
-    return (this.getUsed(principal.id, holding) + added) / this.#getLimit(principal, holding);
+    return (
+      (this.getUsed(principal.id, holding) + added) /
+      this.#getLimit(principal.id, holding, principal.quotas[holding])
+    );
   }
 
-  /** @throws QuotaError If the command may not add this much. */
-  assertRoom({ cause, principal }: CommandPosition, holding: Holding, added: number): void {
-    if (!principal?.quotas) return;
-    if (holding === 'messages' && cause === 'client') {
-      // Messages may overdraw the quotas of entities. If they have, further ones would be accepted and then fail.
-      this.#assertBelow(1, principal, 'entities', 0);
-      this.#assertBelow(1, principal, 'storedBytes', 0);
-    }
-    if (added > 0) this.#assertBelow(STOPS_AT[cause], principal, holding, added);
+  /** Checks whether the running command may add this much. */
+  findShortage({ cause, principal }: CommandPosition, holding: Holding, added: number): Shortage | undefined {
+    if (!principal?.quotas) return undefined;
+    const shortage = added > 0 ? this.#check(STOPS_AT[cause], principal, holding, added) : undefined;
+    if (shortage || holding !== 'messages' || cause !== 'client') return shortage;
+    // Messages may overdraw the quotas of entities. If they have, further ones would be accepted and then wait.
+    return this.#check(1, principal, 'entities', 0) ?? this.#check(1, principal, 'storedBytes', 0);
   }
 
-  #assertBelow(maxFraction: number, user: LoggedPrincipal, holding: Holding, added: number): void {
-    if (this.getFraction(user, holding, added) > maxFraction)
-      throw new QuotaError(user.id, holding, this.#getLimit(user, holding));
+  /** Repeats {@link findShortage} for a message or timer that waits. */
+  hasRoom({ added, holding, limit, user }: QuotaNeed, letter: Message): boolean {
+    const allowance = STOPS_AT.message * this.#getLimit(user, holding, limit);
+    return this.#getUsedWithout(letter, user, holding) + added <= allowance;
+  }
+
+  #check(
+    maxFraction: number,
+    { id: user, quotas }: LoggedPrincipal,
+    holding: Holding,
+    added: number,
+  ): Shortage | undefined {
+    const limit = this.#getLimit(user, holding, quotas?.[holding]);
+    const used = this.#getUsedWithout(this.#core.messages.running, user, holding);
+    const isAbove = (used + added) / limit > maxFraction;
+    if (!isAbove) return undefined;
+    const isTooLarge = added / limit > maxFraction;
+    const advice = `${isTooLarge ? '' : 'release some, or '}raise quotas.${holding} in startNode`;
+    return {
+      need: { kind: 'quota', user, holding, added, limit },
+      isTooLarge,
+      message: `${JSON.stringify(user)} would exceed its quota of ${limit} ${holding}; ${advice}`,
+      data: { quota: holding },
+    };
+  }
+
+  /** A message or timer frees its own room when it succeeds. If it counted, it could wait for itself. */
+  #getUsedWithout(letter: Message | undefined, user: string, holding: Holding): number {
+    const used = this.getUsed(user, holding);
+    if (!letter || getUser(letter.principal) !== user || holding !== `${getKind(letter)}s`) return used;
+    return this.#core.messages.state.mailboxes.isStored(letter) ? used - weighCall(letter) : used;
   }
 
   /** Prefers the quotas in the current entry, if it is the user's: deferred work has inherited older ones. */
-  #getLimit(user: LoggedPrincipal, holding: Holding): number {
+  #getLimit(user: string, holding: Holding, inherited: number | undefined): number {
     const ofEntry = this.#core.principal;
-    const { quotas } = ofEntry?.id === user.id ? ofEntry : user;
-    return quotas?.[holding] ?? Infinity;
+    return (ofEntry?.id === user ? ofEntry.quotas?.[holding] : inherited) ?? Infinity;
   }
 
   #count(principal: LoggedPrincipal, kind: DeferredWork, runs: number): void {

@@ -128,6 +128,14 @@ export class TableStores {
     return tables ? tables.run(machine.instance, work) : work();
   }
 
+  /** Whether the background work has yet to migrate or index some rows of an instance. */
+  isRewriting(machine: MachineId, key: string | undefined): boolean {
+    const store = this.#stores.find(({ id }) => id === machine);
+    if (store?.summary.sweepFrom === undefined) return false;
+    const { heads } = new Draft(store, { ...store.machine.active, key });
+    return [...heads.values()].some(({ rewriteAfter }) => rewriteAfter !== undefined);
+  }
+
   /** Empties the tables of an instance that a command has destroyed. */
   destroy(machine: RegisteredMachine): void {
     if (machine.tables.length === 0) return;

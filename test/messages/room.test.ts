@@ -1,0 +1,215 @@
+import { cmd, qry, StateMachine, type TimerId } from 'decoraft';
+import type { LoggedPrincipal, StoredQuotas } from 'decoraft/internal/base';
+import {
+  encodeProposal,
+  encodeTimestampedProposal,
+  machineId,
+  type Proposal,
+} from 'decoraft/internal/protocol';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
+import { defineOperations, Replica } from 'decoraft/internal/state-machine';
+import { entities } from 'decoraft/server';
+import { describe, expect, it } from 'vitest';
+import { createCall, GroupLog } from '../split/group-log.js';
+
+const DEPOTS = machineId('depots');
+const BACKEND = { id: 'backend', roles: ['admin'] };
+const NONE = { pending: 0, waiting: 0, failed: 0 };
+
+describe('work that can never fit', () => {
+  it('is a dead letter after one run, if a timer sends 50 kB to 6,000 readers', { tags: 'slow' }, () => {
+    const log = new DepotLog();
+    log.run(BACKEND, 'a', 'defer', 'publish', 6_000, 50_000);
+    expect([log.status, log.rollbacks, log.replica.nextDueMs]).toEqual([{ ...NONE, failed: 1 }, 1, Infinity]);
+  });
+
+  it.each([
+    ['the timers of an entity', BACKEND, 'plan', 4_001],
+    ['the quota of timers', createUser({ timers: 2 }), 'plan', 5],
+    ['the quota of messages', createUser({ messages: 2 }), 'publish', 5],
+    ['the quota of bytes', createUser({ storedBytes: 1_000 }), 'store', 2_001],
+  ] as const)('into %s fails at once, although other work takes room too', (_, user, method, size) => {
+    const log = new DepotLog();
+    log.run(user, 'a', 'plan', 1);
+    // The bytes of an existing entity are only measured near the quota.
+    const key = method === 'store' ? 'new' : 'a';
+    expect(() => log.run(user, key, method, size)).toThrow('can never fit');
+    log.run(user, 'a', 'tell', key, method, size);
+    expect(log.status).toEqual({ ...NONE, failed: 1 });
+    expect(log.replica.messages.list({ state: 'failed' }).records[0]?.error?.code).toBe('InvalidArgument');
+  });
+});
+
+describe('work that fits later', () => {
+  it('runs again only when all of it fits', () => {
+    const log = new DepotLog();
+    log.run(BACKEND, 'a', 'plan', 5);
+    log.run(BACKEND, 'a', 'tell', 'a', 'plan', 3_998);
+    for (const timer of [1, 2]) log.run(BACKEND, 'a', 'drop', timer);
+    expect([log.status.waiting, log.replica.nextDueMs > log.replica.time + 60_000]).toEqual([1, true]);
+    log.run(BACKEND, 'a', 'drop', 3);
+    expect([log.status, log.rollbacks]).toEqual([NONE, 1]);
+  });
+
+  it.each(['plan', 'publish'] as const)('does not wait for the room that it takes itself: %s', (method) => {
+    const log = new DepotLog();
+    const eve = createUser({ messages: 2, timers: 2 });
+    log.run(eve, 'a', 'plan', 1);
+    if (method === 'plan') log.run(eve, 'a', 'defer', method, 4);
+    else log.run(eve, 'a', 'tell', 'a', method, 4);
+    log.run(eve, 'a', 'drop', 1);
+    expect(log.status).toEqual(NONE);
+  });
+
+  it('is woken one by one, as a quota becomes free', () => {
+    const log = new DepotLog();
+    log.run(createUser({ entities: 1 }), 'a', 'publish', 4);
+    expect([log.status.waiting, log.rollbacks]).toEqual([3, 3]);
+    log.run(BACKEND, 'r0', 'remove');
+    expect([log.status, log.rollbacks]).toEqual([{ pending: 2, waiting: 2, failed: 0 }, 3]);
+  });
+
+  it('keeps the order of its user, and stops no other user of the same sender', () => {
+    const log = new DepotLog();
+    const eve = createUser({ timers: 1 });
+    log.append({ kind: 'configure', onlyFirst: false, limits: { messages: 2 } });
+    log.run(eve, 'a', 'plan', 1);
+    log.run(eve, 'room', 'tell', 'hub', 'plan', 2);
+    log.run(eve, 'room', 'tell', 'hub', 'store', 7);
+    log.run({ ...eve, id: 'ada' }, 'room', 'tell', 'hub', 'store', 1);
+    expect(log.read('hub')).toEqual([1]);
+    log.run(BACKEND, 'a', 'remove');
+    expect([log.read('hub'), log.status]).toEqual([[1, 2, 7], NONE]);
+  });
+
+  it('runs in both parts after a split has divided the holdings of its user', () => {
+    const log = new DepotLog();
+    const eve = createUser({ entities: 6 });
+    log.run(eve, 'a', 'publish', 15);
+    expect(log.status.waiting).toBe(4);
+    const child = new DepotLog('chat--2', log);
+    log.finishSplit(log.startSplit(child));
+    for (const part of [log, child]) part.settle(eve);
+    expect([log.status, child.status]).toEqual([NONE, NONE]);
+  });
+});
+
+type Work = 'plan' | 'publish' | 'store';
+
+class Depot extends StateMachine {
+  static override readonly roles = ['*'];
+  static override readonly access = 'everybody';
+
+  private texts: string[] = [];
+
+  @cmd store(size: number, _load?: string): void {
+    this.texts.push('x'.repeat(size));
+  }
+
+  /** Ignores errors, which must not let a part of the work through. */
+  @cmd plan(count: number): void {
+    this.store(count);
+    try {
+      for (let at = 0; at < count; at++) this.schedule(1e9, 'remove');
+    } catch {
+      this.store(0);
+    }
+  }
+
+  @cmd publish(readers: number, bytes = 0): void {
+    const load = 'x'.repeat(bytes);
+    for (let at = 0; at < readers; at++) this.send(Depot, 'depots', `r${at}`).store(0, load);
+  }
+
+  @cmd tell(key: string, method: Work, size: number): void {
+    this.send(Depot, 'depots', key)[method](size);
+  }
+
+  @cmd defer(method: Work, size: number, bytes = 0): void {
+    if (method === 'plan') this.schedule(0, 'plan', size);
+    else this.schedule(0, 'publish', size, bytes);
+  }
+
+  @cmd drop(timer: number): void {
+    this.cancel(timer as TimerId);
+  }
+
+  @cmd remove(): void {
+    this.destroy();
+  }
+
+  @qry read(): number[] {
+    return this.texts.map(({ length }) => length);
+  }
+}
+
+defineOperations(
+  Depot,
+  `
+machine Depot
+cmd store(size: number, load?: string): void
+cmd plan(count: number): void
+cmd publish(readers: number, bytes?: number): void
+cmd tell(key: string, method: string, size: number): void
+cmd defer(method: string, size: number, bytes?: number): void
+cmd drop(timer: number): void
+cmd remove(): void
+qry read(): number[]
+`,
+);
+
+function createUser(quotas: Partial<StoredQuotas>): LoggedPrincipal {
+  return { id: 'eve', roles: [], quotas: { ...DEFAULT_QUOTAS, ...quotas } };
+}
+
+function createReplica(): Replica {
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  replica.register('depots', entities(Depot));
+  return replica;
+}
+
+class DepotLog extends GroupLog {
+  rollbacks = 0;
+
+  constructor(name?: string, parent?: GroupLog) {
+    super(name, parent, createReplica());
+    this.replica.dispatcher.observers.cmd = () => ({
+      started() {},
+      ended: (hasFailed) => (this.rollbacks += Number(hasFailed)),
+    });
+  }
+
+  get status() {
+    return this.replica.messages.status;
+  }
+
+  /** While a letter waits, also applies the entry to a restored replica, which must reach the same state. */
+  override append(proposal: Proposal, principal?: LoggedPrincipal): ReturnType<GroupLog['append']> {
+    if (this.status.waiting === 0) return super.append(proposal, principal);
+    const restored = createReplica();
+    restored.restore(this.replica.snapshot());
+    const data = encodeTimestampedProposal(1_000_000, encodeProposal(proposal), principal);
+    restored.apply({ index: restored.appliedIndex + 1, term: 1, data });
+    const result = super.append(proposal, principal);
+    expect(restored.stateHash()).toBe(this.replica.stateHash());
+    return result;
+  }
+
+  run(user: LoggedPrincipal, key: string, method: keyof Depot, ...args: readonly unknown[]): void {
+    const origin = { session: this.open(user), sequence: 1, acknowledged: 0 };
+    this.append({ kind: 'command', origin, calls: [createCall(method, [key, ...args], DEPOTS)] }, user);
+    this.settle(user);
+  }
+
+  /** Appends the entries that a leader would, without letting time pass. */
+  settle(user: LoggedPrincipal): void {
+    this.append({ kind: 'user-turns', users: [user.id] }, user);
+    for (let left = 10; left > 0 && this.replica.nextDueMs <= this.replica.time; left--)
+      this.append({ kind: 'advance-time' });
+  }
+
+  read(key: string): unknown {
+    return decodeValue(this.replica.queries.run(createCall('read', [key], DEPOTS)));
+  }
+}
