@@ -201,7 +201,6 @@ function runRandomMachine(seed: number): readonly unknown[] {
     seed % 5 === 0 ? { onNondeterminism: (report) => void reports.push(report) } : {},
   );
   const log = new Log([createReplica(create(Reference)), first, second]);
-  log.append({ kind: 'configure', onlyFirst: false, limits: { timers: 3 } });
   log.call('subscribe', 'onStep');
   for (let at = 1; at < 4; at++) log.call('command', 'run', seed * 8 + at, NEVER);
   const [before, view] = [first.snapshot(), second.view()];

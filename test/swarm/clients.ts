@@ -1,5 +1,5 @@
 import { isExpected, type WorkloadContext } from 'decoraft/internal/testing';
-import { check, type Part, type User } from './feature.js';
+import { check, type Part, type User, isAboveLimit } from './feature.js';
 
 const FEATURES_PER_ROUND = 2.5;
 const POLL_MS = 500;
@@ -59,7 +59,7 @@ async function excuse(work: () => unknown): Promise<void> {
   try {
     await work();
   } catch (thrown) {
-    if (!isExpected(thrown)) throw thrown;
+    if (!isExpected(thrown) && !isAboveLimit(thrown)) throw thrown;
   }
 }
 

@@ -6,7 +6,7 @@ import {
   isExpected,
   type WorkloadContext,
 } from 'decoraft/internal/testing';
-import { check, sum, type User } from '../feature.js';
+import { check, sum, type User, isAboveLimit } from '../feature.js';
 import { failOnSessionExpiry } from '../ledger/workload.js';
 import { BANK, KEYS, type Statement, WalletClient } from './wallet.js';
 
@@ -71,8 +71,8 @@ export class Books {
     try {
       command.count = await failOnSessionExpiry(reply);
     } catch (thrown) {
-      if (!isExpected(thrown)) throw thrown;
-      command.isRefused = isCertainlyNotDone(thrown);
+      if (!isExpected(thrown) && !isAboveLimit(thrown)) throw thrown;
+      command.isRefused = isCertainlyNotDone(thrown) || isAboveLimit(thrown);
       return;
     }
     onReply();

@@ -243,7 +243,7 @@ export class Messages implements Delivery {
     this.state.checkedCount = 0;
   }
 
-  /** Gives every waiting mailbox another attempt. Must be called after an upgrade, because other code has other needs. */
+  /** Retries every waiting mailbox. Must be called after an upgrade, because other code has other needs. */
   wakeAll(): void {
     const { mailboxes } = this.state;
     for (const mailbox of mailboxes.waiting.toArray()) mailboxes.requeue(mailbox);
@@ -465,7 +465,7 @@ export class Messages implements Delivery {
     return letters.length;
   }
 
-  /** Gives each waiting mailbox with a selected letter another attempt, which keeps the order of its letters. */
+  /** Retries each waiting mailbox with a selected letter from its first letter, which keeps the order of its letters. */
   #wakeSelected(selection: MessageSelection): number {
     const { mailboxes } = this.state;
     const isSelected = createFilter(this.#core, selection);
