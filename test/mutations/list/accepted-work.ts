@@ -63,6 +63,14 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'room: a finished index wakes no letter',
+    test: 'test/tables/upgrades.test.ts',
+    title: 'timers and the end of a session wait for an index',
+    file: `${MACHINE}/replica/messages/needs.ts`,
+    find: '!core.tables.isRewriting(machine, key)',
+    replace: 'false',
+  },
+  {
     name: 'a message whose receiver throws is dropped',
     focus: 'letters',
     file: `${MACHINE}/replica/messages/messages.ts`,
@@ -118,5 +126,12 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     file: `${SOURCES}/replay/cut.ts`,
     find: ' || confirmed > (opposite?.received ?? 0)',
     replace: '',
+  },
+  {
+    name: 'bugs: a client receives a stack in production',
+    test: 'test/commands/bugs.test.ts',
+    file: `${SOURCES}/server/group/assemble-group.ts`,
+    find: 'if (isDevelopment) shareStack(bug);',
+    replace: 'shareStack(bug);',
   },
 ];

@@ -149,6 +149,14 @@ export function amendError(
   return new DecoraftError(code, message, { ...(cause !== undefined && { cause }), data, mayHaveHappened });
 }
 
+/** Puts the frames of the user's code before an error's own, so that a test runner shows the line that has thrown. */
+export function prependFrames(error: DecoraftError, stack: string | undefined): DecoraftError {
+  if (stack === undefined) return error;
+  const frames = `${stack}\n${error.stack}`.split('\n').filter((line) => line.startsWith('    at '));
+  error.stack = [String(error), ...frames].join('\n');
+  return error;
+}
+
 /**
  * Creates the error of a node for a request that is certainly in no log, so that any node may receive it
  * again. `data.appended` carries that fact over the network, where every error of a handler

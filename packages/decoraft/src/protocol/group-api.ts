@@ -26,6 +26,9 @@ import {
   writePositions,
 } from './log-entries.js';
 
+/** The first byte of an outcome with a stack. A value begins with 0, and any other error with 1. */
+const ERROR_WITH_STACK = 2;
+
 /**
  * How fresh a result must be, from weakest to strongest. Each level includes the guarantees of the previous
  * ones.
@@ -162,7 +165,14 @@ export const GROUP_METHOD = {
 /** Result of a proposal or query. Deterministic for proposals: errors are part of the result. */
 export type Outcome =
   | { readonly kind: 'value'; readonly value: Uint8Array }
-  | { readonly kind: 'error'; readonly code: ErrorCode; readonly message: string; readonly data: Uint8Array };
+  | {
+      readonly kind: 'error';
+      readonly code: ErrorCode;
+      readonly message: string;
+      readonly data: Uint8Array;
+      /** In development, the stack of a bug in the user's code. Only for the caller: it is not replicated. */
+      readonly stack?: string;
+    };
 
 /** Reply to one command, query or other proposal. */
 export interface Reply {
@@ -216,7 +226,18 @@ export function encodeResponse(
   for (const { index, outcome, term } of fitting) {
     writer.u53(index).u53(term);
     if (outcome.kind === 'value') writer.u8(0).bytes(outcome.value);
-    else writer.u8(1).text(outcome.code).text(outcome.message).bytes(outcome.data);
+    else {
+      // A stack only takes the room that the replies have left.
+      const { code, data, message, stack } = outcome;
+      if (stack !== undefined) bytes += 4 + 3 * stack.length;
+      const hasStack = stack !== undefined && bytes <= maxResultBytes;
+      writer
+        .u8(hasStack ? ERROR_WITH_STACK : 1)
+        .text(code)
+        .text(message)
+        .bytes(data);
+      if (hasStack) writer.text(toWellFormed(stack));
+    }
   }
   return writer.finish();
 }
@@ -257,13 +278,15 @@ export function decodeResponse(bytes: Uint8Array): BatchResponse {
 }
 
 function readOutcome(reader: ByteReader): Outcome {
-  if (reader.u8() === 0) return { kind: 'value', value: reader.bytes() };
+  const tag = reader.u8();
+  if (tag === 0) return { kind: 'value', value: reader.bytes() };
   const code = reader.text();
   return {
     kind: 'error',
     code: isErrorCode(code) ? code : 'Internal',
     message: reader.text(),
     data: reader.bytes(),
+    ...(tag === ERROR_WITH_STACK && { stack: reader.text() }),
   };
 }
 

@@ -2,6 +2,7 @@ import {
   type CheckAccess,
   DecoraftError,
   getErrorMessage,
+  prependFrames,
   type Principal,
   toPrincipal,
 } from '../base/index.js';
@@ -26,10 +27,12 @@ import { decodeValue, encodeValue, type Service } from '../rpc/index.js';
 import { AuthenticatedCaller } from '../rpc/server/index.js';
 import { stderrLogger } from '../server/index.js';
 import {
+  type Bug,
   type EventSource,
   type Entities,
   getOperations,
   type NondeterministicCommand,
+  readStack,
   type RegisteredMachine,
   Replica,
   selectEvent,
@@ -161,7 +164,7 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
 /**
  * Runs a machine synchronously, without a cluster, on the code that applies a node's log. Arguments are
  * checked and pass their `input` schemas, values are copied, and errors are those that a client receives, so
- * generated error guards work.
+ * generated error guards work. After a bug such as a `TypeError`, the error's stack begins in the machine's code.
  *
  * The development checks of a node are always on. A query that changes the state throws. Commands run a
  * second time on a copy; after a difference, that command and all later ones throw `Internal`. Large states
@@ -213,6 +216,8 @@ class MachineDriver implements TestMachineControls {
   readonly #sessions = new Map<string | undefined, SessionId>();
   /** Never cleared, so that a test that expects another error does not hide it. */
   #defect: DecoraftError | undefined;
+  /** The bugs of the running call. */
+  readonly #bugs: Bug[] = [];
 
   constructor(machine: StateMachine, timeMs: number, options: TestMachineOptions) {
     const { name = getOperations(machine).machine, principal, receivers = {}, services = {} } = options;
@@ -221,6 +226,7 @@ class MachineDriver implements TestMachineControls {
       { encode: encodeValue, decode: decodeValue },
       {
         verifyQueries: true,
+        onBug: (bug) => this.#bugs.push(bug),
         beforeChange: (id, key) => this.#services.caller.noteChange(id, key),
         onNondeterminism: (differed) => (this.#defect ??= toNondeterminismError(differed)),
       },
@@ -231,7 +237,7 @@ class MachineDriver implements TestMachineControls {
     this.#services = new TestServices(services, {
       workflows: this.#replica.workflows,
       getTimeMs: () => this.#timeMs,
-      apply: (proposal, caller) => this.#append(proposal, caller),
+      apply: (proposal, caller) => this.#showBugs(() => this.#append(proposal, caller)),
     });
     this.#recordEvents();
     this.#apply(this.#replica.upgrades.createFirstProposal());
@@ -249,13 +255,17 @@ class MachineDriver implements TestMachineControls {
       Object.fromEntries(
         operations.map((each) => [
           each.name,
-          (...args: unknown[]) => this.#call(machine, each, [...leading, ...args]),
+          (...args: unknown[]) => this.#showBugs(() => this.#call(machine, each, [...leading, ...args])),
         ]),
       );
     if (!machine.entityOptions) return createMethods();
     const bindIndex = (index: Operation) => (range: unknown) => {
       checkIndexRange(range, `${machine.name}.${index.name}`);
-      return mergePages([this.#call(machine, index, [range]) as PartPage], range, decodeValue);
+      return mergePages(
+        [this.#showBugs(() => this.#call(machine, index, [range])) as PartPage],
+        range,
+        decodeValue,
+      );
     };
     return {
       get: (key: string) => createMethods(key),
@@ -353,7 +363,27 @@ class MachineDriver implements TestMachineControls {
   }
 
   #apply(proposal: Proposal): unknown {
-    return this.#append(this.#replica.checker.checkProposal(proposal, this.#checkAccess), this.#principal);
+    const checked = this.#replica.checker.checkProposal(proposal, this.#checkAccess);
+    return this.#showBugs(() => this.#append(checked, this.#principal));
+  }
+
+  /** Adds the stack of a bug to the error that it has caused. Logs the other bugs, such as that of a workflow. */
+  #showBugs(call: () => unknown): unknown {
+    let cause: Bug | undefined;
+    try {
+      return call();
+    } catch (thrown) {
+      if (!(thrown instanceof DecoraftError)) throw thrown;
+      // The refusal of an access rule does not quote the rule's error.
+      cause = this.#bugs.find(
+        ({ error }) => thrown.code === 'PermissionDenied' || thrown.message.includes(error.message),
+      );
+      throw prependFrames(thrown, cause && readStack(cause));
+    } finally {
+      for (const bug of this.#bugs.splice(0))
+        if (bug !== cause)
+          stderrLogger().log('warn', `${bug.machine}.${bug.method} has a bug`, { stack: readStack(bug) });
+    }
   }
 
   #append(proposal: Proposal, principal: Principal | undefined): unknown {

@@ -10,6 +10,7 @@ import {
   NEXT_STEP,
   type Resolvers,
   withTimeout,
+  prependFrames,
 } from '../../base/index.js';
 import {
   type ArgumentsEncoder,
@@ -211,7 +212,10 @@ function toError(outcome: Outcome & { readonly kind: 'error' }, index: number, t
   const data =
     typeof details === 'object' && details !== null ? { ...details, index, term } : { index, term };
   const { code, message } = outcome;
-  return new DecoraftError(code, message, { data, mayHaveHappened: !isRejection(code) });
+  return prependFrames(
+    new DecoraftError(code, message, { data, mayHaveHappened: !isRejection(code) }),
+    outcome.stack,
+  );
 }
 
 /** Whether a command that has failed permanently with this code has had no effect. */

@@ -1,5 +1,5 @@
 import { type Clock, DurationHistogram, type Logger } from '../../base/index.js';
-import type { CommandObserver } from '../../state-machine/index.js';
+import { type Bug, type CommandObserver, readStack } from '../../state-machine/index.js';
 
 /** Reading the clock twice costs a noticeable part of a small command, so frequent commands are sampled. */
 const MAX_TIMED_PER_SECOND = 1_000;
@@ -8,6 +8,9 @@ const SAMPLE_INTERVAL = 31;
 const SLOW_COMMAND_MS = 50;
 /** A garbage collection can pause any run. A method is slow only if two of this many timed runs are. */
 const SLOW_WINDOW = 100;
+
+/** The time between two lines in the log about the bugs of one method. */
+const BUG_LOG_INTERVAL_MS = 10_000;
 
 type MeteredMachine = { readonly name: string };
 
@@ -60,11 +63,18 @@ export class CommandMeter implements CommandObserver {
   }
 }
 
+interface BugMeter extends Pick<Bug, 'machine' | 'method'> {
+  count: number;
+  nextLogMs: number;
+}
+
 /** Counters and durations of one group on this node since its start. Never part of the replicated state. */
 export class GroupMeters {
   /** By machine and method. */
   readonly commands = new Map<string, Map<string, CommandMeter>>();
   readonly queries = new Map<string, Map<string, CommandMeter>>();
+  /** By `machine.method`. */
+  readonly bugs = new Map<string, BugMeter>();
   /** From proposing an entry on the leader to applying it. */
   readonly commitDuration = new DurationHistogram();
   /** Lateness of the maintenance timer. */
@@ -95,6 +105,24 @@ export class GroupMeters {
 
   getQuery({ name }: MeteredMachine, method: string): CommandMeter {
     return this.#getMeter(this.queries, name, method);
+  }
+
+  /** Counts a bug, and logs its stack. The rate is limited per method, so that a frequent bug hides no other. */
+  addBug(bug: Bug): void {
+    const { key, machine, method } = bug;
+    const where = `${machine}.${method}`;
+    const meter = this.bugs.get(where) ?? { machine, method, count: 0, nextLogMs: -Infinity };
+    this.bugs.set(where, meter);
+    meter.count += 1;
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs < meter.nextLogMs) return;
+    meter.nextLogMs = nowMs + BUG_LOG_INTERVAL_MS;
+    const fields = {
+      ...(key !== undefined && { key }),
+      count: meter.count,
+      stack: readStack(bug).split('\n'),
+    };
+    this.#logger.log('warn', `${where} has a bug`, fields);
   }
 
   #getMeter(

@@ -43,7 +43,12 @@ import { nodeId } from '../../raft/index.js';
 import { decodeValue, encodeValue, type Method, serviceId } from '../../rpc/index.js';
 import { openProcessSandbox } from '../../sandbox/index.js';
 import { Configuration, Master } from '../../service/standard/index.js';
-import { EntityMemory, type NondeterministicCommand, Replica } from '../../state-machine/index.js';
+import {
+  EntityMemory,
+  type NondeterministicCommand,
+  Replica,
+  shareStack,
+} from '../../state-machine/index.js';
 import { BackupService } from '../backup/backup.js';
 import { GroupBackup } from '../backup/continuous-backup.js';
 import { ServiceCallDuty } from '../workflows/service-call-duty.js';
@@ -207,6 +212,7 @@ function createState(
   const entityMemory =
     entityMemoryByServer.get(server) ?? new EntityMemory(ENTITY_HEAP_FRACTION * heap.limitBytes);
   entityMemoryByServer.set(server, entityMemory);
+  const isDevelopment = process.env['NODE_ENV'] !== 'production';
   const replica: Replica = new Replica(
     { encode: encodeValue, decode: decodeValue },
     {
@@ -218,7 +224,11 @@ function createState(
       onLargeEntity: (entity) => logger.log('warn', LARGE_ENTITY, { ...entity }),
       onCommand: (call, position, outcome) =>
         history.add(replica.machines.activations.of(call.machine), call, position, outcome),
-      ...(process.env['NODE_ENV'] !== 'production' && {
+      onBug(bug) {
+        meters.addBug(bug);
+        if (isDevelopment) shareStack(bug);
+      },
+      ...(isDevelopment && {
         verifyQueries: true,
         onNondeterminism(differed: NondeterministicCommand) {
           logNondeterminism(logger, differed);

@@ -14,6 +14,7 @@ import {
   type TimestampedProposal,
 } from '../../protocol/index.js';
 import type { ValueCodec } from '../api/machine.js';
+import { findSharedStack } from '../state/bugs.js';
 
 /** A change that concerns event delivery. The same on every replica. */
 export type DeliveryNotice =
@@ -214,7 +215,15 @@ export function toErrorOutcome(codec: ValueCodec, thrown: unknown): Outcome & { 
   if (thrown === SUSPENDED) throw thrown;
   const error = DecoraftError.from(thrown);
   const data = encodeData(codec, error.data);
-  return { kind: 'error', code: error.code, message: getErrorMessageWithoutCode(error), data };
+  const outcome = {
+    kind: 'error',
+    code: error.code,
+    message: getErrorMessageWithoutCode(error),
+    data,
+  } as const;
+  const stack = findSharedStack(thrown);
+  // Not enumerable, so that no copy or encoding of the outcome takes the stack into the replicated state.
+  return stack === undefined ? outcome : Object.defineProperty(outcome, 'stack', { value: stack });
 }
 
 /** Unwinds a step whose call is not decided yet: see `calls/user-calls.ts`. */

@@ -24,6 +24,7 @@ import {
 } from '../../protocol/index.js';
 import { GroupRows, type RowImport } from '../../rows/index.js';
 import type { StateMachine, ValueCodec } from '../api/machine.js';
+import type { BugListener } from '../state/bugs.js';
 import { MachineDecoder } from '../state/machine-decoder.js';
 import type { YieldToEventLoop } from '../state/machine-state.js';
 import { PIECE_BYTES } from '../state/state-source.js';
@@ -86,6 +87,7 @@ export interface CoreOptions extends CommandListeners {
    */
   readonly getExternalHashes?: () => readonly MachineHash[];
   readonly project?: Project;
+  readonly onBug?: BugListener;
   /** Receives single machines of more than 32 MB when they are encoded, and again at twice the size. Must not throw. */
   readonly onLargeMachine?: (name: string, bytes: number) => void;
 }
@@ -177,7 +179,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       views,
       tables,
       project: options.project,
-      connect: (version) => this.commands.connect(version),
+      connect: (version) => this.commands.connect({ ...version, onBug: options.onBug }),
       host: (machine) => this.#host(machine),
     });
     const subscriptions = new Subscriptions(limits, machines.activations, features.sinks);

@@ -9,6 +9,7 @@ import {
 } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import type { StateMachine } from '../api/machine.js';
+import { type BugSource, reportBug } from './bugs.js';
 import { decodeState } from './decoder.js';
 import { encodeState } from './encoder.js';
 import { copyState, Intake, isAlteredByCopy, outsideOfState } from './intake.js';
@@ -99,8 +100,7 @@ export function isData(value: unknown): boolean {
 export type YieldToEventLoop = () => Promise<void>;
 
 /** A machine with the information needed to encode its state. */
-export interface NamedMachine {
-  readonly name: string;
+export interface NamedMachine extends BugSource {
   readonly instance: StateMachine;
   readonly derived: DerivedFields;
   readonly pending: PendingFields;
@@ -123,10 +123,10 @@ export function openMachineState(
 ): MachineStateSource {
   const { name, instance } = machine;
   if (!instance.snapshot) return new StateSource(getFields(machine), name, findShallow);
-  const given = limit(() => runHook(name, 'snapshot', () => instance.snapshot?.()));
+  const given = limit(() => runHook(machine, 'snapshot', () => instance.snapshot?.()));
   assertNotPromise(name, 'snapshot', given);
   return isChunkIterator(given)
-    ? new StreamSource(given, name, limit)
+    ? new StreamSource(given, name, limit, (thrown) => reportBug(machine, 'snapshot', thrown))
     : new StateSource(given, `${name}.snapshot()`, findShallow);
 }
 
@@ -175,7 +175,7 @@ export function restoreMachineState(machine: NamedMachine, decoded: DecodedState
     return assertNotPromise(
       name,
       'restore',
-      runHook(name, 'restore', () => instance.restore?.(state)),
+      runHook(machine, 'restore', () => instance.restore?.(state)),
     );
   }
   // Validated when it was decoded.
@@ -207,11 +207,11 @@ interface AdoptingMachine extends NamedMachine {
  * @throws DecoraftError `InvalidArgument` if the state is not data; `Internal` if a hook throws.
  */
 export function adoptState(machine: AdoptingMachine, where: string): void {
-  const { instance, name } = machine;
+  const { instance } = machine;
   // Checks the names of the fields.
   const fields = instance.snapshot ? undefined : getFields(machine);
   if (tryCopyFields(machine)) return;
-  const given = fields ?? runHook(name, 'snapshot', () => instance.snapshot?.());
+  const given = fields ?? runHook(machine, 'snapshot', () => instance.snapshot?.());
   const state = isChunkIterator(given)
     ? runUserCode(() => Array.from(given as Generator, (chunk) => copyState(chunk, where)))
     : copyState(given, where);
@@ -241,7 +241,7 @@ function tryCopyFields({ derived, instance, isTransactional }: AdoptingMachine):
 export function callRestoredHook(machine: NamedMachine & { readonly isTransactional?: boolean }): void {
   const { derived, instance, isTransactional, name } = machine;
   const restored = () => forbidContext(`${name}.restored`, () => instance.restored?.());
-  if (instance.restored) assertNotPromise(name, 'restored', runHook(name, 'restored', restored));
+  if (instance.restored) assertNotPromise(name, 'restored', runHook(machine, 'restored', restored));
   if (isTransactional && derived.names.size > 0 && !instance.snapshot) markDerived(machine);
 }
 
@@ -254,13 +254,18 @@ function markDerived(machine: NamedMachine): void {
   for (const object of objects) if (!inside.has(object)) outsideOfState.add(object);
 }
 
-function runHook(name: string, hook: string, run: () => unknown): unknown {
+function runHook(machine: NamedMachine, hook: string, run: () => unknown): unknown {
   try {
     return runUserCode(run);
   } catch (cause) {
-    throw new DecoraftError('Internal', `${name}.${hook}() threw: ${getErrorMessageWithoutCode(cause)}`, {
-      cause,
-    });
+    reportBug(machine, hook, cause);
+    throw new DecoraftError(
+      'Internal',
+      `${machine.name}.${hook}() threw: ${getErrorMessageWithoutCode(cause)}`,
+      {
+        cause,
+      },
+    );
   }
 }
 

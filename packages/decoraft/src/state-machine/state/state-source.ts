@@ -119,6 +119,8 @@ export type ChunkIterator = Iterator<unknown>;
 export class StreamSource implements MachineStateSource {
   readonly #name: string;
   readonly #chunks: ChunkIterator;
+  readonly #limit: LimitHook;
+  readonly #onError: ((thrown: unknown) => void) | undefined;
   #first: { readonly chunk: Uint8Array | undefined } | undefined;
   #isFirst = true;
   #hasEnded = false;
@@ -126,10 +128,10 @@ export class StreamSource implements MachineStateSource {
   /**
    * @param name The name of the machine.
    * @throws DecoraftError See {@link next}, for errors in the first chunk.
-   */ readonly #limit: LimitHook;
-
-  constructor(chunks: ChunkIterator, name: string, limit = NO_LIMIT) {
+   */
+  constructor(chunks: ChunkIterator, name: string, limit = NO_LIMIT, onError?: (thrown: unknown) => void) {
     this.#limit = limit;
+    this.#onError = onError;
     this.#name = name;
     this.#chunks = chunks;
     this.#first = { chunk: this.#requestChunk() };
@@ -180,6 +182,7 @@ export class StreamSource implements MachineStateSource {
   }
 
   #fail(cause: unknown): never {
+    this.#onError?.(cause);
     this.close();
     if (cause instanceof DecoraftError) throw cause;
     throw new DecoraftError(

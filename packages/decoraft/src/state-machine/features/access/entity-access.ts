@@ -24,9 +24,10 @@ import type { VersionedMachine } from '../../replica/machines/versioned-machine.
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature, Guard } from '../../replica/seams.js';
 import { ADVICE, assertAccessDeclared, getAccess } from './declaration.js';
+import { reportBug } from '../../state/bugs.js';
 
 /** An entity. Its instance may be the template of its class, unless that has a rule. */
-type Target = Pick<RegisteredMachine, 'instance' | 'key' | 'name'>;
+type Target = Pick<RegisteredMachine, 'instance' | 'key' | 'name' | 'onBug'>;
 type Method = Pick<Operation, 'kind' | 'name'>;
 
 export class EntityAccess implements Feature, Guard {
@@ -149,11 +150,8 @@ function assertAllowed(entity: Target, method: Method, caller: Principal): void 
   throw createRefusal('PermissionDenied', `${JSON.stringify(caller.id)} may not call ${call}: ${reason}`);
 }
 
-function findRefusal(
-  { instance, key }: Target,
-  { kind, name }: Method,
-  caller: Principal,
-): string | undefined {
+function findRefusal(entity: Target, { kind, name }: Method, caller: Principal): string | undefined {
+  const { instance, key } = entity;
   const access = getAccess(instance);
   if (!access || access === 'everybody' || caller.roles.some(isTrusted)) return undefined;
   if (key === undefined) return 'the events of all keys need the role backend';
@@ -169,8 +167,9 @@ function findRefusal(
   try {
     const verdict = new QueryCaller(caller).run(() => forbidContext('access', decide));
     return verdict === true ? undefined : 'the access rule of its class has refused it';
-  } catch {
-    // The error may quote the state.
+  } catch (thrown) {
+    reportBug(entity, 'access', thrown);
+    // Do not pass the rule's error on: its text could show the state to a caller who may not read it.
     return 'the access rule of its class has thrown; make it return true or false';
   }
 }

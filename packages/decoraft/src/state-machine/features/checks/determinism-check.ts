@@ -274,7 +274,7 @@ export class ShadowMachine {
   private constructor(first: RegisteredMachine, instance: StateMachine, isConstructed: boolean) {
     if (first.key !== undefined) setKey(instance, first.key);
     hideTables(instance, first.tables);
-    this.machine = { ...first, instance };
+    this.machine = { ...first, instance, onBug: undefined };
     this.#isConstructed = isConstructed;
   }
 

@@ -31,6 +31,7 @@ import type { Ownership } from '../../replica/seams.js';
 import type { Usage } from '../../replica/quotas/holdings.js';
 import type { TableStores } from '../../replica/tables/table-stores.js';
 import type { Timer } from '../../replica/timers.js';
+import { reportBug } from '../../state/bugs.js';
 import type { MachineDecoder } from '../../state/machine-decoder.js';
 import type { MachineStateSource } from '../../state/state-source.js';
 import { Entity } from './entity.js';
@@ -443,6 +444,7 @@ export class EntityStore {
       if (isMigrated && entity.hasHooks) entity.rehearseSleep(machine.active);
     } catch (thrown) {
       rethrowFault();
+      reportBug({ ...machine.active, key: entity.key }, 'constructor', thrown);
       entity.failure = getErrorMessageWithoutCode(thrown).slice(0, MAX_FAILURE_LENGTH);
     }
     entity.footprint.grow(Infinity);

@@ -15,6 +15,7 @@ import { checkReplySize, encodeStableError } from '../../replica/calls/replies.j
 import type { RunningCommand } from '../../replica/calls/running-command.js';
 import type { Encoded, StepOutcome } from './journal.js';
 import type { Completion } from './replay.js';
+import { reportBug } from '../../state/bugs.js';
 
 /** Encodes and decodes the values of a run. An instance belongs to one command, and must not outlive it. */
 export class JournalCodec {
@@ -74,6 +75,7 @@ export class JournalCodec {
         const result = this.decode(this.encode(completion.value, `the result of ${where}`));
         return { state: 'completed', startedMs, endedMs, result };
       }
+      reportBug(machine, 'run', completion.error);
       encodedError = this.#encodeUncaught(completion.error, where);
     } catch (refusal) {
       encodedError = this.encodeThrown(refusal, where);

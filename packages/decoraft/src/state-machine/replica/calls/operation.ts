@@ -27,6 +27,7 @@ import type { RunnableVersion } from '../machines/machine-versions.js';
 import type { CallTable, RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from '../tables/open-tables.js';
 import type { UserCall, UserCalls } from './user-calls.js';
+import { reportBug } from '../../state/bugs.js';
 
 /** Arguments take space on the stack, whose free size differs between replicas. */
 const MAX_ARGUMENTS = 10_000;
@@ -162,7 +163,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
       try {
         const call = { machine: this.machine, method: input.where, principal, args, reader: this };
         const output = this.#calls.runLocal(call, () =>
-          parseInput(input.parameters, this.readNew(args), this.where),
+          this.#runSchemas(input, this.readNew(args)),
         );
         result = this.#encodeOutput(input, output, args);
       } catch (thrown) {
@@ -173,6 +174,15 @@ export class BoundOperation implements CommandMethod, CallTarget {
     if (result instanceof Uint8Array) return result;
     if (onRefused) return onRefused();
     throw result;
+  }
+
+  #runSchemas({ parameters }: Input, args: readonly unknown[]): readonly unknown[] {
+    try {
+      return parseInput(parameters, args, this.where);
+    } catch (thrown) {
+      reportBug(this.machine, this.name, thrown);
+      throw thrown;
+    }
   }
 
   /** Checks that every replica can decode the output, and keeps the contract of the caller. */

@@ -4,15 +4,7 @@ import type { StableError } from '../../../protocol/index.js';
 import { MAX_REPLY_BYTES } from '../messages/delivery.js';
 import type { CommandMethod } from './operation.js';
 import type { CommandGroup } from './running-command.js';
-
-/** Their texts differ between versions of Node.js, and quote variables that a bundler may rename. */
-const ENGINE_ERRORS: ReadonlySet<unknown> = new Set([
-  TypeError,
-  RangeError,
-  ReferenceError,
-  SyntaxError,
-  URIError,
-]);
+import { isEngineError } from '../../state/bugs.js';
 
 /** @throws DecoraftError `InvalidArgument` above {@link MAX_REPLY_BYTES}. */
 export function checkReplySize(bytes: Uint8Array, what: string): Uint8Array {
@@ -36,8 +28,11 @@ export function encodeStableError(
   where: string,
 ): Uint8Array {
   const { cause, code, data } = DecoraftError.from(thrown);
-  const isFromEngine = ENGINE_ERRORS.has(Object(cause).constructor);
-  let reason = isFromEngine ? `${where}: ${(cause as Error).stack}` : getErrorMessageWithoutCode(thrown);
+  // Such texts differ between versions of Node.js, and quote variables that a bundler may rename.
+  const isFromEngine = isEngineError(cause);
+  let reason = isFromEngine
+    ? `${where}: ${cause.name}: ${cause.message}`
+    : getErrorMessageWithoutCode(thrown);
   try {
     if (code === 'CommandRejected' && !isFromEngine)
       return checkReplySize(codec.encode({ code, message: reason, data } satisfies StableError), 'its error');
@@ -45,6 +40,6 @@ export function encodeStableError(
     reason = `${where}: ${getErrorMessageWithoutCode(refusal)}`;
   }
   effects.addEffects([{ kind: 'error-withheld', code, message: reason }]);
-  const message = `${where} has failed with ${isFromEngine ? (cause as Error).name : code}; the log of the leader has the details`;
+  const message = `${where} has failed with ${isFromEngine ? cause.name : code}; the log of the leader has the details`;
   return codec.encode({ code, message, data: { message } } satisfies StableError);
 }

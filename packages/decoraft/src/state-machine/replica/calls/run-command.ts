@@ -11,6 +11,7 @@ import {
 } from '../../../protocol/index.js';
 import { bindEvent } from '../../api/event.js';
 import { setRunning, type ValueCodec } from '../../api/machine.js';
+import { reportBug } from '../../state/bugs.js';
 import { ABORTED } from '../../state/undo-log.js';
 import type { CommandCause, Delivery, DeliveryOutcome, Message } from '../messages/delivery.js';
 import { type ApplyEffects, detachError, type LogEntry, SUSPENDED, toErrorOutcome } from '../entry-result.js';
@@ -162,6 +163,7 @@ export class CommandRunner {
       const bound = dispatcher.resolve('cmd', call);
       outcome = { kind: 'value', value: body(bound, call.args, position) };
     } catch (thrown) {
+      if (thrown === SUSPENDED) throw thrown;
       outcome = toErrorOutcome(codec, findObstacle(position) ?? thrown);
     }
     listeners.onCommand?.(call, position, outcome);
@@ -370,6 +372,7 @@ export class CommandRunner {
       return execution;
     } catch (thrown) {
       observer?.ended(true);
+      reportBug(machine, name, thrown);
       if (isTransactional) {
         timers.discard();
         position.ordinals.next = firstOrdinal;

@@ -19,6 +19,7 @@ import type { CallChecker } from './call-checker.js';
 import type { LiveResults, WatchedResult } from './live-queries.js';
 import { type BoundOperation, describeCommand } from './operation.js';
 import type { UserCalls } from './user-calls.js';
+import { reportBug } from '../../state/bugs.js';
 
 export interface QueryRunnerOptions {
   readonly codec: ValueCodec;
@@ -117,6 +118,9 @@ export class QueryRunner {
     try {
       const read = (): Uint8Array => tables.read(machine, query);
       return queryVerifier ? queryVerifier.run(machine, operation, read) : read();
+    } catch (thrown) {
+      reportBug(machine, operation.name, thrown);
+      throw thrown;
     } finally {
       // The query may have caught the error.
       this.#options.rows.assertReadable();

@@ -10,6 +10,7 @@ import {
 import type { IndexRange } from '../../../protocol/index.js';
 import { findIndexTag, type IndexOptions } from '../../api/decorators.js';
 import type { RegisteredMachine } from '../machines/registration.js';
+import { reportBug } from '../../state/bugs.js';
 
 /** Does nothing if the class lacks the index. @throws DecoraftError `PermissionDenied` */
 export function assertMayList(
@@ -19,7 +20,8 @@ export function assertMayList(
   caller: Principal,
 ): void {
   const tag = caller.roles.some(isTrusted) ? undefined : findIndexTag(machine.instance, index);
-  const reason = tag && findRefusal(tag, [prefix].flat(), caller);
+  const reason =
+    tag && findRefusal(tag, [prefix].flat(), caller, (thrown) => reportBug(machine, index, thrown));
   if (reason === undefined) return;
   throw createRefusal(
     'PermissionDenied',
@@ -31,6 +33,7 @@ function findRefusal(
   { access, roles }: IndexOptions,
   prefix: readonly KeyPart[],
   caller: Principal,
+  onError: (thrown: unknown) => void,
 ): string | undefined {
   if (access === 'everybody') return undefined;
   if (access === 'owner')
@@ -41,7 +44,8 @@ function findRefusal(
   try {
     const verdict: unknown = runUserCode(() => access(copyPrincipal(caller), prefix));
     return verdict === true ? undefined : 'its access rule has refused this prefix';
-  } catch {
+  } catch (thrown) {
+    onError(thrown);
     return 'its access rule has thrown; make it return true or false';
   }
 }

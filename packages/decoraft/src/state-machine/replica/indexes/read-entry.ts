@@ -6,6 +6,7 @@ import type { RegisteredMachine } from '../machines/registration.js';
 import { copyGraph } from '../../state/object-graph.js';
 import { UndoLog } from '../../state/undo-log.js';
 import type { StoredEntry } from './stored-entries.js';
+import { reportBug } from '../../state/bugs.js';
 
 /** A change needs a new `SEMANTICS_VERSION`. */
 const MAX_VALUE_BYTES = 1_000;
@@ -24,6 +25,7 @@ export function readEntry(entity: RegisteredMachine, name: string, codec: ValueC
     const isCopy = entity.instance.restored !== undefined || entity.instance.snapshot !== undefined;
     return isCopy ? read() : log.inspect(read);
   } catch (cause) {
+    reportBug(entity, name, cause);
     const problem = log.isAborted
       ? 'it changes the state, or passes it to native code; work on a copy, as toSorted() does'
       : getErrorMessageWithoutCode(cause);

@@ -13,6 +13,7 @@ import { constructAsRecorded, getArguments, type MachineClass } from './definiti
 import { listFields } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
 import { checkRows, convertRows, type MigrationStep, type NewRows, setInitialRows } from './row-migration.js';
+import { reportBug } from '../../state/bugs.js';
 
 type Fields = Record<string, unknown>;
 
@@ -125,7 +126,7 @@ function runStep(old: unknown, step: MigrationStep, key: string | undefined): un
 }
 
 function callMigrate(
-  { instance, name }: RegisteredMachine,
+  { instance, name, onBug }: RegisteredMachine,
   old: unknown,
   key: string | undefined,
   where: string,
@@ -141,6 +142,7 @@ function callMigrate(
     if (key !== undefined) setKey(self, key);
     result = forbidContext(where, () => self.migrate!(old));
   } catch (cause) {
+    reportBug({ name, key, onBug }, 'migrate', cause);
     throw new DecoraftError('Internal', `${where} threw: ${getErrorMessageWithoutCode(cause)}`, { cause });
   }
   assertNotPromise(name, 'migrate', result);

@@ -46,7 +46,7 @@ export interface CallTable {
 }
 
 /** A validated machine, with everything needed to call it. */
-export interface RegisteredMachine extends Pick<NamedMachine, 'onGrowth'> {
+export interface RegisteredMachine extends Pick<NamedMachine, 'onBug' | 'onGrowth'> {
   readonly id: MachineId;
   readonly name: string;
   readonly instance: StateMachine;
@@ -102,6 +102,7 @@ export function copyMachine<Changes extends object>(
     isTransactional: machine.isTransactional,
     roles: machine.roles,
     inputs: machine.inputs,
+    onBug: machine.onBug,
     onGrowth: machine.onGrowth,
   };
   return Object.assign(copy, changes);

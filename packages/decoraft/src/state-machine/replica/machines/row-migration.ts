@@ -5,6 +5,7 @@ import { encodeKey } from '../../../rows/index.js';
 import type { StateMachine } from '../../api/machine.js';
 import { callPure, copyFrozen, encodeRow, getTable, initialRows } from '../../state/table-fields.js';
 import type { RegisteredMachine } from './registration.js';
+import { reportBug } from '../../state/bugs.js';
 
 /** A migration with its classes. */
 export interface MigrationStep extends Migration {
@@ -45,6 +46,7 @@ function findConversion(
       checkRows(after, name, new Map([[key, value]]), where);
       return value;
     } catch (cause) {
+      reportBug(after, 'migrateRows', cause);
       const problem = `cannot convert the row ${JSON.stringify(key)} of ${after.name}.${name}: ${getErrorMessageWithoutCode(cause)}`;
       throw new DecoraftError(
         'Internal',

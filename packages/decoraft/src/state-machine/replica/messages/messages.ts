@@ -294,13 +294,15 @@ export class Messages implements Delivery {
   *#runWaiting(limit: number): PausableWork {
     const { state } = this;
     const { waiting } = state.mailboxes;
+    const { calls } = this.#core;
+    const { verdictCount } = calls;
     let hasRun = false;
-    for (let left = limit; left > 0; left--) {
+    for (let left = limit; left > 0 && calls.verdictCount === verdictCount; left--) {
       yield;
       const mailbox = waiting.first;
       if (!mailbox || state.checkedCount >= waiting.size) return;
       if (this.#mayContinue(mailbox)) {
-        this.#runFirst(mailbox);
+        yield* calls.step(() => this.#runFirst(mailbox));
         hasRun = true;
       } else {
         state.mailboxes.wait(mailbox, mailbox.need);

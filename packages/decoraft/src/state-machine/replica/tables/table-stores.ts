@@ -59,6 +59,7 @@ import {
 } from './summary.js';
 import type { TableRows } from './table-rows.js';
 import { TableStore } from './table-store.js';
+import { reportBug } from '../../state/bugs.js';
 
 /** The most rows of cleared tables that one round of background work deletes, for each machine. */
 const DELETED_ROWS_PER_ROUND = 1_000;
@@ -197,6 +198,7 @@ export class TableStores {
   #reportFailedRow(table: TableRows, rowKey: OrderedKey, thrown: unknown): void {
     const { effects, visibleIndex: index } = this.#core;
     const { key = '', name: machine } = table.draft.machine;
+    reportBug(table.draft.machine, table.name, thrown);
     const { code } = DecoraftError.from(thrown);
     const message = `${table.name}.get(${JSON.stringify(rowKey)}): ${getErrorMessageWithoutCode(thrown)}`;
     effects.addEffects([{ kind: 'row-failed', index, machine, key, code, message }]);

@@ -1,0 +1,90 @@
+/**
+ * # Bugs in the code of users
+ *
+ * The outcome of a call is replicated, so it has no stack: paths and frames differ between nodes. Instead, the code
+ * that catches a user's error passes it to {@link reportBug}, and the owner of the replica logs and counts it.
+ *
+ * A bug is an error of the classes that JavaScript itself throws, such as `TypeError`. All other errors count as
+ * deliberate rejections.
+ */
+import { DecoraftError } from '../../base/index.js';
+
+const ENGINE_ERRORS: ReadonlySet<unknown> = new Set([
+  TypeError,
+  RangeError,
+  ReferenceError,
+  SyntaxError,
+  URIError,
+]);
+/** A user's error may be its own cause. */
+const MAX_CAUSES = 10;
+/** The message in a stack may quote a large argument, which must not displace the frames. */
+const MAX_MESSAGE_LENGTH = 300;
+
+export interface Bug {
+  readonly machine: string;
+  /** The key of the entity, if any. */
+  readonly key: string | undefined;
+  /** A command, query, index or table; or `run`, `access`, `constructor` or a hook. */
+  readonly method: string;
+  readonly error: Error;
+}
+
+/** Called on this node only. Must not touch the state. */
+export type BugListener = (bug: Bug) => void;
+
+/** A machine or entity whose code may throw. */
+export interface BugSource {
+  readonly name: string;
+  readonly key?: string | undefined;
+  readonly onBug?: BugListener | undefined;
+}
+
+/** An error may pass several places that report it. The innermost one has the most exact name. */
+const reported = new WeakSet<Error>();
+const sharedStacks = new WeakMap<Error, string>();
+
+export const isEngineError = (thrown: unknown): thrown is Error =>
+  ENGINE_ERRORS.has(Object(thrown).constructor);
+
+/** Calls the machine's listener if `thrown` is a bug, or wraps one. Never throws. */
+export function reportBug({ key, name, onBug }: BugSource, method: string, thrown: unknown): void {
+  const error = onBug && findBug(thrown);
+  if (!error || reported.has(error)) return;
+  reported.add(error);
+  try {
+    onBug({ machine: name, key, method, error });
+  } catch {
+    // A failure on this node must not change the outcome of a command.
+  }
+}
+
+/** Returns the stack of a bug. No other function reads it. Formatting a stack is slow, so limit the calls. */
+export function readStack({ error }: Bug): string {
+  return String(error.stack).replace(error.message, (message) => message.slice(0, MAX_MESSAGE_LENGTH));
+}
+
+/** Lets the caller of the failed call receive the stack. Only for development. */
+export function shareStack(bug: Bug): void {
+  sharedStacks.set(bug.error, readStack(bug));
+}
+
+/** Returns the stack of the bug in `thrown`, if a listener has called {@link shareStack}. */
+export function findSharedStack(thrown: unknown): string | undefined {
+  const error = findBug(thrown);
+  return error && sharedStacks.get(error);
+}
+
+function findBug(thrown: unknown): Error | undefined {
+  try {
+    let error = thrown;
+    for (let left = MAX_CAUSES; left > 0 && error instanceof DecoraftError; left--) error = error.cause;
+    if (!isEngineError(error)) return undefined;
+    // A code is meant for the caller, unless Node.js has set it.
+    const isDeclared = 'code' in error && !String(error.code).startsWith('ERR_');
+    return isDeclared ? undefined : error;
+  } catch {
+    // The user's code has thrown an object whose getters throw.
+    return undefined;
+  }
+}
