@@ -40,7 +40,10 @@ class Load {
   async #run(call: () => Promise<unknown>, intervalMs: number): Promise<void> {
     while (!this.#isStopped) {
       const startMs = performance.now();
-      await call().then(() => this.count++, (error: unknown) => this.errors.push(String(error)));
+      await call().then(
+        () => this.count++,
+        (error: unknown) => this.errors.push(String(error)),
+      );
       const tookMs = performance.now() - startMs;
       this.longestMs = Math.max(this.longestMs, Math.round(tookMs));
       if (tookMs < intervalMs) await sleep(intervalMs - tookMs);
@@ -56,7 +59,10 @@ interface Trial {
 }
 
 /** Runs a story, checks that it has lost nothing, and prints its figures. */
-async function runTrial(callTimeoutMs: number, story: (trial: Trial) => Promise<{ load: Load; figures: object }>): Promise<void> {
+async function runTrial(
+  callTimeoutMs: number,
+  story: (trial: Trial) => Promise<{ load: Load; figures: object }>,
+): Promise<void> {
   const cluster = await SupervisedCluster.start(app, { callTimeoutMs, heapMebibytes: 512 });
   try {
     const honest = app.single(await cluster.connect(), 'Till');
@@ -65,8 +71,18 @@ async function runTrial(callTimeoutMs: number, story: (trial: Trial) => Promise<
     await load.stop();
     const stored = await honest.with({ consistency: 'linearizable' }).count();
     const { count, errors, longestMs } = load;
-    console.log(JSON.stringify({ ...figures, callTimeoutMs, longestMs, restarts: cluster.restartCount, honestCalls: count, failed: errors.length }));
-    if (errors.length > 0 || stored !== count) throw new Error(`${stored} calls are stored; ${errors[0]}\n${cluster.output}`);
+    console.log(
+      JSON.stringify({
+        ...figures,
+        callTimeoutMs,
+        longestMs,
+        restarts: cluster.restartCount,
+        honestCalls: count,
+        failed: errors.length,
+      }),
+    );
+    if (errors.length > 0 || stored !== count)
+      throw new Error(`${stored} calls are stored; ${errors[0]}\n${cluster.output}`);
     await cluster.assertEqualStates();
     await cluster.assertBackupReplays();
   } finally {
@@ -109,7 +125,10 @@ function measureBusy(minutes: number, spinnerCount: number): Promise<void> {
   return runTrial(1_000, async ({ cluster, honest }) => {
     const spinners = Array.from({ length: spinnerCount }, () => spawn(process.execPath, ['-e', 'for (;;);']));
     // Most calls take less than a millisecond, and a few up to about 200 ms.
-    const load = new Load(() => honest.work(Math.floor(1e8 * Math.random() ** 20)), { lanes: 1, intervalMs: 200 });
+    const load = new Load(() => honest.work(Math.floor(1e8 * Math.random() ** 20)), {
+      lanes: 1,
+      intervalMs: 200,
+    });
     let stopCount = 0;
     for (const endMs = Date.now() + minutes * 60_000; Date.now() < endMs; stopCount++) {
       await sleep(8_000 * Math.random());

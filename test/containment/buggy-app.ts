@@ -107,7 +107,9 @@ export class Order extends Workflow {
 }`;
 
 /** Classes whose second release has a bug for the data that the first has stored. */
-const createAging = (isSecond: boolean): string => `import { cmd, index, qry, StateMachine, table } from 'decoraft';
+const createAging = (
+  isSecond: boolean,
+): string => `import { cmd, index, qry, StateMachine, table } from 'decoraft';
 import { misbehave } from './misbehave.js';
 
 export class Note extends StateMachine {
@@ -180,4 +182,5 @@ export interface AppClient {
 export interface AppEntities {
   get(key: string): AppClient;
   byName(range: object): Promise<unknown>;
+  with(options: object): AppEntities;
 }

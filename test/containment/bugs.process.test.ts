@@ -19,17 +19,27 @@ type Trigger = (bug: Bug, caller: Caller) => Promise<string>;
 
 const PLACES = {
   command: (bug, { cart }) => getError(cart.add(bug)),
-  'command with an idempotency key': (bug, { cart, key }) => getError(cart.with({ idempotencyKey: key }).add(bug)),
+  'command with an idempotency key': (bug, { cart, key }) =>
+    getError(cart.with({ idempotencyKey: key }).add(bug)),
   'command of a single machine': (bug, { user }) => getError(app.single(user, 'Till').add(bug)),
   timer: (bug, { cart, key }) => cart.byTimer(bug).then(() => getDeadLetter(key)),
   message: (bug, { cart, key }) => cart.byMessage(bug).then(() => getDeadLetter(key)),
-  workflow: (bug, { key }) => app.entities(backend, 'Order').get(key).start(bug).then(() => getDeadLetter(key)),
+  workflow: (bug, { key }) =>
+    app
+      .entities(backend, 'Order')
+      .get(key)
+      .start(bug)
+      .then(() => getDeadLetter(key)),
   index: (bug, { cart }) => getError(cart.arm('index', bug)),
   'index of a table': (bug, { cart }) => getError(cart.addRow(bug)),
-  'access rule of a command': (bug, { cart }) => cart.arm('access to cmd', bug).then(() => getError(cart.add(''))),
-  'access rule of a query': (bug, { cart }) => cart.arm('access to qry', bug).then(() => getError(cart.read(''))),
-  'access rule of an event': (bug, { cart }) => cart.arm('access to sub', bug).then(() => getError(getFirst(cart.onAdded()))),
-  'access rule of an index': (bug, { user }) => getError(app.entities(user, 'Cart').byName({ prefix: [bug], limit: 1 })),
+  'access rule of a command': (bug, { cart }) =>
+    cart.arm('access to cmd', bug).then(() => getError(cart.add(''))),
+  'access rule of a query': (bug, { cart }) =>
+    cart.arm('access to qry', bug).then(() => getError(cart.read(''))),
+  'access rule of an event': (bug, { cart }) =>
+    cart.arm('access to sub', bug).then(() => getError(getFirst(cart.onAdded()))),
+  'access rule of an index': (bug, { user }) =>
+    getError(app.entities(user, 'Cart').byName({ prefix: [bug], limit: 1 })),
   schema: (bug, { cart }) => getError(cart.addChecked(bug)),
   'snapshot()': (bug, { key }) => getError(getHooked(backend, key).arm('snapshot', bug)),
   'restore()': (bug, { key }) => getError(getHooked(backend, key).arm('restore', bug)),
@@ -86,7 +96,11 @@ describe('the whole table', { tags: 'long', timeout: 900_000 }, () => {
       }
 
       expect(await getListedFault('the migration of note', undefined)).toMatch(BUGS.loop);
-      for (const method of ['the migration or a hook of notes', 'an index of tags', 'the migration of the rows of sheets'])
+      for (const method of [
+        'the migration or a hook of notes',
+        'an index of tags',
+        'the migration of the rows of sheets',
+      ])
         for (const bug of ALL_BUGS) expect(await getListedFault(method, bug), method).toMatch(BUGS[bug]);
       expect(await app.single(backend, 'Note').count()).toBe('loop'.length);
       expect(await app.entities(backend, 'Note').get('none').count()).toBe(1);
@@ -124,7 +138,8 @@ async function expectContained(place: Place, bug: Bug): Promise<void> {
   await cluster.whenReady();
 }
 
-const getHooked = (client: Cluster, key: string): AppClient => app.entities(client, 'Hooked', 'hooked').get(key);
+const getHooked = (client: Cluster, key: string): AppClient =>
+  app.entities(client, 'Hooked', 'hooked').get(key);
 const getFirst = (items: AsyncIterable<unknown>): Promise<unknown> => items[Symbol.asyncIterator]().next();
 
 async function getError(call: Promise<unknown>): Promise<string> {
@@ -142,9 +157,13 @@ function getDeadLetter(key: string): Promise<string> {
 }
 
 function getListedFault(method: string, key: string | undefined): Promise<string> {
-  return until(`${method} has failed for ${key}`, async () => {
-    const list = await admin.listFaults().catch(() => undefined);
-    const failed = list?.failed.find((each) => each.method === method && each.key === key);
-    return failed && describeFault(method, failed);
-  }, 180_000);
+  return until(
+    `${method} has failed for ${key}`,
+    async () => {
+      const list = await admin.listFaults().catch(() => undefined);
+      const failed = list?.failed.find((each) => each.method === method && each.key === key);
+      return failed && describeFault(method, failed);
+    },
+    180_000,
+  );
 }

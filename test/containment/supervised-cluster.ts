@@ -8,6 +8,8 @@ import { type AppClient, type AppEntities, FIRST_RELEASE } from './buggy-app.js'
 
 const CLI = fileURLToPath(new URL('../../packages/cli/dist/main.js', import.meta.url));
 const PRODUCTION = '--import=data:text/javascript,process.env.NODE_ENV="production"';
+/** A call may have to outlast several restarts on a busy computer. */
+const PATIENT = { timeoutMs: 120_000 };
 
 interface ClientClass {
   new (cluster: Cluster, name: string): AppClient;
@@ -16,7 +18,7 @@ interface ClientClass {
 
 /** The released and bundled application of `buggy-app.ts`. */
 export class BuggyApp {
-  readonly project = new Project({});
+  readonly project = new Project(FIRST_RELEASE);
   #clients: Record<string, ClientClass> = {};
 
   static async build(): Promise<BuggyApp> {
@@ -38,11 +40,11 @@ export class BuggyApp {
   }
 
   single(cluster: Cluster, type: 'Note' | 'Till'): AppClient {
-    return new this.#clients[`${type}Client`]!(cluster, type.toLowerCase());
+    return new this.#clients[`${type}Client`]!(cluster, type.toLowerCase()).with(PATIENT);
   }
 
   entities(cluster: Cluster, type: string, name = `${type.toLowerCase()}s`): AppEntities {
-    return this.#clients[`${type}Client`]!.entities(cluster, name);
+    return this.#clients[`${type}Client`]!.entities(cluster, name).with(PATIENT);
   }
 }
 
@@ -61,13 +63,23 @@ export class SupervisedCluster {
   readonly #clients: Cluster[] = [];
   readonly #supervisor: NodeJS.Timeout;
 
-  private constructor(app: BuggyApp, peers: Record<string, string>, { callTimeoutMs, heapMebibytes }: ClusterOptions) {
+  private constructor(
+    app: BuggyApp,
+    peers: Record<string, string>,
+    { callTimeoutMs, heapMebibytes }: ClusterOptions,
+  ) {
     const directory = app.project.path(`data/${peers['a']!.split(':')[1]}`);
     this.#app = app;
     this.#backup = pathToFileURL(`${directory}/backup`).href;
     const more = { secret: this.secret, settings: { callTimeoutMs }, backup: { to: this.#backup } };
-    const program = [PRODUCTION, ...(heapMebibytes ? [`--max-old-space-size=${heapMebibytes}`] : []), app.program];
-    this.nodes = Object.keys(peers).map((id) => new NodeProcess(id, `${directory}/${id}`, peers, { more, program }));
+    const program = [
+      PRODUCTION,
+      ...(heapMebibytes ? [`--max-old-space-size=${heapMebibytes}`] : []),
+      app.program,
+    ];
+    this.nodes = Object.keys(peers).map(
+      (id) => new NodeProcess(id, `${directory}/${id}`, peers, { more, program }),
+    );
     for (const node of this.nodes) node.start();
     this.#supervisor = setInterval(() => this.#restartEnded(), 50);
   }
@@ -93,14 +105,22 @@ export class SupervisedCluster {
 
   async whenReady(): Promise<void> {
     for (const node of this.nodes)
-      await until(`${node.id} is ready`, () => node.whenReady().then(() => true, () => false));
+      await until(`${node.id} is ready`, () =>
+        node.whenReady().then(
+          () => true,
+          () => false,
+        ),
+      );
   }
 
   /** Connects as a user without roles, or else as the backend. */
   async connect(user?: string): Promise<Cluster> {
     const { secret } = this;
-    const credentials = user === undefined ? { secret } : { token: await createToken({ secret, id: user, roles: [], ttlMs: 86_400_000 }) };
-    const client = await connect(this.addresses, { ...credentials, connectTimeoutMs: 60_000, timeoutMs: 120_000 });
+    const credentials =
+      user === undefined
+        ? { secret }
+        : { token: await createToken({ secret, id: user, roles: [], ttlMs: 86_400_000 }) };
+    const client = await connect(this.addresses, { ...credentials, connectTimeoutMs: 60_000 });
     this.#clients.push(client);
     return client;
   }
@@ -118,7 +138,11 @@ export class SupervisedCluster {
   async assertBackupReplays(): Promise<void> {
     await this.close('SIGTERM');
     const args = [CLI, 'replay', this.#backup, '--check', '--app', this.#app.program];
-    const { status, stderr, stdout } = spawnSync(process.execPath, args, { cwd: this.#app.project.root, encoding: 'utf8', timeout: 170_000 });
+    const { status, stderr, stdout } = spawnSync(process.execPath, args, {
+      cwd: this.#app.project.root,
+      encoding: 'utf8',
+      timeout: 170_000,
+    });
     if (status !== 0) throw new Error(`the backup does not replay:\n${stdout}${stderr}`);
   }
 

@@ -31,7 +31,7 @@ import {
   type UserCall,
 } from '../../state-machine/index.js';
 import type { HostSettings } from '../common/settings.js';
-import { createReport, FaultLog, identifyCall } from './fault-log.js';
+import { createReport, FaultLog, formatStack, identifyCall } from './fault-log.js';
 import { Inquiries, type InquiriesOptions } from './inquiries.js';
 import type { Inquiry } from './inquiry.js';
 import { Promises } from './promises.js';
@@ -88,7 +88,10 @@ export class Containment implements CallSupervisor {
     for (const { call, fault, position, timeMs } of sandbox.records) {
       if (fault && position) this.inquiries.add(position, [{ timeMs, fault }]);
       if (fault && call)
-        this.#addFailed({ ...call, ...fault, timeMs, args: '' }, clock.now() - timeMs < RESTART_MS);
+        this.#addFailed(
+          { ...call, ...fault, stack: formatStack(fault.stack), timeMs, args: '' },
+          clock.now() - timeMs < RESTART_MS,
+        );
     }
   }
 

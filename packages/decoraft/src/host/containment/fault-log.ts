@@ -8,7 +8,7 @@ import {
   ThrottledLogger,
 } from '../../base/index.js';
 import { describeFault, type FailedCall, type FaultReport, toJson } from '../../protocol/index.js';
-import type { UserCall } from '../../state-machine/index.js';
+import { toSourceStack, type UserCall } from '../../state-machine/index.js';
 
 const MAX_LISTED_CALLS = 50;
 /** Larger arguments are shown as their size. */
@@ -33,9 +33,11 @@ export function createReport(call: UserCall, fault: Fault): FaultReport {
 }
 
 /** Keeps the frames, without those that have only read the stack or stopped the call. */
-function formatStack(stack: string): string {
-  const frames = stack.split('\n').filter((line) => /^\s+at (?!<anonymous>:1:1|Object\.stop )/.test(line));
-  return frames.join('\n').slice(0, MAX_STACK_LENGTH);
+export function formatStack(stack: string): string {
+  const frames = stack
+    .split('\n')
+    .filter((line) => /^\s+at (?!<anonymous>:1:1|Object\.stop |\$\$enter )/.test(line));
+  return toSourceStack(frames.join('\n')).slice(0, MAX_STACK_LENGTH);
 }
 
 function formatArguments({ args, key, reader }: UserCall): string {

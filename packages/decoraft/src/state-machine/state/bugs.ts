@@ -7,7 +7,8 @@
  * A bug is an error of the classes that JavaScript itself throws, such as `TypeError`. All other errors count as
  * deliberate rejections.
  */
-import { DecoraftError } from '../../base/index.js';
+import { DecoraftError, findLackingResource } from '../../base/index.js';
+import { toSourceStack } from './source-lines.js';
 
 const ENGINE_ERRORS: ReadonlySet<unknown> = new Set([
   TypeError,
@@ -61,7 +62,9 @@ export function reportBug({ key, name, onBug }: BugSource, method: string, throw
 
 /** Returns the stack of a bug. No other function reads it. Formatting a stack is slow, so limit the calls. */
 export function readStack({ error }: Bug): string {
-  return String(error.stack).replace(error.message, (message) => message.slice(0, MAX_MESSAGE_LENGTH));
+  return toSourceStack(String(error.stack)).replace(error.message, (message) =>
+    message.slice(0, MAX_MESSAGE_LENGTH),
+  );
 }
 
 /** Lets the caller of the failed call receive the stack. Only for development. */
@@ -79,7 +82,8 @@ function findBug(thrown: unknown): Error | undefined {
   try {
     let error = thrown;
     for (let left = MAX_CAUSES; left > 0 && error instanceof DecoraftError; left--) error = error.cause;
-    if (!isEngineError(error)) return undefined;
+    // A stack overflow is a fault, which has its own report.
+    if (!isEngineError(error) || findLackingResource(error)) return undefined;
     // A code is meant for the caller, unless Node.js has set it.
     const isDeclared = 'code' in error && !String(error.code).startsWith('ERR_');
     return isDeclared ? undefined : error;

@@ -162,9 +162,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
     if (!result) {
       try {
         const call = { machine: this.machine, method: input.where, principal, args, reader: this };
-        const output = this.#calls.runLocal(call, () =>
-          this.#runSchemas(input, this.readNew(args)),
-        );
+        const output = this.#calls.runLocal(call, () => this.#runSchemas(input, this.readNew(args)));
         result = this.#encodeOutput(input, output, args);
       } catch (thrown) {
         result = DecoraftError.from(thrown);

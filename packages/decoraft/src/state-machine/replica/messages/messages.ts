@@ -195,7 +195,9 @@ export class Messages implements Delivery {
     const message = this.#toMessage(timer, key);
     const { calls, quotas } = this.#core;
     const mayRunNow =
-      calls.verdictCount === 0 && !mailboxes.hasEarlierTimer(message) && quotas.mayRun(timer.principal, 'calls');
+      calls.verdictCount === 0 &&
+      !mailboxes.hasEarlierTimer(message) &&
+      quotas.mayRun(timer.principal, 'calls');
     const failure = mayRunNow ? this.#attempt(message) : undefined;
     if (mayRunNow && !failure) return;
     // The arguments are copied, because they may be a view of a much larger buffer.

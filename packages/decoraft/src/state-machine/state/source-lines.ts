@@ -4,8 +4,8 @@
  * A release keeps its code as a string, which no compiler or bundler changes. That string runs as a script with
  * a name of its own. So a frame of a stack has the same position in every build, and one map leads to its source.
  */
-import { stableHash } from '../../../base/index.js';
-import type { MachineClass } from './definition.js';
+import { stableHash } from '../../base/index.js';
+import type { StateMachine } from '../api/machine.js';
 
 /** The code in a release file. Old files must keep working, so this is a format. */
 export interface ReleasedScript {
@@ -27,6 +27,8 @@ export interface ReleasedScript {
   readonly lines: string;
 }
 
+type ReleasedClass = abstract new (...args: never[]) => StateMachine;
+
 /** A part of a line of code that comes from one line of a source. */
 interface LinePart {
   /** The number of characters before the part. */
@@ -42,14 +44,14 @@ const FRAME = /(decoraft-release-\d+-\w+):(\d+):(\d+)(\)?)/g;
 const loaded = new Map<string, { readonly script: ReleasedScript; parts?: readonly LinePart[][] }>();
 
 /** Runs the modules of a release, and returns its class. Called by release files, not by users. */
-export function runScript(script: ReleasedScript): MachineClass {
+export function runScript(script: ReleasedScript): ReleasedClass {
   const { code, lines, release, sources, variables } = script;
   // The ID would not do: two releases with the same ID may differ in their lines.
   const name = `decoraft-release-${release}-${stableHash([code, sources.join(), lines].join()).toString(16)}`;
   loaded.set(name, { script });
   const text = `(function (${Object.keys(variables).join()}) { 'use strict';\n${code}\n})\n//# sourceURL=${name}`;
   // oxlint-disable-next-line no-eval -- The text is part of the build. `new Function` would add lines of its own.
-  const run = globalThis.eval(text) as (...values: unknown[]) => MachineClass;
+  const run = globalThis.eval(text) as (...values: unknown[]) => ReleasedClass;
   return run(...Object.values(variables));
 }
 
