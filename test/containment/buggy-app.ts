@@ -101,7 +101,7 @@ export class Till extends StateMachine {
 
 export class Order extends Workflow {
   @workflow *run(bug: string) {
-    yield* this.sleep(0);
+    yield* this.sleep(10);
     return misbehave(bug);
   }
 }`;
@@ -181,6 +181,5 @@ export interface AppClient {
 
 export interface AppEntities {
   get(key: string): AppClient;
-  byName(range: object): Promise<unknown>;
-  with(options: object): AppEntities;
+  byName(range: object, options?: object): Promise<unknown>;
 }

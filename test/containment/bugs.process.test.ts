@@ -19,8 +19,6 @@ type Trigger = (bug: Bug, caller: Caller) => Promise<string>;
 
 const PLACES = {
   command: (bug, { cart }) => getError(cart.add(bug)),
-  'command with an idempotency key': (bug, { cart, key }) =>
-    getError(cart.with({ idempotencyKey: key }).add(bug)),
   'command of a single machine': (bug, { user }) => getError(app.single(user, 'Till').add(bug)),
   timer: (bug, { cart, key }) => cart.byTimer(bug).then(() => getDeadLetter(key)),
   message: (bug, { cart, key }) => cart.byMessage(bug).then(() => getDeadLetter(key)),

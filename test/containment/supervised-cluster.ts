@@ -44,7 +44,8 @@ export class BuggyApp {
   }
 
   entities(cluster: Cluster, type: string, name = `${type.toLowerCase()}s`): AppEntities {
-    return this.#clients[`${type}Client`]!.entities(cluster, name).with(PATIENT);
+    const all = this.#clients[`${type}Client`]!.entities(cluster, name);
+    return { get: (key) => all.get(key).with(PATIENT), byName: (range) => all.byName(range, PATIENT) };
   }
 }
 
