@@ -21,6 +21,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   },
   {
     name: 'room: a waiting letter runs before it fits',
+    title: 'is woken one by one',
     test: 'test/messages/room.test.ts',
     file: `${MACHINE}/replica/messages/messages.ts`,
     find: 'return isMet(this.#core, need, message);',
