@@ -24,6 +24,7 @@ export function misbehave(bug: string): boolean {
   if (bug === 'recursion') descend(-1);
   if (bug === 'caughtRecursion') try { descend(-1); } catch { return true; }
   if (bug === 'finiteRecursion') descend(2_000);
+  if (bug === 'deep but allowed') descend(990);
   if (bug === 'growth') for (;;) kept.push(new Array(100_000).fill(0.5));
   // One native function fills the heap, which ends the process.
   if (bug === 'allocation') kept.push(new Array(1e9).fill(0));

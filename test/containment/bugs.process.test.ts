@@ -82,6 +82,17 @@ describe('the whole table', { tags: 'long', timeout: 900_000 }, () => {
     });
   });
 
+  it('the deepest recursion that warm code may finish also fits the stack after a restart', async () => {
+    await withCluster(async () => {
+      const till = app.single(backend, 'Till').with({ consistency: 'linearizable' });
+      for (let count = 0; count < 300; count++) await till.read('deep but allowed');
+      await till.add('deep but allowed');
+      await getError(till.add('finiteRecursion'));
+      await Promise.all(cluster.nodes.map((node) => node.kill()));
+      expect(await till.count()).toBe(1);
+    });
+  });
+
   it('each bug in a migration or a new index fails only the data that causes it', async () => {
     await withCluster(async () => {
       await app.single(backend, 'Note').add('loop');

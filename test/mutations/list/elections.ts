@@ -25,9 +25,9 @@ export const ELECTIONS: readonly Mutation[] = [
     point: 'C16',
     focus: 'votes',
     file: 'packages/decoraft/src/host/node/ready-loop.ts',
-    find: '    this.#send(ready.messages);\n',
+    find: '    this.#persist(ready);\n',
     replace:
-      "    this.#send(ready.messages.concat(ready.responses.filter(({ kind }) => kind === 'vote-response')));\n",
+      "    this.#send(ready.responses.filter(({ kind }) => kind === 'vote-response'));\n    this.#persist(ready);\n",
   },
   {
     name: 'stepping down in the same term clears the vote',

@@ -89,9 +89,9 @@ export const LOG: readonly Mutation[] = [
     point: 'C16',
     focus: 'disks',
     file: 'packages/decoraft/src/host/node/ready-loop.ts',
-    find: '    this.#send(ready.messages);\n',
+    find: '    this.#persist(ready);\n',
     replace:
-      "    this.#send(ready.messages.concat(ready.responses.filter(({ kind }) => kind === 'append-response')));\n",
+      "    this.#send(ready.responses.filter(({ kind }) => kind === 'append-response'));\n    this.#persist(ready);\n",
   },
   {
     name: 'a leader counts itself before its own flush',

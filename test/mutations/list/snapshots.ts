@@ -73,8 +73,8 @@ export const SNAPSHOTS: readonly Mutation[] = [
     point: 'C32',
     focus: 'snapshots',
     file: 'packages/decoraft/src/state-machine/replica/replica-core.ts',
-    find: '    this.#started = undefined;\n    this.#time = time;\n',
-    replace: '    this.#started = undefined;\n    this.#time = 0 * time;\n',
+    find: '    this.calls.isSuspended = false;\n    this.#time = time;\n',
+    replace: '    this.calls.isSuspended = false;\n    this.#time = 0 * time;\n',
   },
   {
     name: 'machines are not restored',

@@ -16,7 +16,7 @@ export const USERS: readonly Mutation[] = [
     name: 'a subscriber keeps its stream when it loses access',
     test,
     file: `${CALLS}/run-command.ts`,
-    find: 'if (machine.key !== undefined) features.guard?.changed(machine);',
+    find: 'guard.changed(machine);',
     replace: '',
   },
   {
@@ -30,7 +30,7 @@ export const USERS: readonly Mutation[] = [
     name: 'the seed of an entry is constant',
     test,
     file: 'packages/decoraft/src/host/node/proposer.ts',
-    find: 'principal, ports.random)',
-    replace: 'principal, () => 0 * ports.random())',
+    find: 'principal, ports.random,',
+    replace: 'principal, () => 0 * ports.random(),',
   },
 ];

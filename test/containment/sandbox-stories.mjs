@@ -1,0 +1,93 @@
+/** Runs one story of `sandbox.process.test.ts`, and prints its result as JSON. Arguments: the story, and a directory. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync } from 'node:fs';
+import { Worker } from 'node:worker_threads';
+import { callGuard, noopLogger, runUserCode } from 'decoraft/internal/base';
+import { openProcessSandbox } from 'decoraft/internal/sandbox';
+
+const [story, directory] = process.argv.slice(2);
+const sandbox = openProcessSandbox({ group: 'main', directory, logger: noopLogger });
+sandbox.setTerms([2, 5]);
+
+function run(code, options = {}) {
+  const call = { call: { method: 'cart.add' }, position: { index: 7, step: 1 }, isLarge: false };
+  return sandbox.run({ ...call, limitMs: 50, isSuspect: false, ...options }, () => runUserCode(code));
+}
+
+/** Released code does this in each loop. */
+const poll = () => callGuard.signal[0] !== 0 && callGuard.stop();
+
+/** Runs a call until the watchdog has recorded it. */
+const runUntilRecorded = () =>
+  run(
+    () => {
+      while (!existsSync(`${directory}/running-call`));
+    },
+    { limitMs: 60_000 },
+  );
+
+const DEBUGGER = `const session = new (require('node:inspector').Session)();
+session.connectToMainThread();
+setInterval(() => {}, 1_000);
+session.on('Debugger.paused', () => setTimeout(() => session.post('Debugger.resume', () => session.disconnect()), 500));
+session.post('Debugger.enable', () => require('node:worker_threads').parentPort.postMessage(0));`;
+
+const STORIES = {
+  records: () => sandbox.records,
+  recorded: runUntilRecorded,
+  paused() {
+    spawn('sh', ['-c', `while sleep 0.5 && kill -CONT ${process.pid}; do :; done`], {
+      stdio: 'ignore',
+    }).unref();
+    let wasPaused = false;
+    return run(() => {
+      if (wasPaused) return 'finished';
+      wasPaused = true;
+      process.kill(process.pid, 'SIGSTOP');
+      // Waits for the timeout, which the pause has usually passed.
+      return Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+    });
+  },
+  collected() {
+    const objects = Array.from({ length: 2_000_000 }, (_, number) => ({ number, list: [] }));
+    let wasCollected = false;
+    return run(() => {
+      if (wasCollected) return objects.length;
+      wasCollected = true;
+      globalThis.gc();
+      return poll();
+    });
+  },
+  async debugged() {
+    const worker = new Worker(DEBUGGER, { eval: true, execArgv: [] });
+    await once(worker, 'message');
+    let runCount = 0;
+    const result = run(() => {
+      runCount += 1;
+      // oxlint-disable-next-line no-debugger -- This is the subject of the story.
+      debugger;
+      poll();
+      return runCount;
+    });
+    await worker.terminate();
+    return result;
+  },
+  unstoppable() {
+    for (let call = 0; call < 10_000; call++) run(() => undefined);
+    return run(() => /^(a+)+$/.test(`${'a'.repeat(60)}b`));
+  },
+  allocating: () => run(() => Object.assign([], { length: 1e9 }).fill(0), { limitMs: 60_000 }),
+  growing: () =>
+    run(
+      () => {
+        for (const kept = []; ; poll()) kept.push(Array.from({ length: 1_000 }, () => 0.5));
+      },
+      { limitMs: 60_000 },
+    ),
+  crashing: () => run(() => process.kill(process.pid, 'SIGKILL'), { isSuspect: true }),
+};
+
+// A node's watchdog has started long before its first call.
+runUntilRecorded();
+console.log(JSON.stringify(await STORIES[story]()));

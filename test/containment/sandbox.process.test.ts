@@ -1,0 +1,70 @@
+/** The limits of a real process, without a cluster. Each story is a program of its own: see `sandbox-stories.mjs`. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { afterEach, beforeEach, expect, it } from 'vitest';
+
+const STORIES = fileURLToPath(new URL('sandbox-stories.mjs', import.meta.url));
+const POSITION = { index: 7, step: 1 };
+
+let directory: string;
+
+beforeEach(() => void (directory = mkdtempSync(join(tmpdir(), 'decoraft-sandbox-'))));
+afterEach(() => rmSync(directory, { recursive: true }));
+
+it('a call that runs out of time without using the CPU gets another try', async () => {
+  expect((await tell('paused')).result).toEqual({ kind: 'returned', value: 'finished' });
+});
+
+it('a long garbage collection does not fail a call', async () => {
+  expect((await tell('collected', '--expose-gc', '--single-threaded-gc')).result).toMatchObject({
+    kind: 'returned',
+  });
+});
+
+it('a call at a breakpoint is neither failed nor started again', async () => {
+  expect((await tell('debugged', '--inspect=127.0.0.1:0')).result).toEqual({ kind: 'returned', value: 1 });
+});
+
+it('a slow call that finishes leaves no promise', async () => {
+  expect((await tell('recorded')).result).toMatchObject({ kind: 'returned' });
+  expect(readdirSync(directory)).toEqual([]);
+});
+
+it('a call of a busy method that ignores the signal ends the process, and the next one has its promise', async () => {
+  const { errors, signal } = await tell('unstoppable');
+  expect(signal).toBe('SIGKILL');
+  expect(errors).toContain('cart.add in entry 7 of group main exceeded its time limit and cannot be stopped');
+  expect((await tell('records')).result).toMatchObject([
+    { position: POSITION, terms: [2, 5], fault: { cause: 'time', hasEndedProcess: true } },
+  ]);
+});
+
+it('an allocation that ends the process leaves a promise', async () => {
+  expect((await tell('allocating', '--max-old-space-size=64')).errors).toContain('out of memory');
+  expect((await tell('records')).result).toMatchObject([{ position: POSITION, terms: [2, 5] }]);
+});
+
+it('a call that keeps growing is stopped before the heap is full', async () => {
+  const { result } = await tell('growing', '--max-old-space-size=256');
+  expect(result).toMatchObject({ kind: 'fault', fault: { cause: 'memory' } });
+});
+
+it('a suspect call that ends the process at once is recorded too', async () => {
+  await tell('crashing');
+  expect((await tell('records')).result).toMatchObject([{ position: POSITION, fault: { cause: 'crash' } }]);
+});
+
+async function tell(story: string, ...flags: readonly string[]) {
+  const child = spawn(process.execPath, [...flags, STORIES, story, directory], { timeout: 170_000 });
+  let output = '';
+  let errors = '';
+  child.stdout.on('data', (text) => (output += text));
+  child.stderr.on('data', (text) => (errors += text));
+  await once(child, 'close');
+  const result: unknown = output === '' ? errors : JSON.parse(output);
+  return { result, errors, signal: child.signalCode };
+}
