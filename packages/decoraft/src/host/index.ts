@@ -99,6 +99,7 @@ export {
 export { createRemovedError } from './duties/removal.js';
 export { REPAIR_MESSAGES, SnapshotRepair } from './snapshots/snapshot-repair.js';
 export { SharedTicker } from './common/ticker.js';
+export { findAwaitedCall } from './services/fault-service.js';
 export type { SpaceUsage } from './duties/space-quota.js';
 export { assertCanReplay } from './members/replay-check.js';
 export { runDecided } from './containment/containment.js';

@@ -6,6 +6,7 @@ import {
   MAX_CALL_DEPTH,
   unreachable,
 } from '../base/index.js';
+import { DEFAULT_GROUP } from './ids.js';
 
 /** A call with its fault, for operators. */
 export interface FaultReport extends CallIdentity, Fault {
@@ -51,6 +52,20 @@ export interface FaultList {
   readonly failed: readonly FailedCall[];
 }
 
+/** The faults that the members of a group report together. */
+export interface GroupFaults {
+  readonly undecided: UndecidedCall | undefined;
+  /** The newest first. A call of the log appears once, although every member reports it. */
+  readonly failed: readonly ReportedCall[];
+  /** The members that did not respond, so that their failed queries are missing. */
+  readonly unreachable: readonly string[];
+}
+
+export interface ReportedCall extends FailedCall {
+  /** The node that has run the query or check; `undefined` for a call of the log. */
+  readonly node?: string | undefined;
+}
+
 /** The request of `GROUP_METHOD.decideCall`: an operator decides the {@link UndecidedCall} in this entry. */
 export interface CallDecision {
   readonly index: number;
@@ -66,6 +81,18 @@ export function getCulprit({ argumentsHash, key, method, user }: CallIdentity): 
   if (user !== undefined) return `${method} by the user ${JSON.stringify(user)}`;
   if (key !== undefined) return `${method} for the key ${JSON.stringify(key)}`;
   return `${method} with the arguments #${argumentsHash ?? 0}`;
+}
+
+/** Returns the command line that skips the {@link UndecidedCall} in an entry. */
+export function formatSkipCommand(group: string, index: number): string {
+  return group === DEFAULT_GROUP ? `decoraft skip ${index}` : `decoraft skip ${index} --group ${group}`;
+}
+
+/** Says why a group waits, and what to do. Every client may read this text, so it has no arguments and no stack. */
+export function describeUndecided(group: string, { position, report, silentMembers }: UndecidedCall): string {
+  const problem = `${report?.method ?? 'a call'} exceeds a limit, but an earlier leader may have acknowledged it`;
+  const restart = silentMembers.length > 0 ? `start ${silentMembers.join(' and ')} again, or ` : '';
+  return `${problem}; ${restart}run \`${formatSkipCommand(group, position.index)}\``;
 }
 
 /** Says which limit a call has exceeded, and what to do. Callers receive this text, so it has no stack. */

@@ -387,6 +387,8 @@ export interface GroupInfo {
   /** The number of messages and timers whose command has thrown. */
   readonly deadLetters?: number;
   readonly hasFailedEntities?: boolean;
+  /** The call that has had a fault, while the group waits for a decision on it. */
+  readonly undecided?: { readonly index: number; readonly step: number };
   /** Whether a new version of a machine waits for members or for the end of a hold. */
   readonly hasPendingUpgrades: boolean;
   /** Operations that the server is waiting for. */

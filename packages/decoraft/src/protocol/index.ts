@@ -262,10 +262,14 @@ export {
 export {
   type CallDecision,
   describeFault,
+  describeUndecided,
   type FailedCall,
   type FaultList,
   type FaultReport,
+  formatSkipCommand,
   getCulprit,
+  type GroupFaults,
+  type ReportedCall,
   type UndecidedCall,
   type VerdictProposal,
 } from './faults.js';

@@ -1,7 +1,14 @@
-import { DecoraftError, NO_BYTES, type Wait } from '../../base/index.js';
-import { type CallDecision, type FaultList, GROUP_METHOD } from '../../protocol/index.js';
+import { DecoraftError, NO_BYTES } from '../../base/index.js';
+import {
+  type CallDecision,
+  describeUndecided,
+  type FaultList,
+  GROUP_METHOD,
+  type UndecidedCall,
+} from '../../protocol/index.js';
 import { type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
 import type { PromiseRequest } from '../containment/inquiry.js';
+import type { Duty } from '../duties/duty.js';
 import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { MemberIdentity } from '../snapshots/snapshot-messages.js';
@@ -17,8 +24,11 @@ export function listFaultMethods(host: GroupHost): readonly Method[] {
   }
 
   function list(): Uint8Array {
-    const { faults, inquiries } = getStartedNode(host).containment;
-    return encodeValue({ undecided: inquiries.undecided, failed: faults.latest } satisfies FaultList);
+    const node = getStartedNode(host);
+    return encodeValue({
+      undecided: findAwaitedCall(node),
+      failed: node.containment.faults.latest,
+    } satisfies FaultList);
   }
 
   function decide(payload: Uint8Array, { caller }: CallContext): Uint8Array {
@@ -40,13 +50,28 @@ export function listFaultMethods(host: GroupHost): readonly Method[] {
   ];
 }
 
-/** Lists the wait for the decision on a call: see `PendingWaits`. */
-export function listDecisionWaits(node: RaftNode): readonly Wait[] {
+/**
+ * Returns the call at which a leader has stopped. A node that starts also has the positions of its old faults, until
+ * it has read their verdicts. Such positions have no report, and must not alarm an operator.
+ */
+export function findAwaitedCall(node: RaftNode): UndecidedCall | undefined {
   const { undecided } = node.containment.inquiries;
-  if (!undecided) return [];
-  const { position, report, silentMembers } = undecided;
-  const restart = silentMembers.length > 0 ? `start ${silentMembers.join(' and ')} again, or ` : '';
-  const problem = `${report?.method ?? 'a call'} exceeds a limit, but an earlier leader may have acknowledged it`;
-  const details = `${problem}; ${restart}run \`decoraft skip ${position.index}\``;
-  return [{ what: `a decision on entry ${position.index}`, details }];
+  return undecided?.report && undecided;
+}
+
+/** Shows the wait for the decision on a call in the node's log, its probes and the status of its group. */
+export function createDecisionDuty(group: string): Duty {
+  return {
+    waits(node) {
+      const call = findAwaitedCall(node);
+      if (!call) return [];
+      return [
+        { what: `a decision on entry ${call.position.index}`, details: describeUndecided(group, call) },
+      ];
+    },
+    describe(node) {
+      const call = findAwaitedCall(node);
+      return call ? { undecided: call.position } : {};
+    },
+  };
 }

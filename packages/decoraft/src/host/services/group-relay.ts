@@ -79,6 +79,7 @@ export class GroupRelay {
         endSessions,
         GROUP_METHOD.listMessages,
         GROUP_METHOD.resolveMessages,
+        GROUP_METHOD.decideCall,
       ].map((name) => unary(name)),
       ...[relayEvents, ...options.streams].map((name) => stream(name)),
     ];

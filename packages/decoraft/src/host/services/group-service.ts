@@ -27,7 +27,7 @@ import { createAdmissionControllers } from './admission-controller.js';
 import { listCommandChecks } from './command-checks.js';
 import { CommandService } from './command-service.js';
 import { EventService } from './event-service.js';
-import { listDecisionWaits, listFaultMethods } from './fault-service.js';
+import { createDecisionDuty, listFaultMethods } from './fault-service.js';
 import { groupWaits } from './group-waits.js';
 import { LeaderForwarder } from './leader-forwarder.js';
 import { LiveQueryService } from './live-queries.js';
@@ -95,7 +95,7 @@ export class GroupService implements Service {
       sessions,
       space,
       new UserWork(ports.clock, options.getAccount),
-      { waits: listDecisionWaits },
+      createDecisionDuty(host.group),
       { waits: (node) => groupWaits({ node, channels: ports.channels, admission }) },
       upgrades,
       forwarder,
