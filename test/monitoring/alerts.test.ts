@@ -20,6 +20,7 @@ import { Bucket } from '../backup/bucket.js';
 import { failItem, runJob, SCHEDULE } from '../dashboards/support.js';
 import { BoxClient } from '../messages/generated/box.client.js';
 import { Box } from '../messages/generated/operations.js';
+import { blockGroup, breakCounter } from '../operations/faulty-counter.js';
 import { PAGES } from '../support/documentation.js';
 import { Script } from '../workflows/generated/operations.js';
 import { ScriptClient } from '../workflows/generated/script.client.js';
@@ -178,6 +179,26 @@ it('a slow command fires its alert', async (context) => {
   onTestFinished(() => slow.mockRestore());
   const recording = await new Recording().scrape(world, 2 * SCRAPES, () => counter.add(1));
   recording.expectAlerts(context, ['DecoraftSlowCommand']);
+});
+
+it('the first fault of a method fires its alert', async (context) => {
+  const world = await startMonitored();
+  const { cluster, counter, follower, monitor } = world;
+  const recording = await new Recording().scrape(world, 1);
+  breakCounter();
+  await expect(cluster.during(counter.add(13))).rejects.toThrow('ResourceExhausted');
+  (await recording.scrape(world, 1)).expectAlerts(context, ['DecoraftCallExceededLimit']);
+  expect(await cluster.during(monitor(follower).collectMetrics())).toContain(
+    'decoraft_faults_total{group="main",method="counter.add"} 1',
+  );
+});
+
+it('a group that waits for a decision fires its alert', async (context) => {
+  const world = await startMonitored();
+  await blockGroup(world.cluster, world.counter);
+  const recording = new Recording();
+  recording.down.add('a');
+  (await recording.scrape(world, 2)).expectAlerts(context, ['DecoraftCallUndecided']);
 });
 
 it('a follower whose disk stalls falls behind', async (context) => {

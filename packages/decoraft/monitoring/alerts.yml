@@ -73,6 +73,22 @@ groups:
           summary: '{{ $labels.machine }}.{{ $labels.method }} is slow on {{ $labels.instance }}.'
           description: 'The method blocks every node while it runs. Check that `NODE_ENV` is `production`. Then split the work into smaller commands, for example with timers.'
 
+      - alert: DecoraftCallExceededLimit
+        expr: min without (instance, pod) (decoraft_fault_age_seconds) < 900
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.method }} has run out of time, memory or stack in group {{ $labels.group }}.'
+          description: 'Run `decoraft faults`, or open Faults in the console, to see the call with its arguments and its stack. The call has changed nothing. Correct the code, and release it.'
+
+      - alert: DecoraftCallUndecided
+        expr: max without (instance, pod) (decoraft_undecided_index > 0 and decoraft_undecided_index == decoraft_undecided_index offset 1m)
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Group {{ $labels.group }} runs no commands until entry {{ $value | printf "%.0f" }} is decided.'
+          description: 'Run `decoraft faults` to see the call with its arguments and its stack. Start the missing nodes with their disks. If that is impossible or does not help, `decoraft skip` says what a skip may lose.'
+
       - alert: DecoraftApplyBehind
         expr: decoraft_commit_index - decoraft_applied_index > 5000
         for: 5m

@@ -1,6 +1,7 @@
 import type { DecoraftError } from '../../base/index.js';
 import type { CommandHistory } from '../../console/index.js';
 import {
+  findAwaitedCall,
   type GroupMeters,
   type GroupService,
   type HostPorts,
@@ -10,10 +11,13 @@ import {
   type ReadCounts,
   type SpaceUsage,
 } from '../../host/index.js';
-import type { BackupState, GroupMember } from '../../protocol/index.js';
+import type { BackupState, GroupMember, UndecidedCall } from '../../protocol/index.js';
 import type { Replica } from '../../state-machine/index.js';
 import type { NodeLog } from '../../storage/index.js';
 import type { GroupLifecycle, GroupPhase } from './group-lifecycle.js';
+
+/** The threshold of the shipped alert. */
+const RECENT_FAULT_MS = 900_000;
 
 interface BackupStatus {
   readonly url: string;
@@ -98,6 +102,19 @@ export class GroupStatus {
   get isVoter(): boolean {
     const { node, phase } = this;
     return (phase === 'running' || phase === 'closing') && node?.voters.includes(node.id) === true;
+  }
+
+  /** The call that has had a fault, while the group waits for a decision on it. */
+  get awaitedCall(): UndecidedCall | undefined {
+    const node = this.servingNode;
+    return node && findAwaitedCall(node);
+  }
+
+  /** The methods that have recently run out of time, memory or stack, in the log or on this node. */
+  get faultyMethods(): readonly string[] {
+    const sinceMs = this.ports.clock.now() - RECENT_FAULT_MS;
+    const recent = this.node?.containment.faults.latest.filter(({ timeMs }) => timeMs > sinceMs) ?? [];
+    return [...new Set(recent.map(({ method }) => method))];
   }
 
   get isDiskFull(): boolean {

@@ -1,7 +1,7 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { DecoraftError } from '../../base/index.js';
 import { describeWait, getErrorMessage, hasCode, sleep, withTimeout } from '../../base/index.js';
-import { DEFAULT_GROUP, groupServiceName } from '../../protocol/index.js';
+import { DEFAULT_GROUP, describeUndecided, groupServiceName } from '../../protocol/index.js';
 import type { HttpRequest, HttpResponse, RpcServer } from '../../rpc/server/index.js';
 import type { Health } from '../../service/standard/index.js';
 import { getStatistics } from '../../storage/index.js';
@@ -26,6 +26,8 @@ const NEEDS_TOKEN =
 const PRIVATE_HOST = /^(?:[\d.]+|\[.*\]|[^.]*)$|\.(?:internal|local|localhost|svc)$/;
 
 const hash = (text: string): Buffer => createHash('sha256').update(text).digest();
+
+const toLines = (lines: readonly string[]): string => `${lines.join('\n')}\n`;
 
 const timedOut = (): Error => new Error(`not confirmed as up to date within ${READY_TIMEOUT_MS} ms`);
 
@@ -63,11 +65,10 @@ export function addMonitor(options: MonitorOptions): Monitor {
   const hidesNames = server.authenticates && options.token === undefined;
   const collectMasked = shareWhilePending(() => collectMetrics(options, (name) => server.toPseudonym(name)));
   const respond = (request: HttpRequest, problems: readonly string[]): HttpResponse => {
-    if (problems.length === 0) return { status: 200, body: 'ok\n' };
-    return {
-      status: 503,
-      body: !hidesNames && mayRead(request, options) ? `${problems.join('\n')}\n` : NEEDS_TOKEN,
-    };
+    const showsDetails = !hidesNames && mayRead(request, options);
+    const waits = showsDetails ? describeAwaitedCalls(options) : [];
+    if (problems.length === 0) return { status: 200, body: toLines(['ok', ...waits]) };
+    return { status: 503, body: showsDetails ? toLines([...problems, ...waits]) : NEEDS_TOKEN };
   };
   server.route('/livez', (request) => respond(request, monitor.checkLiveness()));
   server.route('/readyz', async (request) => respond(request, await monitor.checkReadiness()));
@@ -104,6 +105,14 @@ function removePort(address: string): string {
 /** Omits the message, which may contain parts of the state. */
 function describeStop({ code }: DecoraftError): string {
   return `stopped with ${code}; see the log of this node`;
+}
+
+function describeAwaitedCalls({ groups }: MonitorOptions): readonly string[] {
+  return [...groups()].flatMap(({ group, groupStatus: { awaitedCall } }) =>
+    awaitedCall
+      ? `group ${group}: waiting for a decision on entry ${awaitedCall.position.index}: ${describeUndecided(group, awaitedCall)}`
+      : [],
+  );
 }
 
 /** Makes concurrent callers share one run, so that a flood of requests does not reach the other nodes. */
@@ -164,9 +173,15 @@ function findLocalProblem(group: GroupStatus): string | undefined {
  * Runs an empty linearizable read, like etcd: it proves that a majority works and that this node has caught
  * up.
  */
-async function findLag({ node, ports }: GroupStatus, timeoutMs: number): Promise<string | undefined> {
+async function findLag(
+  { awaitedCall, node, ports }: GroupStatus,
+  timeoutMs: number,
+): Promise<string | undefined> {
   // A quiescent group has applied everything, and wakes by itself if a member fails.
   if (!node || node.isQuiescent) return undefined;
+  // All members wait for the same call, and no read completes. If that made them unready, a load balancer would cut
+  // off the operator and the other groups, and a rolling restart would never end.
+  if (awaitedCall && node.status().commit >= awaitedCall.position.index) return undefined;
   const caller = { isAwaited: true };
   try {
     await withTimeout(ports.clock, timeoutMs, node.reads.linearize('round', caller), timedOut);
@@ -192,7 +207,9 @@ const isIdle = (raft: RaftService): boolean => raft.isQuiescent && raft.group !=
 
 /** The alerts need the series of a group with a problem. */
 const isUneventful = (raft: RaftService): boolean =>
-  isIdle(raft) && findLeaderProblems(raft.groupStatus).length === 0;
+  isIdle(raft) &&
+  findLeaderProblems(raft.groupStatus).length === 0 &&
+  raft.groupStatus.faultyMethods.length === 0;
 
 async function collectMetrics(options: MonitorOptions, mask: MetricsWriter['mask']): Promise<string> {
   const out = new MetricsWriter(mask);
