@@ -1,3 +1,4 @@
+import { connect } from 'decoraft/client';
 import { createDeferred, noopLogger } from 'decoraft/internal/base';
 import { createSecret, createToken, type DecoraftNode, type NodeOptions, startNode } from 'decoraft/server';
 import { createHash } from 'node:crypto';
@@ -6,11 +7,14 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { buffer } from 'node:stream/consumers';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
+import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { Counter } from '../../examples/counter/src/generated/operations.js';
 import { KeyValue } from '../../examples/key-value/src/generated/operations.js';
 import { Bucket } from '../backup/bucket.js';
+import { createDirectory } from '../monitoring/promtool.js';
 import { freePeers } from '../support/node-process.js';
 import { run } from '../../packages/cli/src/run.js';
+import { breakCounter } from './faulty-counter.js';
 
 const PATIENT = { timeout: 90_000, interval: 100 };
 const secret = createSecret();
@@ -167,4 +171,42 @@ it('uploads a backup with its hash, and replaces no object', async () => {
   expect(await decoraft('backup --to s3://bucket/../other/a')).toMatch(/^2: .*must be s3:/);
   expect(bucket.keys(/./)).toEqual([expect.stringMatching(/^db\/a#1\/main\/.*\.snapshot$/)]);
   expect(await decoraft('backups s3://bucket/db/a#1 --verify')).toMatch(/^0: .*Verified main/s);
+});
+
+it('shows the call for which a restarted node waits, only to administrators, and skips it', async () => {
+  const options = {
+    id: 'a',
+    peers: await freePeers(['a']),
+    dataDir: createDirectory(),
+    monitorToken: 'probe',
+  };
+  const first = await startOne(options);
+  const token = await createToken({ secret, id: 'ada', roles: ['backend'] });
+  const client = await connect([first.address], { token, sessionTimeoutMs: 600_000 });
+  await new CounterClient(client, 'counter', { timeoutMs: 60_000 }).add(13);
+  await first.close();
+  breakCounter();
+  const { address, raft } = await startOne(options);
+  onTestFinished(() => client.close());
+  vi.stubEnv('DECORAFT_ADDRESSES', address);
+
+  vi.stubEnv('DECORAFT_TOKEN', token);
+  await eventually('status').toMatch(/^1: .*Blocked: no command runs until entry \d+/s);
+  const { index } = raft.groupStatus.awaitedCall!.position;
+  await eventually('faults').toMatch(/^1: .*PermissionDenied/);
+  for (const path of ['livez', 'readyz']) {
+    const response = await fetch(`http://${address}/${path}`, { headers: { authorization: 'Bearer probe' } });
+    expect(response.status).toBe(200);
+    expect(await response.text()).toContain(`waiting for a decision on entry ${index}`);
+  }
+  expect(await (await fetch(`http://${address}/readyz`)).text()).toBe('ok\n');
+
+  vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'eve', roles: ['admin'] }));
+  await eventually('faults').toMatch(/^1: main waits.*counter.add\(13\).*at recurse/s);
+  await eventually('skip 1 --force').toMatch(/^1: .*does not wait for a decision on entry 1/);
+  await eventually(`skip ${index}`).toMatch(/^2: .*pass --force.*counter.add\(13\).*loses data/s);
+  expect(await decoraft(`skip ${index} --force`)).toMatch(/^0: Skipped.*The group continues/s);
+  await eventually('faults').toMatch(/^0: main: 1 failed call.*counter.add\(13\).*at recurse/s);
+  await eventually('get counter.current').toBe('0: 0');
+  expect(await decoraft(`inspect ${options.dataDir}`)).not.toMatch(/other files.*faults/);
 });

@@ -123,6 +123,14 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'List dead letters and waiting messages; retry or discard them.',
     load: async () => (await import('./cluster/messages.js')).messagesCommand,
   },
+  faults: {
+    summary: 'List the calls that have run out of time, memory or stack.',
+    load: async () => (await import('./cluster/faults.js')).faultsCommand,
+  },
+  skip: {
+    summary: 'Fail the call for which a group waits.',
+    load: async () => (await import('./cluster/faults.js')).skipCommand,
+  },
   queues: {
     summary: 'Show queues and their items; retry, remove or pause.',
     load: async () => (await import('./cluster/dashboards.js')).queuesCommand,

@@ -44,6 +44,7 @@ const NEXT_STEPS: NextSteps = {
     'Check the addresses, and that a majority runs: `curl HOST:PORT/readyz` and the log show the state of a node.',
   Indeterminate: 'The command may have run. Check with `decoraft get` before you repeat it.',
   CommandRejected: 'The method threw this error. Check its arguments and the state.',
+  ResourceExhausted: 'Run `decoraft faults` to see the call with its stack.',
   Unimplemented: 'Check --group. `get`, `call` and `watch` also need nodes without `reflection: false`.',
   Unauthenticated:
     "Set DECORAFT_SECRET to the cluster's secret, or DECORAFT_TOKEN to a token. Start the node with the same secret: `node --env-file=.env` reads it from there. For a node without a secret, remove both, also from .env.",

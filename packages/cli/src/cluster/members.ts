@@ -20,7 +20,8 @@ export const statusCommand = defineClusterCommand({
   description:
     'Shows the role and progress of every member, and what it waits for. Also works without a ' +
     'leader. Says how many further failures the group survives. Exits with 1 unless every member ' +
-    'responds and follows the same leader, and every placed group has a leader.',
+    'responds and follows the same leader, the group waits for no decision on a call, and every placed ' +
+    'group has a leader.',
   define: (command) => command.option('--all', 'List all placed groups, not only 20.'),
   run: withAdmin(async (admin, { options, report }) => {
     const survey = await admin.survey();
@@ -139,7 +140,7 @@ export function withAdmin<Result>(work: (admin: ClusterAdmin, invocation: Invoca
 }
 
 /** Polls the cluster until its view meets a condition, and says every few seconds what it waits for. */
-async function waitFor(
+export async function waitFor(
   admin: ClusterAdmin,
   { terminal, timeoutMs }: Invocation,
   what: string,
@@ -177,11 +178,12 @@ function toStatus({ nodes, view }: ClusterSurvey) {
   const voters = members.filter(({ role }) => role !== 'learner');
   const working = voters.filter(({ leader }) => view.role === 'leader' && leader === view.id);
   return {
-    healthy: view.role === 'leader' && members.every(({ leader }) => leader === view.id),
+    healthy: view.role === 'leader' && !view.undecided && members.every(({ leader }) => leader === view.id),
     leader: view.leader ?? null,
     /** The number of further voters that may fail. */
     failureTolerance: Math.max(0, working.length - (Math.floor(voters.length / 2) + 1)),
     commitIndex: view.commitIndex,
+    undecidedIndex: view.undecided?.index ?? null,
     members,
     machines: view.machines,
     upgradesHeld: view.areUpgradesHeld,
@@ -190,7 +192,8 @@ function toStatus({ nodes, view }: ClusterSurvey) {
 }
 
 function describeStatus(status: Status, ailingGroups: number): readonly string[] {
-  const { backup, failureTolerance, healthy, leader, machines, members, upgradesHeld } = status;
+  const { backup, failureTolerance, healthy, leader, machines, members, undecidedIndex, upgradesHeld } =
+    status;
   const columns = [
     ...['ID', 'ADDRESS', 'STATE'].map((title) => ({ title })),
     ...['TERM', 'APPLIED', 'BEHIND'].map((title) => ({ title, align: 'right' as const })),
@@ -222,6 +225,8 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
   else if (healthy && ailingGroups > 0)
     lines.push(`All members follow ${leader}, but ${ailingGroups} group(s) need attention.`);
   else if (healthy) lines.push(`Healthy: all members follow ${leader}.`);
+  else if (leader && undecidedIndex !== null)
+    lines.push(`Blocked: no command runs until entry ${undecidedIndex} is decided. Run \`decoraft faults\`.`);
   else if (leader) lines.push(`Degraded: not all members follow ${leader}. Start them, or read their logs.`);
   else lines.push('No leader: commands fail. Start or reconnect a majority of the voters.');
   return lines;

@@ -2,6 +2,7 @@ import {
   ByteReader,
   ByteWriter,
   DecoraftError,
+  hasCode,
   NO_BYTES,
   noopLogger,
   PendingWaits,
@@ -11,16 +12,21 @@ import {
 import { connect } from '../../client/index.js';
 import { PLACEMENT_NAME, type PlacementOverview, PlacementServiceClient } from '../../placement/index.js';
 import {
+  type CallDecision,
   DEFAULT_GROUP,
   encodeProposal,
+  type FaultList,
   GROUP_METHOD,
+  type GroupFaults,
   type GroupInfo,
+  type GroupMember,
   groupServiceName,
   type MessageList,
   type MessageSelection,
+  type ReportedCall,
   writeMessageSelection,
 } from '../../protocol/index.js';
-import { type ChannelOptions, ChannelPool, decodeValue, serviceId } from '../../rpc/index.js';
+import { type ChannelOptions, ChannelPool, decodeValue, encodeValue, serviceId } from '../../rpc/index.js';
 import { LeaderClient } from '../group/leader-client.js';
 
 export interface ClusterAdminOptions extends ChannelOptions {
@@ -44,6 +50,12 @@ export interface ClusterSurvey {
   readonly view: GroupInfo;
   /** All given addresses, and all members. */
   readonly nodes: readonly NodeReport[];
+}
+
+interface MemberFaults {
+  readonly id: string;
+  /** `undefined` if the member did not respond. */
+  readonly list: FaultList | undefined;
 }
 
 const INFO_TIMEOUT_MS = 3_000;
@@ -168,6 +180,54 @@ export class ClusterAdmin {
     return count;
   }
 
+  /**
+   * Lists the latest calls that have run out of time, memory or stack, and the call for which the group waits. Calls
+   * all members, because a query fails on one node only. Needs no leader.
+   */
+  async listFaults(): Promise<GroupFaults> {
+    const { nodes, view } = await this.survey();
+    const members = await Promise.all(
+      view.members.map(async (member) => ({ id: member.id, list: await this.#readFaults(member, nodes) })),
+    );
+    return {
+      undecided: members.find(({ id }) => id === view.id)?.list?.undecided,
+      failed: mergeFailedCalls(members),
+      unreachable: members.filter(({ list }) => !list).map(({ id }) => id),
+    };
+  }
+
+  /**
+   * Ends the wait for the call that {@link listFaults} reports as `undecided`. Resolves when the leader has accepted
+   * the decision. An election can still discard it, so check that the wait has ended.
+   *
+   * @param action `skip` fails the call, **although an earlier leader may have acknowledged it**. `run` runs the call
+   *   without limits, so an endless loop blocks the leader until its process is killed.
+   * @throws DecoraftError `NotFound` unless the leader waits for a call of the entry `index`.
+   */
+  decideCall(action: 'skip' | 'run', index: number): Promise<void> {
+    return this.#change(GROUP_METHOD.decideCall, encodeValue({ action, index } satisfies CallDecision));
+  }
+
+  async #readFaults(member: GroupMember, nodes: readonly NodeReport[]): Promise<FaultList | undefined> {
+    const surveyed = nodes.find(({ info }) => info?.id === member.id);
+    if (!surveyed) return undefined;
+    // The surveyed address may be a node that only relays a placed group, or a forwarded port and the only way in.
+    for (const address of new Set([member.address, surveyed.address])) {
+      try {
+        const response = await this.#client.callOne(
+          address,
+          GROUP_METHOD.listFaults,
+          NO_BYTES,
+          INFO_TIMEOUT_MS,
+        );
+        return decodeValue(response) as FaultList;
+      } catch (thrown) {
+        if (hasCode(thrown, 'PermissionDenied', 'Cancelled')) throw thrown;
+      }
+    }
+    return undefined;
+  }
+
   /** See `DecoraftNode.createGroup`. */
   createGroup(name: string): Promise<boolean> {
     return this.#callPlacement((service) => service.createGroup(name));
@@ -244,6 +304,19 @@ export class ClusterAdmin {
       return { address, error: DecoraftError.from(thrown) };
     }
   }
+}
+
+function mergeFailedCalls(members: readonly MemberFaults[]): readonly ReportedCall[] {
+  const logged = new Map<string, ReportedCall>();
+  const local: ReportedCall[] = [];
+  for (const { id, list } of members) {
+    for (const call of list?.failed ?? []) {
+      const { args, index, key, method, user } = call;
+      if (index === undefined) local.push({ ...call, node: id });
+      else logged.set(JSON.stringify([index, method, key, user, args]), call);
+    }
+  }
+  return [...logged.values(), ...local].toSorted((left, right) => right.timeMs - left.timeMs);
 }
 
 function selectView(nodes: readonly NodeReport[]): GroupInfo {
