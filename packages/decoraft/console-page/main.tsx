@@ -10,6 +10,7 @@ import { DASHBOARD_VIEW, parseLink, toDashboardLink, toLink } from './links.js';
 import { readFrom, useAllGroups } from './other-nodes.js';
 import { Call } from './views/call.js';
 import { Dashboard } from './views/dashboard.js';
+import { Faults } from './views/faults.js';
 import { Log } from './views/log.js';
 import { Members } from './views/members.js';
 import { Messages } from './views/messages.js';
@@ -27,7 +28,11 @@ const VIEWS = [
   ['Versions', Versions, 'A machine switches when all members can run its new version.'],
   ['Members', Members, 'Add and remove nodes, or move the leadership.'],
   ['Messages', Messages, 'Messages and timers that have failed, or that wait.'],
+  ['Faults', Faults, 'Calls that have run out of time, memory or stack, on any member.'],
 ] as const;
+
+/** The key of each view. A 0 next to Faults would look like their number. */
+const SHORTCUTS = '123456789f';
 
 const root = document.querySelector('#app')!;
 const { dataset } = document.documentElement;
@@ -104,11 +109,11 @@ function Menu({ current, dashboards, groupName }: MenuProps) {
     <a
       href={toLink(name, groupName)}
       aria-current={name === current && 'page'}
-      aria-keyshortcuts={String(at + 1)}
+      aria-keyshortcuts={SHORTCUTS[at]}
     >
       {name}
       <kbd class="optional" aria-hidden>
-        {at + 1}
+        {SHORTCUTS[at]}
       </kbd>
     </a>
   ));

@@ -3,6 +3,7 @@ import { Badge, formatNumber } from '../components.js';
 import type { ViewProps } from '../connection.js';
 import { toDashboardLink, toLink } from '../links.js';
 import { Value } from './dashboard-values.js';
+import { listFaultProblems } from './faults.js';
 import { findFault, Groups } from './groups.js';
 import { listMessageProblems } from './messages.js';
 import { Placement } from './placement.js';
@@ -48,6 +49,7 @@ function listAllProblems({ dashboards: { error, value = [] }, node }: Sources): 
     : [];
   return [
     ...faults,
+    ...node.groups.flatMap(listFaultProblems),
     ...node.groups.flatMap(listMessageProblems),
     ...unchecked,
     ...value.flatMap((each) => listProblems(each, MAX_PROBLEMS)),
@@ -62,6 +64,7 @@ export function Health(sources: Sources) {
   const count = (dashboards.value ?? []).reduce(
     (sum, { problemCount }) => sum + problemCount,
     node.groups.filter(findFault).length +
+      node.groups.flatMap(listFaultProblems).length +
       node.groups.flatMap(listMessageProblems).length +
       Number(Boolean(dashboards.error)),
   );

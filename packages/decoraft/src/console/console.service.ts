@@ -5,9 +5,11 @@ import {
   type BackupState,
   type Call,
   getNodeName,
+  type GroupFaults,
   type GroupMember,
   type MessageList,
   type MessageSelection,
+  type UndecidedCall,
 } from '../protocol/index.js';
 import { decodeValue, encodeValue } from '../rpc/index.js';
 import type { RpcServer } from '../rpc/server/index.js';
@@ -45,12 +47,14 @@ export interface ConsoleGroup {
   readonly history: CommandHistory;
   readonly ports: HostPorts;
   readonly pendingUpgrades: readonly PendingUpgrade[];
+  readonly awaitedCall: UndecidedCall | undefined;
+  readonly faultyMethods: readonly string[];
   readonly backup: { readonly url: string; readState(): Promise<BackupState> } | undefined;
   readonly failure: DecoraftError | undefined;
   readonly outOfService: DecoraftError | undefined;
 }
 
-/** Changes a group through its leader. Implemented by `ClusterAdmin`. */
+/** Calls the members of a group. Implemented by `ClusterAdmin`. */
 export interface GroupAdmin {
   promote(id: string): Promise<void>;
   remove(id: string): Promise<void>;
@@ -58,6 +62,7 @@ export interface GroupAdmin {
   setUpgradesHeld(isHeld: boolean): Promise<void>;
   endSessions(principal: string): Promise<number>;
   resolveMessages(action: 'retry' | 'discard', selection: MessageSelection): Promise<number>;
+  listFaults(): Promise<GroupFaults>;
   close(): void;
 }
 
@@ -193,6 +198,12 @@ export class ConsoleService extends RpcService {
     return this.#change(group, (admin) => admin.resolveMessages(action, selection));
   }
 
+  /** Lists the calls that have run out of time, memory or stack on any member. */
+  @rpc faults(group: string): Promise<GroupFaults> {
+    const admin = this.#options.createAdmin(group);
+    return admin.listFaults().finally(() => admin.close());
+  }
+
   /** Compares the versions that the group runs with those of this node's build. */
   @rpc versions(group: string): VersionList {
     const { pendingUpgrades, replica } = this.#getGroup(group);
@@ -290,6 +301,8 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
     backupUrl: group.backup?.url,
     problems: findProblems(group, backup),
     messages: group.replica.messages.status,
+    faultyMethods: group.faultyMethods,
+    undecidedIndex: group.awaitedCall?.position.index,
   };
 }
 

@@ -33,6 +33,10 @@ export interface GroupRecord {
   readonly problems: readonly string[];
   /** The numbers of dead letters, and of messages and timers that wait. */
   readonly messages: { readonly failed: number; readonly waiting: number };
+  /** The methods that have recently run out of time, memory or stack. */
+  readonly faultyMethods: readonly string[];
+  /** The entry whose call waits for a decision. */
+  readonly undecidedIndex: number | undefined;
 }
 
 export interface MemberProgress extends GroupMember {

@@ -11,12 +11,14 @@ rpc commands(group: string, text: string, onlyFailed: boolean, showsHousekeeping
 rpc timers(group: string): TimerList
 rpc messages(group: string, selection: MessageSelection): MessageList
 rpc resolveMessages(group: string, action: "retry" | "discard", selection: MessageSelection): void
+rpc faults(group: string): GroupFaults
 rpc versions(group: string): VersionList
 rpc promote(group: string, id: string): void
 rpc remove(group: string, id: string): void
 rpc transfer(group: string, id: string): void
 rpc holdUpgrades(group: string, isHeld: boolean): void
 rpc endSessions(group: string, principal: string): void
+type CallPosition = { index: number; step: number }
 type CallRecord = { key: string; name: string; args: string; principal: string | undefined; timeMs: number }
 type CommandRecord = { key: string; name: string; args: string; principal: string | undefined; timeMs: number;
   index: number; term: number; session: number | undefined; isMessage: boolean; hasFailed: boolean;
@@ -26,9 +28,14 @@ type ErrorCode = "Behind" | "Cancelled" | "ClusterMismatch" | "CommandRejected" 
   "Moved" | "NoLeader" | "NoSpace" | "NotFound" | "NotLeader" | "NotMember" | "Overloaded" |
   "PermissionDenied" | "ResourceExhausted" | "ResultTooLarge" | "SchemaMismatch" | "SessionExpired" |
   "SubscriptionOverflow" | "Unauthenticated" | "Unavailable" | "Unimplemented"
+type FaultReport = { session?: number | undefined; args: string; method: string; user?: string | undefined;
+  key?: string | undefined; argumentsHash?: number | undefined; cause: Resource | "crash"; limitMs: number;
+  stack: string; hasEndedProcess?: boolean }
+type GroupFaults = { undecided: UndecidedCall | undefined; failed: ReportedCall[]; unreachable: string[] }
 type GroupRecord = { name: string; leader: string | undefined; term: number; commitIndex: number;
   members: MemberProgress[]; backupAgeMs: number | undefined; backupUrl: string | undefined;
-  problems: string[]; messages: { failed: number; waiting: number } }
+  problems: string[]; messages: { failed: number; waiting: number }; faultyMethods: string[];
+  undecidedIndex: number | undefined }
 type MemberProgress = { id: string; address: string; role: MemberRole; appliedIndex: number | undefined }
 type MemberRole = "voter" | "learner" | "joining" | "leaving"
 type MessageError = { code: ErrorCode; message: string }
@@ -41,7 +48,14 @@ type MethodRecord = { name: string; kind: "cmd" | "qry" | "rpc"; count: number; 
   buckets: { boundMs: number; count: number }[] }
 type MethodSample = { atMs: number; methods: MethodRecord[] }
 type NodeRecord = { id: string; groups: GroupRecord[]; placesGroups?: boolean }
+type ReportedCall = { session?: number | undefined; args: string; timeMs: number; index?: number | undefined;
+  node?: string | undefined; method: string; user?: string | undefined; key?: string | undefined;
+  argumentsHash?: number | undefined; cause: Resource | "crash"; limitMs: number; stack: string;
+  hasEndedProcess?: boolean }
+type Resource = "time" | "memory" | "stack"
 type TimerList = { count: number; nowMs: number; next: CallRecord[] }
+type UndecidedCall = { position: CallPosition; report: FaultReport | undefined; missingTerms: number[];
+  silentMembers: string[]; waitedMs: number }
 type VersionList = { isHeld: boolean; machines: VersionRecord[] }
 type VersionRecord = { name: string; running: number | undefined; waiting: number | undefined;
   blockedBy: string[] }
