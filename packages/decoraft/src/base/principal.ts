@@ -125,7 +125,7 @@ export type Access = readonly string[] | 'authenticated' | 'node' | undefined;
 export interface CheckAccess {
   (access: Access, call: CallName, readArguments: () => readonly unknown[]): Principal;
   /** The caller, before the check. A fault while its arguments are read counts against it. */
-  readonly principal?: Principal;
+  readonly principal?: Principal | undefined;
 }
 
 /** Whether a role may touch every key, whatever the access rule of an entity or index says. */

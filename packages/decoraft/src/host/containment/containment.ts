@@ -203,7 +203,7 @@ export class Containment implements CallSupervisor {
   }
 
   #stopAt(call: UserCall, inquiry: Inquiry, fault: Fault): LoggedResult<never> {
-    this.inquiries.beginTurn(inquiry, createReport(call, fault));
+    this.inquiries.beginTurn(inquiry, createReport(call, fault), call.isLarge === true);
     return SUSPENDED;
   }
 

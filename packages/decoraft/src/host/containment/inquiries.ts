@@ -84,7 +84,7 @@ export class Inquiries {
   }
 
   /** Must be called when this node stops at a call, as a leader that has committed an entry of its term. */
-  beginTurn(inquiry: Inquiry, report: FaultReport): void {
+  beginTurn(inquiry: Inquiry, report: FaultReport, isLarge: boolean): void {
     const { clock, node, promises } = this.#options;
     const { term } = node.state;
     const { faults, position } = inquiry;
@@ -93,6 +93,7 @@ export class Inquiries {
       term,
       sinceMs: clock.monotonicMs(),
       earlierTerms: this.#listEarlierTerms(position),
+      isLarge,
       next: 'wait',
     };
     for (const promised of promises.listTerms(position, term)) inquiry.promisedTerms.add(promised);
@@ -208,7 +209,8 @@ export class Inquiries {
     turn.next = 'verdict';
     // The member whose process has ended may have reported that only now.
     const hasEndedProcess = provenFault?.hasEndedProcess === true;
-    const includesRepeats = hasEndedProcess || quarantine.isRepeat(report);
+    // A first fault only fails its own call, unless a second one would cost a restart or a long pause.
+    const includesRepeats = hasEndedProcess || turn.isLarge || quarantine.isRepeat(report);
     proposeOwn({ kind: 'verdict', position, report: { ...report, hasEndedProcess }, includesRepeats }).catch(
       (thrown: unknown) => {
         logger.log('debug', 'could not append a verdict', { reason: getErrorMessage(thrown) });

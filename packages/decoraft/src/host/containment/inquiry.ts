@@ -64,6 +64,8 @@ export interface LeaderTurn {
   readonly sinceMs: number;
   /** The terms in the log from the entry of the call on, without the leader's own. */
   readonly earlierTerms: readonly number[];
+  /** See `UserCall.isLarge`. */
+  readonly isLarge: boolean;
   /** After `verdict`, this node must not run the call in this term. */
   next: 'wait' | 'verdict' | 'long-try' | 'unlimited-run';
 }

@@ -203,7 +203,7 @@ export class MachineUpgradeCoordinator implements Duty {
       throw refuse(`${members.join(', ')} cannot run it, or did not respond; retry when all members run it`);
     }
     const own = getLocalSupportedVersions(node.replica).filter((offer) => offer.machine === machine);
-    if (hasPendingUpgrades(own, getActivatedVersions(node), this.#hasFailed)) {
+    if (hasPendingUpgrades(own, getActivatedVersions(node), this.#getFailed(node))) {
       throw createRefusal('Unavailable', `${call}: the group has not agreed on the new build yet; retry`);
     }
   }
@@ -218,8 +218,11 @@ export class MachineUpgradeCoordinator implements Duty {
     this.#retryMs = MIN_RETRY_MS;
   }
 
-  readonly #hasFailed = ({ machine, version }: LocalSupportedVersion): boolean =>
-    this.#failed.has(`${machine}/${version}`);
+  /** A fault costs the proposing leader its term, so the node that sees the failure is usually another one. */
+  #getFailed({ replica }: RaftNode): (offer: LocalSupportedVersion) => boolean {
+    return ({ activated, machine, version }) =>
+      this.#failed.has(`${machine}/${version}`) || replica.upgrades.hasHadFault(activated);
+  }
 
   /** Starts a round, or returns the one in flight. {@link maintain} repeats a round that failed. */
   #startRound(node: RaftNode): Promise<void> {
@@ -247,7 +250,9 @@ export class MachineUpgradeCoordinator implements Duty {
         : await chooseFirstVersions(node, this.#options);
       return this.#propose(node, true, first);
     }
-    if (!hasPendingUpgrades(getDueVersions(replica, used), getActivatedVersions(node), this.#hasFailed)) {
+    if (
+      !hasPendingUpgrades(getDueVersions(replica, used), getActivatedVersions(node), this.#getFailed(node))
+    ) {
       this.#waiting = [];
       return;
     }
@@ -257,7 +262,12 @@ export class MachineUpgradeCoordinator implements Duty {
     // Members and activated versions may have changed in the meantime.
     const others = new Map(getOthers().map((id) => [id, responses.find((response) => response?.id === id)]));
     const own = getDueVersions(replica, used);
-    const { machines, waiting } = planUpgrades(own, getActivatedVersions(node), others, this.#hasFailed);
+    const { machines, waiting } = planUpgrades(
+      own,
+      getActivatedVersions(node),
+      others,
+      this.#getFailed(node),
+    );
     const { isHeld } = replica.machines.activations;
     const held = isHeld ? machines.map(({ name, version }) => ({ machine: name, version, members: [] })) : [];
     this.#waiting = [...waiting, ...held];

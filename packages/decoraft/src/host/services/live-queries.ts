@@ -249,10 +249,12 @@ class LiveStream {
       this.context,
       this.#host.group,
     );
+    const check: CheckAccess | undefined =
+      checkAccess && ((...permission) => checkAccess(...(query.permission = permission)));
     const watched = replica.watch(
       query.call,
       query.onChange,
-      checkAccess && ((...permission) => checkAccess(...(query.permission = permission))),
+      check && Object.assign(check, { principal: this.context.caller?.principal }),
     );
     if (query.result !== watched) query.result?.unwatch(query.onChange);
     query.result = 'unwatch' in watched ? watched : undefined;

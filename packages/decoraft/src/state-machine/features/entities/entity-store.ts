@@ -181,6 +181,7 @@ export class EntityStore {
     if (!entity.exists || this.#hasFailed(entity)) return;
     this.prepareChange(entity);
     entity.header.failedBehaviour = this.#options.getBehaviour();
+    entity.header.hadFault = error instanceof CallFailed;
     this.#markChanged(entity);
     this.#options.onFailed(entity.key, error);
   }
@@ -203,11 +204,11 @@ export class EntityStore {
   }
 
   #wakeLocally(entity: Entity): RunnableVersion {
-    // The code does not run again for a failed entity, because it may never return.
-    if (!entity.machine && entity.failure === undefined && !this.#hasFailed(entity))
+    if (entity.header.hadFault && this.#hasFailed(entity)) entity.failure = 'its code has exceeded a limit';
+    if (!entity.machine && entity.failure === undefined)
       this.#options.calls.runLocal(this.#describeWake(entity), () => this.#instantiate(entity));
     if (entity.machine && !this.#hasFailed(entity)) return entity.machine;
-    const { failure = 'its code has failed earlier, as the log shows', key } = entity;
+    const { failure = 'an earlier build has failed to', key } = entity;
     const message = `cannot wake the entity ${JSON.stringify(key)}: ${failure}; deploy a release of ${this.machine.name} that accepts its state`;
     throw new DecoraftError('Internal', message);
   }
@@ -263,6 +264,7 @@ export class EntityStore {
     if (!entity.exists) this.#create(entity);
     if (!entity.hasHooks) entity.state = undefined;
     header.failedBehaviour = 0;
+    header.hadFault = false;
     if (session !== undefined && !header.sessions.includes(session))
       header.sessions = [...header.sessions, session];
     entity.footprint.addArguments(argumentBytes);
@@ -459,15 +461,17 @@ export class EntityStore {
     this.#cache.recount(entity);
   }
 
-  /** Returns false if the entity needs another visit. Each step loads it again, because a suspension may evict it. */
+  /** Returns false if the entity needs another visit. */
   *#migrate(key: string): PausableWork<boolean> {
     const { calls } = this.#options;
     const { endedSessions, entries, failedBehaviour, version } = this.load(key).header;
     const isCurrent = version === this.version && this.indexer.isCurrent(entries);
     if (isCurrent && failedBehaviour === 0 && endedSessions.length === 0) return true;
+    // Queries may evict the entity while a step is suspended.
+    const getEntity = (): Entity => this.#cache.get(key) ?? this.load(key);
     // Two steps, because a fault of the migration fails the entity, while a fault of an index only fails its entries.
-    yield* calls.step(() => this.#tryWake(this.load(key)));
-    const isStored = yield* calls.step(() => this.#storeMigrated(this.load(key)));
+    yield* calls.step(() => this.#tryWake(getEntity()));
+    const isStored = yield* calls.step(() => this.#storeMigrated(getEntity()));
     return !isStored || !this.machine.instance.sessionEnded || (yield* this.#releaseAll(key, endedSessions));
   }
 

@@ -67,6 +67,7 @@ export class Entity implements TimerStore {
       sessions: NOT_INDEXED.sessions,
       version: 0,
       failedBehaviour: 0,
+      hadFault: false,
       nextTimer: 1 as TimerId,
       endedSessions: [],
       deletedFields: [],

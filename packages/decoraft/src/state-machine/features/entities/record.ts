@@ -29,6 +29,8 @@ export interface EntityHeader {
   version: number;
   /** `hashBehaviour` of the code that could not wake or migrate the entity; 0 if none. Only other code tries again. */
   failedBehaviour: number;
+  /** Whether that code ran out of time, memory or stack. It must then not even run again to show its error. */
+  hadFault: boolean;
   nextTimer: TimerId;
   /** In order of their IDs. */
   timers: readonly EntityTimer[];
@@ -50,7 +52,7 @@ export interface EntityRecord {
   readonly state: Uint8Array;
 }
 
-const FORMAT = 6;
+const FORMAT = 7;
 
 export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   const { deletedFields, endedSessions, failedBehaviour, nextTimer, sessions, timers, version } = header;
@@ -58,6 +60,7 @@ export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
     .u8(FORMAT)
     .u32(version)
     .u32(failedBehaviour)
+    .u8(Number(header.hadFault))
     .u53(nextTimer);
   writer.u32(timers.length);
   for (const { args, dueMs, id, operation, principal } of timers)
@@ -87,6 +90,7 @@ export function decodeRecord(bytes: Uint8Array): EntityRecord {
   const header = {
     version: reader.u32(),
     failedBehaviour: reader.u32(),
+    hadFault: reader.u8() === 1,
     nextTimer: reader.u53() as TimerId,
     timers: readList(() => readTimer(reader)),
     sessions: readList(() => reader.u53() as SessionId),

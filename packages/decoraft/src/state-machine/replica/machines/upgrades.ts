@@ -1,11 +1,7 @@
 import { DecoraftError } from '../../../base/index.js';
-import {
-  encodeOperationTable,
-  type MachineDefinition,
-  type UpgradeMachinesProposal,
-} from '../../../protocol/index.js';
+import { encodeOperationTable, type MachineDefinition, type MachineId, type UpgradeMachinesProposal } from '../../../protocol/index.js';
 import type { LiveResults } from '../calls/live-queries.js';
-import type { UserCalls } from '../calls/user-calls.js';
+import { CallFailed, type UserCalls } from '../calls/user-calls.js';
 import { type ApplyEffects, type MachineUpgraded, type MigrationFailed, SUSPENDED } from '../entry-result.js';
 import type { Subscriptions } from '../events/subscriptions.js';
 import type { PausableWork } from '../pausable.js';
@@ -30,6 +26,8 @@ export interface UpgradesOptions {
 export class Upgrades {
   readonly #options: UpgradesOptions;
   readonly #machines: MachineRegistry;
+  /** The last table of each machine whose migration has had a fault, as far as this process has applied the log. */
+  readonly #faulty = new Map<MachineId, MachineDefinition['table']>();
 
   constructor(options: UpgradesOptions) {
     this.#options = options;
@@ -56,6 +54,11 @@ export class Upgrades {
     const activated = this.#machines.activations.of(own.id);
     if (!activated) return !this.#machines.missedReceivers.has(own.id);
     return this.#machines.find(own.id)?.active === own && canWaitForUse(activated, own);
+  }
+
+  /** Whether the migration to this definition has run out of time, memory or stack. Each try pauses the group. */
+  hasHadFault({ machine, table }: MachineDefinition): boolean {
+    return this.#faulty.get(machine) === table;
   }
 
   /** @throws DecoraftError `SchemaMismatch` if this build cannot run the machine. */
@@ -113,6 +116,7 @@ export class Upgrades {
       else this.#options.calls.runLogged(migration, () => machine.switchTo(runnable, table));
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
+      if (thrown instanceof CallFailed) this.#faulty.set(id, definition.table);
       const { code, message } = DecoraftError.from(thrown);
       return { kind: 'migration-failed', index, machine: name, from: from ?? to, to, code, message };
     }
