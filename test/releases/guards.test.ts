@@ -42,7 +42,7 @@ afterEach(() => {
 
 it.each([
   'const f = () => ({ a: 1 }); class A { g = () => this; h = class {} } return [f(), f.name, new A().g.name, new A().h.name]',
-  'function f(a, { b = String(a) } = Object()) { return [this, b, arguments.length] } return [f.length, f.call(1, 2)]',
+  'function f(a, { b = String(a) } = Object()) { return [this, b, arguments.length] } return [f.name, f.length, f.call(1, 2)]',
   'class A { m() { return 1 } } class B extends A { x = super.m(); constructor() { super(); this.y = new.target.name } } return { ...new B() }',
   'let n = 0; a: for (const i of [1, 2]) for (;;) if (n++) continue a; else do n++; while (n < 5); return n',
   'var f; function f() { return 1 } return f()',
@@ -114,7 +114,7 @@ it('maps each frame to its source, also where the bundler has joined lines', () 
     ".map(require('./a ü.js').fail)",
     '.join()',
   ];
-  const run = release(body.join('\n'), { 'a ü.js': '\n\nexport const fail = (a) =>\na.b.c;' });
+  const run = release(body.join('\n'), { 'a ü.js': '\nexport const fail = (a) =>\na.at(9)\n.length;' });
   let stack = '';
   try {
     run();

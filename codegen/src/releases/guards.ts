@@ -46,7 +46,7 @@ const HELPERS = {
 
 const RESERVED_NAMES = new Set([...Object.keys(HELPERS), '$$guard', '$$error', '$$frame']);
 
-/** The insertions for one node. Those in `after` follow the insertions of its children at the same position. */
+/** The insertions for one node. At the same position, `after` follows the insertions of its children. */
 interface Guard {
   readonly before: readonly Insertion[];
   readonly after: readonly Insertion[];

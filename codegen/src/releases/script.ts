@@ -65,12 +65,16 @@ function isBundlerHelper(node: ts.Statement, bundle: Bundle): boolean {
 /** Returns the lines of a bundle with the insertions. Inserted text has the source of the token before it. */
 function readLines(file: ts.SourceFile, bundle: Bundle, insertions: readonly Insertion[]): readonly Line[] {
   const pending = insertions.toReversed();
+  const omitted = findNeedlessNaming(file);
   return file.getLineStarts().map((start, at, starts) => {
     const parts: Line['parts'][number][] = [];
     let text = '';
     for (const { 0: token, index } of file.text.slice(start, starts[at + 1]).matchAll(/\w+| +|[^]/g)) {
       while (pending.at(-1)?.position === start + index) text += pending.pop()!.text;
-      const source = token.trim() === '' ? undefined : bundle.findSource(at, index);
+      if (omitted.has(start + index) && token !== '\n') continue;
+      // The engine may report a property at its dot, but the bundler maps only its name.
+      const column = token === '.' ? index + 1 : index;
+      const source = token.trim() === '' ? undefined : bundle.findSource(at, column);
       const last = parts.at(-1);
       if (source && (source.line !== last?.line || source.path !== last.path))
         parts.push({ ...source, column: last ? text.length : 0 });
@@ -78,6 +82,31 @@ function readLines(file: ts.SourceFile, bundle: Bundle, insertions: readonly Ins
     }
     return { text, parts };
   });
+}
+
+/**
+ * The bundler writes `const f = __name(() => …, "f")`, which takes most of a microsecond for each closure. Returns
+ * the positions of the characters to omit, where the function receives that name anyway.
+ */
+function findNeedlessNaming(file: ts.SourceFile): ReadonlySet<number> {
+  const positions = new Set<number>();
+  const omit = (start: number, end: number): void => {
+    for (let position = start; position < end; position++) positions.add(position);
+  };
+  const visit = (node: ts.Node): void => {
+    ts.forEachChild(node, visit);
+    if (!ts.isCallExpression(node) || node.expression.getText() !== '__name') return;
+    const { parent } = node;
+    const [value, name] = node.arguments;
+    if (!value || !name || !ts.isStringLiteral(name)) return;
+    if (ts.isExpressionStatement(parent) && value.getText() === name.text) omit(parent.getStart(), node.end);
+    const givesName = ts.isVariableDeclaration(parent) || ts.isPropertyAssignment(parent);
+    if (!givesName || !ts.isArrowFunction(value) || parent.name.getText() !== name.text) return;
+    omit(node.getStart(), node.expression.end);
+    omit(value.end, name.end);
+  };
+  visit(file);
+  return positions;
 }
 
 function encodeLines(lines: readonly Line[]): Pick<Script, 'lines' | 'sources'> {
