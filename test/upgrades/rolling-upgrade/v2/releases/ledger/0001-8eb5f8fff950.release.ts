@@ -1,5 +1,5 @@
 // Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.
-// Checksum: a6791f366b8f
+// Checksum: 2e4bda11e63f
 // @ts-nocheck
 /* eslint-disable */
 //| {
@@ -98,8 +98,8 @@ __decorateClass([
 return Ledger;`,
   sources: ['upgrades/rolling-upgrade/v1/ledger.machine.ts'],
   lines: `
-- - - - - - - - - - - - - - - - - - 4 4 4 4 5 6 13 14 15 16 17 19 20 21 24 25 26 27 13 13 13+4@3+13@10
-19 19 19+4@3+19@10 24 24 24+4@3+24@10 -`,
+- - - - - - - - - - - - - - - - - - 4 4 4 4 5 6 13 14 15 16 17 19 20 21 24 25 26 27 13 13 13+4@3+13@9
+19 19 19+4@3+19@9 24 24 24+4@3+24@9 -`,
 };
 
 return $$define($$run($$script), `

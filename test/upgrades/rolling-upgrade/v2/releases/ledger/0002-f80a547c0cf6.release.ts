@@ -1,5 +1,5 @@
 // Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.
-// Checksum: 99e96ae0ef77
+// Checksum: 7074948c730f
 // @ts-nocheck
 /* eslint-disable */
 //| {
@@ -127,7 +127,7 @@ return Ledger;`,
   sources: ['upgrades/rolling-upgrade/v2/ledger.machine.ts'],
   lines: `
 - - - - - - - - - - - - - - - - - - 5 5 5 5 6 7 9 10 11 18 19 20 21 22 23 30 31 32 33 34 35 37 38 39
-42 43 44 45 18 18 18+5@3+18@10 30 30 30+5@3+30@10 37 37 37+5@3+37@10 42 42 42+5@3+42@10 -`,
+42 43 44 45 18 18 18+5@3+18@9 30 30 30+5@3+30@9 37 37 37+5@3+37@9 42 42 42+5@3+42@9 -`,
 };
 
 return $$define($$run($$script), `
