@@ -9,7 +9,13 @@ import { SnapshotBackoff } from './snapshot-backoff.js';
 import { SnapshotTurn } from './snapshot-turn.js';
 
 /** Errors that leave log and state unchanged. */
-const RECOVERABLE: ReadonlySet<string> = new Set(['InvalidArgument', 'Internal', 'DiskFull', 'Cancelled']);
+const RECOVERABLE: ReadonlySet<string> = new Set([
+  'InvalidArgument',
+  'Internal',
+  'DiskFull',
+  'Cancelled',
+  'ResourceExhausted',
+]);
 /** A follower takes a large snapshot this much later, so that the leader's comparison usually comes first. */
 const FOLLOWER_DELAY = 1.25;
 
