@@ -36,7 +36,8 @@ export class RaftMessageService {
     node.membership.recordDisk(message.from, disk);
     if (clocks) node.logClock.receive(message, clocks);
     node.driver.step(message);
-    if (settled) node.containment.receiveAnnouncement(settled);
+    // A deposed leader may have applied a call that an operator has skipped since.
+    if (settled && message.term >= node.state.term) node.containment.receiveAnnouncement(settled);
   }
 
   /** @param header The message without its entries: checked before this node spends memory on the parts. */
