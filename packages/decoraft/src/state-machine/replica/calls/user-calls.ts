@@ -20,14 +20,7 @@ import {
   type Principal,
   type RunResult,
 } from '../../../base/index.js';
-import {
-  describeFault,
-  isReservedMachine,
-  isSystemMachine,
-  type MachineId,
-  readMany,
-  type VerdictProposal,
-} from '../../../protocol/index.js';
+import { describeFault, type MachineId, readMany, type VerdictProposal } from '../../../protocol/index.js';
 import type { PausableWork } from '../pausable.js';
 import type { Section } from '../snapshot/sections.js';
 import { SUSPENDED } from '../entry-result.js';
@@ -210,7 +203,7 @@ export class UserCalls {
 
 /** The machines of Decoraft have no limits. Those without rollback could not even be stopped. */
 function isOwnMachine({ machine }: UserCall): boolean {
-  return !machine.isTransactional || isSystemMachine(machine.id) || isReservedMachine(machine.id);
+  return !machine.isTransactional || machine.name.startsWith('decoraft.');
 }
 
 function encodePositions(positions: readonly CallPosition[]): Uint8Array {
