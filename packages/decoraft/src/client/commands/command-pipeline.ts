@@ -354,7 +354,7 @@ export class CommandPipeline {
    * should learn that now, unless the outcome of an earlier attempt must be found out.
    */
   #hasTime({ deadlineMs, mayBeApplied }: PendingCommand, error: DecoraftError): boolean {
-    const hintMs = mayBeApplied ? 0 : (error.retryAfterMs ?? 0);
+    const hintMs = mayBeApplied || !isTransient(error) ? 0 : (error.retryAfterMs ?? 0);
     return this.#options.ports.clock.monotonicMs() + hintMs < deadlineMs;
   }
 
