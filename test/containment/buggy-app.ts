@@ -24,7 +24,7 @@ export function misbehave(bug: string): boolean {
   if (bug === 'recursion') descend(-1);
   if (bug === 'caughtRecursion') try { descend(-1); } catch { return true; }
   if (bug === 'finiteRecursion') descend(2_000);
-  if (bug === 'deep but allowed') descend(990);
+  if (bug === 'deep but allowed') descend(490);
   if (bug === 'growth') for (;;) kept.push(new Array(100_000).fill(0.5));
   // One native function fills the heap, which ends the process.
   if (bug === 'allocation') kept.push(new Array(1e9).fill(0));
@@ -107,17 +107,22 @@ export class Order extends Workflow {
   }
 }`;
 
+const MIGRATION_TYPES = `import type { RowMigrations } from 'decoraft';
+import type { NoteState1, NoteState2 } from './generated/note.state.js';
+import type { SheetState1, SheetState2 } from './generated/sheet.state.js';`;
+
 /** Classes whose second release has a bug for the data that the first has stored. */
 const createAging = (
   isSecond: boolean,
 ): string => `import { cmd, index, qry, StateMachine, table } from 'decoraft';
 import { misbehave } from './misbehave.js';
+${isSecond ? MIGRATION_TYPES : ''}
 
 export class Note extends StateMachine {
   private text${isSecond ? ': string[] = []' : " = ''"};
   @cmd add(bug: string): void { this.text = ${isSecond ? '[bug]' : 'bug'}; }
   @qry count(): number { return this.text.length; }
-  ${isSecond ? 'override migrate(old: { text: string }) { return { text: misbehave(old.text) ? [old.text] : [] }; }' : ''}
+  ${isSecond ? 'override migrate(old: NoteState1): Partial<NoteState2> { return { text: misbehave(old.text) ? [old.text] : [] }; }' : ''}
 }
 
 export class Tag extends StateMachine {
@@ -129,7 +134,7 @@ export class Tag extends StateMachine {
 export class Sheet extends StateMachine {
   private rows = table<number, ${isSecond ? 'boolean' : 'string'}>();
   @cmd add(bug: string): void { this.rows.set(0, ${isSecond ? "bug === ''" : 'bug'}); }
-  ${isSecond ? 'static override readonly migrateRows = { rows: (bug: string) => misbehave(bug) };' : ''}
+  ${isSecond ? 'static override readonly migrateRows: RowMigrations<SheetState1, SheetState2> = { rows: (bug: string) => misbehave(bug) };' : ''}
 }`;
 
 const NODE = `import { entities, startNode } from 'decoraft/server';

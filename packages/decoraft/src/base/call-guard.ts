@@ -9,8 +9,11 @@
 /** A resource of the process that a call can use up. */
 export type Resource = 'time' | 'memory' | 'stack';
 
-/** The number of nested functions of released code that the first run of a call may have. */
-export const MAX_CALL_DEPTH = 1_000;
+/**
+ * The number of nested functions of released code that the first run of a call may have. The stack of Node.js holds
+ * about 9,000 cold frames, and 2,000 if each passes through a native function such as `sort`.
+ */
+export const MAX_CALL_DEPTH = 500;
 
 export interface CallGuard {
   /** The number of functions of released code that are running. The node resets it before each call. */

@@ -1,5 +1,10 @@
 import { DecoraftError } from '../../../base/index.js';
-import { encodeOperationTable, type MachineDefinition, type MachineId, type UpgradeMachinesProposal } from '../../../protocol/index.js';
+import {
+  encodeOperationTable,
+  type MachineDefinition,
+  type MachineId,
+  type UpgradeMachinesProposal,
+} from '../../../protocol/index.js';
 import type { LiveResults } from '../calls/live-queries.js';
 import { CallFailed, type UserCalls } from '../calls/user-calls.js';
 import { type ApplyEffects, type MachineUpgraded, type MigrationFailed, SUSPENDED } from '../entry-result.js';
