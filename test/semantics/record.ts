@@ -109,6 +109,7 @@ async function useJournal(node: DecoraftNode, cluster: Cluster): Promise<void> {
   await subscribe('deleted').delete();
   await unsubscribe();
 
+  await assert.rejects(journal.recurse(), /stack limit/);
   await assert.rejects(journal.tickLater(0, 1_001), /timers/);
   await journal.tickLater(DAY_MS, 1);
   await journal.tickLater(10, MANY);

@@ -48,6 +48,12 @@ export class Journal extends StateMachine {
     return this.lines.length;
   }
 
+  /** Overflows the stack after its changes, so that the log has a verdict. */
+  @cmd recurse(): void {
+    this.lines.push('deeper');
+    this.recurse();
+  }
+
   @cmd keepValues(): void {
     const shared = { date: new Date(this.context.time), bytes: Uint8Array.of(1, 2) };
     this.values.push(shared, new Set([shared]), 2n ** 70n, -0.5, undefined, null, 'é😀');

@@ -22,7 +22,7 @@ export const Errand: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': '348f47f6',
+    '../recorded.machine.ts': 'cd20cc9e',
   },
 });
 export type Errand = Source;

@@ -29,6 +29,14 @@ export class JournalClient extends MachineClient {
     return this.command('write', [text]);
   }
 
+  /**
+   * Overflows the stack after its changes, so that the log has a verdict.
+   * @see {@link Journal.recurse}
+   */
+  recurse(): Promise<void> {
+    return this.command('recurse', []);
+  }
+
   /** @see {@link Journal.keepValues} */
   keepValues(): Promise<void> {
     return this.command('keepValues', []);

@@ -15,12 +15,13 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '27dca72486ff',
+    id: '908640ddd7a2',
     release: 1,
     fingerprint: {
       'command hold': '1d224c555958',
       'command keepValues': '72089e51ed42',
       'command pad': '8c31bb6cc548',
+      'command recurse': '7e78fce19170',
       'command tick': '8ded46b58a64',
       'command tickLater': 'af5f23d6794a',
       'command write': 'f2f302ea0a6b',
@@ -33,7 +34,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': '348f47f6',
+    '../recorded.machine.ts': 'cd20cc9e',
   },
 });
 export type Journal = Source;

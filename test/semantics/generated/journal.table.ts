@@ -6,6 +6,7 @@ export const TABLE = `
 machine Journal
 sub onWritten(): string
 cmd write(text: string): number
+cmd recurse(): void
 cmd keepValues(): void
 cmd hold(count: number): void
 cmd tickLater(delayMs: number, count: number): void

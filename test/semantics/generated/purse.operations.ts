@@ -28,7 +28,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': '348f47f6',
+    '../recorded.machine.ts': 'cd20cc9e',
   },
 });
 export type Purse = Source;
