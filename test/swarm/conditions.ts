@@ -17,7 +17,8 @@ export const HONEST_USERS = {
 export function drawConditions({ draws, has }: Pick<Run, 'draws' | 'has'>) {
   const hasPlacement = has('splits') || has('drains');
   const hasRoom = !has('limits') && !has('full-nodes');
-  const allowsHostile = hasRoom && !hasPlacement && !has('entities') && !has('members');
+  const allowsHostile =
+    hasRoom && !hasPlacement && !has('entities') && !has('members') && !has('containment');
   const tiedClients = draws.sometimes('tiedClients', 0.15, [2]);
   const leaseReads = drawLeaseReads(draws);
   // A tied client needs its node, and a lease needs reliable clocks.

@@ -1,6 +1,7 @@
 import type { Cluster, Unsubscribe } from 'decoraft/client';
 import { MachineClient } from 'decoraft/generated/client';
 import { hasCode, type Random } from 'decoraft/internal/base';
+import type { VerdictProposal } from 'decoraft/internal/protocol';
 import {
   type Extension,
   InvariantViolated,
@@ -41,7 +42,7 @@ export interface Run {
 export interface Part
   extends
     Partial<Pick<TunedSimulationOptions, 'checks' | 'machines' | 'membership' | 'services' | 'settings'>>,
-    Pick<Extension, 'description'> {
+    Pick<Extension, 'description' | 'openSandbox'> {
   readonly security?: Pick<TunedSimulationOptions, 'access' | 'principals'>;
   /** Called once for each client. */
   readonly use?: (context: WorkloadContext) => User;
@@ -71,6 +72,8 @@ export interface User {
 export interface EndedRun {
   readonly options: TunedSimulationOptions;
   readonly stage: Stage;
+  /** Returns the verdicts in the whole log of a group. */
+  readonly listVerdicts: (group: string) => readonly VerdictProposal[];
   /** Runs the audits of all features on a restored cluster. */
   readonly audit: (context: WorkloadContext, stage: Stage) => Promise<void>;
 }

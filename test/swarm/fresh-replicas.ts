@@ -1,8 +1,10 @@
 import type { StateMachine } from 'decoraft';
 import { hasCode } from 'decoraft/internal/base';
+import { identifyCall, runDecided, Settlement } from 'decoraft/internal/host';
+import { readVerdict, type VerdictProposal } from 'decoraft/internal/protocol';
 import { type Entry, toIndex } from 'decoraft/internal/raft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
-import { getEntityOptions, Replica } from 'decoraft/internal/state-machine';
+import { type CallSupervisor, getEntityOptions, Replica, runAlone } from 'decoraft/internal/state-machine';
 import type { RaftService } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
 import type { Draws } from './draws.js';
@@ -13,6 +15,21 @@ interface Recording {
   readonly snapshot: Uint8Array | undefined;
   readonly entries: Entry[];
   lastIndex: number;
+}
+
+const hasProposal = ({ data, kind }: Entry): boolean => kind === 'normal' && data.length > 0;
+
+/** Returns a supervisor that never starts the calls that the verdicts of a whole log fail. */
+function followVerdicts(entries: readonly Entry[]): CallSupervisor {
+  const settlement = new Settlement();
+  for (const entry of entries) settlement.read(entry);
+  return {
+    runLocal: runAlone,
+    runLogged(call, position, body) {
+      const verdict = settlement.findVerdict(position, identifyCall(call));
+      return verdict ? { kind: 'failed', verdict } : runDecided(call, position, body);
+    },
+  };
 }
 
 /** Records the whole log of each group. A replica that applies it afterwards must reach the group's state. */
@@ -33,6 +50,7 @@ export class FreshReplicas {
     let recording = this.#recordings.get(group);
     if (!log || appliedIndex <= (recording?.lastIndex ?? 0)) return;
     if (!recording) {
+      if (raft.replica.calls.isSuspended) return;
       const snapshot = log.firstIndex() > 1 ? raft.replica.snapshot() : undefined;
       recording = { snapshot, entries: [], lastIndex: snapshot ? appliedIndex : 0 };
       this.#recordings.set(group, recording);
@@ -48,13 +66,20 @@ export class FreshReplicas {
     }
   }
 
+  readonly listVerdicts = (group: string): readonly VerdictProposal[] => {
+    const { entries = [] } = this.#recordings.get(group) ?? {};
+    return entries.filter(hasProposal).flatMap(({ data }) => readVerdict(data) ?? []);
+  };
+
   /** @param replicas Replicas that have applied their whole logs. */
   replay(replicas: readonly RaftService[]): void {
     for (const [group, { entries, snapshot }] of this.#recordings) {
       const raft = replicas.find((one) => one.group === group && !one.isClosed)!;
       let fresh = this.#start(raft, snapshot);
+      const supervisor = followVerdicts(entries);
       for (const entry of entries) {
-        if (entry.kind === 'normal' && entry.data.length > 0) fresh.apply(entry);
+        fresh.calls.supervisor = supervisor;
+        if (hasProposal(entry)) fresh.apply(entry);
         else fresh.skip(entry.index);
         if (entry.index % this.#restartEntries === 0) fresh = this.#start(raft, fresh.snapshot());
       }

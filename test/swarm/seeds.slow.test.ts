@@ -49,6 +49,10 @@ test.each(seeds(1))('a hostile user stops neither the others nor a deployment of
   expectNoViolation(seed, 'single-machine hostile versions newField', NETWORK_FAULTS),
 );
 
+test.each(seeds(1))('a call with faults on some nodes has one outcome: seed %i', (seed) =>
+  expectNoViolation(seed, 'containment heavyShare=0.8 outageShare=0.5 durationMs=3000', 'transfer snapshot'),
+);
+
 test('a world with all features has no violation', { tags: 'long' }, async () => {
   const focus = `${NAMES.join(' ')} limits.timers=1 limits.messages=1 maxSplits=1
     upgradeAtMs=1500 restartShare=0.4 thinkMs=200 durationMs=4000 clients=3 transfer broken-connection`;

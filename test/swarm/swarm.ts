@@ -7,6 +7,7 @@
  * - `feature.ts`, `features/`: one file for each feature, with its calls and its checks.
  * - `draws.ts`, `conditions.ts`: the choices of a seed.
  * - `clients.ts`, `wallets/books.ts`: the rounds, and the account of all that was accepted.
+ * - `containment/`: calls that run out of time or memory on single nodes.
  * - `fresh-replicas.ts`, `raft/`: the checks of every run. `overlaps.ts` counts which features met.
  */
 import { getErrorMessage } from 'decoraft/internal/base';
@@ -24,6 +25,7 @@ import {
 } from 'decoraft/internal/testing';
 import { Clients, eventually } from './clients.js';
 import { drawConditions, HONEST_USERS } from './conditions.js';
+import { drawFailsAnyCall, withoutChecks } from './containment/any-call.js';
 import { Draws } from './draws.js';
 import { listReplicas, type Part } from './feature.js';
 import { drawFeatures } from './features/index.js';
@@ -76,19 +78,21 @@ export class Swarm {
     const draws = (this.#draws = new Draws(seed, focus));
     const features = drawFeatures(draws);
     const has = (this.#has = (feature) => features.some(({ name }) => name === feature));
-    const fail = this.#fail;
+    const failsAnyCall = has('containment') && drawFailsAnyCall(draws);
+    const fail = failsAnyCall ? () => undefined : this.#fail;
     const books = new Books(draws.number('walletTimeoutMs', [1_000, 10_000, 10_000]), fail);
     this.#parts = features.map((feature) => {
       const note = (atMs = this.#nowMs): void => this.#activity.note(feature.name, atMs);
+      const isChecked = !failsAnyCall || feature.name === 'containment';
       const part = feature.create({
         draws,
         books,
         has,
-        fail,
+        fail: isChecked ? this.#fail : fail,
         note,
         random: draws.fork(`steps of ${feature.name}`),
       });
-      return withOwnHistory(feature.name, part);
+      return withOwnHistory(feature.name, isChecked ? part : withoutChecks(part));
     });
     this.#options = { seed, ...this.#createOptions(onEvent) };
     this.#extension = this.#createExtension();
@@ -117,7 +121,12 @@ export class Swarm {
       report = await simulateWith(this.#options, this.#extension);
       this.#fresh.replay(listReplicas(this.#stage));
       for (const part of this.#parts)
-        await part.afterwards?.({ options: this.#options, stage: this.#stage, audit: this.#auditRestored });
+        await part.afterwards?.({
+          options: this.#options,
+          stage: this.#stage,
+          audit: this.#auditRestored,
+          listVerdicts: this.#fresh.listVerdicts,
+        });
     } catch (thrown) {
       if (thrown instanceof SimulationFailed) ({ report } = thrown);
       if (!report) throw thrown;
@@ -187,6 +196,7 @@ export class Swarm {
     const firstSplitMs = this.#draws.sometimes('firstSplitMs', this.#has('splits') ? 0.5 : 0, [3_500]);
     return {
       description: merge(this.#parts.map(({ description }) => description)),
+      openSandbox: this.#parts.find(({ openSandbox }) => openSandbox)?.openSandbox,
       allows: (change) => (change === 'drain' ? this.#has('drains') : this.#nowMs >= firstSplitMs),
       beginFaults: (stage) => this.#operate(stage),
       stepped: ({ assembled }) => assembled?.groups.forEach((raft) => this.#fresh.record(raft)),

@@ -3,6 +3,7 @@ import type { Feature } from '../feature.js';
 import { access } from './access.js';
 import { backups } from './backups.js';
 import { barriers } from './barriers.js';
+import { containment } from './containment.js';
 import { deadLetters } from './dead-letters.js';
 import { elections } from './elections.js';
 import { wallets } from './entities.js';
@@ -45,6 +46,7 @@ export const FEATURES: readonly Feature[] = [
   tables,
   messages,
   timers,
+  containment,
   deadLetters,
   events,
   namedSubscriptions,

@@ -77,14 +77,16 @@ export function createEqualStateCheck(
   };
   return {
     stepped: (node) => {
-      const { appliedIndex } = node.raft;
+      const { appliedIndex, replica } = node.raft;
+      // The state has no hash within an entry.
+      if (replica.calls.isSuspended) return;
       const interval = isSmall && appliedIndex <= alwaysHashedIndex ? 1 : HASH_INTERVAL;
       if (appliedIndex === 0 || appliedIndex % interval !== 0) return;
       if (checkedIndexes.get(node.id) === appliedIndex) return;
       checkedIndexes.set(node.id, appliedIndex);
       check(node);
       if (appliedIndex <= alwaysHashedIndex && ++hashCount % HASHES_PER_MEASUREMENT === 0)
-        isSmall = node.raft.replica.snapshot().length <= SMALL_STATE_BYTES;
+        isSmall = replica.snapshot().length <= SMALL_STATE_BYTES;
     },
     healed: (nodes) => {
       for (const node of nodes) check(node);

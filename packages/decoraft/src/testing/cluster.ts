@@ -7,7 +7,10 @@ import { millisecondsBetween, type Randomness } from './scheduler.js';
 import { type Death, type LifePhase, type NodeOptions, SimulatedNode } from './simulated-node.js';
 import type { World } from './world.js';
 
-export interface ClusterOptions extends Pick<NodeOptions, 'description' | 'placement' | 'services'> {
+export interface ClusterOptions extends Pick<
+  NodeOptions,
+  'description' | 'openSandbox' | 'placement' | 'services'
+> {
   readonly world: World;
   readonly randomness: Randomness;
   readonly machines: Machines;

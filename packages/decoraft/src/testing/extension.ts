@@ -11,7 +11,7 @@ export interface Stage {
 }
 
 /** Lets Decoraft's own tests act as the operator of a simulation. Not public: it exposes the simulator. */
-export interface Extension extends Pick<NodeOptions, 'description'> {
+export interface Extension extends Pick<NodeOptions, 'description' | 'openSandbox'> {
   /** Whether the simulator may start this change now. */
   allows(change: 'drain' | 'split'): boolean;
   /** Called for each period with faults. Returns a function that is called at its end. */

@@ -5,6 +5,7 @@ import {
   type Logger,
   type Principal,
   type Random,
+  type Sandbox,
   stableHash,
   type Timer,
 } from '../base/index.js';
@@ -67,6 +68,8 @@ export interface NodeOptions {
   readonly membership: boolean;
   readonly placement?: Placement | undefined;
   readonly description?: Pick<NodeDescription, 'backup' | 'groupLimits'> | undefined;
+  /** Called at each start of a replica. By default, calls only have a limit for their stack. */
+  readonly openSandbox?: ((node: SimulatedNode, group: string) => Sandbox) | undefined;
   /** If set, clients need a token: their principal as JSON. */
   readonly access: AccessOptions | undefined;
   readonly settings: Partial<HostSettings>;
@@ -322,7 +325,8 @@ export class SimulatedNode {
   }
 
   async #run(life: Life): Promise<void> {
-    const { access, address, id, join, membership, peers, placement, settings, world } = this.#options;
+    const { access, address, id, join, membership, openSandbox, peers, placement, settings, world } =
+      this.#options;
     const { machines, process } = life;
     const ended = (error: unknown): void => {
       if (this.#life !== life) return;
@@ -377,6 +381,7 @@ export class SimulatedNode {
           logger: this.#watchRepairs(process, ended),
           storage: () => storage,
           ...(placement && { replicas: { ...replicas, remove } }),
+          ...(openSandbox && { openSandbox: ({ group }) => openSandbox(this, group) }),
           soon: afterEventLoopTurn,
           dialer: world.network.dialer(id, process),
           listener: world.network.listener(process),

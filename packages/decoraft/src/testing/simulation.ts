@@ -100,6 +100,7 @@ export class Simulation {
         ? { root, onDeleting: (group, id) => this.#placed?.deleting(group, id) }
         : undefined,
       description: extension?.description,
+      openSandbox: extension?.openSandbox,
       settings,
       limits,
       nodes,
