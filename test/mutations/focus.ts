@@ -62,6 +62,8 @@ export const FOCUS = {
   subscribers: 'splits maxSplits=1 events named-subscriptions durationMs=3000',
   busy: 'messages timers named-subscriptions limits limits.pendingEvents=30 batchMs=200 nodes=3',
   crowded: 'quotas nodes=1',
+  // Leaders fail right after calls that finish on some nodes, and have faults on others.
+  verdicts: 'containment heavyShare=0.8 outageShare=0.5 nodes=3 clients=2 thinkMs=150',
   letters: 'dead-letters nodes=1',
   values: 'odd-values lifecycles nodes=1',
   full: 'full-nodes splits firstSplitMs=3500',

@@ -2,6 +2,7 @@ import { ACCEPTED_WORK } from './list/accepted-work.js';
 import { CLIENTS } from './list/clients.js';
 import { COLLECTIONS } from './list/collections.js';
 import { CONNECTIONS } from './list/connections.js';
+import { CONTAINMENT } from './list/containment.js';
 import { DETERMINISM } from './list/determinism.js';
 import { ELECTIONS } from './list/elections.js';
 import { INDEXES } from './list/indexes.js';
@@ -36,6 +37,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...CLIENTS,
   ...STORAGE,
   ...DETERMINISM,
+  ...CONTAINMENT,
   ...CONNECTIONS,
   ...SIMULATOR,
 ];

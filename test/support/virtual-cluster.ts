@@ -4,6 +4,7 @@ import {
   type Logger,
   noopLogger,
   type Random,
+  type Sandbox,
   VirtualClock,
 } from 'decoraft/internal/base';
 import { type Dialer, memoryNetwork, type RpcLimits } from 'decoraft/internal/rpc';
@@ -47,6 +48,8 @@ export interface VirtualOptions {
   readonly clock?: (id: string, clock: Clock) => Clock;
   /** Returns the continuous backup of a node. */
   readonly backup?: (id: string) => NodeDescription['backup'];
+  /** Returns the sandbox for a replica that starts on a node. */
+  readonly openSandbox?: (id: string) => Sandbox;
   readonly random?: Random;
   readonly logger?: Logger;
   /** Returns the hosts to which a node resolves a DNS name in its peers. */
@@ -99,7 +102,7 @@ export class VirtualCluster {
   /** @param overrides Replaces options of the node. The key in `nodes` and `disks` is always `id`. */
   async startNode(id: string, overrides: Partial<NodeDescription> = {}): Promise<void> {
     const { network, random } = this;
-    const { clock, dialer, logger = noopLogger, resolveHost } = this.#options;
+    const { clock, dialer, logger = noopLogger, openSandbox, resolveHost } = this.#options;
     const replicas = this.replicaStores.get(id) ?? memoryReplicaStore(random);
     this.replicaStores.set(id, replicas);
     const description = { ...this.#describe(id), ...overrides };
@@ -112,6 +115,7 @@ export class VirtualCluster {
       soon: afterEventLoopTurn,
       dialer: dialer?.(id, network) ?? network,
       listener: network,
+      ...(openSandbox && { openSandbox: () => openSandbox(id) }),
       resolveHost: async () => [...(resolveHost?.(id) ?? [])],
     };
     this.#nodes.set(id, await this.during(assembleNode(description, ports)));
