@@ -67,9 +67,12 @@ beforeAll(async () => void (app = await BuggyApp.build()));
 afterAll(() => app.project.remove());
 
 it('a bug fails one call in each place, without a restart', async () => {
-  const bugs = ALL_BUGS.filter((bug) => bug !== 'allocation' && bug !== 'growth');
+  const bugs = ALL_BUGS.filter((bug) => bug !== 'allocation' && bug !== 'growth' && bug !== 'regexp');
+  // These methods have had no call before. On a busy computer, others may have used up their timeouts.
+  const withRegexp: readonly Place[] = ['timer', 'schema', 'query'];
   await withCluster(async () => {
-    for (const [at, place] of ALL_PLACES.entries()) await expectContained(place, bugs[at % bugs.length]!);
+    for (const [at, place] of ALL_PLACES.entries())
+      await expectContained(place, withRegexp.includes(place) ? 'regexp' : bugs[at % bugs.length]!);
     expect(cluster.restartCount).toBe(0);
   });
 });

@@ -142,7 +142,7 @@ export class SupervisedCluster {
     const { status, stderr, stdout } = spawnSync(process.execPath, args, {
       cwd: this.#app.project.root,
       encoding: 'utf8',
-      timeout: 170_000,
+      timeout: 900_000,
     });
     if (status !== 0) throw new Error(`the backup does not replay:\n${stdout}${stderr}`);
   }

@@ -91,6 +91,7 @@ class Runner implements Interrupter {
   readonly #budget = new TimeoutBudget();
   readonly #script = new Script('code()');
   readonly #context: Context = createContext({ code: undefined });
+  #method = '';
   #timeoutMs = 0;
   #timeoutsLeft = 0;
 
@@ -101,6 +102,7 @@ class Runner implements Interrupter {
 
   run<Value>({ call, isSuspect }: LimitedRun, timeoutMs: number, body: () => Value): RunResult<Value> {
     const hasTimeout = isSuspect || this.#budget.take(call.method, performance.now());
+    this.#method = call.method;
     this.#timeoutMs = Math.min(timeoutMs, MAX_TIMEOUT_MS);
     const allowed = isSuspect ? Infinity : MAX_TIMEOUTS_PER_CALL;
     this.#timeoutsLeft = hasTimeout ? allowed : 0;
@@ -121,9 +123,12 @@ class Runner implements Interrupter {
 
   #runWithTimeout<Result>(code: () => Result): Result {
     let finish = (): Result => callGuard.stop();
+    let codeMs = Infinity;
+    const startMs = performance.now();
     this.#timeoutsLeft -= 1;
     // Errors stay inside, so that one of the user cannot pass for the timeout.
     this.#context['code'] = () => {
+      const codeStartMs = performance.now();
       try {
         const result = code();
         finish = () => result;
@@ -132,6 +137,7 @@ class Runner implements Interrupter {
           throw thrown;
         };
       }
+      codeMs = performance.now() - codeStartMs;
     };
     try {
       this.#script.runInContext(this.#context, { timeout: this.#timeoutMs });
@@ -139,6 +145,8 @@ class Runner implements Interrupter {
       // The timeout has passed, perhaps only after the code had ended.
     }
     this.#context['code'] = undefined;
+    const endMs = performance.now();
+    this.#budget.charge(this.#method, endMs, endMs - startMs - codeMs);
     return finish();
   }
 }

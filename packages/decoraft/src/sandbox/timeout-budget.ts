@@ -4,6 +4,8 @@ const METHOD_RATE = 250;
 const PROCESS_RATE = 500;
 /** A burst may use the allowance of this many seconds at once. */
 const BURST_SECONDS = 0.4;
+/** The cost of a call's timeouts on an idle computer. On a busy one, starting a thread takes milliseconds. */
+const USUAL_COST_MS = 0.2;
 
 /** A token bucket. Its level may be negative, so that it stays empty for as long as its rate is exceeded. */
 class Bucket {
@@ -17,9 +19,9 @@ class Bucket {
     this.#capacity = perSecond * BURST_SECONDS;
   }
 
-  take(nowMs: number): boolean {
+  take(nowMs: number, count = 1): boolean {
     const refilled = Math.min(this.#capacity, this.#level + (nowMs - this.#updatedMs) * this.#perMs);
-    this.#level = Math.max(-this.#capacity, refilled - 1);
+    this.#level = Math.max(-this.#capacity, refilled - count);
     this.#updatedMs = nowMs;
     return this.#level >= 0;
   }
@@ -37,5 +39,10 @@ export class TimeoutBudget {
       this.#methods.set(method, bucket);
     }
     return bucket.take(nowMs) && this.#process.take(nowMs);
+  }
+
+  /** Counts a slow timeout as several, so that timeouts cannot keep a busy method below its rate. */
+  charge(method: string, nowMs: number, costMs: number): void {
+    if (costMs > USUAL_COST_MS) this.#methods.get(method)?.take(nowMs, costMs / USUAL_COST_MS - 1);
   }
 }
