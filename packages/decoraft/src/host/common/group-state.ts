@@ -77,6 +77,8 @@ export class GroupState {
   snapshotBytes = 0;
   /** The size of its rows if it has no files: in memory, or after a restore from a backup. */
   encodedRowBytes = 0;
+  /** The name that a committed entry gives to the cluster, while that entry waits: see {@link noteAddresses}. */
+  nextClusterId: string | undefined;
   #appliedTerm: Term = toTerm(0);
   readonly #views = new Set<GroupStateView>();
   #encoding: Promise<unknown> = Promise.resolve();
@@ -117,8 +119,10 @@ export class GroupState {
     if (kind !== 'configuration') return;
     const { context } = decodeConfigurationChange(data);
     if (context.length === 0) return;
-    for (const { address, id } of decodeMembershipUpdate(context).members)
-      this.members.recordAddress(id, address);
+    const { clusterId, members } = decodeMembershipUpdate(context);
+    // After `force-new-cluster`, neither clients nor the lost members may find the old cluster here.
+    this.nextClusterId = clusterId ?? this.nextClusterId;
+    for (const { address, id } of members) this.members.recordAddress(id, address);
   }
 
   /** Whether the next command would block the event loop, or fill the memory, without {@link settleViews}. */
@@ -182,6 +186,7 @@ export class GroupState {
     const checkpoint = await snapshot.openRows?.('copy');
     await this.replica.restoreFrom(replica, yieldToEventLoop, { checkpoint });
     this.members.restore(restored);
+    this.nextClusterId = undefined;
     this.encodedRowBytes = checkpoint ? 0 : this.replica.rows.bytes;
     this.snapshotBytes = snapshot.dataBytes - this.encodedRowBytes;
     this.#appliedTerm = snapshot.term;
@@ -230,6 +235,7 @@ export class GroupState {
     const before = this.#configuration;
     this.#configuration = changeConfiguration(before, change);
     if (change.context.length > 0) this.members.update(decodeMembershipUpdate(change.context));
+    if (this.members.clusterId === this.nextClusterId) this.nextClusterId = undefined;
     this.members.retire(before, this.#configuration);
   }
 }

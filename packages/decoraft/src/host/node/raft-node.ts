@@ -227,7 +227,7 @@ export class RaftNode implements NodeView {
 
   get cluster(): number {
     const { clusterId, joinedClusterId } = this.#options;
-    const id = joinedClusterId ?? (this.members.clusterId || clusterId);
+    const id = joinedClusterId ?? this.#group.nextClusterId ?? (this.members.clusterId || clusterId);
     if (this.#cluster?.id !== id) this.#cluster = { id, fingerprint: getClusterFingerprint(id) };
     return this.#cluster.fingerprint;
   }
