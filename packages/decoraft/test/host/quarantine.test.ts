@@ -26,6 +26,8 @@ it('refuses a user from its second fault on, for longer each time', () => {
 
 it('refuses neither other users of the same key, nor the backend, nor other methods', () => {
   for (let count = 0; count < 20; count++) fail(mallory);
+  const limits = ['mallory', 'ada', undefined].map((user) => quarantine.getLimitMs({ method, user }, 1_000));
+  expect(limits).toEqual([100, 1_000, 1_000]);
   expect(getRefusalMs({ ...mallory, user: 'ada' })).toBeUndefined();
   expect(getRefusalMs({ method, key: 'lobby' })).toBeUndefined();
   expect(getRefusalMs({ ...mallory, method: 'carts.remove' })).toBeUndefined();

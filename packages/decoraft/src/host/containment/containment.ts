@@ -215,8 +215,9 @@ export class Containment implements CallSupervisor {
     if (isLongTry) return { call, position, isLarge, isSuspect: true, limitMs: LONG_TRY_FACTOR * usualMs };
     if (!this.quarantine.isActive)
       return { call, position, isLarge, isSuspect: isInherited, limitMs: usualMs };
-    const isSuspect = isInherited || this.quarantine.isSuspect(identifyCall(call));
-    return { call, position, isLarge, isSuspect, limitMs: this.quarantine.getLimitMs(call, usualMs) };
+    const identity = identifyCall(call);
+    const isSuspect = isInherited || this.quarantine.isSuspect(identity);
+    return { call, position, isLarge, isSuspect, limitMs: this.quarantine.getLimitMs(identity, usualMs) };
   }
 
   // Calls of this node alone

@@ -6,7 +6,7 @@
  *
  * 1. After its second fault, a culprit is refused before its call runs or enters the log: see `getCulprit`.
  * 2. After its third fault, a method gets a shorter time limit. That covers timers, messages and migrations, which
- *    cannot be refused, and callers that change their keys or accounts.
+ *    cannot be refused, and callers that change their keys. Each user has its own count.
  * 3. After ten faults, a trusted client must pause that method for a second after each further one.
  *
  * Every node reads the verdicts, so a new leader continues with the same counts. The faults of queries stay on their node.
@@ -99,7 +99,7 @@ export class Quarantine {
     // A process may also have ended for another reason, such as `kill -9`.
     const isCertain = cause !== 'crash' || failed.index !== undefined || this.isRepeat(failed);
     this.#culprits.add(getCulprit(failed), failed, hasEndedProcess && isCertain ? WEIGHT_OF_CRASH : 1);
-    if (cause !== 'stack') this.#methods.add(method, failed);
+    if (cause !== 'stack') this.#methods.add(getLimitScope(failed), failed);
     if (user === undefined) this.#clients.add(getClient(failed, failed.session), failed);
     if (hasEndedProcess && cause === 'time') this.#crashes.add(method, failed);
     this.#activeUntilMs = Math.max(this.#activeUntilMs, timeMs + CULPRIT_MEMORY_MS);
@@ -121,8 +121,8 @@ export class Quarantine {
     return this.isRepeat(call) || this.#crashes.find(call.method) !== undefined;
   }
 
-  getLimitMs({ method }: CallIdentity, usualMs: number): number {
-    if ((this.#methods.find(method)?.count ?? 0) < FAULTS_UNTIL_SHORT_LIMIT) return usualMs;
+  getLimitMs(call: CallIdentity, usualMs: number): number {
+    if ((this.#methods.find(getLimitScope(call))?.count ?? 0) < FAULTS_UNTIL_SHORT_LIMIT) return usualMs;
     return Math.min(usualMs, Math.max(MIN_LIMIT_MS, Math.round(usualMs * SHORT_LIMIT_FRACTION)));
   }
 
@@ -149,6 +149,10 @@ export class Quarantine {
     return createRefusal('ResourceExhausted', message, { method, resource, retryAfterMs });
   }
 }
+
+/** The faults of one user must not shorten the time of other callers. */
+const getLimitScope = (call: CallIdentity): string =>
+  call.user === undefined ? call.method : getCulprit(call);
 
 /** Queries have no session, so all trusted clients of a query count as one. */
 const getClient = ({ method }: CallIdentity, session: number | undefined): string =>

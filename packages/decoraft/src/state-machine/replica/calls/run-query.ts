@@ -1,4 +1,4 @@
-import type { CheckAccess, Principal } from '../../../base/index.js';
+import { type CheckAccess, type Principal, runUserCode } from '../../../base/index.js';
 import {
   type Call,
   isIndex,
@@ -71,6 +71,9 @@ export class QueryRunner {
         new QueryCaller(principal).run(() => bound.call(machine, args)),
       );
       return result;
+    } catch (thrown) {
+      // The data of the error may have getters, which must run within the limits.
+      throw runUserCode(() => detachError(this.#options.codec, thrown));
     } finally {
       observer?.ended(!result);
     }

@@ -201,7 +201,7 @@ export class UserCalls {
   }
 }
 
-/** The machines of Decoraft have no limits. Those without rollback could not even be stopped. */
+/** The machines of Decoraft have no limits. Machines without rollback could not even be stopped. */
 function isOwnMachine({ machine }: UserCall): boolean {
   return !machine.isTransactional || machine.name.startsWith('decoraft.');
 }
