@@ -53,6 +53,8 @@ export function saveBucket({ objects }: Bucket, directory: string): void {
  */
 async function recordHistory() {
   const bucket = new Bucket();
+  // A placed group may change its first leader at once. If both leaders begin the backup, it has two ranges.
+  bucket.isDown = true;
   let account: typeof Account | typeof CentAccount = Account;
   const cluster = await VirtualCluster.start(
     { snapshotEntries: 40, stateCheckEntries: 25 },
@@ -62,6 +64,10 @@ async function recordHistory() {
       backup: () => ({ to: bucket, intervalMs: 200, snapshotIntervalMs: 700 }),
     },
   );
+  await cluster.pass(500);
+  bucket.isDown = false;
+  for (const first of [/^main.*snapshot$/, /^orders.*snapshot$/])
+    await cluster.until('the backup has begun', () => bucket.keys(first).length > 0);
   const states = new Map<number, LiveState>();
   const terms = new Set<number>();
   function observe(): void {
