@@ -132,7 +132,7 @@ function measureBusy(minutes: number, spinnerCount: number): Promise<void> {
     let stopCount = 0;
     for (const endMs = Date.now() + minutes * 60_000; Date.now() < endMs; stopCount++) {
       await sleep(8_000 * Math.random());
-      const node = cluster.nodes[stopCount % cluster.nodes.length]!;
+      const node = cluster.nodes.at(stopCount % cluster.nodes.length)!;
       node.signal('SIGSTOP');
       await sleep(4_000 * Math.random());
       node.signal('SIGCONT');

@@ -131,7 +131,7 @@ async function withCluster(story: () => Promise<void>): Promise<void> {
     await cluster.assertEqualStates();
     await cluster.assertBackupReplays();
   } finally {
-    await admin.close();
+    admin.close();
     await cluster.close();
   }
 }

@@ -122,7 +122,7 @@ class Runner implements Interrupter {
   }
 
   #runWithTimeout<Result>(code: () => Result): Result {
-    let finish = (): Result => callGuard.stop();
+    let finish: (() => Result) | undefined;
     let codeMs = Infinity;
     const startMs = performance.now();
     this.#timeoutsLeft -= 1;
@@ -147,7 +147,7 @@ class Runner implements Interrupter {
     this.#context['code'] = undefined;
     const endMs = performance.now();
     this.#budget.charge(this.#method, endMs, endMs - startMs - codeMs);
-    return finish();
+    return finish ? finish() : callGuard.stop();
   }
 }
 
