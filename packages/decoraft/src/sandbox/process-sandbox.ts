@@ -62,9 +62,11 @@ class ProcessSandbox implements Sandbox {
     this.#group = JSON.stringify({ name, path: files?.runningPath, terms } satisfies WatchedGroup);
   }
 
-  run<Value>(run: LimitedRun, body: () => Value): RunResult<Value> {
+  run<Value>(requested: LimitedRun, body: () => Value): RunResult<Value> {
     const { files, runner } = this.#options;
-    const { watchdog } = runner;
+    const { budget, watchdog } = runner;
+    const isOverBudget = requested.isSuspect && !budget.takeSuspect(performance.now());
+    const run = isOverBudget ? { ...requested, isSuspect: false } : requested;
     const { isSuspect, limitMs } = run;
     let timeoutMs = Math.ceil(limitMs * TIMEOUT_FACTOR + TIMEOUT_MARGIN_MS);
     for (let tries = 1; ; tries++) {
@@ -88,10 +90,10 @@ class ProcessSandbox implements Sandbox {
 class Runner implements Interrupter {
   readonly watchdog: Watchdog;
   readonly signal: Int32Array;
-  readonly #budget = new TimeoutBudget();
+  readonly budget = new TimeoutBudget();
   readonly #script = new Script('code()');
   readonly #context: Context = createContext({ code: undefined });
-  #method = '';
+  #run: LimitedRun | undefined;
   #timeoutMs = 0;
   #timeoutsLeft = 0;
 
@@ -100,9 +102,10 @@ class Runner implements Interrupter {
     this.signal = watchdog.signal;
   }
 
-  run<Value>({ call, isSuspect }: LimitedRun, timeoutMs: number, body: () => Value): RunResult<Value> {
-    const hasTimeout = isSuspect || this.#budget.take(call.method, performance.now());
-    this.#method = call.method;
+  run<Value>(run: LimitedRun, timeoutMs: number, body: () => Value): RunResult<Value> {
+    const { call, isSuspect } = run;
+    const hasTimeout = isSuspect || this.budget.take(call.method, performance.now());
+    this.#run = run;
     this.#timeoutMs = Math.min(timeoutMs, MAX_TIMEOUT_MS);
     const allowed = isSuspect ? Infinity : MAX_TIMEOUTS_PER_CALL;
     this.#timeoutsLeft = hasTimeout ? allowed : 0;
@@ -146,7 +149,7 @@ class Runner implements Interrupter {
     }
     this.#context['code'] = undefined;
     const endMs = performance.now();
-    this.#budget.charge(this.#method, endMs, endMs - startMs - codeMs);
+    if (this.#run) this.budget.charge(this.#run, endMs, endMs - startMs - codeMs);
     return finish ? finish() : callGuard.stop();
   }
 }

@@ -1,9 +1,13 @@
+import type { LimitedRun } from '../base/index.js';
+
 /** A method with more calls per second gets no timeouts at all: protecting a few of them would only cost time. */
 const METHOD_RATE = 250;
 /** The most timeouts per second in the process. They take about 5% of a core. */
 const PROCESS_RATE = 500;
 /** A burst may use the allowance of this many seconds at once. */
 const BURST_SECONDS = 0.4;
+/** Suspect calls come in larger bursts: a new leader inherits all commands that were in flight. */
+const SUSPECT_BURST_SECONDS = 2;
 /** The cost of a call's timeouts on an idle computer. On a busy one, starting a thread takes milliseconds. */
 const USUAL_COST_MS = 0.2;
 
@@ -14,9 +18,9 @@ class Bucket {
   #level = 0;
   #updatedMs = -Infinity;
 
-  constructor(perSecond: number) {
+  constructor(perSecond: number, burstSeconds = BURST_SECONDS) {
     this.#perMs = perSecond / 1_000;
-    this.#capacity = perSecond * BURST_SECONDS;
+    this.#capacity = perSecond * burstSeconds;
   }
 
   take(nowMs: number, count = 1): boolean {
@@ -31,6 +35,12 @@ class Bucket {
 export class TimeoutBudget {
   readonly #process = new Bucket(PROCESS_RATE);
   readonly #methods = new Map<string, Bucket>();
+  readonly #suspects = new Bucket(METHOD_RATE, SUSPECT_BURST_SECONDS);
+
+  /** Suspect calls have a budget too. Otherwise retries would slow a node down, and so cause more retries. */
+  takeSuspect(nowMs: number): boolean {
+    return this.#suspects.take(nowMs);
+  }
 
   take(method: string, nowMs: number): boolean {
     let bucket = this.#methods.get(method);
@@ -42,7 +52,8 @@ export class TimeoutBudget {
   }
 
   /** Counts a slow timeout as several, so that timeouts cannot keep a busy method below its rate. */
-  charge(method: string, nowMs: number, costMs: number): void {
-    if (costMs > USUAL_COST_MS) this.#methods.get(method)?.take(nowMs, costMs / USUAL_COST_MS - 1);
+  charge({ call, isSuspect }: LimitedRun, nowMs: number, costMs: number): void {
+    const bucket = isSuspect ? this.#suspects : this.#methods.get(call.method);
+    if (costMs > USUAL_COST_MS) bucket?.take(nowMs, costMs / USUAL_COST_MS - 1);
   }
 }
