@@ -52,7 +52,7 @@ it('a replica reports the line of a bug in a migration', () => {
   );
   replica.register('account', new New());
   const machines = listVersions(replica).toSorted((one, other) => one.version - other.version);
-  replica.upgrades.activate({ kind: 'agree-machines', onlyFirst: false, machines }, 1);
+  Array.from(replica.upgrades.activate({ kind: 'agree-machines', onlyFirst: false, machines }, 1));
   expect(bugs.map((bug) => [bug.method, LINE.test(readStack(bug))])).toEqual([['migrate', true]]);
 });
 
@@ -82,6 +82,7 @@ describe.each(['development', 'production'])('in %s, a node', (mode) => {
 
 async function startNode(mode: string) {
   vi.stubEnv('NODE_ENV', mode);
+  vi.stubEnv('DECORAFT_TEST_UNRELEASED', 'true');
   onTestFinished(() => void vi.unstubAllEnvs());
   const lines: string[] = [];
   const logger: Logger = {
