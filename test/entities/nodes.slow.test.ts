@@ -81,7 +81,9 @@ it('a split compacts the rows of the parent without further commands', { tags: '
 it('entities sleep on disk, and return with their timers after a restart', async () => {
   const first = await start();
   const keys = Array.from({ length: 1_200 }, (_, at) => `team-${1_000 + at}`);
-  await Promise.all([...keys, 'lobby'].map((key) => first.rooms.get(key).post(`to ${key}`)));
+  await Promise.all(
+    [...keys, 'lobby'].map((key) => first.rooms.get(key).with({ timeoutMs: 60_000 }).post(`to ${key}`)),
+  );
   await first.rooms.get('lobby').remind(600_000, 'later');
   expect(await readdir(join(dataDir, 'rows'))).toContain('live-1');
   await first.node.raft.takeSnapshot();
