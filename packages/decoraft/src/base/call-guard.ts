@@ -21,7 +21,7 @@ export interface CallGuard {
   /** Released code calls {@link stop} above this depth. Out of reach, unless a call runs with limits. */
   maxDepth: number;
   /**
-   * Has one element, which another thread sets when the call must end. Released code reads it in each function
+   * One element, which another thread sets when the call must end. Released code reads it in each function
    * and in each round of a loop, and calls {@link stop} unless it is 0.
    */
   signal: Int32Array;

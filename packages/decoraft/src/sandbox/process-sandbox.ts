@@ -113,7 +113,7 @@ class Runner implements Interrupter {
   }
 
   enter<Result>(code: () => Result): Result {
-    // A timeout would end a call that stands at a breakpoint.
+    // A timeout would end a call that is paused at a breakpoint.
     const hasTimeout = this.#timeoutsLeft > 0 && !isDebuggerOpen();
     if (this.signal[0] !== 0) callGuard.stop();
     this.watchdog.enterUserCode(hasTimeout);

@@ -271,7 +271,7 @@ export function runWatchdog({
       }
     },
 
-    /** Evaluates an expression on the main thread, in the midst of its call. Empty without a quick response. */
+    /** Evaluates an expression on the main thread, during its call. Empty without a quick response. */
     evaluate({ session }: Measurement, expression: string): Promise<string> {
       const response = new Promise<string>((resolve) => {
         session?.post('Runtime.evaluate', { expression }, (_error, value) =>
