@@ -1,7 +1,9 @@
 import {
   type CheckAccess,
+  createDeferred,
   createRefusal,
   DecoraftError,
+  type Deferred,
   getErrorMessage,
   type Wait,
 } from '../../base/index.js';
@@ -106,6 +108,8 @@ function supports(
 /** Time between two rounds of queries to the members; doubles while no upgrade is possible. */
 const MIN_RETRY_MS = 500;
 const MAX_RETRY_MS = 4_000;
+/** The time for which a member that does not respond may delay the first commands of a new leader. */
+const MAX_QUERY_WAIT_MS = 250;
 
 /**
  * Makes the group activate the versions and operation tables of its machines (see `UpgradeMachinesProposal`).
@@ -123,6 +127,7 @@ export class MachineUpgradeCoordinator implements Duty {
   readonly #used = new Set<MachineId>();
   /** The round of queries or the proposal in flight. Never rejects. */
   #round: Promise<void> | undefined;
+  #firstRounds: Deferred<void> | undefined;
   #nextMs = 0;
   #retryMs = MIN_RETRY_MS;
 
@@ -158,8 +163,29 @@ export class MachineUpgradeCoordinator implements Duty {
     if (!node.isLeader) return;
     this.#resetRetry();
     this.#waiting = [];
-    // At once, so that the first commands after a restart run the new code. The first round may precede the replay.
-    void this.#startRound(node).then(() => (node.isLeader ? this.#startRound(node) : undefined));
+    if (isNewGroup(node) || this.#hasDueUpgrades(node, this.#used)) this.#firstRounds ??= createDeferred();
+    // Two rounds, because the first may precede the replay of the log.
+    void this.#startRound(node)
+      .then(() => (node.isLeader ? this.#startRound(node) : undefined))
+      .then(() => this.#admitCommands());
+  }
+
+  /**
+   * Set while a new leader tries to switch to its build. Commands wait for it, so that the first ones after a
+   * restart run the new code. Never rejects.
+   */
+  get whenSwitched(): Promise<void> | undefined {
+    return this.#firstRounds?.promise;
+  }
+
+  #admitCommands(): void {
+    this.#firstRounds?.resolve();
+    this.#firstRounds = undefined;
+  }
+
+  #hasDueUpgrades(node: RaftNode, used: ReadonlySet<MachineId>): boolean {
+    const due = getDueVersions(node.replica, used);
+    return hasPendingUpgrades(due, getActivatedVersions(node), this.#getFailed(node));
   }
 
   /** Followers query the members as well, but only to report {@link waiting}. */
@@ -250,15 +276,15 @@ export class MachineUpgradeCoordinator implements Duty {
         : await chooseFirstVersions(node, this.#options);
       return this.#propose(node, true, first);
     }
-    if (
-      !hasPendingUpgrades(getDueVersions(replica, used), getActivatedVersions(node), this.#getFailed(node))
-    ) {
+    if (!this.#hasDueUpgrades(node, used)) {
       this.#waiting = [];
       return;
     }
     const getOthers = (): readonly string[] =>
       getMemberIds(node.status().configuration).filter((id) => id !== node.id);
+    const timer = this.#options.ports.clock.after(MAX_QUERY_WAIT_MS, () => this.#admitCommands());
     const responses = await Promise.all(getOthers().map((id) => queryMember(node, id, this.#options)));
+    timer.cancel();
     // Members and activated versions may have changed in the meantime.
     const others = new Map(getOthers().map((id) => [id, responses.find((response) => response?.id === id)]));
     const own = getDueVersions(replica, used);

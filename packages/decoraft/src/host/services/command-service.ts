@@ -82,9 +82,11 @@ export class CommandService implements Duty {
     return node.isLeader ? this.proposeHere(payload, call) : this.#forward(node, payload, call);
   }
 
-  /** Validates the proposal synchronously. Does not retain the payload while a valid proposal is pending. */
+  /** Validates and appends a proposal. Does not retain the payload while a valid proposal is pending. */
   proposeHere(payload: Uint8Array, call: CallContext): Promise<Uint8Array> {
     const node = getLeaderNode(this.#host);
+    const { whenSwitched } = this.#options.upgrades;
+    if (whenSwitched) return whenSwitched.then(() => this.proposeHere(payload, call));
     checkRequestBytes(payload.length, this.#options.maxMessageBytes);
     const request = { node, context: call, proposal: decodeProposal(payload), payload };
     for (const check of this.#options.checks.request) check(request);
