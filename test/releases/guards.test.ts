@@ -45,6 +45,7 @@ it.each([
   'function f(a, { b = String(a) } = Object()) { return [this, b, arguments.length] } return [f.name, f.length, f.call(1, 2)]',
   'class A { m() { return 1 } } class B extends A { x = super.m(); constructor() { super(); this.y = new.target.name } } return { ...new B() }',
   'let n = 0; a: for (const i of [1, 2]) for (;;) if (n++) continue a; else do n++; while (n < 5); return n',
+  'const f = (...all) => all; return [f(0, ...new Set([1]), ...f(2)), f.apply(0, null), new Array(..."ab")]',
   'var f; function f() { return 1 } return f()',
   'try { throw { a: 1 } } catch ({ a }) { return a }',
   'try { throw undefined } catch { return 1 }',
@@ -88,6 +89,19 @@ it.each([
     expect(run).toThrow(RangeError);
     expect(callGuard.fault).toBeInstanceOf(RangeError);
   }
+});
+
+it.each([
+  'Math.max(...input)',
+  'Math.max(...input.keys())',
+  'Math.max.apply(null, input)',
+  'new Array(...input)',
+])('limits the arguments of %s well below the size of the stack', (call) => {
+  const run = release(`try { return ${call} } catch {}`);
+  callGuard.maxDepth = MAX_CALL_DEPTH;
+  run(Array.from({ length: 49_000 }, () => 1));
+  expect(() => run(Array.from({ length: 50_000 }, () => 1))).toThrow(RangeError);
+  expect(callGuard.fault).toBeInstanceOf(RangeError);
 });
 
 it('handles other errors while an earlier fault remains', () => {

@@ -7,6 +7,7 @@
  *
  * - Each function and each round of a loop polls the signal.
  * - Functions count their depth. A generator counts only while it runs, because a workflow waits between calls.
+ * - Spread arguments lie on the stack too, twice for a constructor. So 100 of them count as one more function.
  * - A fault skips all `catch` and `finally` blocks, which could otherwise hide it or start the recursion again.
  *
  * Async functions do not count their depth: replicated code cannot use them.
@@ -30,6 +31,11 @@ const HELPERS = {
     try { $$guard.stop(); } finally { $$guard.depth--; }
 };`,
   $$nest: 'const $$nest = (run) => { $$enter(); try { return run(); } finally { $$guard.depth--; } };',
+  $$spread: `const $$spread = (list) => {
+  if (Array.isArray(list) && $$guard.depth + list.length / 100 > $$guard.maxDepth)
+    throw ($$guard.fault ??= new RangeError($$NO_STACK));
+  return list;
+};`,
   $$resume:
     'const $$resume = (frame, value) => { if (frame.depth === 0) $$enter(); frame.depth = 1; return value; };',
   $$suspend:
@@ -87,6 +93,7 @@ function findGuard(node: ts.Node): Guard | undefined {
   if (ts.isCatchClause(node)) return guardCatch(node);
   if (ts.isTryStatement(node)) return guardFinally(node);
   if (ts.isYieldExpression(node)) return guardYield(node);
+  if (ts.isCallExpression(node) || ts.isNewExpression(node)) return guardArguments(node);
   if (ts.isParameter(node) || ts.isPropertyDeclaration(node)) return guardInitializer(node.initializer);
   const isInParameter =
     ts.isBindingElement(node) && ts.isParameter(ts.walkUpBindingElementsAndPatterns(node));
@@ -121,6 +128,15 @@ function guardInitializer(value: ts.Expression | undefined): Guard | undefined {
   // A class takes its name from the declaration that it initialises.
   if (!value || ts.isClassExpression(value) || !hasCall(value)) return undefined;
   return wrap(value, '$$nest(() => (', '))');
+}
+
+function guardArguments({ arguments: args, expression }: ts.CallExpression | ts.NewExpression): Guard {
+  const isApply = ts.isPropertyAccessExpression(expression) && expression.name.text === 'apply';
+  const guards = (args ?? []).flatMap((argument, at) => {
+    if (ts.isSpreadElement(argument)) return [wrap(argument, '...$$spread([', '])')];
+    return isApply && at > 0 ? [wrap(argument, '$$spread(', ')')] : [];
+  });
+  return { before: guards.flatMap(({ before }) => before), after: guards.flatMap(({ after }) => after) };
 }
 
 function guardYield(node: ts.YieldExpression): Guard | undefined {

@@ -96,14 +96,15 @@ export function describeUndecided(group: string, { position, report, silentMembe
 }
 
 /** Says which limit a call has exceeded, and what to do. Callers receive this text, so it has no stack. */
-export function describeFault(method: string, { cause, limitMs }: Fault): string {
+export function describeFault(method: string, { cause, hadShortLimit, limitMs }: Fault): string {
+  const reason = hadShortLimit ? ', which earlier faults have shortened for a minute' : '';
   switch (cause) {
     case 'time':
-      return `${method} exceeded its time limit of ${limitMs} ms; look for an endless loop or a slow regular expression, divide the work, or raise settings.callTimeoutMs`;
+      return `${method} exceeded its time limit of ${limitMs} ms${reason}; look for an endless loop or a slow regular expression, divide the work, or raise settings.callTimeoutMs`;
     case 'memory':
       return `${method} exceeded its memory limit, half of the free heap; create less data in one call`;
     case 'stack':
-      return `${method} exceeded its stack limit of ${MAX_CALL_DEPTH} nested functions; replace the recursion with a loop`;
+      return `${method} exceeded its stack limit of ${MAX_CALL_DEPTH} nested functions; replace the recursion, or the spread of a long list, with a loop`;
     case 'crash':
       return `${method} was running when its process ended, probably at the memory limit; create less data in one call`;
     default:
