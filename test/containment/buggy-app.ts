@@ -31,7 +31,7 @@ export function misbehave(bug: string): boolean {
   return true;
 }`;
 
-const MACHINES = `import { type AccessRule, cmd, event, index, qry, StateMachine, sub, table, Workflow, workflow } from 'decoraft';
+const MACHINES = `import { type AccessRule, cmd, derived, event, index, qry, StateMachine, sub, table, Workflow, workflow } from 'decoraft';
 import { misbehave } from './misbehave.js';
 
 const schema = {
@@ -67,6 +67,10 @@ export class Cart extends StateMachine {
   @cmd addRow(bug: string): void { this.rows.set(0, bug); }
   @cmd({ input: [schema] }) addChecked(bug: string): void { this.items.push(bug); }
   @qry read(bug: string): boolean { return misbehave(bug); }
+  @cmd getLazily(bug: string): { isFine: boolean } { return { get isFine() { return misbehave(bug); } }; }
+  @qry throwLazily(bug: string): boolean {
+    throw Object.assign(new Error('lazy'), { data: { get isFine() { return misbehave(bug); } } });
+  }
   @qry count(): number { return this.items.length + this.rows.size; }
 }
 
@@ -80,6 +84,16 @@ export class Hooked extends StateMachine {
   }
   override restored(): void { misbehave(this.armed['restored'] ?? ''); }
   override sessionEnded(): void { misbehave(this.armed['sessionEnded'] ?? ''); }
+}
+
+export class Menu extends StateMachine {
+  private prices = [1, 2];
+  @derived private cache: number[] = [];
+  override restored(): void {}
+  @qry read(bug: string): boolean { return this.fill(bug).length > 0; }
+  @cmd count(): number { return this.fill('').length; }
+  // decoraft-allow query-changes-state: a derived cache
+  private fill(bug: string) { if (this.cache.length === 0) for (const price of this.prices) this.cache.push(price) && misbehave(bug); return this.cache; }
 }
 
 export class Till extends StateMachine {
@@ -138,12 +152,13 @@ export class Sheet extends StateMachine {
 }`;
 
 const NODE = `import { entities, startNode } from 'decoraft/server';
-import { Cart, Hooked, Note, Order, Sheet, Tag, Till } from './generated/operations.js';
+import { Cart, Hooked, Menu, Note, Order, Sheet, Tag, Till } from './generated/operations.js';
 
 const [id, dataDir, peers = '{}', more = '{}'] = process.argv[4]?.startsWith('{') ? process.argv.slice(2) : [];
 const machines = {
   till: new Till(),
   note: new Note(),
+  menu: new Menu(),
   carts: entities(Cart),
   hooked: entities(Hooked),
   orders: entities(Order),
@@ -154,7 +169,7 @@ const machines = {
 const { raft } = await startNode({ id, dataDir, peers: JSON.parse(peers), machines, ...JSON.parse(more) });
 process.on('SIGUSR2', () => console.log('state', raft.appliedIndex, raft.stateHash));`;
 
-const CLIENTS = ['cart', 'hooked', 'note', 'order', 'sheet', 'tag', 'till']
+const CLIENTS = ['cart', 'hooked', 'menu', 'note', 'order', 'sheet', 'tag', 'till']
   .map((name) => `export * from './generated/${name}.client.js';`)
   .join('\n');
 
@@ -176,6 +191,8 @@ export interface AppClient {
   byMessage(bug: string): Promise<void>;
   addRow(bug: string): Promise<void>;
   addChecked(bug: string): Promise<void>;
+  getLazily(bug: string): Promise<unknown>;
+  throwLazily(bug: string): Promise<unknown>;
   work(rounds: number): Promise<number>;
   start(bug: string): Promise<unknown>;
   read(bug: string): Promise<boolean>;

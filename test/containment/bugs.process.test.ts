@@ -73,6 +73,13 @@ it('a bug fails one call in each place, without a restart', async () => {
   await withCluster(async () => {
     for (const [at, place] of ALL_PLACES.entries())
       await expectContained(place, withRegexp.includes(place) ? 'regexp' : bugs[at % bugs.length]!);
+    const cart = app.entities(backend, 'Cart').get('getters');
+    await getError(cart.getLazily('loop'));
+    await getError(cart.throwLazily('loop'));
+    // The query is stopped after it has put one of two prices into a cache.
+    const menu = app.single(backend, 'Menu').with({ consistency: 'linearizable' });
+    await getError(menu.read('loop'));
+    expect(await menu.count()).toBe(2);
     expect(cluster.restartCount).toBe(0);
   });
 });

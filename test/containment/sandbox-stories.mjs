@@ -85,6 +85,14 @@ const STORIES = {
       },
       { limitMs: 60_000 },
     ),
+  growingOutsideOfHeap: () =>
+    run(
+      () => {
+        for (const kept = []; kept.length < 1_000; poll()) kept.push(new Uint8Array(2 ** 20).fill(1));
+      },
+      { limitMs: 60_000 },
+    ),
+  native: () => run(() => Object.assign([], { length: 2 ** 30 }).lastIndexOf(1)),
   crashing: () => run(() => process.kill(process.pid, 'SIGKILL'), { isSuspect: true }),
 };
 

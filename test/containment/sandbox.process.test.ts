@@ -53,6 +53,15 @@ it('a call that keeps growing is stopped before the heap is full', async () => {
   expect(result).toMatchObject({ kind: 'fault', fault: { cause: 'memory' } });
 });
 
+it('a call that keeps creating typed arrays is stopped too', async () => {
+  const { result } = await tell('growingOutsideOfHeap', '--max-old-space-size=256');
+  expect(result).toMatchObject({ kind: 'fault', fault: { cause: 'memory' } });
+});
+
+it('a long native function does not pass for a garbage collection', async () => {
+  expect((await tell('native')).errors).toContain('exceeded its time limit and cannot be stopped');
+});
+
 it('a suspect call that ends the process at once is recorded too', async () => {
   await tell('crashing');
   expect((await tell('records')).result).toMatchObject([{ position: POSITION, fault: { cause: 'crash' } }]);

@@ -39,7 +39,7 @@ export class BuggyApp {
     await this.project.bundle('node.ts', 'node');
   }
 
-  single(cluster: Cluster, type: 'Note' | 'Till'): AppClient {
+  single(cluster: Cluster, type: 'Menu' | 'Note' | 'Till'): AppClient {
     return new this.#clients[`${type}Client`]!(cluster, type.toLowerCase()).with(PATIENT);
   }
 
@@ -72,7 +72,9 @@ export class SupervisedCluster {
     const directory = app.project.path(`data/${peers['a']!.split(':')[1]}`);
     this.#app = app;
     this.#backup = pathToFileURL(`${directory}/backup`).href;
-    const more = { secret: this.secret, settings: { callTimeoutMs }, backup: { to: this.#backup } };
+    // The replay compares its states with the hashes of these checks.
+    const settings = { callTimeoutMs, stateCheckEntries: 250 };
+    const more = { secret: this.secret, settings, backup: { to: this.#backup } };
     const program = [
       PRODUCTION,
       ...(heapMebibytes ? [`--max-old-space-size=${heapMebibytes}`] : []),

@@ -1,6 +1,6 @@
 import type { StateMachine } from 'decoraft';
 import { hasCode } from 'decoraft/internal/base';
-import { identifyCall, runDecided, Settlement } from 'decoraft/internal/host';
+import { runDecided, Settlement } from 'decoraft/internal/host';
 import { readVerdict, type VerdictProposal } from 'decoraft/internal/protocol';
 import { type Entry, toIndex } from 'decoraft/internal/raft';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
@@ -26,7 +26,7 @@ function followVerdicts(entries: readonly Entry[]): CallSupervisor {
   return {
     runLocal: runAlone,
     runLogged(call, position, body) {
-      const verdict = settlement.findVerdict(position, identifyCall(call));
+      const verdict = settlement.findVerdict(position, call);
       return verdict ? { kind: 'failed', verdict } : runDecided(call, position, body);
     },
   };

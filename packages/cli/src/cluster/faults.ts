@@ -19,7 +19,7 @@ import { waitFor, withAdmin } from './members.js';
 const RISKS = {
   skip: [
     'An earlier leader may have finished and acknowledged this call. If so, a skip loses data:',
-    '- The changes of the call are lost, although its caller has received a result.',
+    '- The changes of the call are lost, although its caller may have received a result.',
     '- Later calls that this leader has acknowledged run without those changes, and may end differently.',
     '- A node whose state includes the call stops with Corrupted when it returns. It may then need an empty data directory.',
   ],

@@ -138,6 +138,7 @@ export {
   NEVER_INTERRUPTS,
   type OpenSandbox,
   openUntimedSandbox,
+  readUserValue,
   rethrowFault,
   type RunResult,
   runUserCode,

@@ -45,6 +45,8 @@ export interface Fault {
   readonly cause: Resource | 'crash';
   /** The time limit of the run, in milliseconds. */
   readonly limitMs: number;
+  /** Whether earlier faults had shortened that limit. */
+  readonly hadShortLimit?: boolean;
   /** The frames at the moment of the fault. Empty if they are unknown. */
   readonly stack: string;
   /** Whether the process has ended during the call. */
@@ -109,8 +111,12 @@ export type OpenSandbox = (options: {
 export interface Interrupter {
   /** See `CallGuard.signal`. */
   readonly signal: Int32Array;
-  /** Calls code of the user. To stop the run, it calls `callGuard.stop()`. */
-  enter<Result>(code: () => Result): Result;
+  /**
+   * Calls code of the user. To stop the run, it calls `callGuard.stop()`.
+   *
+   * @param mayTerminate Whether it may also end `code` without an exception.
+   */
+  enter<Result>(code: () => Result, mayTerminate: boolean): Result;
 }
 
 const NO_SIGNAL = /* @__PURE__ */ new Int32Array(1);
@@ -163,11 +169,23 @@ function takeFault(): RunResult<never> | undefined {
  * any statement, and then skips its `finally` blocks. So the caller must be the one that cleans up.
  */
 export function runUserCode<Result>(code: () => Result): Result {
+  return enterUserCode(code, true);
+}
+
+/**
+ * Like {@link runUserCode}, for code of Decoraft that reads a value of the user, and so runs its getters. The time counts
+ * towards the limit, but only an exception ends `read`: an encoder must be able to clean up.
+ */
+export function readUserValue<Result>(read: () => Result): Result {
+  return enterUserCode(read, false);
+}
+
+function enterUserCode<Result>(code: () => Result, mayTerminate: boolean): Result {
   const outermost = interrupter;
   rethrowFault();
   interrupter = undefined;
   try {
-    const result = outermost ? outermost.enter(code) : code();
+    const result = outermost ? outermost.enter(code, mayTerminate) : code();
     rethrowFault();
     return result;
   } catch (thrown) {

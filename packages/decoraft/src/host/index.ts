@@ -103,5 +103,4 @@ export { findAwaitedCall } from './services/fault-service.js';
 export type { SpaceUsage } from './duties/space-quota.js';
 export { assertCanReplay } from './members/replay-check.js';
 export { runDecided } from './containment/containment.js';
-export { identifyCall } from './containment/fault-log.js';
 export { Settlement } from './containment/settlement.js';

@@ -1,5 +1,5 @@
 import { type CallPosition, DecoraftError, noopLogger } from '../base/index.js';
-import { identifyCall, runDecided, Settlement } from '../host/index.js';
+import { runDecided, Settlement } from '../host/index.js';
 import { describeFault } from '../protocol/index.js';
 import type { Entry } from '../raft/index.js';
 import { openProcessSandbox } from '../sandbox/index.js';
@@ -45,7 +45,7 @@ export class ReadAhead implements CallSupervisor {
 
   runLogged<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value> {
     const settlement = this.#settlement;
-    const verdict = settlement.hasVerdicts ? settlement.findVerdict(position, identifyCall(call)) : undefined;
+    const verdict = settlement.findVerdict(position, call);
     if (verdict) return { kind: 'failed', verdict };
     try {
       return settlement.isDecided(position)

@@ -112,9 +112,9 @@ class Runner implements Interrupter {
     return detectFault(body, this);
   }
 
-  enter<Result>(code: () => Result): Result {
+  enter<Result>(code: () => Result, mayTerminate: boolean): Result {
     // A timeout would end a call that is paused at a breakpoint.
-    const hasTimeout = this.#timeoutsLeft > 0 && !isDebuggerOpen();
+    const hasTimeout = mayTerminate && this.#timeoutsLeft > 0 && !isDebuggerOpen();
     if (this.signal[0] !== 0) callGuard.stop();
     this.watchdog.enterUserCode(hasTimeout);
     try {

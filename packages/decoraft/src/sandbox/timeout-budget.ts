@@ -1,15 +1,15 @@
 import type { LimitedRun } from '../base/index.js';
 
 /** A method with more calls per second gets no timeouts at all: protecting a few of them would only cost time. */
-const METHOD_RATE = 250;
+const METHOD_RATE = 150;
 /** The most timeouts per second in the process. They take about 5% of a core. */
 const PROCESS_RATE = 500;
 /** A burst may use the allowance of this many seconds at once. */
-const BURST_SECONDS = 0.4;
+const BURST_SECONDS = 0.6;
 /** Suspect calls come in larger bursts: a new leader inherits all commands that were in flight. */
-const SUSPECT_BURST_SECONDS = 2;
-/** The cost of a call's timeouts on an idle computer. On a busy one, starting a thread takes milliseconds. */
-const USUAL_COST_MS = 0.2;
+const SUSPECT_BURST_SECONDS = 3;
+/** The most that a call's timeouts cost on an idle computer. On a busy one, starting a thread takes milliseconds. */
+const USUAL_COST_MS = 0.5;
 
 /** A token bucket. Its level may be negative, so that it stays empty for as long as its rate is exceeded. */
 class Bucket {

@@ -8,7 +8,9 @@
  *   computer use none.
  * - The thread keeps requesting the size of the heap from the inspector. V8 responds between two statements and within
  *   regular expressions, but not during a garbage collection. The time between two responses counts for at most a
- *   quarter of the limit, so one long collection cannot fail a call.
+ *   quarter of the limit, so one long collection cannot fail a call. But V8 is also silent within a native function.
+ *   So a silence counts fully once it is longer than any collection in a process of this size.
+ * - **Memory** is the growth of the heap. Typed arrays lie outside of it, so the growth of the process has a limit too.
  *
  * The thread runs the text of {@link runWatchdog}, because a bundler would not copy a file for it. So that function may
  * use nothing outside of itself. Its parts are methods of an object, since bundlers add helpers to named functions.
@@ -66,6 +68,9 @@ interface Measurement {
   readonly call: number;
   readonly session: Session | undefined;
   readonly startRssBytes: number;
+  /** The size of the process at which the call is stopped. */
+  readonly maxRssBytes: number;
+  rssBytes: number;
   /** The CPU time and the monotonic time at the last tick. */
   cpuMs: number;
   wallMs: number;
@@ -76,6 +81,8 @@ interface Measurement {
   /** All CPU time of the call. */
   totalMs: number;
   isProbing: boolean;
+  /** Whether the inspector has been silent for longer than a garbage collection takes. */
+  isInNativeCode: boolean;
   startHeapBytes: number | undefined;
   heapBytes: number;
   /** The cause that the record names. */
@@ -99,17 +106,21 @@ export function runWatchdog({
   const NOISE_MS = 1;
   /** The time that a call may use after the signal, before the process ends. */
   const GRACE_MS = 500;
-  /** The CPU time after which the process ends in any case, as in one native function that never returns. */
+  /** The CPU time after which the process ends in any case, as in a hook that a rollback runs. */
   const MIN_TOTAL_MS = 30_000;
   /** Short-lived garbage can fill this much of the heap. */
   const MIN_GROWTH_BYTES = 48 * 2 ** 20;
+  const MIN_RSS_GROWTH_BYTES = 256 * 2 ** 20;
+  /** Several times slower than a full garbage collection on one core. */
+  const COLLECTED_BYTES_PER_MS = 100_000;
   const MAX_STACK_LENGTH = 3_000;
 
   const watchdog = {
     async run(): Promise<void> {
       let previous = 0;
       for (let idleTicks = 0; ; idleTicks++) {
-        await timers.setTimeout(TICK_MS);
+        // A pause that costs less than a timer. Only this thread changes the value.
+        Atomics.wait(shared.isAsleep, 0, 0, TICK_MS);
         const call = Atomics.load(shared.call, 0);
         if (call !== 0 && call === previous) await this.watch(call);
         previous = call;
@@ -126,16 +137,21 @@ export function runWatchdog({
     /** Follows a slow call until it ends. */
     async watch(call: number): Promise<void> {
       this.whileRunning(call, () => this.record(this.createFault('crash')));
+      const rssBytes = this.readRssBytes();
+      const growthBytes = Math.min(heapLimitBytes, process.availableMemory() / 2);
       const measurement: Measurement = {
         call,
         session: this.connect(),
-        startRssBytes: this.readRssBytes(),
+        startRssBytes: rssBytes,
+        maxRssBytes: rssBytes + Math.max(growthBytes, MIN_RSS_GROWTH_BYTES),
+        rssBytes,
         cpuMs: this.readCpuMs(),
         wallMs: performance.now(),
         usedMs: 0,
         pendingMs: 0,
         totalMs: 0,
         isProbing: false,
+        isInNativeCode: false,
         startHeapBytes: undefined,
         heapBytes: 0,
         cause: 'crash',
@@ -159,6 +175,9 @@ export function runWatchdog({
       measurement.totalMs += elapsedMs;
       if (shared.inUserCode[0] === 0) return;
       measurement.pendingMs += elapsedMs;
+      measurement.rssBytes = this.readRssBytes();
+      measurement.isInNativeCode = measurement.pendingMs > measurement.rssBytes / COLLECTED_BYTES_PER_MS;
+      if (measurement.isInNativeCode) measurement.usedMs += elapsedMs;
       if (measurement.isProbing) return;
       measurement.usedMs += Math.min(measurement.pendingMs, Math.max(shared.limitMs[0]! / 4, TICK_MS));
       measurement.pendingMs = 0;
@@ -171,21 +190,22 @@ export function runWatchdog({
     },
 
     async enforce(measurement: Measurement): Promise<void> {
-      const { call, heapBytes, startHeapBytes = heapBytes, stop, totalMs, usedMs } = measurement;
+      const { call, heapBytes, rssBytes, startHeapBytes = heapBytes, stop, totalMs, usedMs } = measurement;
       const limitMs = shared.limitMs[0]!;
       if (totalMs > Math.max(MIN_TOTAL_MS, 10 * limitMs))
         return this.endProcess(measurement, stop?.fault ?? this.createFault('time'));
       if (stop) {
-        const ignoresSignal = usedMs > stop.usedMs + GRACE_MS && shared.inUserCode[0] === 1;
+        // A timeout ends a regular expression, but no native function.
+        const isOutOfReach = shared.inUserCode[0] === 1 || measurement.isInNativeCode;
+        const ignoresSignal = usedMs > stop.usedMs + GRACE_MS && isOutOfReach;
         return ignoresSignal ? this.endProcess(measurement, stop.fault) : undefined;
       }
       const allowedBytes = Math.max((heapLimitBytes - startHeapBytes) / 2, MIN_GROWTH_BYTES);
-      if (heapBytes - startHeapBytes > allowedBytes && shared.isLarge[0] === 0)
-        return this.signal(measurement, 'memory');
+      const isTooLarge = heapBytes - startHeapBytes > allowedBytes || rssBytes > measurement.maxRssBytes;
+      if (isTooLarge && shared.isLarge[0] === 0) return this.signal(measurement, 'memory');
       if (usedMs >= limitMs) return this.signal(measurement, 'time');
       // One native function can fill the heap without responding. If the process ends now, that is the reason.
-      const hasGrown =
-        this.readRssBytes() - measurement.startRssBytes > Math.min(heapLimitBytes / 4, 2 ** 28);
+      const hasGrown = rssBytes - measurement.startRssBytes > Math.min(heapLimitBytes / 4, 2 ** 28);
       if (!hasGrown || measurement.cause !== 'crash') return;
       measurement.cause = 'memory';
       this.whileRunning(call, () => this.record(this.createFault('memory')));

@@ -49,7 +49,9 @@ it('shortens the limit, and pauses the client, if the keys keep changing', () =>
     1_000,
     undefined,
   ]);
-  nowMs += 60_000;
+  nowMs += 30_000;
+  fail({ method, key: 'honest but slow' }, { hadShortLimit: true });
+  nowMs += 30_000;
   expect(quarantine.getLimitMs({ method }, 1_000)).toBe(1_000);
 });
 

@@ -1,4 +1,4 @@
-import { type Clock, DurationHistogram, type Logger } from '../../base/index.js';
+import { callGuard, type Clock, DurationHistogram, type Logger } from '../../base/index.js';
 import { type Bug, type CommandObserver, readStack } from '../../state-machine/index.js';
 
 /** Reading the clock twice costs a noticeable part of a small command, so frequent commands are sampled. */
@@ -45,7 +45,8 @@ export class CommandMeter implements CommandObserver {
     const durationMs = nowMs - this.#startedMs;
     this.duration.record(durationMs, this.count - this.#lastTimedCount);
     this.#timedSinceSlow++;
-    if (durationMs > SLOW_COMMAND_MS) this.#handleSlowRun(durationMs);
+    // A fault has its own report, with better advice.
+    if (durationMs > SLOW_COMMAND_MS && !callGuard.fault) this.#handleSlowRun(durationMs);
     if (nowMs >= this.#secondEndsMs) {
       this.#secondEndsMs = nowMs + 1_000;
       this.#timedInSecond = 0;

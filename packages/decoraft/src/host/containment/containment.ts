@@ -164,7 +164,7 @@ export class Containment implements CallSupervisor {
 
   runLogged<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value> {
     const settlement = this.#settlement;
-    const verdict = settlement.hasVerdicts ? settlement.findVerdict(position, identifyCall(call)) : undefined;
+    const verdict = settlement.findVerdict(position, call);
     if (verdict) return { kind: 'failed', verdict };
     try {
       if (settlement.isDecided(position)) return runDecided(call, position, body);
@@ -176,7 +176,7 @@ export class Containment implements CallSupervisor {
   }
 
   #runUndecided<Value>(call: UserCall, position: CallPosition, body: () => Value): LoggedResult<Value> {
-    const { clock, sandbox } = this.#options;
+    const { clock } = this.#options;
     const inquiry = this.inquiries.find(position);
     const next = inquiry && this.inquiries.findTurn(inquiry)?.next;
     if (next === 'wait' || next === 'verdict') return SUSPENDED;
@@ -188,7 +188,7 @@ export class Containment implements CallSupervisor {
       result =
         next === 'unlimited-run'
           ? runDecided(call, position, body)
-          : sandbox.run(this.#limitLogged(call, position, next === 'long-try'), body);
+          : this.#runLimited(this.#limitLogged(call, position, next === 'long-try'), body);
     } finally {
       // After an error of the sandbox, the call may have finished too.
       if (result?.kind !== 'fault') this.#promises.finished(position);
@@ -223,7 +223,7 @@ export class Containment implements CallSupervisor {
   // Calls of this node alone
 
   runLocal<Value>(call: UserCall, body: () => Value): Finished<Value> {
-    const { clock, sandbox } = this.#options;
+    const { clock } = this.#options;
     const { quarantine } = this;
     const identity = identifyCall(call);
     let limitMs = this.#getUsualLimitMs(call);
@@ -234,7 +234,7 @@ export class Containment implements CallSupervisor {
       limitMs = quarantine.getLimitMs(identity, limitMs);
       isSuspect ||= quarantine.isSuspect(identity);
     }
-    const result = sandbox.run(
+    const result = this.#runLimited(
       { call: identity, position: undefined, isLarge: call.isLarge === true, isSuspect, limitMs },
       body,
     );
@@ -253,7 +253,13 @@ export class Containment implements CallSupervisor {
     }
   }
 
-  #getUsualLimitMs({ isLarge }: UserCall): number {
+  #runLimited<Value>(run: LimitedRun, body: () => Value): RunResult<Value> {
+    const result = this.#options.sandbox.run(run, body);
+    if (result.kind !== 'fault' || run.limitMs >= this.#getUsualLimitMs(run)) return result;
+    return { kind: 'fault', fault: { ...result.fault, hadShortLimit: true } };
+  }
+
+  #getUsualLimitMs({ isLarge }: Pick<UserCall, 'isLarge'>): number {
     return this.#options.settings.callTimeoutMs * (isLarge ? LARGE_FACTOR : 1);
   }
 

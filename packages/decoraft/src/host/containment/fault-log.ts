@@ -36,7 +36,7 @@ export function createReport(call: UserCall, fault: Fault): FaultReport {
 export function formatStack(stack: string): string {
   const frames = stack
     .split('\n')
-    .filter((line) => /^\s+at (?!<anonymous>:1:1|Object\.stop |\$\$enter )/.test(line));
+    .filter((line) => /^\s+at (?!<anonymous>:1:1|Object\.stop |\$\$\w+ )/.test(line));
   return toSourceStack(frames.join('\n')).slice(0, MAX_STACK_LENGTH);
 }
 
@@ -72,6 +72,8 @@ export class FaultLog {
     const { index, key, method, stack, user } = failed;
     this.counts.set(method, (this.counts.get(method) ?? 0) + 1);
     // Without the arguments, which may be secret.
-    this.#logger.logOnce(method, 'error', describeFault(method, failed), { index, key, user, stack });
+    const fields = Object.entries({ index, key, user, stack: stack.split('\n') });
+    const known = Object.fromEntries(fields.filter(([, value]) => value !== undefined));
+    this.#logger.logOnce(method, 'error', describeFault(method, failed), known);
   }
 }

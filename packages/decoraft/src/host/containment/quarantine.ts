@@ -94,12 +94,11 @@ export class Quarantine {
 
   add(failed: FailedCall): void {
     const { cause, hasEndedProcess, method, timeMs, user } = failed;
-    // A recursion fails at once. Only its verdict takes time, and a query has none.
-    if (cause === 'stack' && failed.index === undefined) return;
     // A process may also have ended for another reason, such as `kill -9`.
     const isCertain = cause !== 'crash' || failed.index !== undefined || this.isRepeat(failed);
     this.#culprits.add(getCulprit(failed), failed, hasEndedProcess && isCertain ? WEIGHT_OF_CRASH : 1);
-    if (cause !== 'stack') this.#methods.add(getLimitScope(failed), failed);
+    // Otherwise honest calls that need more than the short limit would keep it in force for ever.
+    if (cause !== 'stack' && !failed.hadShortLimit) this.#methods.add(getLimitScope(failed), failed);
     if (user === undefined) this.#clients.add(getClient(failed, failed.session), failed);
     if (hasEndedProcess && cause === 'time') this.#crashes.add(method, failed);
     this.#activeUntilMs = Math.max(this.#activeUntilMs, timeMs + CULPRIT_MEMORY_MS);
@@ -132,7 +131,11 @@ export class Quarantine {
     const own = this.#culprits.find(culprit);
     if (own && own.count >= FAULTS_UNTIL_REFUSAL) {
       const durationMs = Math.min(FIRST_REFUSAL_MS * 2 ** (own.count - FAULTS_UNTIL_REFUSAL), MAX_REFUSAL_MS);
-      const refusal = this.#refuse(culprit, own.last, durationMs);
+      const refusal = this.#refuse(
+        culprit.replace(/the arguments #\d+$/, 'these arguments'),
+        own.last,
+        durationMs,
+      );
       if (refusal) return refusal;
     }
     const client = call.user === undefined ? this.#clients.find(getClient(call, session)) : undefined;

@@ -1,6 +1,8 @@
-import { type CallIdentity, type CallPosition, compareCallPositions } from '../../base/index.js';
+import { type CallPosition, compareCallPositions } from '../../base/index.js';
 import { getCulprit, readEntryApplied, readVerdict, type VerdictProposal } from '../../protocol/index.js';
 import type { Entry } from '../../raft/index.js';
+import type { UserCall } from '../../state-machine/index.js';
+import { identifyCall } from './fault-log.js';
 
 /** Whether an entry has a proposal. The others belong to Raft, and run no calls. */
 export const hasProposal = ({ data, kind }: Entry): boolean => kind === 'normal' && data.length > 0;
@@ -50,13 +52,13 @@ export class Settlement {
   }
 
   /** Returns the verdict that fails a call, among those that were read. */
-  findVerdict(position: CallPosition, call: CallIdentity): VerdictProposal | undefined {
+  findVerdict(position: CallPosition, call: UserCall): VerdictProposal | undefined {
+    if (!this.hasVerdicts) return undefined;
+    const culprit = getCulprit(identifyCall(call));
     return this.#verdicts.find(({ index, verdict }) => {
       const order = compareCallPositions(verdict.position, position);
       if (order >= 0) return order === 0;
-      return (
-        verdict.includesRepeats && position.index < index && getCulprit(verdict.report) === getCulprit(call)
-      );
+      return verdict.includesRepeats && position.index < index && getCulprit(verdict.report) === culprit;
     })?.verdict;
   }
 

@@ -287,7 +287,12 @@ function createSource(group: string, node: RaftNode, log: NodeLog, destination: 
       return [...new Set([...(main?.log ? [main.log.diskId] : []), ...listDisks(main?.node)])];
     },
     now: () => node.logClock.now(),
-    linearize: () => node.reads.linearize(),
+    async linearize() {
+      await node.reads.linearize();
+      const { appliedIndex } = replica;
+      // A verdict that was read ahead is committed, so the next read waits for it.
+      while (node.containment.completeIndex < appliedIndex) await node.reads.linearize();
+    },
     takeSnapshot: () => node.snapshots.take(),
   };
 }

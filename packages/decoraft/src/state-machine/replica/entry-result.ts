@@ -4,6 +4,7 @@ import {
   getErrorMessageWithoutCode,
   NO_BYTES,
   type Principal,
+  readUserValue,
 } from '../../base/index.js';
 import {
   decodeTimestampedProposal,
@@ -232,7 +233,7 @@ export const SUSPENDED = new Error('the call is suspended, and its step will sta
 /** Copies an error with its data, which may refer to state that a rollback is about to change. */
 export function detachError(codec: ValueCodec, thrown: unknown): DecoraftError {
   const error = DecoraftError.from(thrown);
-  const bytes = encodeData(codec, error.data);
+  const bytes = readUserValue(() => encodeData(codec, error.data));
   const data = bytes.length > 0 ? codec.decode(bytes) : undefined;
   return new DecoraftError(error.code, getErrorMessageWithoutCode(error), { cause: error.cause, data });
 }

@@ -201,7 +201,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       views,
       listeners: options,
     });
-    this.queries = new QueryRunner({ ...common, checker: this.checker, indexes, rows: this.rows });
+    this.queries = new QueryRunner({ ...common, checker: this.checker, indexes, views, rows: this.rows });
     this.upgrades = new Upgrades(common);
     machines.register(SEMANTICS_NAME, new Semantics());
   }

@@ -195,6 +195,13 @@ export function resetMachineState(machine: NamedMachine, state: Uint8Array): voi
   callRestoredHook(machine);
 }
 
+/** Computes the derived fields again from the state. Throws like {@link resetMachineState}. */
+export function rebuildDerived(machine: NamedMachine): void {
+  if (machine.instance.restore) return resetMachineState(machine, encodeMachineState(machine));
+  resetDerived(machine.instance, machine.derived);
+  callRestoredHook(machine);
+}
+
 interface AdoptingMachine extends NamedMachine {
   readonly isTransactional: boolean;
 }

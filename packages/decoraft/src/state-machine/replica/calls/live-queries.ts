@@ -356,7 +356,9 @@ export class LiveResults {
   }
 
   /** Returns `undefined` if the machine has no valid result, so that its commands need no tracking. */
-  find(machine: MachineId): Pick<MachineResults, 'invalidateRow' | 'runCommand'> | undefined {
+  find(
+    machine: MachineId,
+  ): Pick<MachineResults, 'invalidateAll' | 'invalidateRow' | 'runCommand'> | undefined {
     const results = this.#machines.size > 0 ? this.#machines.get(machine) : undefined;
     return results?.entries.size ? results : undefined;
   }

@@ -7,6 +7,7 @@ import {
   isThenable,
   MAX_ARGUMENT_DEPTH,
   type Principal,
+  readUserValue,
 } from '../../../base/index.js';
 import {
   type ArgumentsEncoder,
@@ -250,7 +251,8 @@ export class BoundOperation implements CommandMethod, CallTarget {
     }
     const result = callMethod(self, this.own.name, this.instances.keys ? args.slice(1) : args, this.where);
     if (isThenable(result)) throw createPromiseError(this.where, `a @${this.operation.kind}`);
-    return this.#codec.encode(result);
+    if (typeof result !== 'object') return this.#codec.encode(result);
+    return readUserValue(() => this.#codec.encode(result));
   }
 
   readonly #decode = (bytes: Uint8Array): unknown => this.#codec.decode(bytes);

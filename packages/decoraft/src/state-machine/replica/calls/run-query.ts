@@ -1,4 +1,4 @@
-import { type CheckAccess, type Principal, runUserCode } from '../../../base/index.js';
+import { callGuard, type CheckAccess, type Principal, withoutLimits } from '../../../base/index.js';
 import {
   type Call,
   isIndex,
@@ -10,10 +10,12 @@ import {
 import type { GroupRows } from '../../../rows/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import { QueryCaller } from '../../api/query-context.js';
+import { rebuildDerived } from '../../state/machine-state.js';
 import { detachError, toErrorOutcome } from '../entry-result.js';
 import type { EntityIndexes } from '../indexes/entity-indexes.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Features } from '../seams.js';
+import type { MachineViews } from '../snapshot/replica-view.js';
 import type { TableStores } from '../tables/table-stores.js';
 import type { CallChecker } from './call-checker.js';
 import type { LiveResults, WatchedResult } from './live-queries.js';
@@ -30,6 +32,7 @@ export interface QueryRunnerOptions {
   readonly indexes: EntityIndexes;
   readonly tables: TableStores;
   readonly rows: GroupRows;
+  readonly views: MachineViews;
 }
 
 /** Runs queries on the current state, once or until their result may have changed. */
@@ -73,7 +76,7 @@ export class QueryRunner {
       return result;
     } catch (thrown) {
       // The data of the error may have getters, which must run within the limits.
-      throw runUserCode(() => detachError(this.#options.codec, thrown));
+      throw detachError(this.#options.codec, thrown);
     } finally {
       observer?.ended(!result);
     }
@@ -123,11 +126,24 @@ export class QueryRunner {
       return queryVerifier ? queryVerifier.run(machine, operation, read) : read();
     } catch (thrown) {
       reportBug(machine, operation.name, thrown);
+      if (callGuard.fault && machine.derived.names.size > 0) this.#discardCaches(machine);
       throw thrown;
     } finally {
       // The query may have caught the error.
       this.#options.rows.assertReadable();
     }
+  }
+
+  /** A stopped query may have filled half of a cache in a derived field, which the next command would read. */
+  #discardCaches(machine: RegisteredMachine): void {
+    const { live, views } = this.#options;
+    withoutLimits(() => {
+      // `restore()` replaces objects that an open snapshot may still read.
+      if (machine.instance.restore) views.settle(machine.id);
+      rebuildDerived(machine);
+    });
+    // The reads of these results refer to the replaced objects. Those of an entity only refer to its key.
+    if (machine.key === undefined) live.find(machine.id)?.invalidateAll();
   }
 }
 

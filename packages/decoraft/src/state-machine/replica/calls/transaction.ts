@@ -9,9 +9,8 @@ import { rethrowFault, withoutLimits } from '../../../base/index.js';
 import { createRefusal } from '../../state/intake.js';
 import {
   adoptState,
-  callRestoredHook,
   encodeMachineState,
-  resetDerived,
+  rebuildDerived,
   resetMachineState,
 } from '../../state/machine-state.js';
 import { type AccessObserver, Checkpoint } from '../../state/object-graph.js';
@@ -88,10 +87,7 @@ function saveHiddenState(machine: RegisteredMachine): (() => void) | undefined {
     const getState = memoizeOutcome(() => encodeMachineState(machine));
     return () => resetMachineState(machine, getState());
   }
-  return () => {
-    resetDerived(machine.instance, machine.derived);
-    callRestoredHook(machine);
-  };
+  return () => rebuildDerived(machine);
 }
 
 /** Passes the changes of a command to several observers. */
