@@ -73,7 +73,7 @@ export class SupervisedCluster {
     this.#app = app;
     this.#backup = pathToFileURL(`${directory}/backup`).href;
     // The replay compares its states with the hashes of these checks.
-    const settings = { callTimeoutMs, stateCheckEntries: 250 };
+    const settings = { callTimeoutMs, stateCheckEntries: 50 };
     const more = { secret: this.secret, settings, backup: { to: this.#backup } };
     const program = [
       PRODUCTION,

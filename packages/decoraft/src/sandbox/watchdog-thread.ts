@@ -81,7 +81,9 @@ interface Measurement {
   /** All CPU time of the call. */
   totalMs: number;
   isProbing: boolean;
-  /** Whether the inspector has been silent for longer than a garbage collection takes. */
+  /** The longest garbage collection for the size of the process at the last response. */
+  maxSilenceMs: number;
+  /** Whether the inspector has been silent for longer than that. */
   isInNativeCode: boolean;
   startHeapBytes: number | undefined;
   heapBytes: number;
@@ -151,6 +153,7 @@ export function runWatchdog({
         pendingMs: 0,
         totalMs: 0,
         isProbing: false,
+        maxSilenceMs: Infinity,
         isInNativeCode: false,
         startHeapBytes: undefined,
         heapBytes: 0,
@@ -176,11 +179,12 @@ export function runWatchdog({
       if (shared.inUserCode[0] === 0) return;
       measurement.pendingMs += elapsedMs;
       measurement.rssBytes = this.readRssBytes();
-      measurement.isInNativeCode = measurement.pendingMs > measurement.rssBytes / COLLECTED_BYTES_PER_MS;
+      measurement.isInNativeCode = measurement.pendingMs > measurement.maxSilenceMs;
       if (measurement.isInNativeCode) measurement.usedMs += elapsedMs;
       if (measurement.isProbing) return;
       measurement.usedMs += Math.min(measurement.pendingMs, Math.max(shared.limitMs[0]! / 4, TICK_MS));
       measurement.pendingMs = 0;
+      measurement.maxSilenceMs = measurement.rssBytes / COLLECTED_BYTES_PER_MS;
       measurement.isProbing = measurement.session !== undefined;
       measurement.session?.post('Runtime.getHeapUsage', (_error: unknown, usage?: { usedSize?: number }) => {
         measurement.isProbing = false;
