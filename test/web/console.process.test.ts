@@ -18,6 +18,7 @@ import { CONSOLE_SERVICE } from '../../packages/decoraft/src/console/records.js'
 import { isLocalRequest } from '../../packages/decoraft/src/rpc/server/http-routes.js';
 import { Ledger as OldLedger } from '../upgrades/rolling-upgrade/v1/generated/operations.js';
 import { Ledger } from '../upgrades/rolling-upgrade/v2/generated/operations.js';
+import { BadTill, Till } from '../upgrades/tills.js';
 import { BoxClient } from '../messages/generated/box.client.js';
 import { Box } from '../messages/generated/operations.js';
 import { SecureCluster } from '../security/secure-cluster.js';
@@ -364,7 +365,7 @@ describe('the console in Chromium', () => {
     await see('users up to date v1');
     await click('main button');
     await click('dialog .primary');
-    await see(/Release upgrades…\s*$/);
+    await see(/Release upgrades… Roll back…\s*$/);
     expect(a.raft.areUpgradesHeld).toBe(true);
 
     await press('8');
@@ -481,6 +482,33 @@ describe('the console in Chromium', () => {
     await see('cron.advance');
     await cron.stop();
     expect(page.console).toEqual([]);
+  });
+
+  it('rolls a release back, and undoes that', async (context) => {
+    const chromium = chromiumFor(context);
+    const old = await start({ machines: { till: new Till() } });
+    await expect.poll(() => old.raft.releases).toEqual({ till: 1 });
+    const machines = { till: new BadTill() };
+    const { address, raft } = await start({
+      id: 'b',
+      peers: await freePeers(['b']),
+      join: [old.address],
+      machines,
+    });
+    await expect.poll(() => old.raft.members.map(({ role }) => role)).toEqual(['voter', 'voter']);
+    await old.raft.leave();
+    await expect.poll(() => raft.releases).toEqual({ till: 2 });
+    const { click, press, see } = operate(later(await Page.open(chromium, `http://${address}/console`)));
+
+    await see('this node');
+    await press('7');
+    await click('main .toolbar button:nth-of-type(2)');
+    await see(/till switches from release 2 to release 1.*tips/);
+    await click('dialog .primary');
+    await see(/rolled back from release 2.*Undo rollback…\s*$/);
+    await click('main .toolbar button:nth-of-type(3)');
+    await click('dialog .primary');
+    await expect.poll(() => raft.releases).toEqual({ till: 2 });
   });
 
   it('reports a named subscription that fills up, shows its lag, and deletes it', async (context) => {

@@ -171,6 +171,10 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Make another member the leader.',
     load: async () => (await import('./cluster/members.js')).transferCommand,
   },
+  rollback: {
+    summary: 'Switch machines back to their previous releases.',
+    load: async () => (await import('./cluster/rollback.js')).rollbackCommand,
+  },
   upgrades: {
     summary: 'Hold or release new versions of machines.',
     load: async () => (await import('./cluster/members.js')).upgradesCommand,

@@ -88,14 +88,14 @@ export const SNAPSHOTS: readonly Mutation[] = [
   {
     name: 'a repair forgets the vote',
     test: 'test/storage/repair.slow.test.ts',
-    file: 'packages/decoraft/src/host/snapshots/snapshot-repair.ts',
+    file: 'packages/decoraft/src/host/snapshots/snapshot-copier.ts',
     find: '{ term, vote, commit }',
     replace: '{ term, vote: vote && NO_NODE, commit }',
   },
   {
     name: 'a repair accepts a snapshot from before the log',
     test: 'test/storage/repair.slow.test.ts',
-    file: 'packages/decoraft/src/host/snapshots/snapshot-repair.ts',
+    file: 'packages/decoraft/src/host/snapshots/snapshot-copier.ts',
     find: 'index > commit ||',
     replace: 'index > 0 ||',
   },

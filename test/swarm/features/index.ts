@@ -23,6 +23,7 @@ import { oddValues } from './odd-values.js';
 import { drains, splits } from './placement.js';
 import { queues } from './queues.js';
 import { quotas } from './quotas.js';
+import { rollbacks } from './rollbacks.js';
 import { semaphores } from './semaphores.js';
 import { sessions } from './sessions.js';
 import { singleMachine } from './single-machine.js';
@@ -64,6 +65,7 @@ export const FEATURES: readonly Feature[] = [
   splits,
   upgrades,
   versions,
+  rollbacks,
   backups,
 ];
 

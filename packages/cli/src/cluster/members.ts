@@ -122,7 +122,7 @@ export const transferCommand = defineClusterCommand({
 export const upgradesCommand = defineClusterCommand({
   description:
     '`hold` keeps the machines of all groups at their versions, so that a new build can be rolled back. After ' +
-    '`release`, the group switches when all members can, and the previous build no longer starts.',
+    '`release`, the group switches when all members can, and the previous build only starts after `decoraft rollback`.',
   define: (command) => command.addArgument(new Argument('<action>').choices(['hold', 'release'])),
   async run(invocation) {
     const upgradesHeld = invocation.positionals[0] === 'hold';
@@ -144,12 +144,12 @@ export async function waitFor(
   admin: ClusterAdmin,
   { terminal, timeoutMs }: Invocation,
   what: string,
-  isMet: (view: GroupInfo) => unknown,
+  isMet: (view: GroupInfo, survey: ClusterSurvey) => unknown,
 ): Promise<GroupInfo> {
   const startedMs = systemClock.monotonicMs();
   for (let reportMs = MIN_SHOWN_WAIT_MS; ; await sleep(systemClock, POLL_MS)) {
-    const { view } = await admin.survey();
-    if (isMet(view)) return view;
+    const survey = await admin.survey();
+    if (isMet(survey.view, survey)) return survey.view;
     const waitedMs = systemClock.monotonicMs() - startedMs;
     if (waitedMs >= timeoutMs) throw new DecoraftError('DeadlineExceeded', `timed out waiting for ${what}`);
     if (waitedMs < reportMs) continue;
@@ -213,6 +213,8 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
   lines.push(
     `Machines: ${machines.map(({ name, release, version }) => `${name} v${version} (release ${release})`).join(', ') || 'none'}`,
   );
+  for (const { name, rolledBackFrom } of machines.filter((machine) => machine.rolledBackFrom))
+    lines.push(`${name} is rolled back from release ${rolledBackFrom}, until a newer one is deployed.`);
   if (backup) {
     const age = `${formatNumber(Math.round(backup.ageMs / 1_000))} s`;
     lines.push(`Backup: ${age} old, ${backup.problem ?? `up to entry ${formatNumber(backup.index)}`}.`);

@@ -1,4 +1,5 @@
 /** The state that a group keeps in addition to its machines. */
+import { RollbackButton } from './rollback.js';
 import { useState } from 'preact/hooks';
 import { MAX_ROWS, type VersionRecord } from '../../src/console/records.js';
 import { formatDuration } from '../../src/dashboard/index.js';
@@ -160,9 +161,10 @@ export function Timers({ group, service }: ViewProps) {
   );
 }
 
-function renderUpgrade({ blockedBy, running, waiting }: VersionRecord) {
+function renderUpgrade({ blockedBy, rolledBackFrom, running, waiting }: VersionRecord) {
   if (waiting)
     return <Badge tone="warn">{blockedBy.length > 0 ? `waits for ${blockedBy.join(', ')}` : 'held'}</Badge>;
+  if (rolledBackFrom) return <Badge tone="warn">rolled back from release {rolledBackFrom}</Badge>;
   return running ? <Badge tone="good">up to date</Badge> : <Badge>not used yet</Badge>;
 }
 
@@ -204,6 +206,10 @@ export function Versions({ cluster, group, service }: ViewProps) {
       {machines && (
         <div class="toolbar">
           <button onClick={() => setVerb(offered)}>{offered} upgrades…</button>
+          <RollbackButton cluster={cluster} service={service} isUndo={false} />
+          {machines.some(({ rolledBackFrom }) => rolledBackFrom) && (
+            <RollbackButton cluster={cluster} service={service} isUndo />
+          )}
         </div>
       )}
       {verb && (
@@ -220,7 +226,7 @@ export function Versions({ cluster, group, service }: ViewProps) {
           <p>
             {verb === 'Hold'
               ? 'All machines keep their versions, so that you can roll a new build back.'
-              : 'The group switches when all members can. The previous build then no longer starts.'}
+              : 'The group switches when all members can. The previous build then only starts after a rollback.'}
           </p>
         </Dialog>
       )}

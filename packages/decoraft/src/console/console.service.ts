@@ -9,6 +9,8 @@ import {
   type GroupMember,
   type MessageList,
   type MessageSelection,
+  type RollbackRequest,
+  type RollbackStep,
   type UndecidedCall,
 } from '../protocol/index.js';
 import { decodeValue, encodeValue } from '../rpc/index.js';
@@ -59,6 +61,7 @@ export interface GroupAdmin {
   promote(id: string): Promise<void>;
   remove(id: string): Promise<void>;
   transferLeadership(to: string): Promise<void>;
+  rollBack(request: RollbackRequest): Promise<readonly RollbackStep[]>;
   setUpgradesHeld(isHeld: boolean): Promise<void>;
   endSessions(principal: string): Promise<number>;
   resolveMessages(action: 'retry' | 'discard', selection: MessageSelection): Promise<number>;
@@ -215,12 +218,19 @@ export class ConsoleService extends RpcService {
         running: activations.of(id)?.activated.version,
         waiting: version,
         blockedBy: members.map(getNodeName),
+        rolledBackFrom: activations.of(id)?.activated.rollback?.withdrawn.at(-1)?.release,
       };
     });
     return {
       isHeld: activations.isHeld,
       machines: machines.toSorted((left, right) => compareText(left.name, right.name)),
     };
+  }
+
+  /** Switches machines back to an earlier release, or shows what that would do. */
+  @rpc rollBack(group: string, request: RollbackRequest): Promise<readonly RollbackStep[]> {
+    const admin = this.#options.createAdmin(group);
+    return admin.rollBack(request).finally(() => admin.close());
   }
 
   /** Lets a learner vote when it has caught up. */

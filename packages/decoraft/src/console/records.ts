@@ -98,6 +98,8 @@ export interface VersionList {
 }
 
 export interface VersionRecord {
+  /** The newest release, while an operator has rolled it back. */
+  readonly rolledBackFrom: number | undefined;
   readonly name: string;
   /** `undefined` for a new machine. */
   readonly running: number | undefined;

@@ -10,7 +10,7 @@
  * - `peers/` reaches other nodes: `peers.ts` sends messages, and `call-peer.ts` other requests.
  *   `quiescence.ts` silences idle groups, and `election-pacer.ts` those without a leader.
  * - `snapshots/` saves, sends, repairs and compares the state: `snapshots.ts`, `snapshot-transfer.ts`,
- *   `snapshot-repair.ts`, `divergence.ts`.
+ *   `snapshot-copier.ts`, `divergence.ts`.
  * - `members/` founds and changes a group: `bootstrap.ts`, `membership-changer.ts`, `member-locator.ts`.
  *   `disaster-recovery.ts` restores backups and survives the loss of a majority.
  * - `containment/` fails a call that runs out of time, memory or stack, on all replicas alike: `containment.ts`.
@@ -97,7 +97,8 @@ export {
   resolveSettings,
 } from './common/settings.js';
 export { createRemovedError } from './duties/removal.js';
-export { REPAIR_MESSAGES, SnapshotRepair } from './snapshots/snapshot-repair.js';
+export { prepareCatchUp } from './snapshots/catch-up.js';
+export { prepareRepair, REPAIR_MESSAGES } from './snapshots/snapshot-repair.js';
 export { SharedTicker } from './common/ticker.js';
 export { findAwaitedCall } from './services/fault-service.js';
 export type { SpaceUsage } from './duties/space-quota.js';

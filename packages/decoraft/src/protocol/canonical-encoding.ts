@@ -7,7 +7,7 @@ import {
   keyToBytes,
   MAX_VALUE_DEPTH,
 } from '../base/index.js';
-import { readMany } from './log-entries.js';
+import { readMany } from './read-many.js';
 
 /** One byte before every value. Stored on disk, so never renumber. */
 const TAG = {

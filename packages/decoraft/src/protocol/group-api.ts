@@ -19,12 +19,12 @@ import {
   type EventPosition,
   readCallCount,
   readCalls,
-  readMany,
   readPositions,
   type SubscriptionPosition,
   writeCalls,
   writePositions,
 } from './log-entries.js';
+import { readMany } from './read-many.js';
 
 /** The first byte of an outcome with a stack. A value begins with 0, and any other error with 1. */
 const ERROR_WITH_STACK = 2;
@@ -122,6 +122,12 @@ export const GROUP_METHOD = {
    * Unary, to the leader: transfers leadership to another voter. The leader chooses one if the name is empty.
    */
   transfer: 'transfer',
+  /** Unary, to the leader: takes a `RollbackRequest`, and returns its `RollbackStep`s. */
+  rollBack: 'roll-back',
+  /** Unary, between nodes: throws `SchemaMismatch` unless the build can run these `MachineDefinition`s. */
+  checkMachines: 'check-machines',
+  /** Unary, between nodes: returns the definitions that a member runs. */
+  activeMachines: 'active-machines',
   /** Unary, to the leader: changes settings of the group, as a `configure` or `hold-upgrades` proposal. */
   configure: 'configure',
   /**
@@ -382,7 +388,15 @@ export interface GroupInfo {
   readonly lastIndex: number;
   readonly members: readonly GroupMember[];
   /** Activated versions and releases of the group's machines. */
-  readonly machines: readonly { readonly name: string; readonly version: number; readonly release: number }[];
+  readonly machines: readonly {
+    readonly name: string;
+    readonly version: number;
+    readonly release: number;
+    /** The newest release, while an operator has rolled it back. */
+    readonly rolledBackFrom?: number | undefined;
+  }[];
+  /** Whether a snapshot covers the last switch, so that a restart needs only the active releases. */
+  readonly isSwitchSaved: boolean;
   readonly areUpgradesHeld: boolean;
   /** The number of messages and timers whose command has thrown. */
   readonly deadLetters?: number;

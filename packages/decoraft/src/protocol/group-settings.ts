@@ -1,5 +1,6 @@
 import { type ByteReader, type ByteWriter, DecoraftError, is, parseOptions } from '../base/index.js';
 import type { MachineId } from './ids.js';
+import { readMany } from './read-many.js';
 import type { OperationTable, Schema } from './schema.js';
 
 /**
@@ -14,6 +15,15 @@ export interface MachineDefinition {
   readonly version: number;
   /** Output of {@link encodeOperationTable}. */
   readonly table: string;
+  readonly rollback?: Rollback;
+}
+
+/** The mark of a machine that an operator has switched back to an earlier release. */
+export interface Rollback {
+  /** The group does not switch to these by itself. Empty once another release has been deployed. */
+  readonly withdrawn: readonly { readonly release: number; readonly id: string }[];
+  /** The fields that the stored state may have, although the active release lacks them. They keep their values. */
+  readonly ignoredFields: readonly string[];
 }
 
 /** All kinds supported by this version. `satisfies` ensures that none is missing. */
@@ -111,9 +121,19 @@ function reviveValue(_key: string, value: unknown): unknown {
 
 export function writeMachineDefinition(
   writer: ByteWriter,
-  { machine, name, table, version }: MachineDefinition,
+  { machine, name, rollback, table, version }: MachineDefinition,
 ): void {
-  writer.u32(machine).text(name).u32(version).text(table);
+  writer
+    .u32(machine)
+    .text(name)
+    .u32(version)
+    .text(table)
+    .u8(rollback ? 1 : 0);
+  if (!rollback) return;
+  writer.u32(rollback.withdrawn.length);
+  for (const { id, release } of rollback.withdrawn) writer.u32(release).text(id);
+  writer.u32(rollback.ignoredFields.length);
+  for (const field of rollback.ignoredFields) writer.text(field);
 }
 
 export function readMachineDefinition(reader: ByteReader): MachineDefinition {
@@ -122,6 +142,14 @@ export function readMachineDefinition(reader: ByteReader): MachineDefinition {
     name: reader.text(),
     version: reader.u32(),
     table: reader.text(),
+    ...(reader.u8() === 1 && { rollback: readRollback(reader) }),
+  };
+}
+
+function readRollback(reader: ByteReader): Rollback {
+  return {
+    withdrawn: readMany(reader, () => ({ release: reader.u32(), id: reader.text() })),
+    ignoredFields: readMany(reader, () => reader.text()),
   };
 }
 

@@ -99,7 +99,6 @@ export {
   writePrincipal,
   type UnsubscribeProposal,
   type UpgradeMachinesProposal,
-  readMany,
 } from './log-entries.js';
 export * from './members.js';
 export {
@@ -273,3 +272,6 @@ export {
   type UndecidedCall,
   type VerdictProposal,
 } from './faults.js';
+export type { Rollback } from './group-settings.js';
+export type { RollbackRequest, RollbackStep } from './rollbacks.js';
+export { readMany } from './read-many.js';

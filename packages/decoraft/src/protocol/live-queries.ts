@@ -2,7 +2,7 @@
  * Messages of live queries. A client opens one `live` stream, and changes its queries with `watch` requests.
  */
 import { ByteReader, ByteWriter } from '../base/index.js';
-import { readMany } from './log-entries.js';
+import { readMany } from './read-many.js';
 
 /** The largest encoded arguments of a live query. A node keeps them in memory. */
 export const MAX_LIVE_ARGUMENT_BYTES = 16_384;

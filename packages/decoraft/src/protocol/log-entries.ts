@@ -18,6 +18,7 @@ import {
 import type { MachineId, OperationId, SessionId, SubscriptionId } from './ids.js';
 import { readMessageSelection, type ResolveMessagesProposal, writeMessageSelection } from './messages.js';
 import { MAX_BATCH_CALLS } from './message-limits.js';
+import { readMany } from './read-many.js';
 import { readSplitProposal, type SplitProposal, writeSplitProposal } from './splits.js';
 
 /**
@@ -170,6 +171,11 @@ export interface UpgradeMachinesProposal {
   readonly onlyFirst: boolean;
   /** Machines that are not named stay unchanged. Versions never decrease. */
   readonly machines: readonly MachineDefinition[];
+  /**
+   * Set for a rollback and its undo, which a hold does not delay: the active release of each of {@link machines}, or 0.
+   * If any differs by the time of the entry, that has no effect.
+   */
+  readonly replaces?: readonly number[];
 }
 
 /**
@@ -313,6 +319,8 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
     case 'agree-machines':
       writer.u8(Number(proposal.onlyFirst)).u32(proposal.machines.length);
       for (const machine of proposal.machines) writeMachineDefinition(writer, machine);
+      writer.u8(proposal.replaces ? 1 : 0);
+      for (const release of proposal.replaces ?? []) writer.u32(release);
       return writer.finish();
     case 'hold-upgrades':
       return writer.u8(Number(proposal.isHeld)).finish();
@@ -395,11 +403,7 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
     case 'user-turns':
       return { kind, users: readMany(reader, () => reader.text()) };
     case 'agree-machines':
-      return {
-        kind,
-        onlyFirst: reader.u8() === 1,
-        machines: readMany(reader, () => readMachineDefinition(reader)),
-      };
+      return readUpgrade(reader);
     case 'hold-upgrades':
       return { kind, isHeld: reader.u8() === 1 };
     case 'resolve-messages':
@@ -420,6 +424,13 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
     default:
       return readSplitProposal(kind, reader);
   }
+}
+
+function readUpgrade(reader: ByteReader): UpgradeMachinesProposal {
+  const onlyFirst = reader.u8() === 1;
+  const machines = readMany(reader, () => readMachineDefinition(reader));
+  const replaces = reader.u8() === 1 && machines.map(() => reader.u32());
+  return { kind: 'agree-machines', onlyFirst, machines, ...(replaces && { replaces }) };
 }
 
 function readReport(reader: ByteReader): FaultReport {
@@ -502,16 +513,6 @@ export function readPositions(reader: ByteReader): readonly SubscriptionPosition
     subscription: reader.u53() as SubscriptionId,
     position: { index: reader.u53(), ordinal: reader.u32() },
   }));
-}
-
-/**
- * Reads a count and then the items. Allocates no memory in advance, so an invalid count only runs out of
- * bytes.
- */
-export function readMany<Item>(reader: ByteReader, readItem: () => Item): readonly Item[] {
-  const items: Item[] = [];
-  for (let left = reader.u32(); left > 0; left--) items.push(readItem());
-  return items;
 }
 
 /** An entry is this byte, the time, the leader's applied index, the seed, 0 or else 1 and a principal, and the proposal. */

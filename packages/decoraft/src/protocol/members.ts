@@ -1,5 +1,5 @@
 import { ByteReader, ByteWriter, DecoraftError } from '../base/index.js';
-import { readMany } from './log-entries.js';
+import { readMany } from './read-many.js';
 
 const MEMBERS_FORMAT = 2;
 

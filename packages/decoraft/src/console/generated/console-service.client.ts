@@ -3,6 +3,7 @@
 import { ServiceClient } from '../../client/index.js';
 import type { GroupFaults } from '../../protocol/faults.js';
 import type { MessageList, MessageSelection } from '../../protocol/messages.js';
+import type { RollbackRequest, RollbackStep } from '../../protocol/rollbacks.js';
 import type { ConsoleService } from '../console.service.js';
 import type { CommandRecord, MethodSample, NodeRecord, TimerList, VersionList } from '../records.js';
 import { TABLE } from './console-service.table.js';
@@ -91,6 +92,14 @@ export class ConsoleServiceClient extends ServiceClient {
    */
   versions(group: string): Promise<VersionList> {
     return this.unary('versions', [group]);
+  }
+
+  /**
+   * Switches machines back to an earlier release, or shows what that would do.
+   * @see {@link ConsoleService.rollBack}
+   */
+  rollBack(group: string, request: RollbackRequest): Promise<readonly RollbackStep[]> {
+    return this.unary('rollBack', [group, request]);
   }
 
   /**

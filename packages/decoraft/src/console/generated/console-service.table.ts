@@ -13,6 +13,7 @@ rpc messages(group: string, selection: MessageSelection): MessageList
 rpc resolveMessages(group: string, action: "retry" | "discard", selection: MessageSelection): void
 rpc faults(group: string): GroupFaults
 rpc versions(group: string): VersionList
+rpc rollBack(group: string, request: RollbackRequest): RollbackStep[]
 rpc promote(group: string, id: string): void
 rpc remove(group: string, id: string): void
 rpc transfer(group: string, id: string): void
@@ -30,7 +31,7 @@ type ErrorCode = "Behind" | "Cancelled" | "ClusterMismatch" | "CommandRejected" 
   "SubscriptionOverflow" | "Unauthenticated" | "Unavailable" | "Unimplemented"
 type FaultReport = { session?: number | undefined; args: string; method: string; user?: string | undefined;
   key?: string | undefined; argumentsHash?: number | undefined; cause: Resource | "crash"; limitMs: number;
-  stack: string; hasEndedProcess?: boolean }
+  hadShortLimit?: boolean; stack: string; hasEndedProcess?: boolean }
 type GroupFaults = { undecided: UndecidedCall | undefined; failed: ReportedCall[]; unreachable: string[] }
 type GroupRecord = { name: string; leader: string | undefined; term: number; commitIndex: number;
   members: MemberProgress[]; backupAgeMs: number | undefined; backupUrl: string | undefined;
@@ -50,13 +51,17 @@ type MethodSample = { atMs: number; methods: MethodRecord[] }
 type NodeRecord = { id: string; groups: GroupRecord[]; placesGroups?: boolean }
 type ReportedCall = { session?: number | undefined; args: string; timeMs: number; index?: number | undefined;
   node?: string | undefined; method: string; user?: string | undefined; key?: string | undefined;
-  argumentsHash?: number | undefined; cause: Resource | "crash"; limitMs: number; stack: string;
-  hasEndedProcess?: boolean }
+  argumentsHash?: number | undefined; cause: Resource | "crash"; limitMs: number; hadShortLimit?: boolean;
+  stack: string; hasEndedProcess?: boolean }
 type Resource = "time" | "memory" | "stack"
+type RollbackRequest = { machines?: string[] | undefined; to?: number | "newest" | undefined;
+  isDryRun?: boolean | undefined }
+type RollbackStep = { machine: string; from: number; to: number; deployedAtMs: number; notes: string[];
+  refusal?: string | undefined }
 type TimerList = { count: number; nowMs: number; next: CallRecord[] }
 type UndecidedCall = { position: CallPosition; report: FaultReport | undefined; missingTerms: number[];
   silentMembers: string[]; waitedMs: number }
 type VersionList = { isHeld: boolean; machines: VersionRecord[] }
-type VersionRecord = { name: string; running: number | undefined; waiting: number | undefined;
-  blockedBy: string[] }
+type VersionRecord = { rolledBackFrom: number | undefined; name: string; running: number | undefined;
+  waiting: number | undefined; blockedBy: string[] }
 `;

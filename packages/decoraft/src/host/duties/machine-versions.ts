@@ -16,6 +16,7 @@ import {
   machineId,
 } from '../../protocol/index.js';
 import { serviceId } from '../../rpc/index.js';
+import { isWithdrawn } from '../../state-machine/index.js';
 import { getMemberIds } from '../common/members.js';
 import { chooseFirstVersions } from '../members/first-versions.js';
 import {
@@ -220,6 +221,10 @@ export class MachineUpgradeCoordinator implements Duty {
         `${call}: this call needs the new build of the machine, but ${reason}`,
       );
     if (machines.activations.isHeld) throw refuse('upgrades are held; call raft.releaseUpgrades() on a node');
+    if (isWithdrawn(machines.activations.of(machine)?.activated, machines.find(machine)!.newest.table))
+      throw refuse(
+        'an operator has rolled it back; deploy a newer release, or run `decoraft rollback --undo`',
+      );
     // A round in flight may have started without this machine.
     this.#used.add(machine);
     while (this.#used.has(machine)) await this.#startRound(node);

@@ -36,7 +36,11 @@ function readDefinitions(log: LogStore, replica: Replica): readonly MachineDefin
       if (kind !== 'normal' || data.length === 0) continue;
       const { proposal } = decodeTimestampedProposal(data);
       if (proposal.kind === 'hold-upgrades') ({ isHeld } = proposal);
-      if (proposal.kind !== 'agree-machines' || (proposal.onlyFirst ? !isNewGroup : isHeld)) continue;
+      if (
+        proposal.kind !== 'agree-machines' ||
+        (proposal.onlyFirst ? !isNewGroup : isHeld && !proposal.replaces)
+      )
+        continue;
       definitions.push(...proposal.machines);
       isNewGroup = false;
     }

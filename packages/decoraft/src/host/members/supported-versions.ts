@@ -6,7 +6,7 @@ import {
   type MachineId,
   type OperationTable,
 } from '../../protocol/index.js';
-import { mustRecordTypes, type Replica } from '../../state-machine/index.js';
+import { isWithdrawn, mustRecordTypes, type Replica } from '../../state-machine/index.js';
 import type { NodeView } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
 import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
@@ -63,6 +63,7 @@ export function getDueVersions(
     if (!replica.features.ownership.mayActivate(own)) return false;
     const activated = machines.activations.of(own.id)?.activated;
     if (!activated) return true;
+    if (isWithdrawn(activated, own.table)) return false;
     if (activated.version !== own.version) return own.version > activated.version;
     return activated.table !== getTableText(own.table).text;
   });

@@ -49,6 +49,11 @@ export class NodeSnapshots {
     return this.#options.scheduler.replayLength;
   }
 
+  /** See `SnapshotScheduler.requireCoverage`. */
+  get hasRequiredCoverage(): boolean {
+    return this.#options.scheduler.hasRequiredCoverage;
+  }
+
   get isTaking(): boolean {
     return this.#options.scheduler.isTaking;
   }

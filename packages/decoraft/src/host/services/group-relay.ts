@@ -77,6 +77,7 @@ export class GroupRelay {
         transfer,
         configure,
         endSessions,
+        GROUP_METHOD.rollBack,
         GROUP_METHOD.listMessages,
         GROUP_METHOD.resolveMessages,
         GROUP_METHOD.decideCall,

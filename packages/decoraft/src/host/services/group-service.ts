@@ -16,6 +16,7 @@ import { InitialLimitsProposer } from '../duties/initial-limits.js';
 import { MachineUpgradeCoordinator, type PendingUpgrade } from '../duties/machine-versions.js';
 import { completeMemberChanges, locateMembers } from '../duties/member-upkeep.js';
 import { handleMemberStatus, isNotified, RemovalCheck } from '../duties/removal.js';
+import { Rollbacks } from '../duties/rollbacks.js';
 import { SessionKeeper } from '../duties/session-keeper.js';
 import { SessionQuotas } from '../duties/session-quotas.js';
 import { SpaceQuota, type SpaceUsage } from '../duties/space-quota.js';
@@ -85,6 +86,7 @@ export class GroupService implements Service {
     const commands = new CommandService({ ...options, forwarder, upgrades, checks });
     const live = new LiveQueryService(host, this.#queries, admission);
     const removal = new RemovalCheck(host, service);
+    const rollbacks = new Rollbacks(host, service);
     duties.add(
       { leadershipChanged: () => sequencer.forgetAll() },
       commands,
@@ -98,6 +100,7 @@ export class GroupService implements Service {
       createDecisionDuty(host.group),
       { waits: (node) => groupWaits({ node, channels: ports.channels, admission }) },
       upgrades,
+      rollbacks,
       forwarder,
       locateMembers,
       removal,
@@ -167,6 +170,7 @@ export class GroupService implements Service {
       },
       { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },
       ...live.methods,
+      ...rollbacks.methods,
       ...new SplitService(host, this.#queries, admission).methods,
       ...listMessageMethods(host),
       ...new PeerService(host).methods,
@@ -200,11 +204,13 @@ export class GroupService implements Service {
       appliedIndex: node.replica.appliedIndex,
       lastIndex,
       members: listMembers(node.members, configuration),
-      machines: node.replica.machines.activations.listed.map(({ machine, name, version }) => ({
+      machines: node.replica.machines.activations.listed.map(({ machine, name, rollback, version }) => ({
         name,
         version,
         release: node.replica.machines.activations.of(machine)!.release,
+        rolledBackFrom: rollback?.withdrawn.at(-1)?.release,
       })),
+      isSwitchSaved: node.snapshots.hasRequiredCoverage,
       areUpgradesHeld: node.replica.machines.activations.isHeld,
       deadLetters: node.replica.messages.state.failed.count,
       hasFailedEntities: node.replica.entities.describeFailed().length > 0,

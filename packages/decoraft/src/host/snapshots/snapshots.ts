@@ -79,6 +79,10 @@ export class SnapshotScheduler {
     this.#requiredIndex = index;
   }
 
+  get hasRequiredCoverage(): boolean {
+    return getSnapshotIndex(this.#options.log) >= this.#requiredIndex;
+  }
+
   /**
    * Must be called after entries with a total size of `bytes` have been applied. Takes a snapshot if one is
    * due.

@@ -24,6 +24,8 @@ import {
   type MessageList,
   type MessageSelection,
   type ReportedCall,
+  type RollbackRequest,
+  type RollbackStep,
   writeMessageSelection,
 } from '../../protocol/index.js';
 import { type ChannelOptions, ChannelPool, decodeValue, encodeValue, serviceId } from '../../rpc/index.js';
@@ -136,6 +138,18 @@ export class ClusterAdmin {
     return this.#change(GROUP_METHOD.transfer, new ByteWriter().text(to).finish(), (survey) => {
       if (to !== '') assertCanLead(survey, to);
     });
+  }
+
+  /**
+   * Switches machines of this group back to an earlier release, at one entry and without a deployment. Each stays there
+   * until another of its releases is on all members. The parts of a split group follow a moment later.
+   *
+   * @returns One step for each selected machine; none if no machine has had a second release.
+   * @throws DecoraftError `NotFound` for an unknown machine; `InvalidArgument` with the `refusal` of a step, such as
+   *   after a migration; `SchemaMismatch` if a member lacks the release, or if its hooks refuse the state.
+   */
+  async rollBack(request: RollbackRequest = {}): Promise<readonly RollbackStep[]> {
+    return decodeValue(await this.#callLeader(GROUP_METHOD.rollBack, encodeValue(request))) as RollbackStep[];
   }
 
   /** See `RaftService.holdUpgrades` and `releaseUpgrades`. */

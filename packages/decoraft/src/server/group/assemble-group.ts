@@ -157,6 +157,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
       });
     },
     closeState: () => replica.close(),
+    assertRunnable: (definition) => replica.upgrades.assertRunnable(definition),
   };
   const lifecycle = new GroupLifecycle({ ...options, ...common, links, steps });
   const rpc = new GroupService({

@@ -19,11 +19,12 @@ import {
   type GroupMeters,
   type HostPorts,
   type NodeIdentity,
+  prepareCatchUp,
+  prepareRepair,
   type RaftNode,
   type RaftNodeOptions,
-  SnapshotRepair,
 } from '../../host/index.js';
-import { groupServiceName } from '../../protocol/index.js';
+import { groupServiceName, type MachineDefinition } from '../../protocol/index.js';
 import { isRepairable, type NodeLog } from '../../storage/index.js';
 import { ClusterBootstrap } from './cluster-bootstrap.js';
 import { prepareStop } from './hand-over.js';
@@ -63,6 +64,8 @@ export const isClosed = (phase: GroupPhase): boolean => phase === 'closing' || p
 /** The advertised address of a node, and the nodes that its options name. */
 type NodeLocation = Pick<RaftNodeOptions, 'address' | 'peers'>;
 
+type Repair = () => Promise<void>;
+
 /** The steps run in this order; only a repair repeats one. An error or a close skips to the last one. */
 export interface LifecycleSteps {
   openLog(): Promise<NodeLog>;
@@ -73,6 +76,8 @@ export interface LifecycleSteps {
     inputs: NodeLocation & Pick<RaftNodeOptions, 'clusterId' | 'discovery' | 'onFatal'>,
   ): RaftNode;
   closeState(): void;
+  /** Throws if this build cannot run a machine. Only called for a repair. */
+  readonly assertRunnable: (definition: MachineDefinition) => void;
 }
 
 interface GroupLifecycleOptions extends Pick<RaftServiceOptions, 'id' | 'placed' | 'server'> {
@@ -229,19 +234,36 @@ export class GroupLifecycle implements GroupHost {
   async #runOrRepair(log: NodeLog, context: StartupContext): Promise<void> {
     try {
       await this.#run(log, context);
-    } catch (damage) {
-      if (!isRepairable(damage)) throw damage;
-      const { discovery, ports, service } = this;
-      const { peers } = this.#location;
-      const { signal } = this.#stopping;
-      const repair = await SnapshotRepair.prepare({ damage, discovery, log, peers, ports, service, signal });
+    } catch (thrown) {
+      const repair = await this.#findRepair(thrown, log, context);
+      if (!repair) throw thrown;
       void this.#runAfterRepair(log, context, repair);
     }
   }
 
-  async #runAfterRepair(log: NodeLog, context: StartupContext, repair: SnapshotRepair): Promise<void> {
+  /** Returns the function that copies the snapshot of another member, if that can overcome an error of the start. */
+  async #findRepair(
+    error: unknown,
+    log: NodeLog,
+    { clusterId }: StartupContext,
+  ): Promise<Repair | undefined> {
+    const { discovery, ports, service } = this;
+    const options = {
+      discovery,
+      log,
+      peers: this.#location.peers,
+      ports,
+      service,
+      signal: this.#stopping.signal,
+    };
+    if (isRepairable(error)) return prepareRepair(error, options);
+    if (getDetail(error, 'unrunnable') === undefined) return undefined;
+    return prepareCatchUp({ ...options, clusterId, assertRunnable: this.#options.steps.assertRunnable });
+  }
+
+  async #runAfterRepair(log: NodeLog, context: StartupContext, repair: Repair): Promise<void> {
     try {
-      await repair.run();
+      await repair();
       await this.#run(log, context);
     } catch (thrown) {
       if (hasCode(thrown, 'ClusterMismatch'))

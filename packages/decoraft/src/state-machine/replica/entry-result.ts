@@ -149,7 +149,7 @@ export interface MachineUpgraded {
   readonly to: number;
   /** The number of the release that runs from now on. */
   readonly release: number;
-  /** False for a new machine, and if only names, types or queries have changed. */
+  /** False for a new machine, and if a deployment has only changed names, types or queries. */
   readonly hasNewBehaviour: boolean;
 }
 

@@ -203,6 +203,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     });
     this.queries = new QueryRunner({ ...common, checker: this.checker, indexes, views, rows: this.rows });
     this.upgrades = new Upgrades(common);
+    this.sections.push(this.upgrades.history.section);
     machines.register(SEMANTICS_NAME, new Semantics());
   }
 
@@ -701,7 +702,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
         this.features.settingsChanged();
         return reply(EMPTY_OUTCOME);
       case 'agree-machines':
-        yield* this.upgrades.activate(proposal, index);
+        yield* this.upgrades.activate(proposal, index, this.#time);
         this.messages.wakeAll();
         return reply(EMPTY_OUTCOME);
       default: {

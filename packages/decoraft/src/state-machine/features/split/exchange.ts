@@ -37,7 +37,7 @@ export class SplitExchange {
     const own = machines.activations.all.filter(
       ({ machine }) => entities.stores.has(machine) || machine === SEMANTICS_MACHINE,
     );
-    return hash128(new TextEncoder().encode(own.map(({ table, version }) => `${version}${table}`).join()));
+    return hash128(new TextEncoder().encode(JSON.stringify(own)));
   }
 
   /** @returns The encoded result: a {@link Receipt} for a delivery. */

@@ -1,6 +1,7 @@
 import type { RowKey } from '../../../base/index.js';
 import {
   hashBehaviour,
+  type MachineDefinition,
   type MachineId,
   type SessionId,
   type SplitProposal,
@@ -66,11 +67,28 @@ export class Split extends SplitGroup implements Feature, Ownership {
   }
 
   mayActivate({ id, table, version }: RegisteredMachine): boolean {
-    const { behaviours } = this.#exchange.root;
+    const { behaviours, entities } = this.#exchange.root;
+    if (entities.some((definition) => definition.machine === id && this.#mustCopy(definition))) return false;
     if (!behaviours || behaviours.get(id) === hashBehaviour(version, table)) return true;
     // The next settings may be queued after an entity that needs this class. But a child that equals the root
     // must stay so: its hand-over may be in flight.
     return !this.isReady && behaviours.get(id) !== this.#replica.machines.activations.of(id)?.behaviour;
+  }
+
+  /** Returns the definitions of the root to which this descendant has yet to switch, because of a rollback. */
+  listDefinitionsToCopy(): readonly MachineDefinition[] {
+    const { activations } = this.#replica.machines;
+    // The first entry of a new group would replace them.
+    if (activations.semanticsVersion === undefined) return [];
+    return this.#exchange.root.entities.filter((definition) => {
+      const own = activations.of(definition.machine)?.activated;
+      if (!this.#mustCopy(definition) || (own && own.version > definition.version)) return false;
+      return JSON.stringify(own) !== JSON.stringify(definition);
+    });
+  }
+
+  #mustCopy({ machine, rollback }: MachineDefinition): boolean {
+    return (rollback ?? this.#replica.machines.activations.of(machine)?.activated.rollback) !== undefined;
   }
 
   sessionOpened(session: Session): void {

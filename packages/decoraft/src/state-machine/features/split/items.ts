@@ -48,6 +48,8 @@ export interface Settings {
   readonly areUpgradesHeld: boolean;
   /** The machines that are not entities. They stay in the root, and receive messages there. */
   readonly singles: readonly MachineDefinition[];
+  /** The other machines. A descendant copies such a definition if that or its own has the mark of a rollback. */
+  readonly entities: readonly MachineDefinition[];
   /** See `hashBehaviour`. No descendant activates other code, which may need newer {@link singles}. */
   readonly behaviours: readonly (readonly [machine: MachineId, hash: number])[];
   /** The prefixes of the events that named subscriptions take, and whether one of them refuses when full. */

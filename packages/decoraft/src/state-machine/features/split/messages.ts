@@ -58,8 +58,11 @@ export class MessageRouter {
     const { machines, messages } = this.#replica;
     const { args, machine } = message;
     // Groups upgrade one by one. Within a release, tables only grow.
-    const mayBeOlder = (machines.activations.of(machine)?.release ?? 0) <= release;
-    if (mayBeOlder && this.#check(message) !== args)
+    const own = machines.activations.of(machine);
+    const mayBeOlder = (own?.release ?? 0) <= release;
+    // Such a release never arrives. Its message must become a dead letter, and not block the queue.
+    const isWithdrawn = own?.activated.rollback?.withdrawn.some((each) => each.release === release);
+    if (mayBeOlder && !isWithdrawn && this.#check(message) !== args)
       return `the sender's build of the machine ${machines.findName(machine) ?? `with ID ${machine}`}`;
     return messages.capacity.isFullFor(from) ? 'its pending messages to run' : undefined;
   }

@@ -2,6 +2,7 @@ import { areEqualBytes, ByteReader, ByteWriter } from '../../../base/index.js';
 import {
   type EventPosition,
   isSystemMachine,
+  type MachineDefinition,
   type MachineId,
   readMany,
   type SessionId,
@@ -35,6 +36,8 @@ export class RootState implements EventSink {
   #events: ReadonlyMap<string, boolean> = new Map();
   /** In a descendant: see {@link Settings.singles}. */
   singles: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
+  /** In a descendant: see {@link Settings.entities}. */
+  entities: readonly MachineDefinition[] = [];
   /** In a descendant: see {@link Settings.behaviours}. */
   behaviours: ReadonlyMap<MachineId, number> | undefined;
 
@@ -52,6 +55,7 @@ export class RootState implements EventSink {
     const settings =
       this.#split.isChild && this.#split.state.settings.length > 0 ? this.#readSettings() : undefined;
     this.#events = new Map(settings?.events);
+    this.entities = settings?.entities ?? [];
     this.behaviours = settings && new Map(settings.behaviours);
     this.singles = new Map(settings?.singles.map((one) => [one.machine, toActivatedOperations(one)]));
   }
@@ -67,6 +71,7 @@ export class RootState implements EventSink {
       singles: activations.all
         .filter(({ machine }) => !entities.stores.has(machine) && !isSystemMachine(machine))
         .map(({ machine, name, table, version }) => ({ machine, name, version, table })),
+      entities: activations.all.filter(({ machine }) => entities.stores.has(machine)),
       behaviours: activations.all.map(({ machine }) => [machine, activations.of(machine)!.behaviour]),
       events: named?.listEvents() ?? [],
     } satisfies Settings);

@@ -5,6 +5,7 @@ import {
   type MachineDefinition,
   type MachineId,
   type OperationTable,
+  type Rollback,
   SEMANTICS_MACHINE,
 } from '../../../protocol/index.js';
 import type { MachineTimerScheduler } from '../timer-scheduler.js';
@@ -93,4 +94,13 @@ export function getPendingFields(
 ): readonly string[] {
   const activated = table?.fields && listFields(table);
   return activated ? fields.filter((name) => !activated.includes(name)) : [];
+}
+
+/** Returns the definition of a table with this mark, without the fields that the table has. Drops an empty mark. */
+export function markRollback(table: ActivatedOperations, mark: Rollback): MachineDefinition {
+  const { rollback: _earlier, ...definition } = table.activated;
+  const { withdrawn } = mark;
+  const ignoredFields = mark.ignoredFields.filter((field) => !listFields(table).includes(field));
+  const isEmpty = withdrawn.length === 0 && ignoredFields.length === 0;
+  return isEmpty ? definition : { ...definition, rollback: { withdrawn, ignoredFields } };
 }

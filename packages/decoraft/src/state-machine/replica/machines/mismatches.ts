@@ -75,7 +75,10 @@ function findMissingMember(
   return difference && `which takes other arguments in this build: ${describeDifference(difference)}`;
 }
 
-/** Returns the error of a build in which no class can run a table. `data.changed` lists the changed parts. */
+/**
+ * Returns the error of a build in which no class can run a table. `data.unrunnable` names the machine, and
+ * `data.changed` lists the changed parts.
+ */
 export function createMissingCodeError(table: ActivatedOperations, newest: RegisteredMachine): DecoraftError {
   const { version } = table.activated;
   if (newest.id === SEMANTICS_MACHINE) {
@@ -94,7 +97,15 @@ export function createMissingCodeError(table: ActivatedOperations, newest: Regis
     changed.length > 0 &&
       `with other code than ${machine} has in this build (changed: ${changed.join(', ')})`,
   ];
-  return createMismatch(table, problems.filter(Boolean).join(', and '), { changed });
+  const problem = problems.filter(Boolean).join(', and ');
+  const data = { changed, unrunnable: table.name };
+  const ownRelease = newest.table.code?.release ?? Infinity;
+  if (version !== newest.version || ownRelease >= table.release) return createMismatch(table, problem, data);
+  const message =
+    `the log contains release ${table.release} of machine ${table.name} ${problem}, and this build ends at release ` +
+    `${ownRelease}; to go back, run \`npx decoraft rollback --force\` while other nodes have the newer build, and ` +
+    'then start this node again. If no majority is running, first start the build that the group last ran';
+  return new DecoraftError('SchemaMismatch', message, { data: { ...data, code: table.code?.id } });
 }
 
 export function createMismatch(

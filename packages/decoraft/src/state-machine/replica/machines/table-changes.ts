@@ -35,7 +35,8 @@ export function describeUpgrade(
     from: before?.activated.version,
     to: after.activated.version,
     release: after.release,
-    hasNewBehaviour: before !== undefined && before.behaviour !== after.behaviour,
+    hasNewBehaviour:
+      before !== undefined && (before.behaviour !== after.behaviour || before.release > after.release),
   };
 }
 
@@ -45,6 +46,8 @@ export function describeUpgrade(
  * contracts with it. Nor can a new index, whose build begins then.
  */
 export function canWaitForUse(activated: ActivatedOperations, own: RegisteredMachine): boolean {
+  // A correction must end a rollback, even if it has the code that already runs.
+  if (activated.activated.rollback?.withdrawn.length) return false;
   if (activated.fields?.join() !== own.table.fields?.join()) return false;
   const added = findChangedParts(own.table.code?.fingerprint, activated.code?.fingerprint);
   if (added.some((part) => part.startsWith(INDEX_PART))) return false;

@@ -13,8 +13,9 @@ import type { PausableWork } from '../pausable.js';
 import type { Features } from '../seams.js';
 import type { TableStores } from '../tables/table-stores.js';
 import type { MachineRegistry } from './machine-registry.js';
-import { toActivatedOperations } from './machine-versions.js';
+import { markRollback, toActivatedOperations } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
+import { isWithdrawn, ReleaseHistory } from './release-history.js';
 import { canWaitForUse, describeUpgrade } from './table-changes.js';
 
 export interface UpgradesOptions {
@@ -29,6 +30,7 @@ export interface UpgradesOptions {
 
 /** Switches machines to the versions that entries activate, with the same result on every replica. */
 export class Upgrades {
+  readonly history = new ReleaseHistory();
   readonly #options: UpgradesOptions;
   readonly #machines: MachineRegistry;
   /** The last table of each machine whose migration has had a fault, as far as this process has applied the log. */
@@ -84,24 +86,45 @@ export class Upgrades {
    * Upgrades machines one after the other. If one fails, it keeps its version and the others continue. Ends the
    * subscriptions whose clients would not understand the new events.
    */
-  *activate(proposal: UpgradeMachinesProposal, index: number): PausableWork {
+  *activate(proposal: UpgradeMachinesProposal, index: number, timeMs: number): PausableWork {
     const { calls, effects, features, live, subscriptions } = this.#options;
     const tables = proposal.machines.flatMap(({ machine }) => this.#machines.activations.of(machine) ?? []);
     for (const definition of this.#getApplicable(proposal)) {
       effects.addEffects([yield* calls.step(() => this.#switch(definition, index))]);
       live.invalidateAll();
     }
-    for (const before of tables) effects.addNotices(subscriptions.endMismatched(before));
+    for (const before of tables) {
+      effects.addNotices(subscriptions.endMismatched(before));
+      const after = this.#machines.activations.of(before.activated.machine)!;
+      if (!proposal.replaces) this.history.add(before, after, timeMs);
+    }
     features.settingsChanged();
   }
 
   /** Returns the versions that still apply: a newer proposal may have overtaken this one. */
-  #getApplicable({ machines, onlyFirst }: UpgradeMachinesProposal): readonly MachineDefinition[] {
+  #getApplicable({ machines, onlyFirst, replaces }: UpgradeMachinesProposal): readonly MachineDefinition[] {
     const { activations } = this.#machines;
-    if (onlyFirst ? activations.semanticsVersion !== undefined : activations.isHeld) return [];
-    return machines.filter(
+    const current = machines.filter(
       ({ machine, version }) => (activations.of(machine)?.activated.version ?? 0) <= version,
     );
+    if (replaces) {
+      const isExpected = machines.every(
+        ({ machine }, at) => (activations.of(machine)?.release ?? 0) === replaces[at],
+      );
+      return isExpected ? current : [];
+    }
+    if (onlyFirst ? activations.semanticsVersion !== undefined : activations.isHeld) return [];
+    return current.flatMap((definition) => this.#carryRollback(definition) ?? []);
+  }
+
+  /** Adds the part of the active mark that outlasts a deployment. Returns `undefined` for a withdrawn release. */
+  #carryRollback(definition: MachineDefinition): MachineDefinition | undefined {
+    const active = this.#machines.activations.of(definition.machine);
+    const mark = active?.activated.rollback;
+    if (!mark) return definition;
+    const table = toActivatedOperations(definition);
+    if (isWithdrawn(active.activated, table)) return undefined;
+    return markRollback(table, table.release === active.release ? mark : { ...mark, withdrawn: [] });
   }
 
   #switch(definition: MachineDefinition, index: number): MachineUpgraded | MigrationFailed {

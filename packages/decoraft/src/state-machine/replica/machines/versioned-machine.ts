@@ -10,7 +10,12 @@ import { hasTables, type MachineId, type OperationTable } from '../../../protoco
 import { callRestoredHook, decodeMachineState, restoreMachineState } from '../../state/machine-state.js';
 import { initialRows } from '../../state/table-fields.js';
 import { type ClassDefinition, constructAsRecorded, getDefinition, type MachineClass } from './definition.js';
-import { type ActivatedOperations, getPendingFields, type RunnableVersion } from './machine-versions.js';
+import {
+  type ActivatedOperations,
+  getPendingFields,
+  listFields,
+  type RunnableVersion,
+} from './machine-versions.js';
 import { createStep, takeState } from './migration.js';
 import {
   createMismatch,
@@ -84,11 +89,14 @@ export class VersionedMachine {
    * @throws DecoraftError `SchemaMismatch`, also if the later switch to the newest class would lose data.
    */
   select(table: ActivatedOperations): RunnableVersion {
+    const { ignoredFields = [] } = table.activated.rollback ?? {};
     const isNewer = table.activated.version > this.newest.version;
     for (const type of isNewer ? [] : this.#listClasses(table.code?.id)) {
       if (!hasBehaviour(getDefinition(type).table, table)) continue;
       const runnable = this.#instantiate(type, table);
       if (findMismatch(runnable, table) !== undefined) continue;
+      // Such a field would be pending in this class, which resets its stored value. A class without it keeps that.
+      if (listFields(runnable.table).some((field) => ignoredFields.includes(field))) continue;
       const lost = findLostData(table, this.getMigrations(runnable.table, this.newest), this.newest);
       if (lost !== undefined) throw createMismatch(table, lost);
       return runnable;

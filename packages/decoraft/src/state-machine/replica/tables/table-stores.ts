@@ -139,8 +139,10 @@ export class TableStores {
 
   /** Empties the tables of an instance that a command has destroyed. */
   destroy(machine: RegisteredMachine): void {
-    if (machine.tables.length === 0) return;
-    const draft = new Draft(this.getStore(machine.id), machine);
+    // After a rollback, an instance may have tables that its class lacks.
+    const store = this.#stores.find(({ id }) => id === machine.id);
+    if (!store) return;
+    const draft = new Draft(store, machine);
     if (draft.heads.size === 0) return;
     for (const name of draft.heads.keys()) draft.removeHead(name);
     draft.save();

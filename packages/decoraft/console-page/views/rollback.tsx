@@ -1,0 +1,58 @@
+import { useState } from 'preact/hooks';
+import type { RollbackStep } from '../../src/protocol/index.js';
+import { Dialog } from '../components.js';
+import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
+import { usePoll } from '../hooks.js';
+
+interface RollbackProps extends Pick<ViewProps, 'cluster' | 'service'> {
+  readonly isUndo: boolean;
+}
+
+/** Switches the machines of the group's last deployment back, or forward again. */
+export function RollbackButton(props: RollbackProps) {
+  const [isOpen, setIsOpen] = useState(false);
+  return (
+    <>
+      <button onClick={() => setIsOpen(true)}>{props.isUndo ? 'Undo rollback…' : 'Roll back…'}</button>
+      {isOpen && <RollbackDialog {...props} onClose={() => setIsOpen(false)} />}
+    </>
+  );
+}
+
+function RollbackDialog({
+  cluster,
+  isUndo,
+  onClose,
+  service,
+}: RollbackProps & { readonly onClose: () => void }) {
+  const { groupName } = cluster;
+  const to = isUndo ? 'newest' : undefined;
+  const { error, value: steps } = usePoll(() => service.rollBack(groupName, { to, isDryRun: true }), []);
+  const machines = steps?.filter((step) => step.from !== step.to).map(({ machine }) => machine) ?? [];
+  const isPossible = machines.length > 0 && steps?.every(({ refusal }) => refusal === undefined);
+  const confirm = async (): Promise<void> => {
+    await service.with({ timeoutMs: CHANGE_TIMEOUT_MS }).rollBack(groupName, { machines, to });
+  };
+  return (
+    <Dialog
+      title={isUndo ? `Undo the rollback of ${groupName}?` : `Roll ${groupName} back?`}
+      onClose={onClose}
+      {...(isPossible && { action: [isUndo ? 'Undo' : 'Roll back', confirm] })}
+    >
+      {error && <p class="bad">{error.message}</p>}
+      {steps?.length === 0 && <p>No machine has another release to switch to.</p>}
+      {steps?.map(renderStep)}
+      {isPossible && <p>Stored data, services and other groups stay as they are.</p>}
+    </Dialog>
+  );
+}
+
+function renderStep({ from, machine, notes, refusal, to }: RollbackStep) {
+  if (refusal !== undefined) return <p class="bad">{refusal}</p>;
+  return (
+    <p>
+      <code>{machine}</code> {from === to ? 'already runs' : `switches from release ${from} to`} release {to}.{' '}
+      {notes.map((note) => `${note}. `)}
+    </p>
+  );
+}

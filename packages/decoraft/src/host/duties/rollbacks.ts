@@ -1,0 +1,164 @@
+/** The leader's part of a rollback. `state-machine/features/rollback/plan.ts` has the overview. */
+import {
+  createRefusal,
+  DecoraftError,
+  getErrorMessage,
+  getErrorMessageWithoutCode,
+  hasCode,
+  NO_BYTES,
+  type Wait,
+} from '../../base/index.js';
+import {
+  encodeProposal,
+  getNodeName,
+  GROUP_METHOD,
+  type MachineDefinition,
+  type RollbackRequest,
+} from '../../protocol/index.js';
+import { type CallContext, type Caller, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
+import { planRollback, toActivatedOperations } from '../../state-machine/index.js';
+import { getMemberIds } from '../common/members.js';
+import { getLeaderNode, getStartedNode, type GroupHost } from '../node/group-host.js';
+import type { RaftNode } from '../node/raft-node.js';
+import { callPeer } from '../peers/call-peer.js';
+import type { ActiveMachines } from '../snapshots/catch-up.js';
+import type { Duty } from './duty.js';
+
+/** A member that is down delays a rollback by at most this time. */
+const CHECK_TIMEOUT_MS = 500;
+
+/** Switches machines to the releases that an operator has chosen, or that the root of a split group runs. */
+export class Rollbacks implements Duty {
+  readonly methods: readonly Method[] = [
+    { kind: 'unary', name: GROUP_METHOD.rollBack, handle: (payload, call) => this.#rollBack(payload, call) },
+    { kind: 'unary', name: GROUP_METHOD.checkMachines, handle: (payload) => this.#checkMachines(payload) },
+    { kind: 'unary', name: GROUP_METHOD.activeMachines, handle: () => this.#listActive() },
+  ];
+  readonly #host: GroupHost;
+  readonly #service: number;
+  #isFollowing = false;
+  /** The reason why the last attempt to follow the root has failed. */
+  #obstacle: string | undefined;
+  /** See `SplitState.settingsIndex`. */
+  #seenSettingsIndex = 0;
+
+  constructor(host: GroupHost, service: number) {
+    this.#host = host;
+    this.#service = service;
+  }
+
+  /** Follows the root as soon as its settings have arrived. {@link maintain} repeats an attempt that has failed. */
+  applied(): void {
+    const node = this.#host.servingNode;
+    if (!node || node.replica.split.state.settingsIndex === this.#seenSettingsIndex) return;
+    this.#seenSettingsIndex = node.replica.split.state.settingsIndex;
+    this.#host.ports.soon(() => this.maintain(node));
+  }
+
+  maintain(node: RaftNode): void {
+    const definitions = node.isLeader ? node.replica.split.listDefinitionsToCopy() : [];
+    if (definitions.length === 0) this.#obstacle = undefined;
+    if (definitions.length === 0 || this.#isFollowing) return;
+    this.#isFollowing = true;
+    void this.#switch(node, definitions)
+      .catch((thrown: unknown) => (this.#obstacle = getErrorMessage(thrown)))
+      .finally(() => (this.#isFollowing = false));
+  }
+
+  waits(): readonly Wait[] {
+    const details = this.#obstacle;
+    return details === undefined ? [] : [{ what: 'its switch to the releases of its root group', details }];
+  }
+
+  async #rollBack(payload: Uint8Array, { caller }: CallContext): Promise<Uint8Array> {
+    const node = getLeaderNode(this.#host);
+    const request = readRequest(payload);
+    await node.reads.linearize();
+    const { split } = node.replica;
+    if (split.isChild) throw split.createRootError('roll back');
+    const planned = planRollback(node.replica, request);
+    const steps = planned.map(({ step }) => step);
+    if (request.isDryRun) return encodeValue(steps);
+
+    const refusal = steps.find((step) => step.refusal !== undefined)?.refusal;
+    if (refusal !== undefined) throw new DecoraftError('InvalidArgument', refusal);
+    const due = planned.filter(({ step }) => step.from !== step.to);
+    const definitions = due.map(({ definition }) => definition);
+    if (due.length > 0) await this.#switch(node, definitions, caller);
+    for (const { step } of due) {
+      const message = `an operator has switched machine ${step.machine} from release ${step.from} to ${step.to}`;
+      this.#host.ports.logger.log('warn', message, { principal: caller?.principal.id });
+    }
+    return encodeValue(steps);
+  }
+
+  /** @throws DecoraftError `SchemaMismatch` if a member lacks the code, or the code refuses the state. */
+  async #switch(node: RaftNode, machines: readonly MachineDefinition[], caller?: Caller): Promise<void> {
+    const { activations } = node.replica.machines;
+    const replaces = machines.map(({ machine }) => activations.of(machine)?.release ?? 0);
+    // A member that is down has run the active release, and so has the earlier ones. It may lack a later one.
+    const needsAll = machines.some((each, at) => toActivatedOperations(each).release > replaces[at]!);
+    const members = getMemberIds(node.status().configuration);
+    await Promise.all(members.map((id) => this.#checkMember(node, id, encodeValue(machines), needsAll)));
+
+    const proposal = encodeProposal({ kind: 'agree-machines', onlyFirst: false, machines, replaces });
+    const { effects = [] } = await node.proposer.proposeStamped(proposal, caller);
+    const failed = effects.find((effect) => effect.kind === 'migration-failed');
+    if (failed) {
+      const problem = `${failed.machine} keeps its release, because the other one refuses its state`;
+      throw new DecoraftError('SchemaMismatch', `${problem}: ${failed.message}; deploy a corrected release`);
+    }
+    if (!effects.some(({ kind }) => kind === 'machine-agreed'))
+      throw createRefusal(
+        'SchemaMismatch',
+        'the group has just switched to another release; check it, and retry',
+      );
+  }
+
+  async #checkMember(node: RaftNode, id: string, payload: Uint8Array, mustRespond: boolean): Promise<void> {
+    const address = node.members.findAddress(id) ?? '';
+    const method = GROUP_METHOD.checkMachines;
+    const call = { address, service: this.#service, method, payload, timeoutMs: CHECK_TIMEOUT_MS };
+    try {
+      if (id === node.id) this.#checkMachines(payload);
+      else await callPeer(this.#host.ports, call);
+    } catch (thrown) {
+      const name = getNodeName(id);
+      if (hasCode(thrown, 'SchemaMismatch'))
+        throw createRefusal('SchemaMismatch', `node ${name} ${getErrorMessageWithoutCode(thrown)}`);
+      if (mustRespond)
+        throw createRefusal('Unavailable', `node ${name} did not confirm that it has the release; start it`);
+    }
+  }
+
+  #checkMachines(payload: Uint8Array): Uint8Array {
+    const { upgrades } = getStartedNode(this.#host).replica;
+    for (const definition of decodeValue(payload) as readonly MachineDefinition[]) {
+      try {
+        upgrades.assertRunnable(definition);
+      } catch (cause) {
+        const { code, name, release } = toActivatedOperations(definition);
+        const remedy = `deploy a build that has it; \`npx decoraft release --from ${code?.id}\` adds it to a project`;
+        throw new DecoraftError('SchemaMismatch', `cannot run release ${release} of ${name}; ${remedy}`, {
+          cause,
+        });
+      }
+    }
+    return NO_BYTES;
+  }
+
+  #listActive(): Uint8Array {
+    const { machines, visibleIndex } = getStartedNode(this.#host).replica;
+    return encodeValue({ index: visibleIndex, machines: machines.activations.all } satisfies ActiveMachines);
+  }
+}
+
+function readRequest(payload: Uint8Array): RollbackRequest {
+  const request = Object(decodeValue(payload)) as RollbackRequest;
+  const { machines = [], to = 'newest' } = request;
+  if (!Array.isArray(machines) || machines.some((name) => typeof name !== 'string'))
+    throw new DecoraftError('InvalidArgument', 'machines must be an array of registered names');
+  if (to !== 'newest' && !Number.isInteger(to))
+    throw new DecoraftError('InvalidArgument', `to must be the number of a release or 'newest', got ${to}`);
+  return request;
+}

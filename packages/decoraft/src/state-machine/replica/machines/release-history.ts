@@ -1,0 +1,77 @@
+import { ByteReader, ByteWriter } from '../../../base/index.js';
+import {
+  isSystemMachine,
+  type MachineDefinition,
+  type MachineId,
+  readMachineDefinition,
+  readMany,
+  writeMachineDefinition,
+} from '../../../protocol/index.js';
+import type { Section } from '../snapshot/sections.js';
+import { type ActivatedOperations, toActivatedOperations } from './machine-versions.js';
+
+/** For each machine. Every snapshot contains their tables. A change needs a new `SEMANTICS_VERSION`. */
+const MAX_RELEASES = 4;
+
+export interface DeployedRelease {
+  readonly table: ActivatedOperations;
+  /** The log time of the switch to it, which is equal for all machines of one deployment; 0 if unknown. */
+  readonly timeMs: number;
+}
+
+/** The last releases that the group has run, so that an operator can return to one. Replicated. */
+export class ReleaseHistory {
+  readonly section: Section = {
+    name: 'releases',
+    save: () => (this.#releases.length > 0 ? { head: encodeReleases(this.#releases) } : undefined),
+    decode: (data) => {
+      const releases = data ? decodeReleases(data.head) : [];
+      return () => (this.#releases = releases);
+    },
+    convertForRestore: (head) => head,
+  };
+  #releases: readonly DeployedRelease[] = [];
+
+  /** The oldest first. Empty until the machine's second release. The last is active, unless it was rolled back. */
+  list(machine: MachineId): readonly DeployedRelease[] {
+    return this.#releases.filter(({ table }) => table.activated.machine === machine);
+  }
+
+  /** Must be called when the group has switched to the build of its members. */
+  add(before: ActivatedOperations, after: ActivatedOperations, timeMs: number): void {
+    const { machine } = after.activated;
+    if (before.release === after.release || isSystemMachine(machine)) return;
+    const own = this.list(machine);
+    const activeAt = own.findLastIndex(({ table }) => table.release === before.release);
+    // The releases after the active one were rolled back. The next rollback must not return to them.
+    const kept = [
+      ...own.filter((_, at) => at < activeAt),
+      { table: before, timeMs: own[activeAt]?.timeMs ?? 0 },
+      { table: after, timeMs },
+    ];
+    this.#releases = [...this.#releases.filter((each) => !own.includes(each)), ...kept.slice(-MAX_RELEASES)];
+  }
+}
+
+/** Whether an operator has rolled this code back, so that the group must not switch to it by itself. */
+export function isWithdrawn(
+  active: MachineDefinition | undefined,
+  { code }: Pick<ActivatedOperations, 'code'>,
+): boolean {
+  const withdrawn = active?.rollback?.withdrawn ?? [];
+  return withdrawn.some(({ id, release }) => id === code?.id && release === code.release);
+}
+
+function encodeReleases(releases: readonly DeployedRelease[]): Uint8Array {
+  const writer = new ByteWriter().u32(releases.length);
+  for (const { table, timeMs } of releases) writeMachineDefinition(writer.f64(timeMs), table.activated);
+  return writer.finish();
+}
+
+function decodeReleases(bytes: Uint8Array): readonly DeployedRelease[] {
+  const reader = new ByteReader(bytes);
+  return readMany(reader, () => ({
+    timeMs: reader.f64(),
+    table: toActivatedOperations(readMachineDefinition(reader)),
+  }));
+}
