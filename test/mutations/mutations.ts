@@ -10,6 +10,7 @@ import { LOG } from './list/log.js';
 import { MEMBERSHIP } from './list/membership.js';
 import { PLACEMENT } from './list/placement.js';
 import { READS } from './list/reads.js';
+import { ROLLBACKS } from './list/rollbacks.js';
 import { SIMULATOR } from './list/simulator.js';
 import { SNAPSHOTS } from './list/snapshots.js';
 import { SPLITS } from './list/splits.js';
@@ -26,6 +27,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...MEMBERSHIP,
   ...PLACEMENT,
   ...SPLITS,
+  ...ROLLBACKS,
   ...TABLES,
   ...ACCEPTED_WORK,
   ...USERS,

@@ -73,6 +73,20 @@ it('reaches the parts of a split group while a member is down', async () => {
   expect(await runAll('sell')).toEqual([3, 3, 3]);
 });
 
+it('keeps a message that only the bad release could run as a dead letter, also between parts', async () => {
+  const { chat, cluster, rollBack } = await start(BadTill);
+  await cluster.split();
+  const sender = call(chat, 'tills', MOVES);
+  await cluster.during(sender.run('sell'));
+  async function sendUntilRefused(): Promise<never> {
+    for (;;) await sender.run('passTip', STAYS);
+  }
+  const sending = sendUntilRefused().catch(() => undefined);
+  await rollBack();
+  await cluster.during(sending);
+  await cluster.until('a message has failed', () => cluster.getReplica('chat').messages.status.failed > 0);
+});
+
 it('refuses after a migration, and names the way out', async () => {
   const { rollBack, runAll } = await start(MigratedTill);
   await expect(rollBack()).rejects.toThrow(/has been migrated since.*decoraft release.*decoraft restore/);
@@ -123,5 +137,5 @@ async function start(next: typeof Till) {
 
   await runAll('sell');
   await deploy(next);
-  return { admin, cluster, deploy, rollBack, runAll };
+  return { admin, chat, cluster, deploy, rollBack, runAll };
 }
