@@ -126,7 +126,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'state',
     'replica',
     'features/access features/keys features/entities features/rollback',
-    'features/checks features/named features/space features/split features/workflows',
+    'features/checks features/named features/repair features/space features/split features/workflows',
   ],
   host: ['common', 'peers', 'snapshots', 'members', 'containment', 'node', 'duties', 'services'],
   server: ['backup workflows', 'group', 'placement monitoring admin', 'node'],

@@ -86,6 +86,13 @@ export const GROUP_METHOD = {
   listFaults: 'list-faults',
   /** Unary, on the leader: takes a `CallDecision`. */
   decideCall: 'decide-call',
+  /** Unary, to the leader: a `repair` proposal. Returns a `RepairResponse`. */
+  repair: 'repair',
+  /**
+   * Unary, to the leader: with the byte 1, refuses commands for a moment, so that a repair can apply. 0 ends
+   * that.
+   */
+  holdCommands: 'hold-commands',
   /** Unary: a batch of queries with one consistency level. */
   query: 'query',
   /** Server stream, from any node: the results of live queries. See `live-queries.ts`. */

@@ -245,6 +245,7 @@ export {
   type ResolveMessagesProposal,
   writeMessageSelection,
 } from './messages.js';
+export type { RepairProposal, RepairResponse, RepairResult, RepairStatus, RowRepair } from './repairs.js';
 export * from './indexes.js';
 export * from './pages.js';
 export {

@@ -19,6 +19,7 @@ import type { MachineId, OperationId, SessionId, SubscriptionId } from './ids.js
 import { readMessageSelection, type ResolveMessagesProposal, writeMessageSelection } from './messages.js';
 import { MAX_BATCH_CALLS } from './message-limits.js';
 import { readMany } from './read-many.js';
+import { readRepair, type RepairProposal, writeRepair } from './repairs.js';
 import { readSplitProposal, type SplitProposal, writeSplitProposal } from './splits.js';
 
 /**
@@ -42,6 +43,7 @@ export type Proposal =
   | UpgradeMachinesProposal
   | HoldUpgradesProposal
   | ResolveMessagesProposal
+  | RepairProposal
   | ServiceReplyProposal
   | VerdictProposal
   | SplitProposal;
@@ -247,6 +249,7 @@ const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
   deliver: 17,
   delivered: 18,
   'resolve-messages': 19,
+  repair: 45,
   'user-turns': 20,
   'service-reply': 21,
   verdict: 22,
@@ -329,6 +332,8 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
         writer.u8(Number(proposal.action === 'retry')),
         proposal.selection,
       ).finish();
+    case 'repair':
+      return writeRepair(writer, proposal).finish();
     case 'service-reply':
       writeCalls(writer, [proposal.call]);
       return writer.finish();
@@ -412,6 +417,8 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
         action: reader.u8() === 1 ? 'retry' : 'discard',
         selection: readMessageSelection(reader),
       };
+    case 'repair':
+      return readRepair(reader);
     case 'service-reply':
       return { kind, call: readCalls(reader)[0]! };
     case 'verdict':

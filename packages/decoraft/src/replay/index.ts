@@ -8,6 +8,8 @@
  * - `sources.ts`: presents archives and data directories as histories.
  * - `choose-history.ts`: tells apart the clusters that share a backup.
  * - `replay.ts`: applies a history, and compares the state with the cluster's; uses `recorded-hashes.ts`.
+ * - `corrected-replay.ts`: runs a history through a release that was not active; `find-switch.ts` finds its
+ *   start.
  * - `cut.ts`: finds states of the parts of a split group that fit together; `relations.ts` reads them.
  * - `plan-restore.ts`: chooses the state and the new index of each group.
  * - `restore.ts`: writes a state as the first node of a new cluster.
@@ -16,7 +18,10 @@
  *
  * Not supported: stopping within an entry. No replica ever stores a state between two of its commands.
  */
+export type { DescribedCall, KeyDifference, OutputDifference } from '../state-machine/index.js';
 export { assertSnapshots } from './choose-history.js';
+export type { CandidateCode, CorrectedReplay, Span } from './corrected-replay.js';
+export { findSwitch, type MachineRelease } from './find-switch.js';
 export {
   assertComplete,
   type Chain,

@@ -1,3 +1,4 @@
+import { CorrectedReplay, type CorrectedReplayOptions } from './corrected-replay.js';
 import { findMachines, type NodeMachines } from './machines.js';
 import { Replay, type ReplayOptions } from './replay.js';
 import { restoreBackup, type RestoreOptions, type RestoreResult } from './restore.js';
@@ -9,6 +10,7 @@ import { restoreBackup, type RestoreOptions, type RestoreResult } from './restor
 export interface Program {
   /** Close each replay before the next one of its group: they share the instances. */
   openReplay(options: Omit<ReplayOptions, 'machines' | 'membership'>): Promise<Replay>;
+  openCorrectedReplay(options: CorrectedReplayOptions): Promise<CorrectedReplay>;
   restore(options: RestoreOptions): Promise<RestoreResult>;
 }
 
@@ -16,6 +18,7 @@ export function toProgram({ groups, machines, membership, placement }: NodeMachi
   const node = { groups, machines, membership, placement };
   return {
     openReplay: (options) => Replay.open({ ...options, ...findMachines(node, options.chain.group) }),
+    openCorrectedReplay: (options) => CorrectedReplay.open(node, options),
     restore: (options) => restoreBackup({ ...options, ...node }),
   };
 }

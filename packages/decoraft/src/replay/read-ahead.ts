@@ -7,8 +7,8 @@ import { type CallSupervisor, type LoggedResult, runAlone, type UserCall } from 
 import type { Chain } from './history.js';
 
 /** The time limit of the last calls of a chain. Generous, because the cluster's setting is not known here. */
-const LIMIT_MS = 10_000;
-const LARGE_LIMIT_MS = 100_000;
+export const LIMIT_MS = 10_000;
+export const LARGE_LIMIT_MS = 100_000;
 
 /**
  * Reads a chain ahead of its replay, because a verdict follows the call that it fails. The last entries of a chain may

@@ -125,6 +125,7 @@ export {
   type ClusterSurvey,
   type NodeReport,
 } from './admin/cluster-admin.js';
+export { RepairClient } from './admin/repair-client.js';
 export type { BackupOptions } from './backup/continuous-backup.js';
 export type { JoinOptions, JoinTarget } from './group/join-cluster.js';
 export {

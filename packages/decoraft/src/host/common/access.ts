@@ -28,6 +28,8 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   rollBack: ADMIN,
   configure: ADMIN,
   endSessions: ADMIN,
+  repair: ADMIN,
+  holdCommands: ADMIN,
   listMessages: ADMIN,
   resolveMessages: ADMIN,
   listFaults: ADMIN,

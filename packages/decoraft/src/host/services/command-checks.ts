@@ -15,6 +15,7 @@ import type { SessionKeeper } from '../duties/session-keeper.js';
 import type { SessionQuotas } from '../duties/session-quotas.js';
 import type { SpaceQuota } from '../duties/space-quota.js';
 import type { RaftNode } from '../node/raft-node.js';
+import type { RepairService } from './repair-service.js';
 import type { SessionSequencer } from './session-sequencer.js';
 
 /** Proposals that only the leader itself may make. */
@@ -31,6 +32,7 @@ const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
   'split',
   'deliver',
   'delivered',
+  'repair',
   'resolve-messages',
   'service-reply',
   'verdict',
@@ -78,11 +80,20 @@ interface Parts {
   readonly quotas: Pick<SessionQuotas, 'admit'>;
   readonly sessions: Pick<SessionKeeper, 'touch'>;
   readonly sequencer: SessionSequencer;
+  readonly repairs: Pick<RepairService, 'assertNotHeld'>;
 }
 
 export function listCommandChecks(parts: Parts): CommandChecks {
   return {
-    request: [checkDisk(parts), checkKind, checkOwnership, checkSession, checkBatchBytes, sampleSpace(parts)],
+    request: [
+      checkDisk(parts),
+      checkHold(parts),
+      checkKind,
+      checkOwnership,
+      checkSession,
+      checkBatchBytes,
+      sampleSpace(parts),
+    ],
     calls: [checkAccessAndArguments(parts), checkQuarantine(parts), checkSpace(parts)],
     append: [checkQuotas(parts), keepSessionAlive(parts), checkOrder(parts)],
   };
@@ -93,6 +104,10 @@ function checkDisk({ disk }: Parts): RequestCheck {
   return () => {
     if (disk.isFull) throw createRefusal('Unavailable', message);
   };
+}
+
+function checkHold({ repairs }: Parts): RequestCheck {
+  return () => repairs.assertNotHeld();
 }
 
 function checkKind({ proposal: { kind } }: CommandRequest): void {

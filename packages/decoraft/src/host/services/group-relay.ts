@@ -78,6 +78,8 @@ export class GroupRelay {
         configure,
         endSessions,
         GROUP_METHOD.rollBack,
+        GROUP_METHOD.repair,
+        GROUP_METHOD.holdCommands,
         GROUP_METHOD.listMessages,
         GROUP_METHOD.resolveMessages,
         GROUP_METHOD.decideCall,

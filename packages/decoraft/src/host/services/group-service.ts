@@ -36,6 +36,7 @@ import { listMessageMethods } from './message-service.js';
 import { decodeText, PeerService } from './peer-service.js';
 import { QueryService, type ReadCounts } from './query-service.js';
 import { RaftMessageService } from './raft-message-service.js';
+import { RepairService } from './repair-service.js';
 import { SessionSequencer } from './session-sequencer.js';
 import { SplitService } from './split-service.js';
 
@@ -82,7 +83,16 @@ export class GroupService implements Service {
     this.messages = new RaftMessageService(host);
     this.#queries = new QueryService(host, settings);
     const sequencer = new SessionSequencer();
-    const checks = listCommandChecks({ group: host.group, disk, space, quotas, sessions, sequencer });
+    const repairs = new RepairService(host);
+    const checks = listCommandChecks({
+      group: host.group,
+      disk,
+      space,
+      quotas,
+      sessions,
+      sequencer,
+      repairs,
+    });
     const commands = new CommandService({ ...options, forwarder, upgrades, checks });
     const live = new LiveQueryService(host, this.#queries, admission);
     const removal = new RemovalCheck(host, service);
@@ -169,6 +179,7 @@ export class GroupService implements Service {
           new ByteWriter(4).u32(await sessions.endSessions(decodeText(payload))).finish(),
       },
       { kind: 'unary', name: GROUP_METHOD.info, handle: () => encodeValue(this.#info()) },
+      ...repairs.methods,
       ...live.methods,
       ...rollbacks.methods,
       ...new SplitService(host, this.#queries, admission).methods,

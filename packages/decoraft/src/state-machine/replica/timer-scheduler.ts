@@ -114,6 +114,11 @@ export class MachineTimerScheduler implements TimerScheduler {
     return [...this.#added.slice(this.#cancelled?.size), ...this.#messages].map(({ args }) => args);
   }
 
+  /** The messages that the running command has sent. */
+  get messages(): readonly NewMessage[] {
+    return [...this.#messages];
+  }
+
   commit(): void {
     const { messages } = this.#group;
     for (const timer of this.#added) this.#own.add(timer);

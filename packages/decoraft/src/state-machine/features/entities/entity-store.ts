@@ -71,6 +71,8 @@ export interface EntityStoreOptions {
   readonly onFailed: (key: string, error: DecoraftError) => void;
   /** Calls `sessionEnded()` of an entity, which is to release everything at once. Returns whether it must run again. */
   readonly release: (key: string, session: EndedSession) => boolean;
+  /** Returns the index of the entry being applied. */
+  readonly getIndex: () => number;
   /** Returns the version that the group has activated. */
   readonly getVersion: () => number;
   /** Returns `hashBehaviour` of the code that the group has activated. */
@@ -194,8 +196,8 @@ export class EntityStore {
   }
 
   /** See `InstanceKeys.copy`. */
-  copy(key: string): RunnableVersion {
-    return this.#wakeLocally(new Entity(key, this.readRecord(key)));
+  copy(key: string, record = this.readRecord(key)): RunnableVersion {
+    return this.#wakeLocally(new Entity(key, record));
   }
 
   /** Returns an entity with hooks as it would wake, so that its derived fields are equal on all replicas. */
@@ -265,6 +267,7 @@ export class EntityStore {
     if (!entity.hasHooks) entity.state = undefined;
     header.failedBehaviour = 0;
     header.hadFault = false;
+    header.changedAt = this.#options.getIndex();
     if (session !== undefined && !header.sessions.includes(session))
       header.sessions = [...header.sessions, session];
     entity.footprint.addArguments(argumentBytes);
@@ -355,7 +358,7 @@ export class EntityStore {
       const due = this.load(key).header.timers.filter(({ dueMs }) => dueMs <= timeMs);
       for (const timer of due.toSorted((one, other) => one.dueMs - other.dueMs).slice(0, left)) {
         left -= 1;
-        if (this.#takeTimer(this.load(key), timer.id)) yield { ...timer, machine, key };
+        if (this.takeTimer(this.load(key), timer.id)) yield { ...timer, machine, key };
       }
     }
     this.#rows.listDue(timeMs, 1);
@@ -550,11 +553,13 @@ export class EntityStore {
     this.#counts.set(version, (this.#counts.get(version) ?? 0) + change);
   }
 
-  #takeTimer(entity: Entity, id: Timer['id']): boolean {
+  /** Removes a timer that is about to fire. Returns false if it was cancelled. */
+  takeTimer(entity: Entity, id: Timer['id']): boolean {
     const { id: machine } = this.machine;
     if (!entity.find(machine, id)) return false;
     this.prepareChange(entity);
     entity.cancel(machine, id);
+    entity.header.changedAt = this.#options.getIndex();
     this.#markChanged(entity);
     return true;
   }

@@ -66,6 +66,7 @@ export class Entity implements TimerStore {
       timers: NOT_INDEXED.timers,
       sessions: NOT_INDEXED.sessions,
       version: 0,
+      changedAt: 0,
       failedBehaviour: 0,
       hadFault: false,
       nextTimer: 1 as TimerId,

@@ -44,6 +44,7 @@ export class EntityStores implements Feature {
       tables,
       calls,
       onFailed: (key, error) => this.#reportFailure(machine.active.name, key, error),
+      getIndex: () => this.#core.visibleIndex,
       getVersion: () => machines.activations.of(machine.id)?.activated.version ?? machine.active.version,
       getBehaviour: () => machines.activations.of(machine.id)?.behaviour ?? 0,
       connect: (runnable, entity) => commands.connect(runnable, entity),

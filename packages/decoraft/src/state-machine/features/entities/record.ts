@@ -27,6 +27,8 @@ export interface EndedSession {
 export interface EntityHeader {
   /** The version of the machine that wrote the fields. */
   version: number;
+  /** The index of the entry that has last changed the fields, rows or timers. A repair compares it. */
+  changedAt: number;
   /** `hashBehaviour` of the code that could not wake or migrate the entity; 0 if none. Only other code tries again. */
   failedBehaviour: number;
   /** Whether that code ran out of time, memory or stack. It must then not even run again to show its error. */
@@ -52,13 +54,14 @@ export interface EntityRecord {
   readonly state: Uint8Array;
 }
 
-const FORMAT = 7;
+const FORMAT = 8;
 
 export function encodeRecord({ header, state }: EntityRecord): Uint8Array {
   const { deletedFields, endedSessions, failedBehaviour, nextTimer, sessions, timers, version } = header;
-  const writer = new ByteWriter(state.length + 40)
+  const writer = new ByteWriter(state.length + 48)
     .u8(FORMAT)
     .u32(version)
+    .u53(header.changedAt)
     .u32(failedBehaviour)
     .u8(Number(header.hadFault))
     .u53(nextTimer);
@@ -89,6 +92,7 @@ export function decodeRecord(bytes: Uint8Array): EntityRecord {
   };
   const header = {
     version: reader.u32(),
+    changedAt: reader.u53(),
     failedBehaviour: reader.u32(),
     hadFault: reader.u8() === 1,
     nextTimer: reader.u53() as TimerId,

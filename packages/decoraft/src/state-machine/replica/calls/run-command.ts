@@ -13,7 +13,7 @@ import { bindEvent } from '../../api/event.js';
 import { setRunning, type ValueCodec } from '../../api/machine.js';
 import { reportBug } from '../../state/bugs.js';
 import { ABORTED } from '../../state/undo-log.js';
-import type { CommandCause, Delivery, DeliveryOutcome, Message } from '../messages/delivery.js';
+import type { CommandCause, Delivery, DeliveryOutcome, Message, NewMessage } from '../messages/delivery.js';
 import { type ApplyEffects, detachError, type LogEntry, SUSPENDED, toErrorOutcome } from '../entry-result.js';
 import { subscriptionKey } from '../events/event-keys.js';
 import type { NewEvent } from '../events/event-sink.js';
@@ -55,6 +55,17 @@ import { CallFailed, type UserCalls } from './user-calls.js';
 /** Receives each command of a client, timer or message after its run. Must not throw or touch the state. */
 export type CommandListener = (call: Call, position: CommandPosition, outcome: Outcome) => void;
 
+/** A command or hook that has succeeded. */
+export interface Change {
+  readonly method: CommandMethod;
+  readonly args: Uint8Array;
+  readonly position: CommandPosition;
+  readonly messages: readonly NewMessage[];
+  readonly isDestroyed: boolean;
+}
+
+type EntryPosition = Pick<CommandPosition, 'index' | 'term' | 'time' | 'seed' | 'ordinals'>;
+
 type CommandBody = (bound: BoundOperation, args: Uint8Array, position: CommandPosition) => Uint8Array;
 
 /** For runs whose results are discarded. */
@@ -89,10 +100,14 @@ export interface CommandListeners {
  * methods, then messages. Each is a transaction: if it throws, fields, events and timers are as before.
  */
 export class CommandRunner {
+  /**
+   * Set by a replay. Called within the call, so it must not throw, touch the state or run code of the user.
+   */
+  afterChange: ((change: Change) => void) | undefined;
   readonly #options: CommandRunnerOptions;
   readonly #scheduling: SchedulingGroup;
   readonly #group: CommandGroup;
-  #entry: Pick<CommandPosition, 'index' | 'term' | 'time' | 'seed' | 'ordinals'> = {
+  #entry: EntryPosition = {
     seed: TRIAL_SEED,
     index: 0,
     term: 0,
@@ -136,6 +151,11 @@ export class CommandRunner {
   /** The index of the entry being applied. */
   get index(): number {
     return this.#entry.index;
+  }
+
+  /** The part of a position that all commands of the entry being applied share. */
+  get entry(): EntryPosition {
+    return this.#entry;
   }
 
   /** Starts an entry: sets the position for its commands. */
@@ -369,6 +389,13 @@ export class CommandRunner {
       if (!execution.isDestroyed) method.verify?.(tables);
       tables?.commit();
       observer?.ended(false);
+      this.afterChange?.({
+        method,
+        args,
+        position,
+        messages: timers.messages,
+        isDestroyed: execution.isDestroyed,
+      });
       return execution;
     } catch (thrown) {
       observer?.ended(true);

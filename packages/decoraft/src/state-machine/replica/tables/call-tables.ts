@@ -11,7 +11,7 @@ import { TableRows } from './table-rows.js';
 import type { TableStore } from './table-store.js';
 
 /** The limits of one command, across all its tables. Its writes stay in memory until it has succeeded. */
-const MAX_WRITES = 10_000;
+export const MAX_WRITES = 10_000;
 const MAX_WRITTEN_BYTES = 16 * 2 ** 20;
 
 /** Called before the change of a row is stored, so that `decoraft replay` can read the old value. Must not throw. */

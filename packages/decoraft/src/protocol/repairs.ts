@@ -1,0 +1,61 @@
+/** An operator replaces the state of one entity. `state-machine/features/repair/` has the overview. */
+import type { ByteReader, ByteWriter } from '../base/index.js';
+import type { MachineId } from './ids.js';
+import { readMany } from './read-many.js';
+
+/** The change of one row of a table. Key and value are encoded like the state of a machine. */
+export interface RowRepair {
+  readonly table: string;
+  readonly key: Uint8Array;
+  /** Empty to delete the row. */
+  readonly value: Uint8Array;
+}
+
+/** Proposed by the leader for an operator. Its result is a {@link RepairStatus}. */
+export interface RepairProposal {
+  readonly kind: 'repair';
+  /** The name that the operator's computer reports. The entry also has the authenticated principal. */
+  readonly operator: string;
+  /** The log time at which the corrected replay began. 0 if the state is that of an earlier moment. */
+  readonly sinceMs: number;
+  readonly machine: MachineId;
+  readonly key: string;
+  /** The entry that had last changed the entity in the state that the operator saw; 0 if it did not exist. */
+  readonly changedAt: number;
+  /** The new fields and timers, as the record of an entity. Empty to destroy the entity. */
+  readonly record: Uint8Array;
+  /** Whether {@link rows} replace all rows, instead of changing some. */
+  readonly clearsTables: boolean;
+  readonly rows: readonly RowRepair[];
+}
+
+/** `changed`: the entity no longer has the state that the operator saw, and was left alone. */
+export type RepairStatus = 'repaired' | 'changed';
+
+export type RepairResult =
+  | { readonly kind: RepairStatus; readonly index: number }
+  | { readonly kind: 'refused'; readonly reason: string };
+
+/** The response to `GROUP_METHOD.repair`. After `moved`, the request belongs to that child of a split. */
+export type RepairResponse = RepairResult | { readonly kind: 'moved'; readonly group: string };
+
+export function writeRepair(writer: ByteWriter, repair: RepairProposal): ByteWriter {
+  writer.text(repair.operator).f64(repair.sinceMs).u32(repair.machine).text(repair.key);
+  writer.u53(repair.changedAt).bytes(repair.record).u8(Number(repair.clearsTables)).u32(repair.rows.length);
+  for (const { key, table, value } of repair.rows) writer.text(table).bytes(key).bytes(value);
+  return writer;
+}
+
+export function readRepair(reader: ByteReader): RepairProposal {
+  return {
+    kind: 'repair',
+    operator: reader.text(),
+    sinceMs: reader.f64(),
+    machine: reader.u32() as MachineId,
+    key: reader.text(),
+    changedAt: reader.u53(),
+    record: reader.bytes(),
+    clearsTables: reader.u8() === 1,
+    rows: readMany(reader, () => ({ table: reader.text(), key: reader.bytes(), value: reader.bytes() })),
+  };
+}

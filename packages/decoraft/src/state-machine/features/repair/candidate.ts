@@ -1,0 +1,518 @@
+/**
+ * Finds out what other code, the *candidate*, would have done with a history.
+ *
+ * The log itself cannot run through other code: verdicts name the steps of an entry, and the parts of a split
+ * group confirm each other's messages by number. So the history runs as it did in the cluster, and this class
+ * repeats each change on a copy of its key. **Each key receives exactly the commands and messages that it
+ * really received**, with the same time and random numbers. Only its timers are those of the candidate.
+ *
+ * Keys are therefore independent. A split does not matter, and each key can be repaired alone. A message that
+ * the candidate would have sent differently is reported like another result: both have left the key, and stay
+ * as they were.
+ */
+import { areEqualBytes, bytesToKey, DecoraftError } from '../../../base/index.js';
+import {
+  type Call,
+  checkEntityKey,
+  isWorkflow,
+  type MachineId,
+  type Outcome,
+  type RepairProposal,
+} from '../../../protocol/index.js';
+import { decodeCall } from '../../replica/calls/decode-call.js';
+import type { Change } from '../../replica/calls/run-command.js';
+import type { CommandPosition } from '../../replica/calls/running-command.js';
+import { getDefinition } from '../../replica/machines/definition.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import type { Address, NewMessage } from '../../replica/messages/delivery.js';
+import type { EntityTimer } from '../entities/record.js';
+import { findChangedFields, findRemedy, type Remedy } from './difference.js';
+import {
+  type EntityReplica,
+  findHeader,
+  type Image,
+  isSameTimer,
+  listTimers,
+  readImage,
+  subtract,
+} from './image.js';
+import { Shadow } from './shadow.js';
+
+/** The most differing results and messages of one key that are kept. Further ones are only counted. */
+const MAX_OUTPUTS = 3;
+/** Ends a timer of the candidate that schedules itself again without a delay. */
+const MAX_TIMERS_IN_A_ROW = 100_000;
+/** The errors that the user's code decides. Others, such as a full queue, would have stopped any release. */
+const ERRORS_OF_CODE: ReadonlySet<string> = new Set(['CommandRejected', 'PermissionDenied', 'Internal']);
+
+export interface CandidateOptions {
+  /**
+   * The machines to follow, each with a release or else its newest code. Empty for all machines. Without this
+   * option, the candidate runs nothing: each key keeps the state that it had at the beginning.
+   */
+  readonly releases?: ReadonlyMap<string, number | undefined> | undefined;
+  /** As `machine/key`. By default, all. */
+  readonly keys?: ReadonlySet<string> | undefined;
+}
+
+export interface DescribedCall {
+  /** `machine.method` */
+  readonly name: string;
+  readonly args: readonly unknown[];
+}
+
+interface Sides<Value> {
+  readonly actual: Value;
+  readonly candidate: Value;
+}
+
+export type OutputDifference = { readonly index: number; readonly command: DescribedCall } & (
+  | ({ readonly kind: 'result' } & Sides<Outcome>)
+  | ({ readonly kind: 'messages' } & Sides<readonly DescribedCall[]>)
+);
+
+export interface KeyDifference {
+  readonly machine: string;
+  /** `undefined` for a single machine. */
+  readonly key: string | undefined;
+  /** The fields that differ; `undefined` if the entity does not exist; the error if it cannot be read. */
+  readonly state: Sides<object | string | undefined>;
+  /** The pending timers that only one side has. */
+  readonly timers: Sides<readonly (DescribedCall & { readonly dueMs: number })[]>;
+  /** Whether a repair leaves the timers as they are, because those of the candidate could repeat work. */
+  readonly keepsTimers: boolean;
+  /** The first of {@link outputCount}. */
+  readonly outputs: readonly OutputDifference[];
+  readonly outputCount: number;
+  /** The changes since the beginning that the candidate has not run, so that a repair undoes them. */
+  readonly undoneCount: number;
+  readonly remedy: Remedy;
+}
+
+/** A key that has a copy. */
+interface Tracked extends Address {
+  /** The part of the group in which the key has last changed. */
+  part: EntityReplica;
+  /** Whether the key exists in that part. */
+  exists: boolean;
+  /** Whether the history lacks a change of the key. */
+  hasGap: boolean;
+  /** The last entry at which the timers of the copy were checked. */
+  index: number;
+  keepsTimers: boolean;
+  readonly outputs: OutputDifference[];
+  outputCount: number;
+  undoneCount: number;
+}
+
+/** Follows the replays of all parts of one group. A parent must have handed over before its child begins. */
+export class Candidate {
+  /** The code that runs, by the ID of its machine. */
+  readonly machines = new Map<MachineId, RegisteredMachine>();
+  readonly #options: CandidateOptions;
+  readonly #shadow: Shadow;
+  readonly #tracked = new Map<string, Tracked>();
+  /**
+   * The last change, until it has been repeated. That cannot happen within the call that makes the change.
+   */
+  #change: Change | undefined;
+  #sinceMs = 0;
+
+  /** @param replica See {@link Shadow}. */
+  constructor(replica: EntityReplica, options: CandidateOptions) {
+    const { releases = new Map<string, number>() } = options;
+    this.#options = options;
+    this.#shadow = new Shadow(replica, releases);
+    for (const { id, instance, name, table } of replica.machines.registered()) {
+      // A run stays on the code with which it began, whatever the active release.
+      if (isWorkflow(table) || getDefinition(instance.constructor).isBuiltIn) continue;
+      if (releases.size === 0 || releases.has(name)) this.machines.set(id, this.#shadow.getMachine(id));
+    }
+  }
+
+  /** The number of keys that have changed since the beginning, or that the candidate migrates. */
+  get keyCount(): number {
+    return this.#tracked.size;
+  }
+
+  /**
+   * Starts to follow a part that holds its keys. Yields after each batch of rows, so that they can be stored.
+   */
+  *begin(actual: EntityReplica): Generator<void> {
+    if (this.#options.releases) this.#sinceMs ||= Math.max(1, actual.time);
+    this.#shadow.replica.limits.restore(actual.limits.current);
+    actual.commands.afterChange = (change) => void (this.#change = change);
+    for (const tracked of this.#tracked.values()) if (holds(actual, tracked)) moveTo(actual, tracked);
+    for (const { id, version } of this.machines.values()) {
+      const active = actual.machines.activations.of(id);
+      if (active && active.activated.version !== version) yield* this.#trackAll(actual, id);
+    }
+  }
+
+  /** Must be called before a command or a repair may change a key. */
+  beforeChange(actual: EntityReplica, address: Address): void {
+    this.flush(actual);
+    const tracked = this.#track(actual, address);
+    if (!tracked || tracked.index === actual.visibleIndex || !this.#options.releases) return;
+    tracked.index = actual.visibleIndex;
+    this.#fireOwnTimers(actual, tracked);
+  }
+
+  /** See `CommandListener`. */
+  afterCommand(actual: EntityReplica, call: Call, position: CommandPosition, outcome: Outcome): void {
+    const command = this.machines.has(call.machine) ? findCall(actual, call) : undefined;
+    if (!command) return;
+    const key = actual.entities.stores.has(call.machine) ? (command.args[0] as string) : undefined;
+    const tracked = this.#find({ machine: call.machine, key });
+    if (tracked?.part !== actual || !holds(actual, tracked)) return;
+    const sent = this.#change?.position === position ? this.#takeChange(tracked).messages : [];
+    if (!this.#options.releases) {
+      tracked.keepsTimers ||= position.cause === 'timer';
+      return;
+    }
+    // The logged arguments may have an encoding that only the release of that time can read.
+    const args =
+      position.cause === 'timer' ? this.#takeTimer(actual, tracked) : actual.codec.encode(command.args);
+    if (outcome.kind === 'error' && !mayDependOnCode(position, outcome.code)) return;
+    const own = args && this.#shadow.run({ ...call, args }, position);
+    const { index } = position;
+    this.#compareMessages(tracked, { index, command }, sent, own?.messages ?? []);
+    if (!own || isSameOutcome(outcome, own.outcome)) return;
+    const hasReceiver = position.cause === 'client' || actual.messages.running?.reply !== undefined;
+    if (hasReceiver || own.outcome.kind === 'error')
+      addOutput(tracked, { kind: 'result', index, command, actual: outcome, candidate: own.outcome });
+  }
+
+  /**
+   * The copy continues from a repair, because a repair may correct damage from before this replay. The
+   * exception is a repair whose own replay began no earlier: it may have had the wrong candidate, or have
+   * begun too late.
+   */
+  afterRepair(actual: EntityReplica, repair: RepairProposal): void {
+    const tracked = this.#find(repair);
+    if (!tracked) return;
+    tracked.exists = repair.record.length > 0;
+    if (!this.#options.releases) {
+      tracked.undoneCount += 1;
+      return;
+    }
+    const isCovered = repair.sinceMs >= this.#sinceMs && !this.#needsMigration(actual, repair.machine);
+    if (isCovered && this.#compareKey(actual, tracked)?.remedy.kind === 'repair') return;
+    this.#tracked.delete(this.#getName(tracked));
+    this.#track(actual, tracked);
+  }
+
+  /** Repeats the last change if it was not a command. Must be called after each entry. */
+  flush(actual: EntityReplica): void {
+    const machine = this.#change?.method.machine;
+    const tracked = machine && this.#find({ machine: machine.id, key: machine.key });
+    if (!tracked) {
+      this.#change = undefined;
+      return;
+    }
+    const { args, messages, method, position } = this.#takeChange(tracked);
+    if (!this.#options.releases) return;
+    const { cause, index, session } = position;
+    const sessions = findHeader(this.#shadow.replica, tracked)?.sessions;
+    const isSessionEnd = cause === 'session-end' && session !== undefined;
+    const isUnknown = isSessionEnd && sessions?.includes(session) === false;
+    const own = isUnknown ? undefined : this.#shadow.repeat(method, args, position);
+    const place = { index, command: { name: method.where, args: [] } };
+    this.#compareMessages(tracked, place, messages, own?.messages ?? []);
+    // Such as an operator's edit of a damaged value, which a repair must not undo unasked.
+    if (own?.outcome.kind === 'error' && !isSessionEnd) {
+      const succeeded = { kind: 'value', value: actual.codec.encode(undefined) } as const;
+      addOutput(tracked, { kind: 'result', ...place, actual: succeeded, candidate: own.outcome });
+    }
+    const hasMore =
+      own?.outcome.kind === 'value' && isSessionEnd && actual.codec.decode(own.outcome.value) === 'more';
+    if (isSessionEnd && !hasMore) this.#shadow.forgetSession(tracked, session);
+  }
+
+  /**
+   * Yields the difference of each key that a part holds, or `undefined` if it has none. A candidate with a
+   * migration that the cluster has not run cannot continue afterwards.
+   */
+  *compare(actual: EntityReplica, keys?: ReadonlySet<string>): Iterable<KeyDifference | undefined> {
+    for (const name of keys ?? this.#tracked.keys()) {
+      const tracked = this.#tracked.get(name);
+      if (tracked?.part === actual && holds(actual, tracked)) yield this.#compareKey(actual, tracked);
+    }
+  }
+
+  /** A migration concerns every key, and must start from the state before the cluster has run its own. */
+  *#trackAll(actual: EntityReplica, machine: MachineId): Generator<void> {
+    const { keys } = actual.machines.getInstances(machine);
+    if (!keys) {
+      this.#track(actual, { machine, key: undefined });
+      return;
+    }
+    for (let page = keys.listKeys('', ''); page.length > 0; page = keys.listKeys('', page.at(-1)!)) {
+      for (const key of page) this.#track(actual, { machine, key });
+      yield;
+    }
+  }
+
+  #getName({ key, machine }: Address): string {
+    const { name } = this.machines.get(machine)!;
+    return key === undefined ? name : `${name}/${key}`;
+  }
+
+  #find(address: Address): Tracked | undefined {
+    return this.machines.has(address.machine) ? this.#tracked.get(this.#getName(address)) : undefined;
+  }
+
+  /** Copies a key at its first use. Returns `undefined` for a key that is not followed. */
+  #track(actual: EntityReplica, address: Address): Tracked | undefined {
+    const { key, machine } = address;
+    if (!this.machines.has(machine) || !holds(actual, address)) return undefined;
+    const name = this.#getName(address);
+    const known = this.#tracked.get(name);
+    if (known || this.#options.keys?.has(name) === false || !isValidKey(key)) return known;
+    this.#assertNotOlder(actual, machine);
+    this.#shadow.copy(actual, address);
+    const tracked: Tracked = {
+      machine,
+      key,
+      part: actual,
+      exists: exists(actual, address),
+      hasGap: false,
+      index: 0,
+      keepsTimers: false,
+      outputs: [],
+      outputCount: 0,
+      undoneCount: 0,
+    };
+    this.#tracked.set(name, tracked);
+    return tracked;
+  }
+
+  #needsMigration(actual: EntityReplica, machine: MachineId): boolean {
+    this.#assertNotOlder(actual, machine);
+    return actual.machines.activations.of(machine)!.activated.version < this.machines.get(machine)!.version;
+  }
+
+  #assertNotOlder(actual: EntityReplica, machine: MachineId): void {
+    const { name, version } = this.machines.get(machine)!;
+    const { activated, release } = actual.machines.activations.of(machine)!;
+    if (activated.version <= version) return;
+    const problem = `release ${release} of ${name} has a migration that the candidate lacks`;
+    throw new DecoraftError('SchemaMismatch', `${problem}; correct the source, and use --candidate ${name}`);
+  }
+
+  #takeChange(tracked: Tracked): Change {
+    const change = this.#change!;
+    this.#change = undefined;
+    tracked.exists = !change.isDestroyed;
+    if (this.#options.releases) return change;
+    tracked.undoneCount += 1;
+    tracked.keepsTimers ||= change.messages.length > 0;
+    return change;
+  }
+
+  /** Returns the arguments of the copy's counterpart of the running timer; `undefined` if it has none. */
+  #takeTimer({ messages }: EntityReplica, tracked: Tracked): Uint8Array | undefined {
+    const { args, operation, timeMs, timer } = messages.running!;
+    return this.#shadow.takeTimer(tracked, { id: timer!, dueMs: timeMs, operation, args })?.args;
+  }
+
+  /**
+   * Fires the due timers that only the candidate has scheduled. The others fire when they did in the cluster.
+   */
+  #fireOwnTimers(actual: EntityReplica, tracked: Tracked): void {
+    const shadow = this.#shadow;
+    const { commands, time, visibleIndex: index } = actual;
+    for (let count = 1; count <= MAX_TIMERS_IN_A_ROW; count++) {
+      const due = shadow.listDue(tracked, time);
+      if (due.length === 0) return;
+      const [timer] = subtract(due, listTimers(actual, tracked), (one) => `${one.dueMs} ${one.operation}`);
+      if (!timer) return;
+      shadow.takeTimer(tracked, timer);
+      const call = { ...timer, machine: tracked.machine };
+      const { messages } = shadow.run(call, {
+        ...commands.entry,
+        time: timer.dueMs,
+        // No command of the entry has such an ordinal, so the timer gets random numbers of its own.
+        ordinal: 2 ** 31 + shadow.replica.calls.commandCount++,
+        cause: 'timer',
+        session: undefined,
+        principal: timer.principal,
+        transientError: undefined,
+      });
+      this.#compareMessages(tracked, { index, command: describeCall(shadow.replica, call) }, [], messages);
+    }
+    const problem = `the candidate fires more than ${MAX_TIMERS_IN_A_ROW} timers of ${this.#getName(tracked)} in a row`;
+    throw new DecoraftError('ResourceExhausted', `${problem}; end that loop, or choose a later --from`);
+  }
+
+  #compareMessages(
+    tracked: Tracked,
+    place: Pick<OutputDifference, 'command' | 'index'>,
+    sent: readonly NewMessage[],
+    own: readonly NewMessage[],
+  ): void {
+    if (sent.length + own.length === 0) return;
+    const actual = subtract(sent, own, identifyMessage).map((one) => describeCall(tracked.part, one));
+    const candidate = subtract(own, sent, identifyMessage).map((one) =>
+      describeCall(this.#shadow.replica, one),
+    );
+    if (actual.length + candidate.length === 0) return;
+    // A timer of the candidate may be about to send a message that the cluster has already sent.
+    tracked.keepsTimers = true;
+    addOutput(tracked, { kind: 'messages', ...place, actual, candidate });
+  }
+
+  #compareKey(actual: EntityReplica, tracked: Tracked): KeyDifference | undefined {
+    const shadow = this.#shadow;
+    const { key, machine, outputCount, outputs, undoneCount } = tracked;
+    const candidate = this.machines.get(machine)!;
+    const { sessions = [], timers: storedTimers = [] } = findHeader(actual, tracked) ?? {};
+    shadow.endSessions(tracked, actual.time, (id) => !sessions.includes(id) && !actual.sessions.get(id));
+    const after = shadow.read(tracked);
+    const header = findHeader(shadow.replica, tracked);
+    const ownTimers = listTimers(shadow.replica, tracked);
+    const actualTimers = listTimers(actual, tracked);
+    const before = this.#readActual(actual, tracked);
+    const changed = findChangedFields(before, after, candidate);
+    const timers = {
+      actual: describeTimers(actual, machine, subtract(actualTimers, ownTimers, identifyTimer)),
+      candidate: describeTimers(shadow.replica, machine, subtract(ownTimers, actualTimers, identifyTimer)),
+    };
+    const hasOtherTimers = timers.actual.length + timers.candidate.length > 0;
+    const hasOtherFields = Object.keys({ ...changed.before, ...changed.after }).length > 0;
+    const hasOtherState = hasOtherFields || before.kind !== after.kind || after.kind === 'failed';
+    if (!hasOtherState && !hasOtherTimers && outputCount === 0) return undefined;
+    // A timer that waits in a mailbox would exist twice if it also returned to the record.
+    const hasWaitingTimers = actual.messages.state.mailboxes.findTimers(tracked) !== undefined;
+    const keepsTimers = after.kind === 'present' && (tracked.keepsTimers || hasWaitingTimers);
+    const getRemedy = (): Remedy => {
+      if (!hasOtherState && (keepsTimers || !hasOtherTimers)) return { kind: 'none' };
+      if (key === undefined || !header) return { kind: 'impossible', reason: SINGLE };
+      if (tracked.hasGap) return { kind: 'impossible', reason: GAP };
+      const target = { ...header, timers: keepsTimers ? storedTimers : withOwners(ownTimers, actualTimers) };
+      return findRemedy({
+        actual,
+        candidate,
+        key,
+        before,
+        after,
+        changed,
+        header: target,
+        sinceMs: this.#sinceMs,
+      });
+    };
+    const state = { actual: toState(before, changed.before), candidate: toState(after, changed.after) };
+    const remedy = getRemedy();
+    return {
+      machine: candidate.name,
+      key,
+      state,
+      timers,
+      keepsTimers,
+      outputs,
+      outputCount,
+      undoneCount,
+      remedy,
+    };
+  }
+
+  /** States of two versions cannot be compared, so the candidate first migrates that of the cluster. */
+  #readActual(actual: EntityReplica, address: Address): Image {
+    if (!this.#needsMigration(actual, address.machine)) return readImage(actual, address);
+    this.#shadow.copy(actual, address);
+    return this.#shadow.read(address);
+  }
+}
+
+const SINGLE = 'it is a single machine; correct it with a command';
+const GAP = 'the source lacks its first changes after a split; correct it with a command';
+
+function holds({ features, machines }: EntityReplica, { key, machine }: Address): boolean {
+  const { ownership } = features;
+  return (
+    ownership.isReady && !!machines.activations.of(machine) && (key === undefined || ownership.holds(key))
+  );
+}
+
+function exists({ machines }: EntityReplica, { key, machine }: Address): boolean {
+  return machines.getInstances(machine).keys?.exists(key) !== false;
+}
+
+/**
+ * The backup of a new part may begin after its first commands. Its indexes are far above those of its parent.
+ */
+function moveTo(child: EntityReplica, tracked: Tracked): void {
+  const { changedAt = 0 } = findHeader(child, tracked) ?? {};
+  tracked.hasGap ||= changedAt > tracked.part.appliedIndex || exists(child, tracked) !== tracked.exists;
+  tracked.part = child;
+}
+
+function isValidKey(key: string | undefined): boolean {
+  try {
+    if (key !== undefined) checkEntityKey('', key);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * A failed message or timer is a dead letter. An operator may still retry it, so the candidate must not run
+ * it too.
+ */
+function mayDependOnCode({ cause, shortage, transientError }: CommandPosition, code: string): boolean {
+  return cause === 'client' && !shortage && !transientError && ERRORS_OF_CODE.has(code);
+}
+
+/** Like replicas, compares errors only by their codes. */
+function isSameOutcome(one: Outcome, other: Outcome): boolean {
+  if (one.kind === 'value') return other.kind === 'value' && areEqualBytes(one.value, other.value);
+  return other.kind === 'error' && one.code === other.code;
+}
+
+function addOutput(tracked: Tracked, output: OutputDifference): void {
+  tracked.outputCount += 1;
+  if (tracked.outputs.length < MAX_OUTPUTS) tracked.outputs.push(output);
+}
+
+/** Returns `undefined` for an invalid call. */
+function findCall({ codec, machines }: EntityReplica, call: Call): DescribedCall | undefined {
+  const table = machines.findTable(call.machine);
+  const operation = table?.operations.get(call.operation);
+  if (!table || !operation) return undefined;
+  try {
+    const args = decodeCall('cmd', table, call, { codec, ignoresContract: true });
+    return { name: `${table.name}.${operation.name}`, args };
+  } catch {
+    return undefined;
+  }
+}
+
+function describeCall(replica: EntityReplica, call: Call): DescribedCall {
+  return findCall(replica, call) ?? { name: `#${call.machine}.#${call.operation}`, args: [] };
+}
+
+function describeTimers(replica: EntityReplica, machine: MachineId, timers: readonly EntityTimer[]) {
+  return timers.map((timer) => ({ ...describeCall(replica, { ...timer, machine }), dueMs: timer.dueMs }));
+}
+
+function identifyMessage({ args, machine, operation }: Call): string {
+  return `${machine} ${operation} ${bytesToKey(args)}`;
+}
+
+function identifyTimer({ args, dueMs, operation }: EntityTimer): string {
+  return `${dueMs} ${operation} ${bytesToKey(args)}`;
+}
+
+/** The candidate runs without quotas. A timer that the cluster has too continues to count for its user. */
+function withOwners(own: readonly EntityTimer[], actual: readonly EntityTimer[]): readonly EntityTimer[] {
+  return own.map((timer) => {
+    const same = actual.find((one) => isSameTimer(one, timer) && one.principal?.id === timer.principal?.id);
+    return { ...(same ?? timer), id: timer.id };
+  });
+}
+
+function toState(image: Image, changed: object): object | string | undefined {
+  if (image.kind === 'failed') return image.reason;
+  return image.kind === 'present' ? changed : undefined;
+}

@@ -1,0 +1,110 @@
+/**
+ * Reads all state of one key: its fields, rows and timers. A single machine counts as the key `undefined`.
+ */
+import { areEqualBytes, bytesToKey, getErrorMessageWithoutCode } from '../../../base/index.js';
+import type { AnyTable } from '../../api/table.js';
+import type { Address } from '../../replica/messages/delivery.js';
+import type { ReplicaCore } from '../../replica/replica-core.js';
+import { encodeState } from '../../state/encoder.js';
+import { encodeMachineState } from '../../state/machine-state.js';
+import { initialRows } from '../../state/table-fields.js';
+import type { EntityStores } from '../entities/feature.js';
+import type { EntityHeader, EntityTimer } from '../entities/record.js';
+
+const ROWS_PER_PAGE = 1_000;
+
+export interface EntityReplica extends ReplicaCore {
+  readonly entities: EntityStores;
+}
+
+/** The encoded values of a table, by their encoded keys. */
+export type Rows = ReadonlyMap<string, Uint8Array>;
+
+export interface PresentImage {
+  readonly kind: 'present';
+  /** The encoded fields, migrated to the active version. */
+  readonly state: Uint8Array;
+  readonly tables: ReadonlyMap<string, Rows>;
+  /** Whether a migration has created rows that no entry has stored yet. */
+  readonly hasUnstoredRows: boolean;
+}
+
+/** `failed`: the active code cannot wake or migrate the key. */
+export type Image =
+  | PresentImage
+  | { readonly kind: 'absent' }
+  | { readonly kind: 'failed'; readonly reason: string };
+
+/** Runs hooks and migrations, and changes nothing. Holds all rows of the key in memory. */
+export function readImage({ machines, tables }: EntityReplica, { key, machine }: Address): Image {
+  const instances = machines.getInstances(machine);
+  if (instances.keys?.exists(key) === false) return { kind: 'absent' };
+  try {
+    const awake = instances.read(key);
+    const open = tables.open(awake);
+    return {
+      kind: 'present',
+      state: encodeMachineState(awake),
+      tables: new Map(awake.tables.map((name) => [name, readRows(open!.get(name), name)])),
+      hasUnstoredRows: initialRows.has(awake.instance),
+    };
+  } catch (thrown) {
+    return { kind: 'failed', reason: getErrorMessageWithoutCode(thrown) };
+  }
+}
+
+function readRows(table: AnyTable, name: string): Rows {
+  const rows = new Map<string, Uint8Array>();
+  let after: string | undefined;
+  do {
+    const page = table.page({ after, limit: ROWS_PER_PAGE });
+    for (const { key, value } of page.items)
+      rows.set(bytesToKey(encodeState(key, name)), new Uint8Array(encodeState(value, name)));
+    after = page.next;
+  } while (after !== undefined);
+  return rows;
+}
+
+/** Returns `undefined` for a single machine. An entity that does not exist has an empty header. */
+export function findHeader({ entities }: EntityReplica, { key, machine }: Address): EntityHeader | undefined {
+  return entities.stores.get(machine)?.load(key).header;
+}
+
+/** Returns the timers that have not finished, by ID. A timer that waits or runs has left its owner. */
+export function listTimers(replica: EntityReplica, address: Address): readonly EntityTimer[] {
+  const { messages, timers } = replica;
+  const pending =
+    findHeader(replica, address)?.timers ??
+    timers.all().find(({ machine }) => machine === address.machine)?.waiting;
+  const places = messages.state.mailboxes.findTimers(address)?.values() ?? [];
+  const letters = new Set(Array.from(places, ({ entry }) => entry.item.message));
+  const { running } = messages;
+  if (running?.machine === address.machine && running.key === address.key) letters.add(running);
+  const due = [...letters].flatMap(({ args, operation, principal, timeMs, timer }) =>
+    timer === undefined ? [] : { id: timer, dueMs: timeMs, operation, args, ...(principal && { principal }) },
+  );
+  return [...due, ...(pending ?? [])].toSorted((one, other) => one.id - other.id);
+}
+
+/** Ignores the IDs, which differ as soon as one side has scheduled a further timer. */
+export function isSameTimer(one: Omit<EntityTimer, 'id'>, other: Omit<EntityTimer, 'id'>): boolean {
+  return (
+    one.dueMs === other.dueMs && one.operation === other.operation && areEqualBytes(one.args, other.args)
+  );
+}
+
+/** Returns the items that have no counterpart in `others`. Each of those counts once. */
+export function subtract<Item>(
+  items: readonly Item[],
+  others: readonly Item[],
+  identify: (item: Item) => string,
+): readonly Item[] {
+  const counts = new Map<string, number>();
+  for (const id of others.map(identify)) counts.set(id, (counts.get(id) ?? 0) + 1);
+  return items.filter((item) => {
+    const id = identify(item);
+    const count = counts.get(id) ?? 0;
+    counts.set(id, count - 1);
+    return count <= 0;
+  });
+}

@@ -1,0 +1,253 @@
+import { DecoraftError, getErrorMessageWithoutCode, type Row, withoutQuotas } from '../../../base/index.js';
+import {
+  type Call,
+  encodeOperationTable,
+  type MachineDefinition,
+  type MachineId,
+  type Outcome,
+  type SessionId,
+  type TimerId,
+} from '../../../protocol/index.js';
+import { toPrefixRange } from '../../../rows/index.js';
+import { entities, getEntityOptions } from '../../api/entities.js';
+import type { StateMachine } from '../../api/machine.js';
+import type { CommandMethod } from '../../replica/calls/operation.js';
+import type { CommandExecution, CommandPosition } from '../../replica/calls/running-command.js';
+import { toErrorOutcome } from '../../replica/entry-result.js';
+import { constructAsRecorded, getArguments, getDefinition } from '../../replica/machines/definition.js';
+import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
+import { listDeletedFields, migrateState } from '../../replica/machines/migration.js';
+import { validateMachine } from '../../replica/machines/registration.js';
+import { getOriginal } from '../../replica/machines/released-instance.js';
+import type { Address, NewMessage } from '../../replica/messages/delivery.js';
+import { Draft } from '../../replica/tables/draft.js';
+import { toOwner } from '../../replica/tables/layout.js';
+import { rewriteRows } from '../../replica/tables/rewrite.js';
+import { TableRows } from '../../replica/tables/table-rows.js';
+import type { TableStore } from '../../replica/tables/table-store.js';
+import { callRestoredHook, encodeMachineState, restoreMachineState } from '../../state/machine-state.js';
+import { decodeRecord, encodeRecord, type EntityTimer } from '../entities/record.js';
+import { type EntityReplica, findHeader, type Image, isSameTimer, listTimers, readImage } from './image.js';
+
+const ROWS_PER_READ = 256;
+
+/** The effects of a command outside of its key, apart from events. */
+export interface Output {
+  readonly outcome: Outcome;
+  readonly messages: readonly NewMessage[];
+}
+
+/** Returns a new instance with the same arguments or options, for another replica. */
+export function cloneMachine(
+  original: StateMachine,
+  type = original.constructor as new () => StateMachine,
+): StateMachine {
+  const options = getEntityOptions(original);
+  return options
+    ? entities(type, options)
+    : constructAsRecorded(type, getArguments(original).encoded, original);
+}
+
+/**
+ * A replica without a log, in which chosen releases run on copies of keys. It delivers no message, and fires
+ * no timer by itself.
+ */
+export class Shadow {
+  readonly replica: EntityReplica;
+  /** The errors of the single machines whose state the chosen release cannot take. */
+  readonly #failures = new Map<MachineId, string>();
+
+  /**
+   * @param replica A new replica with registered machines.
+   * @param releases By the name of a machine. The others run the newest code of the build.
+   * @throws DecoraftError `NotFound` if the build lacks a release.
+   */
+  constructor(replica: EntityReplica, releases: ReadonlyMap<string, number | undefined>) {
+    this.replica = replica;
+    const first = replica.upgrades.createFirstProposal();
+    const machines = first.machines.map((newest) => this.#selectRelease(newest, releases.get(newest.name)));
+    Array.from(replica.upgrades.activate({ ...first, machines }, 0, 0));
+  }
+
+  getMachine(id: MachineId): RunnableVersion {
+    return this.replica.machines.find(id)!.active;
+  }
+
+  /** Replaces a key by its state in another replica, whose version must not be newer. */
+  copy(actual: EntityReplica, address: Address): void {
+    const { key, machine } = address;
+    this.#copyRows(actual, address);
+    if (key === undefined) return this.#copySingle(actual, machine);
+    const store = this.replica.entities.stores.get(machine)!;
+    const record = actual.entities.stores.get(machine)!.readRecord(key);
+    if (!record) return store.replace(key, undefined);
+    const { header, state } = decodeRecord(record);
+    store.replace(key, encodeRecord({ header: { ...header, timers: listTimers(actual, address) }, state }));
+  }
+
+  read(address: Address): Image {
+    const reason = this.#failures.get(address.machine);
+    return reason === undefined ? readImage(this.replica, address) : { kind: 'failed', reason };
+  }
+
+  /** Runs a command with the time, the caller and the random numbers of `position`. */
+  run(call: Call, position: CommandPosition): Output {
+    const { commands, dispatcher } = this.replica;
+    return this.#collect(call.machine, position, (own) => {
+      const bound = dispatcher.resolve('cmd', call);
+      return bound.instances.run(bound, call.args, own, commands.execute);
+    });
+  }
+
+  /** Like {@link run}, for a change that is not a command, such as `sessionEnded()`. */
+  repeat(method: CommandMethod, args: Uint8Array, position: CommandPosition): Output {
+    const { commands, machines } = this.replica;
+    const { machine, name, run, where } = method;
+    const repeated = { machine: this.getMachine(machine.id), name, where, run, observer: undefined };
+    return this.#collect(machine.id, position, (own) =>
+      machines.getInstances(machine.id).change(machine.key, commands.execute, repeated, args, own),
+    );
+  }
+
+  /** Returns the timers that are due, the earliest first. */
+  listDue(address: Address, timeMs: number): readonly EntityTimer[] {
+    // A single machine may have very many timers.
+    if (address.key === undefined && this.replica.timers.nextDueMs > timeMs) return [];
+    const due = listTimers(this.replica, address).filter(({ dueMs }) => dueMs <= timeMs);
+    return due.toSorted((one, other) => one.dueMs - other.dueMs);
+  }
+
+  /**
+   * Removes and returns the timer for the same command and time, by preference one with the same arguments.
+   */
+  takeTimer(address: Address, wanted: EntityTimer): EntityTimer | undefined {
+    const { key, machine } = address;
+    const store = this.replica.entities.stores.get(machine);
+    const sameId = (store?.load(key) ?? this.replica.timers).find(machine, wanted.id);
+    const choices = sameId && isSameTimer(sameId, wanted) ? [sameId] : listTimers(this.replica, address);
+    const timer =
+      choices.find((each) => isSameTimer(each, wanted)) ??
+      choices.find((each) => isSameTimer(each, { ...wanted, args: each.args }));
+    if (timer && store) store.takeTimer(store.load(key), timer.id);
+    else if (timer) this.replica.timers.cancel(machine, timer.id);
+    return timer;
+  }
+
+  /** Calls `sessionEnded()` of an entity for the sessions whose end it has missed. */
+  endSessions(address: Address, timeMs: number, hasEnded: (session: SessionId) => boolean): void {
+    const { commands, machines, messages } = this.replica;
+    const { key, machine } = address;
+    const header = findHeader(this.replica, address);
+    if (!header || key === undefined) return;
+    const ended = [...header.endedSessions, ...header.sessions.filter(hasEnded).map((id) => ({ id }))];
+    for (const session of ended) {
+      if (!machines.getInstances(machine).keys!.exists(key)) break;
+      const { seed } = commands.nextPosition();
+      commands.begin({ index: header.changedAt, term: 0, data: seed }, timeMs, seed);
+      commands.release(this.getMachine(machine), session, Number.MAX_SAFE_INTEGER, key);
+      this.forgetSession(address, session.id);
+      messages.reset();
+    }
+    header.endedSessions = [];
+  }
+
+  forgetSession({ key, machine }: Address, id: SessionId): void {
+    if (key !== undefined) this.replica.entities.stores.get(machine)!.forgetSession(key, { id });
+  }
+
+  #collect(
+    machine: MachineId,
+    position: CommandPosition,
+    run: (position: CommandPosition) => CommandExecution,
+  ): Output {
+    const { codec, commands, effects } = this.replica;
+    let messages: readonly NewMessage[] = [];
+    commands.afterChange = (change) => void (messages = change.messages);
+    // The cluster has checked the quotas. The usage in this replica is another one.
+    const principal = withoutQuotas(position.principal);
+    try {
+      const failure = this.#failures.get(machine);
+      if (failure !== undefined) throw new DecoraftError('Internal', failure);
+      const { result } = run({ ...position, principal, ordinals: { next: 0 }, transientError: undefined });
+      return { outcome: { kind: 'value', value: result }, messages };
+    } catch (thrown) {
+      return { outcome: toErrorOutcome(codec, thrown), messages: [] };
+    } finally {
+      if (messages.length > 0) this.replica.messages.reset();
+      effects.reset();
+    }
+  }
+
+  #selectRelease(definition: MachineDefinition, release: number | undefined): MachineDefinition {
+    const { entityOptions, instance, name, table } = this.replica.machines.find(definition.machine)!.newest;
+    if (release === undefined || release === table.code?.release) return definition;
+    const original = getOriginal(instance);
+    const type = getDefinition(original.constructor)
+      .releases?.findLast((each) => getDefinition(each.load()).table.code?.release === release)
+      ?.load();
+    if (!type)
+      throw new DecoraftError('NotFound', `this build has no release ${release} of ${name}; see releases/`);
+    const chosen = validateMachine(name, cloneMachine(original, type), entityOptions);
+    return { ...definition, version: chosen.version, table: encodeOperationTable(chosen.table) };
+  }
+
+  #copySingle(actual: EntityReplica, id: MachineId): void {
+    const { calls, machines, tables, timers } = this.replica;
+    const source = actual.machines.find(id)!.active;
+    const target = this.getMachine(id);
+    const waiting = listTimers(actual, { machine: id, key: undefined }).map((one) => ({
+      ...one,
+      machine: id,
+    }));
+    const nextId: TimerId = actual.timers.getNextId(id);
+    timers.restore([
+      ...timers.all().filter(({ machine }) => machine !== id),
+      { machine: id, nextId, waiting },
+    ]);
+    const stored = { state: encodeMachineState(source), deletedFields: listDeletedFields(source) };
+    const steps = machines.find(id)!.getMigrations(source.table, target);
+    this.#failures.delete(id);
+    try {
+      calls.runLocal({ machine: target, method: `the migration of ${target.name}`, isLarge: true }, () => {
+        restoreMachineState(target, migrateState(stored, steps, target));
+        callRestoredHook(target);
+        tables.open(target)?.commit();
+      });
+    } catch (thrown) {
+      this.#failures.set(id, getErrorMessageWithoutCode(thrown));
+    }
+  }
+
+  /** Also migrates the rows and builds their indexes, because no background work runs here. */
+  #copyRows(actual: EntityReplica, { key, machine: id }: Address): void {
+    const machine = { ...this.getMachine(id), key };
+    if (machine.tables.length === 0) return;
+    const source = actual.tables.getStore(id);
+    const target = this.replica.tables.getStore(id);
+    const { arguments: values = [], version = 1 } = source.machine.active.table;
+    const constructions = [...source.summary.constructions, { version, arguments: values }];
+    target.summary = { ...target.summary, constructions };
+    for (const [row] of scanOwner(target, key)) target.write(row, undefined);
+    for (const [row, value] of scanOwner(source, key)) target.write(row, new Uint8Array(value));
+    const draft = new Draft(target, machine);
+    if ([...draft.heads.values()].every(({ rewriteAfter }) => rewriteAfter === undefined)) return;
+    const call = { machine, method: `the migration of the rows of ${machine.name}`, key, isLarge: true };
+    this.replica.calls.runLocal(call, () => {
+      // A row that cannot migrate fails again when it is read, which reports it.
+      for (const name of machine.tables) rewriteRows(new TableRows(draft, name), Infinity, () => undefined);
+    });
+    draft.save();
+  }
+}
+
+function* scanOwner({ rows }: TableStore, key: string | undefined): Iterable<Row> {
+  let range = toPrefixRange(toOwner(key));
+  // An instance without a directory has no rows, and this read is much cheaper than a scan.
+  if (!rows.get(range.from)) return;
+  for (;;) {
+    const page = rows.list(range, ROWS_PER_READ);
+    yield* page;
+    if (page.length < ROWS_PER_READ) return;
+    range = { ...range, from: `${page.at(-1)![0]}\0` };
+  }
+}

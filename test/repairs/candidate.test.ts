@@ -1,0 +1,319 @@
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import {
+  encodeProposal,
+  encodeTimestampedProposal,
+  machineId,
+  type RepairProposal,
+} from 'decoraft/internal/protocol';
+import type { Entry } from 'decoraft/internal/raft';
+import { type Chain, type KeyDifference, toProgram } from 'decoraft/internal/replay';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { type LogEntry, Replica } from 'decoraft/internal/state-machine';
+import { entities } from 'decoraft/server';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { createCall, GroupLog } from '../split/group-log.js';
+import { MOVES } from '../split/support.js';
+import { defineMigration, defineRelease, listVersions } from '../support/releases.js';
+import { Account, BadAccount, BadVault } from './accounts.js';
+
+const ACCOUNTS = machineId('accounts');
+const createMachines = (type: typeof Account) => ({ accounts: entities(type), bank: new BadVault() });
+
+function createReplica(type: typeof Account = BadAccount): Replica {
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  for (const [name, machine] of Object.entries(createMachines(type))) replica.register(name, machine);
+  return replica;
+}
+
+class BankLog extends GroupLog {
+  override activate(version: number): void {
+    const machines = listVersions(this.replica).filter(
+      (own) => own.name !== 'accounts' || own.version === version,
+    );
+    this.append({ kind: 'agree-machines', onlyFirst: false, machines });
+  }
+}
+
+/** A group that runs the bad release, and keeps its log. */
+class Bank {
+  readonly replica: Replica;
+  readonly log: GroupLog;
+  readonly session;
+  readonly #apply;
+
+  constructor(type?: typeof Account) {
+    this.replica = createReplica(type);
+    this.#apply = vi.spyOn(this.replica, 'apply');
+    this.log = new BankLog('main', undefined, this.replica);
+    this.session = this.log.open();
+  }
+
+  /** Returns the index of the entry. */
+  run(method: string, ...args: unknown[]): number {
+    this.log.command(this.session, createCall(method, args, ACCOUNTS));
+    return this.replica.appliedIndex;
+  }
+
+  read(key: string, { queries } = this.replica): unknown {
+    return decodeValue(queries.run(createCall('read', [key], ACCOUNTS)));
+  }
+
+  wait(seconds: number): void {
+    const { appliedIndex, time } = this.replica;
+    const data = encodeTimestampedProposal(time + 1_000 * seconds, encodeProposal({ kind: 'advance-time' }));
+    this.replica.apply({ index: appliedIndex + 1, term: 1, data });
+  }
+
+  /** @param release `moment` for no candidate. */
+  async find(release: number | 'moment' | undefined, after = 1, type: typeof Account = BadAccount) {
+    const all = this.#apply.mock.calls.map(
+      ([entry]: [LogEntry, ...unknown[]]) => ({ ...entry, kind: 'normal' }) as Entry,
+    );
+    const chain: Chain = {
+      group: 'main',
+      starts: [{ index: 0, timeMs: 0 }],
+      end: { index: all.length, timeMs: 0 },
+      async *entries(first, last) {
+        yield all.slice(first - 1, last);
+      },
+    };
+    const directory = await mkdtemp(join(tmpdir(), 'decoraft-repairs-'));
+    onTestFinished(() => rm(directory, { recursive: true }));
+    const replay = await toProgram({ machines: createMachines(type) }).openCorrectedReplay({
+      root: chain,
+      releases:
+        release === 'moment' ? undefined : new Map(['accounts', 'bank'].map((name) => [name, release])),
+      createDirectory: () => mkdtemp(join(directory, 'rows-')),
+    });
+    try {
+      await replay.advance([{ chain, after, last: all.length }]);
+      const found: KeyDifference[] = [];
+      for await (const difference of replay.compare()) found.push(difference);
+      return found;
+    } finally {
+      await replay.close();
+    }
+  }
+
+  repair(found: readonly KeyDifference[], edit: Partial<RepairProposal> = {}): unknown[] {
+    return found.map(({ remedy }) =>
+      remedy.kind === 'repair'
+        ? decodeValue(this.log.append({ ...remedy.repair, ...edit }).value)
+        : remedy.kind,
+    );
+  }
+}
+
+describe('a candidate', () => {
+  it('finds exactly the damaged keys, and a repair changes their fields, rows, indexes and live queries', async () => {
+    const bank = new Bank();
+    for (const cents of [10, 5, 2]) bank.run('deposit', 'ada', cents);
+    bank.run('pay', 'ada', 'bob', 4);
+    const found = await bank.find(1);
+    expect(found).toMatchObject([{ key: 'ada', outputCount: 0 }]);
+    expect(found[0]!.state).toEqual({
+      actual: { cents: 12, lines: new Map([[1, 4]]) },
+      candidate: { cents: 13, lines: new Map([[1, 5]]) },
+    });
+    const onChange = vi.fn<() => void>();
+    bank.replica.watch(createCall('read', ['ada'], ACCOUNTS), onChange);
+    expect(bank.repair(found)).toEqual(['repaired']);
+    expect(onChange).toHaveBeenCalled();
+    expect([bank.read('ada'), bank.read('bob')]).toMatchObject([
+      { cents: 13, lines: [2, 5, 10] },
+      { cents: 4 },
+    ]);
+    const page = bank.replica.indexes.machines.get(ACCOUNTS)!.open('byCents', { min: 13, limit: 9 }, '')();
+    expect(JSON.stringify(page)).toContain('ada');
+    expect(await bank.find(1)).toEqual([]);
+  });
+
+  it('reports other results, and does not repair a single machine', async () => {
+    const bank = new Bank();
+    bank.run('deposit', 'ada', 5);
+    const index = bank.run('quote', 'ada');
+    expect(() => bank.run('pay', 'ada', 'bob', 5)).toThrow('overdrawn');
+    bank.log.command(bank.session, createCall('deposit', [3], machineId('bank')));
+    expect(await bank.find(1)).toMatchObject([
+      {
+        outputs: [
+          { kind: 'result', index },
+          { kind: 'messages', actual: [], candidate: [{ name: 'accounts.deposit', args: ['bob', 5] }] },
+          { kind: 'result', actual: { code: 'CommandRejected' } },
+        ],
+      },
+      { machine: 'bank', state: { candidate: { cents: 3 } }, remedy: { kind: 'impossible' } },
+    ]);
+  });
+
+  it('finds nothing if it is the code that has run, also with timers and ended sessions', async () => {
+    const bank = new Bank();
+    bank.run('deposit', 'ada', 9);
+    bank.log.command(bank.session, createCall('later', [2], machineId('bank')));
+    const after = bank.run('later', 'ada', 2, 'bob');
+    bank.wait(3);
+    for (const seconds of [2, 2, 50]) bank.run('later', 'ada', seconds, '');
+    bank.run('hold', 'ada');
+    bank.wait(3);
+    bank.log.append({ kind: 'close-session', session: bank.session });
+    expect([await bank.find(2), await bank.find(2, after)]).toEqual([[], []]);
+  });
+
+  it('leaves a dead letter to the operator, who may retry it', async () => {
+    const bank = new Bank();
+    for (const _ of [1, 2]) bank.run('deposit', 'ada', 1);
+    bank.run('later', 'ada', 2, 'bob');
+    bank.wait(3);
+    bank.repair(await bank.find(1));
+    bank.log.append({ kind: 'resolve-messages', action: 'retry', selection: { state: 'failed' } });
+    bank.wait(1);
+    expect([bank.read('ada'), bank.read('bob')]).toMatchObject([{ cents: 0 }, { cents: 2 }]);
+    expect(bank.replica.messages.status.failed).toBe(0);
+  });
+
+  it('rehearses a migration on keys without commands too', async () => {
+    class Migrated extends BadAccount {
+      override migrate({ cents }: Account): object {
+        if (cents === 8) throw new Error('unlucky');
+        return { cents: cents + 1_000 };
+      }
+    }
+    defineMigration(Migrated, BadAccount);
+    const bank = new Bank();
+    bank.run('deposit', 'ada', 2);
+    const after = bank.run('deposit', 'idle', 8);
+    bank.run('deposit', 'ada', 2);
+    expect(await bank.find(undefined, after, Migrated)).toMatchObject([
+      {
+        key: 'idle',
+        state: { candidate: expect.stringContaining('unlucky') },
+        remedy: { kind: 'impossible' },
+      },
+    ]);
+  });
+
+  it('corrects a bad migration that the cluster has finished', async () => {
+    class Wrong extends BadAccount {
+      override migrate({ cents }: Account): object {
+        return { cents: 10 * cents };
+      }
+    }
+    class Right extends Wrong {
+      override migrate({ cents }: Account): object {
+        return { cents: 100 * cents };
+      }
+    }
+    defineMigration(Wrong, BadAccount);
+    defineRelease(Right, Wrong);
+    const bank = new Bank(Wrong);
+    bank.run('deposit', 'ada', 2);
+    const after = bank.run('deposit', 'idle', 4);
+    bank.log.activate(2);
+    bank.wait(1);
+    bank.run('deposit', 'ada', 2);
+    await expect(bank.find(1, after, Right)).rejects.toThrow('a migration that the candidate lacks');
+    bank.repair(await bank.find(undefined, after, Right));
+    expect([bank.read('ada'), bank.read('idle')]).toMatchObject([{ cents: 202 }, { cents: 400 }]);
+  });
+
+  it('corrects a repair that began too late, and keeps one that began earlier', async () => {
+    const bank = new Bank();
+    bank.run('deposit', 'ada', 1);
+    bank.wait(1);
+    const late = bank.run('deposit', 'ada', 1) - 1;
+    bank.repair(await bank.find(1, late));
+    bank.repair(await bank.find(1));
+    expect(bank.read('ada')).toMatchObject({ cents: 2 });
+    expect(await bank.find(1, late)).toEqual([]);
+  });
+});
+
+describe('a repair', () => {
+  it('skips a key that has changed, even if it has the damaged state again', async () => {
+    const bank = new Bank();
+    bank.run('deposit', 'ada', 5);
+    const found = await bank.find(1);
+    expect(bank.repair([...found, ...found], { rows: [] })).toEqual(['repaired', 'changed']);
+    bank.run('pay', 'ada', 'bob', 1);
+    expect(bank.repair(found)).toEqual(['changed']);
+    expect(bank.read('ada')).toMatchObject({ cents: 4 });
+  });
+
+  it('replaces wrong timers, and includes those that only the candidate has fired', async () => {
+    const bank = new Bank();
+    for (const seconds of [3, 11]) bank.run('later', 'ada', seconds, '');
+    bank.wait(5);
+    bank.run('hold', 'ada');
+    const found = await bank.find(1);
+    expect(found[0]!.timers).toMatchObject({
+      actual: [{ dueMs: 1_010_000 }],
+      candidate: [{ dueMs: 1_011_000 }],
+    });
+    bank.repair(found);
+    bank.wait(5);
+    expect(bank.read('ada')).toMatchObject({ cents: 2 });
+    bank.wait(1);
+    expect(bank.read('ada')).toMatchObject({ cents: 4 });
+  });
+
+  it.each([1, 'moment'] as const)('restores no timer whose message was sent: %s', async (release) => {
+    const bank = new Bank();
+    bank.run('deposit', 'ada', 10);
+    const scheduled = bank.run('later', 'ada', 3, 'bob');
+    bank.wait(2);
+    const found = (await bank.find(release, release === 1 ? 1 : scheduled)).filter(
+      ({ key }) => key === 'ada',
+    );
+    expect(bank.repair(found)).toEqual(['repaired']);
+    for (const seconds of [5, 1]) bank.wait(seconds);
+    expect([bank.read('ada'), bank.read('bob')]).toMatchObject([{ cents: 10 }, { cents: 2 }]);
+  });
+
+  it('returns to a moment: revives an entity with its timer but not its ended session, and removes a new one', async () => {
+    const bank = new Bank();
+    const session = bank.log.open();
+    bank.log.command(session, createCall('hold', ['ada'], ACCOUNTS));
+    bank.run('deposit', 'ada', 10);
+    const after = bank.run('later', 'ada', 2, '');
+    bank.run('deposit', 'ada', 667);
+    bank.run('deposit', 'new', 2);
+    bank.log.append({ kind: 'close-session', session });
+    expect(bank.repair(await bank.find('moment', after))).toEqual(['repaired', 'repaired']);
+    bank.wait(2);
+    expect(bank.read('ada')).toEqual({ cents: 12, holder: 0, lines: [2, 10] });
+    expect(bank.read('new')).toMatchObject({ cents: 0, lines: [] });
+  });
+
+  it('changes nothing if the active code refuses the state, or if the bytes are invalid', async () => {
+    class Strict extends BadAccount {
+      override restored(): void {
+        if (this.cents === 5) throw new Error('odd');
+      }
+    }
+    defineRelease(Strict, BadAccount);
+    const bank = new Bank(Strict);
+    bank.run('deposit', 'ada', 5);
+    const found = await bank.find(1, 1, Strict);
+    expect(() => bank.repair(found)).toThrow('odd');
+    expect(() => bank.repair(found, { record: Uint8Array.of(1) })).toThrow('format');
+    expect(() => bank.repair(found, { machine: machineId('bank') })).toThrow('no entities');
+    expect(bank.read('ada')).toMatchObject({ cents: 4, lines: [4] });
+  });
+
+  it('reaches the child of a split that has already copied the entity and its rows', async () => {
+    const bank = new Bank();
+    bank.run('deposit', MOVES, 5);
+    const found = await bank.find(1);
+    // With another release, the child receives everything, but not the hand-over.
+    const child = bank.log.startSplit(new GroupLog('main--2', bank.log, createReplica()));
+    child.append({ ...createReplica(Account).upgrades.createFirstProposal(), onlyFirst: false });
+    for (let step = 0; step < 6; step++) bank.log.deliver(child);
+    expect(bank.repair(found)).toEqual(['repaired']);
+    child.activate(1);
+    bank.log.finishSplit(child);
+    expect(bank.read(MOVES, child.replica)).toMatchObject({ cents: 5, lines: [5] });
+    expect(() => bank.repair(found)).toThrow('moved');
+  });
+});
