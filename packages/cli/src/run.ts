@@ -211,6 +211,10 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Run the history through your classes: find a command, see its changes, check a build.',
     load: async () => (await import('./history/replay.js')).replayCommand,
   },
+  repair: {
+    summary: 'Replace the damaged entities that `replay --save` has listed, while the cluster runs.',
+    load: async () => (await import('./history/repair/repair.js')).repairCommand,
+  },
   'force-new-cluster': {
     summary: 'Recover from a single survivor after a permanent loss of the majority.',
     load: async () => (await import('./force-new-cluster.js')).forceNewClusterCommand,

@@ -2,6 +2,7 @@ import { type Command, InvalidArgumentError, Option } from 'commander';
 import {
   type Chain,
   interceptStartNode,
+  type MachineRelease,
   type Program,
   type Replay,
   type ReplayOptions,
@@ -59,32 +60,42 @@ export function defineHistoryCommand<Options>(
       own.define(command);
       command.option('--app <module>', APP_HELP, parseText);
     },
-    async run([source = ''], options, given) {
-      const { showProgress, terminal } = withProgress(given);
-      const directories: string[] = [];
-      async function createTemporaryDirectory(): Promise<string> {
-        directories.push(await mkdtemp(join(tmpdir(), 'decoraft-replay-')));
-        return directories.at(-1)!;
-      }
-      loadBackupVariables(terminal.cwd);
-      const from = source.includes('://') ? source : resolve(terminal.cwd, source);
-      const signal = createInterruptSignal(terminal);
-      try {
-        return (
-          (await own.run({ from, options, terminal, signal, showProgress, createTemporaryDirectory })) ??
-          EXIT.done
-        );
-      } catch (error) {
-        if (!(signal.reason instanceof Interrupted)) throw error;
-        terminal.printError('decoraft: interrupted; nothing was changed');
-        return EXIT.failed;
-      } finally {
-        interceptStartNode(undefined);
-        given.printOver?.('');
-        for (const directory of directories) await rm(directory, { recursive: true, force: true });
-      }
-    },
+    run: ([source = ''], options, terminal) => withHistory({ source, options, terminal }, own.run),
   };
+}
+
+/** Runs `work` with the progress bar and Ctrl+C, and removes its temporary directories. */
+export async function withHistory<Options>(
+  {
+    options,
+    source,
+    terminal: given,
+  }: Pick<Invocation<Options>, 'options' | 'terminal'> & { readonly source: string },
+  work: HistoryCommand<Options>['run'],
+  afterInterrupt = 'nothing was changed',
+): Promise<ExitCode> {
+  const { showProgress, terminal } = withProgress(given);
+  const directories: string[] = [];
+  async function createTemporaryDirectory(): Promise<string> {
+    directories.push(await mkdtemp(join(tmpdir(), 'decoraft-replay-')));
+    return directories.at(-1)!;
+  }
+  loadBackupVariables(terminal.cwd);
+  const from = source.includes('://') ? source : resolve(terminal.cwd, source);
+  const signal = createInterruptSignal(terminal);
+  try {
+    return (
+      (await work({ from, options, terminal, signal, showProgress, createTemporaryDirectory })) ?? EXIT.done
+    );
+  } catch (error) {
+    if (!(signal.reason instanceof Interrupted)) throw error;
+    terminal.printError(`decoraft: interrupted; ${afterInterrupt}`);
+    return EXIT.failed;
+  } finally {
+    interceptStartNode(undefined);
+    given.printOver?.('');
+    for (const directory of directories) await rm(directory, { recursive: true, force: true });
+  }
 }
 
 /** Into the environment, because the user's program may read the backup with its own copy of Decoraft. */
@@ -161,6 +172,16 @@ export function parseList(text: string): readonly string[] {
   return parseText(text).split(',');
 }
 
+/** Returns `undefined` unless the text is like `accounts@2`. */
+export function parseRelease(text: string): MachineRelease | undefined {
+  const [, machine, release] = /^(.+)@(\d+)$/.exec(text) ?? [];
+  return machine === undefined ? undefined : { machine, release: Number(release) };
+}
+
+export function parseBeginning(text: string): Date | number | MachineRelease {
+  return parseRelease(text) ?? (text.includes('-') ? parseTime(text) : parseIndex(text));
+}
+
 /** Accepts the separators that the console shows. */
 export function parseIndex(text: string): number {
   const index = Number(text.replaceAll(',', ''));
@@ -169,7 +190,7 @@ export function parseIndex(text: string): number {
 }
 
 /** Requires a zone: the operator's computer and the logs rarely have the same. */
-export function parseTime(text: string): Date {
+function parseTime(text: string): Date {
   const [, day = ''] =
     /^(\d{4}-\d\d-\d\d)[T ]\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/.exec(text) ?? [];
   const time = new Date(text.replace(' ', 'T'));

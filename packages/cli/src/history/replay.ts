@@ -11,52 +11,40 @@ import {
 } from 'decoraft/internal/protocol';
 import {
   type Chain,
-  findChain,
   findStart,
   formatTime,
-  type History,
-  locate,
-  openSource,
   type Program,
   type Replay,
   type ReplayedCommand,
-  selectAll,
-  type Selection,
+  type Span,
 } from 'decoraft/internal/replay';
 import { formatValue, selectChoice, toCall } from '../cluster/machines.js';
 import { EXIT, type ExitCode, parseText } from '../command.js';
 import { formatCount, formatNumber } from '../output.js';
 import { loadApp } from './app.js';
+import { findVictims, type VictimFlags } from './repair/find-victims.js';
 import { findDifference } from './compare-builds.js';
 import {
   addSelection,
   defineHistoryCommand,
   type Invocation,
   parseIndex,
-  parseTime,
+  parseBeginning,
   withReplay,
 } from './history-command.js';
+import { findSpans } from './spans.js';
 import { formatInline, recordChanges, shorten } from './state-changes.js';
 
-interface ReplayFlags extends Selection {
-  readonly from?: Date | number;
+interface ReplayFlags extends VictimFlags {
   readonly grep?: string;
   readonly who?: string;
-  readonly json?: true;
-  readonly show?: number;
-  readonly get?: readonly string[];
   readonly check?: true;
   readonly against?: string;
 }
 
 type Run = Invocation<ReplayFlags> & { readonly program: Program };
 
-/** The entries of a chain after the index `after`, up to `last`. */
-interface Span {
-  readonly chain: Chain;
-  readonly after: number;
-  readonly last: number;
-}
+const OTHER_TASKS = ['grep', 'who', 'show', 'get', 'check', 'against'];
 
 /** `decoraft replay`: runs a history through the user's classes. */
 export const replayCommand = defineHistoryCommand<ReplayFlags>({
@@ -67,8 +55,10 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
     'To debug a command: node --inspect-brk node_modules/decoraft/dist/entries/bin.js replay SOURCE --show INDEX',
   define: (command) =>
     addSelection(command)
-      .option('--from <index|time>', 'Begin with this entry, or at this time. Default: the oldest.', (text) =>
-        text.includes('-') ? parseTime(text) : parseIndex(text),
+      .option(
+        '--from <index|time|release>',
+        'Begin with this entry, at this time, or at the switch to a release, such as accounts@2. Default: the oldest.',
+        parseBeginning,
       )
       .option(
         '--grep <text>',
@@ -104,9 +94,27 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
         )
           .argParser(parseText)
           .conflicts(['grep', 'who', 'json']),
+      )
+      .addOption(
+        new Option(
+          '--candidate [machine@release...]',
+          'List the keys for which this release would have given another state or result. Without a number, the newest code of the build; without a name, of all machines.',
+        ).conflicts(OTHER_TASKS),
+      )
+      .addOption(
+        new Option(
+          '--keys <machine/key...>',
+          'Only these keys, or with @FILE those of a plan. Without --candidate, compare their latest state with that of --at or --before.',
+        ).conflicts(OTHER_TASKS),
+      )
+      .addOption(
+        new Option('--save <file>', 'Write that list as a plan for `decoraft repair`.')
+          .argParser(parseText)
+          .conflicts(OTHER_TASKS),
       ),
   async run(invocation) {
     const { options, terminal } = invocation;
+    if (options.candidate ?? options.keys ?? options.save) return findVictims(invocation);
     const spans = await findSpans(invocation);
     const run = { ...invocation, program: await loadApp(options.app, terminal.cwd, invocation.signal) };
     if (options.show !== undefined) return show(run, spans.at(-1)!.chain, options.show);
@@ -118,51 +126,6 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
     return options.check ? check(run, spans) : list(run, spans);
   },
 });
-
-/** Returns one span for each chain that the options select. */
-async function findSpans({ from: name, options, signal }: Invocation<ReplayFlags>): Promise<readonly Span[]> {
-  const { from = 0, show: shown } = options;
-  const source = await openSource(name, { signal });
-  const wanted = options.group ?? (options.get && DEFAULT_GROUP);
-  const groups = source.groups.filter((group) => !wanted || getRootGroup(group) === getRootGroup(wanted));
-  const selected = await (shown === undefined
-    ? selectAll(source, options, groups, () => true)
-    : selectAll(source, { ...options, before: shown }, []));
-  const all = [...selected.values()];
-  const parts = all.filter(
-    ({ position }) => getRootGroup(position.chain.group) === getRootGroup(wanted ?? DEFAULT_GROUP),
-  );
-  const own =
-    parts.find(({ history }) => typeof from === 'number' && findChain(history, { before: from })) ?? all[0]!;
-  const first = await findBeginning(own.history, from);
-  if (first.index > own.position.index)
-    throw new Error(
-      `--from selects entry ${first.index + 1}, but the replay ends at entry ${own.position.index}`,
-    );
-  const time = from instanceof Date ? from : new Date(first.timeMs);
-  const spans: Span[] = [];
-  for (const { history, position } of all) {
-    const { index } = history === own.history ? first : await findBeginning(history, time);
-    for (const chain of history.chains) {
-      const after = Math.max(Math.min(index, position.index), chain.starts[0].index);
-      spans.push({ chain, after, last: Math.min(position.index, chain.end.index) });
-    }
-  }
-  return spans.filter(({ after, last }) => after <= last);
-}
-
-/** Returns the index before the first selected entry, and the time at which other groups begin. */
-async function findBeginning(
-  history: History,
-  from: Date | number,
-): Promise<{ index: number; timeMs: number }> {
-  const [oldest] = history.chains[0]!.starts;
-  if (+from <= (from instanceof Date ? oldest.timeMs : oldest.index))
-    return { index: oldest.index, timeMs: 0 };
-  const moment = from instanceof Date ? { at: new Date(+from - 1) } : { before: from };
-  const { index, nextTimeMs, timeMs } = await locate(history, moment);
-  return { index, timeMs: nextTimeMs ?? timeMs };
-}
 
 /** A data directory has only the parts of its node. Without the others, no build may be approved. */
 function assertChildren({ replica }: Replay, spans: readonly Span[]): void {
@@ -247,7 +210,8 @@ function toRecord({
 function formatCommand(command: ReplayedCommand, cut: (text: string) => string = shorten): string {
   const { cause, index, name, outcome, principal, readArgs, readResult, session, time } = command;
   const deferred = principal ? `${cause} of ${principal.id}` : cause;
-  const caller = session === undefined ? deferred : (principal?.id ?? `session ${session}`);
+  const anonymous = session === undefined ? 'operator' : `session ${session}`;
+  const caller = cause === 'client' ? (principal?.id ?? anonymous) : deferred;
   const args = readArgs()?.map(formatInline).join(', ') ?? '<invalid>';
   const result = readResult();
   const end =

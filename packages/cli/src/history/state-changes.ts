@@ -73,6 +73,14 @@ function copy(value: unknown): unknown {
   }
 }
 
+/**
+ * Lists the differences between two values, as lines of `-` and `+`. `undefined` is a value that does not
+ * exist.
+ */
+export function listDifferences(path: string, before: unknown, after: unknown): Iterable<string> {
+  return compare(path, before ?? ABSENT, after ?? ABSENT, new Set());
+}
+
 /** @param visited Ends cycles, and lists the change of a shared object once. */
 function* compare(path: string, before: unknown, after: unknown, visited: Set<unknown>): Iterable<string> {
   if (visited.has(before) || isDeepStrictEqual(before, after)) return;

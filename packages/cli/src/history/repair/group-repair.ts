@@ -1,0 +1,172 @@
+import { decodeProposal, type RepairProposal, type RepairResult } from 'decoraft/internal/protocol';
+import type { Chain, CorrectedReplay, Span } from 'decoraft/internal/replay';
+import type { RepairClient } from 'decoraft/internal/server';
+import { hostname, userInfo } from 'node:os';
+import { isDeepStrictEqual } from 'node:util';
+import { loadApp } from '../app.js';
+import type { Invocation } from '../history-command.js';
+import { findSpans } from '../spans.js';
+import { withCorrectedReplay } from './find-victims.js';
+import type { Plan, PlannedGroup, Victim } from './plan.js';
+import { toVictim } from './victims.js';
+
+const PARALLEL_REPAIRS = 32;
+/** Each round is shorter than the one before, so most keys need no hold. */
+const ROUNDS_WITHOUT_HOLD = 4;
+const MAX_ROUNDS = 10;
+/** The time for which a round waits if entries are missing: the default interval of a continuous backup. */
+const UPLOAD_MS = 1_000;
+
+export interface KeyResult {
+  readonly victim: Victim;
+  /** Whether the difference is newer than that in the plan. */
+  readonly isRecomputed: boolean;
+  /** `right`: the key was repaired earlier, or its state does not differ. */
+  readonly result: RepairResult | { readonly kind: 'right' };
+}
+
+interface GroupRepairOptions {
+  readonly client: RepairClient;
+  readonly history: Invocation<object>;
+  readonly plan: Plan;
+  readonly planned: PlannedGroup;
+  readonly withResults: boolean;
+}
+
+/** Repairs the victims in one group and its parts, and marks them as done in the plan. */
+export class GroupRepair {
+  /** By the name of the victim. */
+  readonly results = new Map<string, KeyResult>();
+  readonly #options: GroupRepairOptions;
+  readonly #planned: ReadonlyMap<string, Victim>;
+  readonly #operator = getOperator();
+
+  constructor(options: GroupRepairOptions) {
+    this.#options = options;
+    this.#planned = new Map(options.planned.victims.map((victim) => [victim.name, victim]));
+  }
+
+  apply(): Promise<void> {
+    return this.#repairAll(this.#options.planned.victims);
+  }
+
+  /**
+   * Repairs the keys that {@link apply} has found changed. The backup is always a second old, so the
+   * corrected replay continues with the log of the cluster itself.
+   */
+  async catchUp(): Promise<void> {
+    const { history, plan, planned } = this.#options;
+    const keys = new Set(this.#listChanged().map(({ name }) => name));
+    if (keys.size === 0) return;
+    const program = await loadApp(plan.app, history.terminal.cwd, history.signal);
+    const spans = await this.#readSource();
+    const root = spans.find(({ chain }) => chain.group === planned.group)!.chain;
+    await withCorrectedReplay(history, { program, candidate: plan.candidate, keys }, root, async (replay) => {
+      if (!isDeepStrictEqual(replay.code, planned.code))
+        throw new Error('the code of the candidate has changed since the plan was made; make a new plan');
+      await replay.advance(spans);
+      // That may have taken long, and the nodes only keep their latest entries.
+      await replay.advance(await this.#readSource());
+      for (let round = 1; round <= MAX_ROUNDS && this.#listChanged().length > 0; round++)
+        await this.#runRound(replay, root, round > ROUNDS_WITHOUT_HOLD);
+    });
+  }
+
+  async #runRound(replay: CorrectedReplay, root: Chain, mayHold: boolean): Promise<void> {
+    if (!(await this.#readCluster(replay, root, [...replay.indexes.keys()]))) {
+      await new Promise((resolve) => setTimeout(resolve, UPLOAD_MS));
+      return replay.advance(await this.#readSource());
+    }
+    await this.#recompute(replay, this.#listChanged());
+    const busy = mayHold ? this.#listChanged() : [];
+    for (const part of new Set(busy.map((victim) => victim.part))) {
+      const own = busy.filter((victim) => victim.part === part);
+      await this.#options.client.whileHeld(part, async () => {
+        if (await this.#readCluster(replay, root, [part])) await this.#recompute(replay, own);
+      });
+    }
+  }
+
+  async #recompute(replay: CorrectedReplay, changed: readonly Victim[]): Promise<void> {
+    const current = new Map<string, Victim>();
+    for await (const difference of replay.compare(new Set(changed.map(({ name }) => name)))) {
+      const victim = toVictim(difference);
+      current.set(victim.name, victim);
+    }
+    await this.#repairAll(changed.map((old) => current.get(old.name) ?? { ...old, isDone: true }));
+  }
+
+  /** Returns the source as it is now, from the same entries on as in the plan. */
+  async #readSource(): Promise<readonly Span[]> {
+    const { history, plan, planned } = this.#options;
+    const all = await findSpans({ ...history, options: { cluster: plan.cluster, group: planned.group } });
+    return all.flatMap((span) => {
+      const after = planned.beginnings[span.chain.group] ?? span.after;
+      if (after < span.after)
+        throw new Error(
+          `${plan.source} lacks entries of ${span.chain.group} after ${after}; make a new plan`,
+        );
+      return after > span.last ? [] : { ...span, after };
+    });
+  }
+
+  /** Returns false if the replay needs entries that only the source can have. */
+  async #readCluster(replay: CorrectedReplay, root: Chain, parts: readonly string[]): Promise<boolean> {
+    for (const group of parts) {
+      const after = replay.indexes.get(group)!;
+      const entries = await this.#options.client.readEntries(group, after);
+      if (!entries) return false;
+      const last = after + entries.length;
+      const chain: Chain = {
+        ...root,
+        group,
+        end: { ...root.end, index: last },
+        async *entries() {
+          yield entries;
+        },
+      };
+      await replay.advance([{ chain, after, last }]);
+    }
+    return replay.missingParts.length === 0;
+  }
+
+  #listChanged(): readonly Victim[] {
+    return [...this.results.values()].flatMap(({ result, victim }) =>
+      result.kind === 'changed' ? victim : [],
+    );
+  }
+
+  async #repairAll(victims: readonly Victim[]): Promise<void> {
+    for (let at = 0; at < victims.length; at += PARALLEL_REPAIRS) {
+      this.#options.history.signal.throwIfAborted();
+      await Promise.all(
+        victims.slice(at, at + PARALLEL_REPAIRS).map(async (victim) => {
+          const result = await this.#repair(victim);
+          const planned = this.#planned.get(victim.name)!;
+          this.results.set(victim.name, { victim, result, isRecomputed: victim !== planned });
+          if (result.kind === 'repaired' || result.kind === 'right') planned.isDone = true;
+        }),
+      );
+    }
+  }
+
+  async #repair({ hasOtherResults, isDone, obstacle, part, repair }: Victim): Promise<KeyResult['result']> {
+    const { client, withResults } = this.#options;
+    if (obstacle !== undefined) return { kind: 'refused', reason: obstacle };
+    if (isDone || repair === undefined) return { kind: 'right' };
+    if (hasOtherResults && !withResults)
+      return { kind: 'refused', reason: 'its results or messages differ; decide, and add --with-results' };
+    const proposal = decodeProposal(Buffer.from(repair, 'base64')) as RepairProposal;
+    return client.repair(part, { ...proposal, operator: this.#operator });
+  }
+}
+
+/** All holders of the cluster's secret are one principal, so the log also gets this name. */
+function getOperator(): string {
+  try {
+    return `${userInfo().username}@${hostname()}`;
+  } catch {
+    // The user of a container may have no name.
+    return hostname();
+  }
+}
