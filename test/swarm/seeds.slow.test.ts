@@ -19,7 +19,7 @@ function findCheapSeeds(count: number): readonly number[] {
 
 /** Runs a small world with these features and faults. Each feature must have an effect. */
 async function expectNoViolation(seed: number, features: string, faults: string): Promise<void> {
-  const focus = `${features} ${faults} nodes=3 clients=3 thinkMs=40 faultEveryMs=500`;
+  const focus = `nodes=3 ${features} ${faults} clients=3 thinkMs=40 faultEveryMs=500`;
   const { pairs, violation } = await new Swarm(seed, focus).run();
   expect(violation).toBeUndefined();
   const names = NAMES.filter((name) => features.split(' ').includes(name));
@@ -34,6 +34,10 @@ test.each(findCheapSeeds(scaled(4)))('seed %i of the swarm has no violation', as
 
 test.each(seeds(1))('the map and the coordination collections keep their promises: seed %i', (seed) =>
   expectNoViolation(seed, 'maps locks semaphores elections barriers', NETWORK_FAULTS),
+);
+
+test.each(seeds(1))('repairs lose no write, also during a split: seed %i', (seed) =>
+  expectNoViolation(seed, 'repairs splits nodes=4 maxSplits=1 durationMs=3000', 'transfer snapshot'),
 );
 
 test.each(seeds(1))('no member considers itself online while others see it offline: seed %i', (seed) =>

@@ -24,6 +24,7 @@ import { drains, splits } from './placement.js';
 import { queues } from './queues.js';
 import { quotas } from './quotas.js';
 import { rollbacks } from './rollbacks.js';
+import { repairs } from './repairs.js';
 import { semaphores } from './semaphores.js';
 import { sessions } from './sessions.js';
 import { singleMachine } from './single-machine.js';
@@ -45,6 +46,7 @@ export const FEATURES: readonly Feature[] = [
   wallets,
   lifecycles,
   tables,
+  repairs,
   messages,
   timers,
   containment,
