@@ -34,6 +34,7 @@ const scripts = {
   'release:test': ['node --import tsx --test-reporter=spec test/release/main.mjs'],
   drill: [`${ISOLATED} test/drill/main.ts`],
   'drill:checkouts': ['npx tsx --tsconfig test/tsconfig.json test/drill/checkouts.ts'],
+  'drill:bad-release': ['npx tsx --tsconfig test/tsconfig.json test/drill/bad-release.ts'],
   'drill:disk': ['npx tsx --tsconfig test/tsconfig.json test/drill/disk.ts'],
   'drill:grow': [`${ISOLATED} test/drill/grow.ts`],
   'drill:transfers': ['npx tsx --tsconfig test/tsconfig.json test/drill/transfers.ts'],

@@ -1,0 +1,178 @@
+/**
+ * `npm run drill:bad-release -- [--accounts 100000]`: three processes under load receive a release that
+ * rounds wrongly for one account in 300, and split while it runs. Then the commands of
+ * `docs/operations/bad-release.md` run, word for word. No call may fail, and every balance must equal a
+ * model.
+ */
+import { deepStrictEqual, match, ok } from 'node:assert';
+import { exec } from 'node:child_process';
+import { setTimeout as pause } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import { parseArgs, promisify } from 'node:util';
+import { type Cluster, connect } from 'decoraft/client';
+import { ClusterAdmin, createSecret } from 'decoraft/server';
+import { PAGES } from '../support/documentation.js';
+import { freePeers, NodeProcess, until } from '../support/node-process.js';
+import { call } from '../swarm/feature.js';
+import { createProject, FEES, SOURCE } from './bad-release-project.js';
+
+const LIMIT_MS = 1_800_000;
+/** A damaged account that always has a command in flight. */
+const BUSY = 150;
+const CALLS_PER_PASS = 500;
+
+const { values } = parseArgs({ options: { accounts: { type: 'string', default: '100000' } } });
+const accounts = Array.from({ length: Number(values.accounts) }, (_, at) => at);
+ok(accounts.length > BUSY, `--accounts must be above ${BUSY}`);
+const project = createProject();
+const peers = await freePeers();
+const addresses = Object.values(peers);
+const secret = createSecret();
+Object.assign(process.env, {
+  NODE_ENV: 'production',
+  DECORAFT_ADDRESSES: addresses[0],
+  DECORAFT_BACKUP: pathToFileURL(project.path('backup')).href,
+  DECORAFT_SECRET: secret,
+});
+const nodes = new Map<string, NodeProcess>();
+const admin = new ClusterAdmin({ addresses, secret });
+
+const getAmount = (account: number): number => 3_000 + (account % 3_000);
+const report = (text: string): void =>
+  console.log(`${`${Math.round(performance.now() / 1_000)} s`.padStart(7)}  ${text}`);
+
+/** Deposits, and counts the deposits of each account. */
+class Load {
+  readonly counts = accounts.map(() => 0);
+  slowestMs = 0;
+  isStopped = false;
+  readonly #client: Cluster;
+
+  constructor(client: Cluster) {
+    this.#client = client;
+  }
+
+  /** Rejects when a call fails. */
+  async run(): Promise<void> {
+    const repeat = async (work: () => Promise<unknown>): Promise<void> => {
+      while (!this.isStopped) await work();
+    };
+    const depositAnywhere = () => this.deposit(Math.floor(Math.random() * accounts.length));
+    await Promise.all([
+      repeat(() => this.deposit(BUSY)),
+      repeat(() => Promise.all([pause(100), ...Array.from({ length: 20 }, depositAnywhere)])),
+    ]);
+  }
+
+  async deposit(account: number): Promise<void> {
+    const startMs = performance.now();
+    await call(this.#client, 'accounts', String(account)).run('deposit', getAmount(account));
+    this.slowestMs = Math.max(this.slowestMs, performance.now() - startMs);
+    this.counts[account]! += 1;
+  }
+
+  async assertBalance(account: number): Promise<void> {
+    const count = this.counts[account]!;
+    const fees = count * Math.round(getAmount(account) / 300);
+    const stored = await call(this.#client, 'accounts', String(account)).read<object>('read');
+    deepStrictEqual({ account, ...stored }, { account, cents: count * getAmount(account) - fees, fees });
+  }
+}
+
+async function forAllAccounts(work: (account: number) => Promise<void>): Promise<void> {
+  for (let at = 0; at < accounts.length; at += CALLS_PER_PASS)
+    await Promise.all(accounts.slice(at, at + CALLS_PER_PASS).map(work));
+}
+
+async function shell(line: string): Promise<string> {
+  const { stdout } = await promisify(exec)(
+    line.replace('npx decoraft', 'node node_modules/@decoraft/cli/dist/main.js'),
+    { cwd: project.root, maxBuffer: 2 ** 28 },
+  );
+  report(`$ ${line}\n         ${stdout.trim().split('\n').at(-1)}`.trim());
+  return stdout;
+}
+
+/** Runs the commands of a numbered step of the page, and returns the output of the last. */
+async function followStep(step: number): Promise<string> {
+  const section = PAGES.get('docs/operations/bad-release.md')!.split(/^## /m)[step]!;
+  let output = '';
+  for (const [, block = ''] of section.matchAll(/^```sh\n([^]*?)\n```/gm))
+    for (const line of block.split('\n')) output = await shell(line);
+  return output;
+}
+
+async function stop(id: string, signal?: NodeJS.Signals): Promise<void> {
+  const node = nodes.get(id);
+  await node?.kill(signal);
+  if (node) project.write({ [`logs/${id}-${node.pid}.log`]: node.output });
+}
+
+async function deploy(release: number): Promise<void> {
+  const program = [
+    await project.bundle('src/node.ts', `release-${release}`).then((path) => path.replace('/src/', '/')),
+  ];
+  for (const id of Object.keys(peers)) {
+    await stop(id, 'SIGTERM');
+    const node = new NodeProcess(id, project.path(`data/${id}`), peers, { program });
+    nodes.set(id, node);
+    node.start();
+    if (release > 1) await node.whenReady();
+  }
+  for (const node of nodes.values()) await node.whenReady();
+  await until(`release ${release} is active`, async () => {
+    const { view } = await admin.survey();
+    return view.machines.some((machine) => machine.name === 'accounts' && machine.release === release);
+  });
+  report(`Release ${release} is active.`);
+}
+
+async function causeDamage(load: Load): Promise<void> {
+  await forAllAccounts((account) => load.deposit(account));
+  project.replace(SOURCE, FEES[0], FEES[1]);
+  await shell('npx decoraft release');
+  await deploy(2);
+  await Promise.all([admin.startSplit('accounts'), forAllAccounts((account) => load.deposit(account))]);
+  const isSplit = async () => (await admin.getPlacement()).groups.every(({ split }) => split?.isDone);
+  await until('the split has finished', () => pause(500).then(isSplit), LIMIT_MS);
+  report('The group has split, and every account has had a deposit under release 2.');
+}
+
+async function followPage(): Promise<void> {
+  const damaged = accounts.filter((account) => getAmount(account) % 300 === 150);
+  await followStep(1);
+  const listed = (await followStep(2)).match(/^accounts\/.*/gm);
+  deepStrictEqual(listed, damaged.map((account) => `accounts/${account}`).toSorted());
+  match(
+    await followStep(3),
+    new RegExp(`^Repaired ${damaged.length.toLocaleString('en')} keys?, and skipped 0`, 'm'),
+  );
+  match(await followStep(4), /^No key differs/);
+  project.replace(SOURCE, FEES[1], FEES[2]);
+  match(await followStep(5), /^No key differs/);
+  await deploy(3);
+}
+
+async function drill(): Promise<void> {
+  await shell('npx decoraft release');
+  await deploy(1);
+  await using client = await connect(addresses, { secret, sessionTimeoutMs: 60_000 });
+  const load = new Load(client);
+  const story = causeDamage(load)
+    .then(followPage)
+    .finally(() => (load.isStopped = true));
+  await Promise.all([load.run(), story]);
+  await forAllAccounts((account) => load.assertBalance(account));
+  const total = load.counts.reduce((sum, count) => sum + count);
+  report(`All ${accounts.length} balances equal the model, after ${total} deposits.`);
+  report(`No call has failed. The slowest took ${Math.round(load.slowestMs)} ms.`);
+}
+
+console.log(`After a failure, the project and the logs stay in ${project.root}.`);
+try {
+  await drill();
+} finally {
+  admin.close();
+  await Promise.all([...nodes.keys()].map((id) => stop(id)));
+}
+project.remove();
