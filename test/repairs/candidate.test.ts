@@ -302,6 +302,30 @@ describe('a repair', () => {
     expect(bank.read('ada')).toMatchObject({ cents: 4, lines: [4] });
   });
 
+  it('keeps a field of the release that was rolled back', async () => {
+    class Counting extends BadAccount {
+      roundings = 0;
+
+      override round(value: number): number {
+        this.roundings += 1;
+        return super.round(value);
+      }
+    }
+    defineRelease(Counting, BadAccount);
+    const bank = new Bank(Counting);
+    bank.run('deposit', 'ada', 5);
+    bank.run('deposit', 'unharmed', 2);
+    const older = listVersions(createReplica(Account)).find(({ machine }) => machine === ACCOUNTS)!;
+    const machines = [{ ...older, rollback: { withdrawn: [], ignoredFields: ['roundings'] } }];
+    bank.log.append({ kind: 'agree-machines', onlyFirst: false, machines, replaces: [3] });
+    expect(bank.repair(await bank.find(1, 1, Counting))).toEqual(['repaired']);
+    bank.log.activate(1);
+    expect(bank.replica.machines.inspect(ACCOUNTS)!.readFields('ada')).toMatchObject({
+      cents: 5,
+      roundings: 3,
+    });
+  });
+
   it('reaches the child of a split that has already copied the entity and its rows', async () => {
     const bank = new Bank();
     bank.run('deposit', MOVES, 5);

@@ -36,7 +36,7 @@ test.each(seeds(1))('the map and the coordination collections keep their promise
   expectNoViolation(seed, 'maps locks semaphores elections barriers', NETWORK_FAULTS),
 );
 
-test.each(seeds(1))('repairs lose no write, also during a split: seed %i', (seed) =>
+test.each(seeds(1))('repairs lose no write, also during a split: seed %i', { tags: 'long' }, (seed) =>
   expectNoViolation(seed, 'repairs splits nodes=4 maxSplits=1 durationMs=3000', 'transfer snapshot'),
 );
 

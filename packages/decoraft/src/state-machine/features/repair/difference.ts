@@ -8,7 +8,7 @@ import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
 import { decodeWhole } from '../../state/machine-decoder.js';
 import { encodeRecord, type EntityHeader } from '../entities/record.js';
-import type { EntityReplica, Image, PresentImage, Rows } from './image.js';
+import { type EntityReplica, type Image, listStoredFields, type PresentImage, type Rows } from './image.js';
 
 /** Half of the default `maxMessageBytes`. */
 const MAX_REPAIR_BYTES = 8 * 2 ** 20;
@@ -116,13 +116,18 @@ function findObstacle({ actual, after, before, candidate, changed }: RemedyOptio
   if (!active.fields || !active.state) return undefined;
   const declared = listFields(active);
   // Without an earlier state, a field that still has its initial value counts as changed too.
-  const initial = { ...(after as PresentImage), state: candidate.initial, tables: new Map() };
+  const initial: Image = {
+    kind: 'present',
+    state: candidate.initial,
+    tables: new Map(),
+    hasUnstoredRows: false,
+  };
   const needed = before.kind === 'present' ? changed : findChangedFields(initial, after, candidate);
   const missing = Object.keys(needed.after).find((name) => !declared.includes(name));
   return missing && `the active release has no field ${missing}; deploy the candidate first`;
 }
 
-/** A field that only the active release declares keeps its value. */
+/** A field that the candidate does not declare keeps its value. */
 function createRecord({ actual, before, candidate, header }: RemedyOptions, after: PresentImage): Uint8Array {
   const active = actual.machines.activations.of(candidate.id)!;
   const { name, table, version } = candidate;
@@ -131,7 +136,7 @@ function createRecord({ actual, before, candidate, header }: RemedyOptions, afte
   const now = decodeState(after.state) as Fields;
   const own = listFields(table);
   const fields: Fields = {};
-  for (const field of listFields(active).toSorted()) {
+  for (const field of listStoredFields(active).toSorted()) {
     const source = own.includes(field) ? now : old;
     if (Object.hasOwn(source, field)) fields[field] = source[field];
   }

@@ -26,14 +26,13 @@ import {
   type RepairStatus,
   type TimerId,
 } from '../../../protocol/index.js';
-import { listFields } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { EntryHandlers, Feature } from '../../replica/seams.js';
 import type { OpenTables } from '../../replica/tables/open-tables.js';
 import { decodeState } from '../../state/decoder.js';
 import type { EntityStore } from '../entities/entity-store.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityRecord } from '../entities/record.js';
-import type { EntityReplica } from './image.js';
+import { type EntityReplica, listStoredFields } from './image.js';
 
 export class Repairs implements Feature {
   readonly entries: EntryHandlers = { repair: (repair) => this.#replica.codec.encode(this.#apply(repair)) };
@@ -122,7 +121,7 @@ export class Repairs implements Feature {
     }
     if (!table.fields || !table.state) return;
     const fields = Object.entries(decodeState(state) as object);
-    const declared = listFields(table);
+    const declared = listStoredFields(table);
     for (const name of [...fields.map(([field]) => field), ...rows.map((row) => row.table)])
       if (!declared.includes(name)) refuse(`has no field ${name}`);
     checkFields(table.state, fields, where);

@@ -3,6 +3,7 @@
  */
 import { areEqualBytes, bytesToKey, getErrorMessageWithoutCode } from '../../../base/index.js';
 import type { AnyTable } from '../../api/table.js';
+import { type ActivatedOperations, listFields } from '../../replica/machines/machine-versions.js';
 import type { Address } from '../../replica/messages/delivery.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { encodeState } from '../../state/encoder.js';
@@ -63,6 +64,11 @@ function readRows(table: AnyTable, name: string): Rows {
     after = page.next;
   } while (after !== undefined);
   return rows;
+}
+
+/** Includes the fields of a release that was rolled back, whose values wait for its correction. */
+export function listStoredFields(table: ActivatedOperations): readonly string[] {
+  return [...listFields(table), ...(table.activated.rollback?.ignoredFields ?? [])];
 }
 
 /** Returns `undefined` for a single machine. An entity that does not exist has an empty header. */
