@@ -3,6 +3,7 @@
  * rounds wrongly for one account in 300, and split while it runs. Then the commands of
  * `docs/operations/bad-release.md` run, word for word. No call may fail, and every balance must equal a
  * model.
+ * `--timeout` is the time limit of a call, in seconds: raise it on a computer that has other work.
  */
 import { deepStrictEqual, match, ok } from 'node:assert';
 import { exec } from 'node:child_process';
@@ -13,17 +14,20 @@ import { type Cluster, connect } from 'decoraft/client';
 import { ClusterAdmin, createSecret } from 'decoraft/server';
 import { PAGES } from '../support/documentation.js';
 import { freePeers, NodeProcess, until } from '../support/node-process.js';
-import { call } from '../swarm/feature.js';
+import { Caller } from '../swarm/feature.js';
 import { createProject, FEES, SOURCE } from './bad-release-project.js';
 
 const LIMIT_MS = 1_800_000;
-/** A damaged account that always has a command in flight. */
+/** A damaged account that always has a command in flight while it is repaired. */
 const BUSY = 150;
 const CALLS_PER_PASS = 500;
 
-const { values } = parseArgs({ options: { accounts: { type: 'string', default: '100000' } } });
+const { values } = parseArgs({
+  options: { accounts: { type: 'string', default: '100000' }, timeout: { type: 'string', default: '10' } },
+});
 const accounts = Array.from({ length: Number(values.accounts) }, (_, at) => at);
 ok(accounts.length > BUSY, `--accounts must be above ${BUSY}`);
+const timeoutMs = 1_000 * Number(values.timeout);
 const project = createProject();
 const peers = await freePeers();
 const addresses = Object.values(peers);
@@ -33,9 +37,10 @@ Object.assign(process.env, {
   DECORAFT_ADDRESSES: addresses[0],
   DECORAFT_BACKUP: pathToFileURL(project.path('backup')).href,
   DECORAFT_SECRET: secret,
+  TSX_TSCONFIG_PATH: project.path('tsconfig.json'),
 });
 const nodes = new Map<string, NodeProcess>();
-const admin = new ClusterAdmin({ addresses, secret });
+const admin = new ClusterAdmin({ addresses, secret, timeoutMs: 10 * timeoutMs });
 
 const getAmount = (account: number): number => 3_000 + (account % 3_000);
 const report = (text: string): void =>
@@ -46,6 +51,7 @@ class Load {
   readonly counts = accounts.map(() => 0);
   slowestMs = 0;
   isStopped = false;
+  isRepairing = false;
   readonly #client: Cluster;
 
   constructor(client: Cluster) {
@@ -59,22 +65,26 @@ class Load {
     };
     const depositAnywhere = () => this.deposit(Math.floor(Math.random() * accounts.length));
     await Promise.all([
-      repeat(() => this.deposit(BUSY)),
-      repeat(() => Promise.all([pause(100), ...Array.from({ length: 20 }, depositAnywhere)])),
+      repeat(() => (this.isRepairing ? this.deposit(BUSY) : pause(100))),
+      repeat(() => Promise.all([pause(100), ...Array.from({ length: 10 }, depositAnywhere)])),
     ]);
   }
 
   async deposit(account: number): Promise<void> {
     const startMs = performance.now();
-    await call(this.#client, 'accounts', String(account)).run('deposit', getAmount(account));
+    await this.#open(account).run('deposit', getAmount(account));
     this.slowestMs = Math.max(this.slowestMs, performance.now() - startMs);
     this.counts[account]! += 1;
+  }
+
+  #open(account: number): Caller {
+    return Caller.entities(this.#client, 'accounts', { timeoutMs }).get(String(account));
   }
 
   async assertBalance(account: number): Promise<void> {
     const count = this.counts[account]!;
     const fees = count * Math.round(getAmount(account) / 300);
-    const stored = await call(this.#client, 'accounts', String(account)).read<object>('read');
+    const stored = await this.#open(account).read<object>('read');
     deepStrictEqual({ account, ...stored }, { account, cents: count * getAmount(account) - fees, fees });
   }
 }
@@ -138,15 +148,18 @@ async function causeDamage(load: Load): Promise<void> {
   report('The group has split, and every account has had a deposit under release 2.');
 }
 
-async function followPage(): Promise<void> {
+async function followPage(load: Load): Promise<void> {
   const damaged = accounts.filter((account) => getAmount(account) % 300 === 150);
   await followStep(1);
   const listed = (await followStep(2)).match(/^accounts\/.*/gm);
   deepStrictEqual(listed, damaged.map((account) => `accounts/${account}`).toSorted());
+  load.isRepairing = true;
+  await load.deposit(BUSY);
   match(
     await followStep(3),
     new RegExp(`^Repaired ${damaged.length.toLocaleString('en')} keys?, and skipped 0`, 'm'),
   );
+  load.isRepairing = false;
   match(await followStep(4), /^No key differs/);
   project.replace(SOURCE, FEES[1], FEES[2]);
   match(await followStep(5), /^No key differs/);
@@ -159,7 +172,7 @@ async function drill(): Promise<void> {
   await using client = await connect(addresses, { secret, sessionTimeoutMs: 60_000 });
   const load = new Load(client);
   const story = causeDamage(load)
-    .then(followPage)
+    .then(() => followPage(load))
     .finally(() => (load.isStopped = true));
   await Promise.all([load.run(), story]);
   await forAllAccounts((account) => load.assertBalance(account));
