@@ -1,3 +1,4 @@
+import { ThrottledLogger } from 'decoraft/internal/base';
 import { PlacementTable } from 'decoraft/internal/placement';
 import { Channels, CronJobs, Queues, RateLimits, ReplicatedMap, ResultStore } from '@decoraft/collections';
 import {
@@ -269,7 +270,8 @@ async function* noItems(): AsyncGenerator<Uint8Array> {}
 
 it('every built-in method has the documented permissions for every role', async () => {
   const cluster = createCluster();
-  // The test reads each refusal in the log, which would keep only ten lines of a user with quotas.
+  // The test reads each refusal before the log, which keeps only 100 of them in ten seconds.
+  using refusals = vi.spyOn(ThrottledLogger.prototype, 'logOnce');
   await cluster.startAll({ membership: true, groups: {}, services: {}, quotas: () => 'unlimited' }, ['a']);
   const { address, server } = await cluster.findLeader();
   const callers = await Promise.all(
@@ -291,7 +293,7 @@ it('every built-in method has the documented permissions for every role', async 
     for (const { id, kind, name } of service.methods) {
       const allowed: boolean[] = [];
       for (const channel of callers) {
-        cluster.log = '';
+        refusals.mockClear();
         if (kind === 'one-way') channel.send(service.id, id, payload);
         // After a one-way message, the call only waits until the server has handled it.
         const code = await getCode(
@@ -301,7 +303,9 @@ it('every built-in method has the documented permissions for every role', async 
               ? channel.clientStream(service.id, id, payload, noItems())
               : channel.call(service.id, id, payload),
         );
-        const isRefused = cluster.log.includes(`may not call ${service.name}.${name}:`);
+        const isRefused = refusals.mock.calls.some(([line]) =>
+          line.includes(`may not call ${service.name}.${name}:`),
+        );
         if (isRefused && kind !== 'one-way') expect(code).toBe(DENIED);
         allowed.push(!isRefused);
       }
