@@ -412,6 +412,8 @@ export interface GroupInfo {
   readonly undecided?: { readonly index: number; readonly step: number };
   /** Whether a new version of a machine waits for members or for the end of a hold. */
   readonly hasPendingUpgrades: boolean;
+  /** A hash of the server's build, for as long as the server would hold back due work for a switch to it. */
+  readonly awaitedBuild?: string;
   /** Operations that the server is waiting for. */
   readonly waiting?: readonly PendingWait[];
   /** Only from a leader with a continuous backup. */

@@ -3,6 +3,7 @@ import {
   ByteWriter,
   DecoraftError,
   type LoggedPrincipal,
+  NO_BYTES,
   type Random,
   unreachable,
 } from '../base/index.js';
@@ -522,11 +523,15 @@ export function readPositions(reader: ByteReader): readonly SubscriptionPosition
   }));
 }
 
-/** An entry is this byte, the time, the leader's applied index, the seed, 0 or else 1 and a principal, and the proposal. */
+/**
+ * An entry is this byte, the time, the leader's applied index, the seed, flags, perhaps a principal, and the
+ * proposal.
+ */
 const ENTRY_FORMAT = 5;
 const SEED_BYTES = 16;
 const HEADER_BYTES = 17 + SEED_BYTES;
-const NO_PRINCIPAL = /* @__PURE__ */ Uint8Array.of(0);
+const HAS_PRINCIPAL = 1;
+const DEFERS_WORK = 2;
 
 /** A proposal in the log, with the time assigned by the leader. */
 export interface TimestampedProposal {
@@ -536,6 +541,10 @@ export interface TimestampedProposal {
   readonly seed: Uint8Array;
   /** The client that made the proposal, if the leader has authenticated it. */
   readonly principal?: LoggedPrincipal;
+  /**
+   * Set if no timer, message or `sessionEnded()` may run at this entry: the leader expects a switch of code.
+   */
+  readonly defersWork?: true;
   readonly proposal: Proposal;
 }
 
@@ -551,11 +560,13 @@ export function encodeTimestampedProposal(
   principal?: LoggedPrincipal,
   random: Random = () => 0,
   applied = 0,
+  defersWork = false,
 ): Uint8Array {
-  const caller = principal ? writePrincipal(new ByteWriter(64).u8(1), principal).finish() : NO_PRINCIPAL;
-  const writer = new ByteWriter(HEADER_BYTES + caller.length + proposal.length);
+  const caller = principal ? writePrincipal(new ByteWriter(64), principal).finish() : NO_BYTES;
+  const writer = new ByteWriter(HEADER_BYTES + 1 + caller.length + proposal.length);
   writer.u8(ENTRY_FORMAT).f64(time).u53(applied);
   for (let at = 0; at < SEED_BYTES; at += 4) writer.u32(Math.floor(random() * 2 ** 32));
+  writer.u8((principal ? HAS_PRINCIPAL : 0) | (defersWork ? DEFERS_WORK : 0));
   return writer.raw(caller).raw(proposal).finish();
 }
 
@@ -569,8 +580,12 @@ export function decodeTimestampedProposal(data: Uint8Array): TimestampedProposal
   const time = reader.f64();
   reader.u53();
   const seed = reader.raw(SEED_BYTES);
-  if (reader.u8() === 0) return { time, seed, proposal: decodeProposal(reader.rest()) };
-  return { time, seed, principal: readPrincipal(reader), proposal: decodeProposal(reader.rest()) };
+  const flags = reader.u8();
+  const entry =
+    flags & HAS_PRINCIPAL
+      ? { time, seed, principal: readPrincipal(reader), proposal: decodeProposal(reader.rest()) }
+      : { time, seed, proposal: decodeProposal(reader.rest()) };
+  return flags & DEFERS_WORK ? { ...entry, defersWork: true } : entry;
 }
 
 /** Returns the time of an encoded {@link TimestampedProposal}, without decoding the rest. */
@@ -593,7 +608,9 @@ export function readEntryApplied(data: Uint8Array): number | undefined {
 /** Returns the proposal of an entry if it is a verdict. Decodes no other entry. */
 export function readVerdict(data: Uint8Array): VerdictProposal | undefined {
   const isVerdict =
-    data[0] === ENTRY_FORMAT && data[HEADER_BYTES] === 0 && data[HEADER_BYTES + 1] === KIND.verdict;
+    data[0] === ENTRY_FORMAT &&
+    (data[HEADER_BYTES]! & HAS_PRINCIPAL) === 0 &&
+    data[HEADER_BYTES + 1] === KIND.verdict;
   return isVerdict ? (decodeTimestampedProposal(data).proposal as VerdictProposal) : undefined;
 }
 

@@ -239,6 +239,21 @@ export class MachineUpgradeCoordinator implements Duty {
     }
   }
 
+  /** Whether the group will switch to this node's build as soon as its members, and its root, allow that. */
+  expectsSwitch(node: RaftNode): boolean {
+    if (isNewGroup(node)) return true;
+    if (node.replica.machines.activations.isHeld) return false;
+    const due = getDueVersions(node.replica, new Set(), { ignoresRoot: true });
+    return hasPendingUpgrades(due, getActivatedVersions(node), this.#getFailed(node));
+  }
+
+  /** Switches now if all members can, without the pause between two rounds. Never rejects. */
+  async trySwitch(node: RaftNode): Promise<void> {
+    // A round in flight may have queried a member before its restart.
+    await this.#round;
+    if (node.isLeader) await this.#startRound(node);
+  }
+
   /** New members may run another build. */
   membersChanged(): void {
     this.#resetRetry();

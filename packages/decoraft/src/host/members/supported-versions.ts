@@ -53,14 +53,17 @@ export function getLocalSupportedVersions(
  * Returns the versions that the group should switch to now: none until a call needs one or one cannot wait,
  * and then all. The first activation already keeps the previous build from starting, and a new version may
  * send messages to the additions of other machines.
+ *
+ * @param ignoresRoot Includes the versions that a part of a split group may only activate after its root.
  */
 export function getDueVersions(
   replica: Replica,
   used: ReadonlySet<MachineId>,
+  { ignoresRoot = false } = {},
 ): readonly LocalSupportedVersion[] {
   const { machines } = replica;
   const others = [...machines.runnable()].filter((own) => {
-    if (!replica.features.ownership.mayActivate(own)) return false;
+    if (!ignoresRoot && !replica.features.ownership.mayActivate(own)) return false;
     const activated = machines.activations.of(own.id)?.activated;
     if (!activated) return true;
     if (isWithdrawn(activated, own.table)) return false;

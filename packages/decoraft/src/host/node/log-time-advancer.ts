@@ -4,7 +4,11 @@ import type { Replica } from '../../state-machine/index.js';
 import type { LogClock } from '../common/log-clock.js';
 
 export interface LogTimeAdvancerOptions {
-  readonly node: { readonly isLeader: boolean; readonly replica: Pick<Replica, 'nextDueMs' | 'time'> };
+  readonly node: {
+    readonly isLeader: boolean;
+    readonly defersWork?: boolean;
+    readonly replica: Pick<Replica, 'nextDueMs' | 'time'>;
+  };
   readonly proposeOwn: (proposal: Proposal) => Promise<unknown>;
   readonly logClock: Pick<LogClock, 'now'>;
   readonly logger: Logger;
@@ -28,6 +32,7 @@ export class LogTimeAdvancer {
   maybeAdvance(): void {
     const { isLeader, replica } = this.#options.node;
     if (!isLeader || this.#isProposing) return;
+    if (this.#options.node.defersWork) return;
     const { nextDueMs } = replica;
     if (nextDueMs !== Infinity && nextDueMs <= this.#options.logClock.now()) void this.#advance();
   }
@@ -45,7 +50,7 @@ export class LogTimeAdvancer {
     this.#isProposing = true;
     try {
       do await this.#options.proposeOwn({ kind: 'advance-time' });
-      while (this.#options.node.isLeader && this.#hasOverdueTimer);
+      while (this.#options.node.isLeader && this.#hasOverdueTimer && !this.#options.node.defersWork);
     } catch (thrown) {
       // The next leader, or the next tick, proposes another entry.
       this.#options.logger.log('debug', 'could not advance the log time; due timers fire later', {

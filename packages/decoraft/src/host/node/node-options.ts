@@ -57,6 +57,8 @@ export interface RaftNodeOptions {
   readonly limitCompaction?: ((through: number) => Promise<number>) | undefined;
   /** Returns the logger that counts towards the quota of a user; `undefined` for other principals. */
   readonly getUserLogger?: (principal: Principal) => Logger | undefined;
+  /** See `RaftNode.defersWork`. Called for each entry that this node appends. */
+  readonly defersWork?: (() => boolean) | undefined;
   /** Called after role, leader or term has changed. */
   readonly onState: (state: NodeState, previous: NodeState) => void;
   /** Called after entries or a snapshot have been applied. Must not throw. */

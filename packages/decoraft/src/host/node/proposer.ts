@@ -17,7 +17,7 @@ import type { Leadership } from './leadership.js';
 import type { PendingProposals } from './pending-proposals.js';
 
 interface ProposerOptions {
-  readonly node: Pick<NodeView, 'id' | 'leaderAddress' | 'replica'>;
+  readonly node: Pick<NodeView, 'id' | 'leaderAddress' | 'replica'> & { readonly defersWork: boolean };
   readonly raft: Raft;
   readonly ports: Pick<HostPorts, 'random'>;
   readonly proposals: PendingProposals;
@@ -52,7 +52,14 @@ export class Proposer {
     const { logClock, node, ports } = this.#options;
     const { appliedIndex } = node.replica;
     return this.proposeData(
-      encodeTimestampedProposal(logClock.now(), proposal, principal, ports.random, appliedIndex),
+      encodeTimestampedProposal(
+        logClock.now(),
+        proposal,
+        principal,
+        ports.random,
+        appliedIndex,
+        node.defersWork,
+      ),
     );
   }
 

@@ -220,6 +220,11 @@ export class RaftNode implements NodeView {
     return this.leadership.state.role === 'leader';
   }
 
+  /** Whether this leader holds back due work, because it expects a switch to newer code: see `SwitchWait`. */
+  get defersWork(): boolean {
+    return this.#options.defersWork?.() ?? false;
+  }
+
   /** Whether the group is quiescent on this node: idle, and without messages of its own. */
   get isQuiescent(): boolean {
     return this.#raft.isQuiescent;

@@ -20,6 +20,7 @@ import { Rollbacks } from '../duties/rollbacks.js';
 import { SessionKeeper } from '../duties/session-keeper.js';
 import { SessionQuotas } from '../duties/session-quotas.js';
 import { SpaceQuota, type SpaceUsage } from '../duties/space-quota.js';
+import { SwitchWait } from '../duties/switch-wait.js';
 import { UserWork } from '../duties/user-work.js';
 import { encodeFirstProposal } from '../members/first-versions.js';
 import { handleSupportedVersions } from '../members/supported-versions.js';
@@ -61,6 +62,7 @@ export class GroupService implements Service {
   readonly methods: readonly Method[];
   readonly messages: RaftMessageService;
   readonly disk: FullDiskHandover;
+  readonly switchWait: SwitchWait;
   readonly #host: GroupHost;
   readonly #duties: Duties;
   readonly #queries: QueryService;
@@ -78,6 +80,7 @@ export class GroupService implements Service {
     const space = (this.#space = new SpaceQuota({ service, settings, ports }));
     const admission = createAdmissionControllers(settings, ports.clock);
     const { proposals, reads } = admission;
+    this.switchWait = new SwitchWait({ ports, service, settings, upgrades });
     this.#host = host;
     this.#duties = duties;
     this.messages = new RaftMessageService(host);
@@ -109,6 +112,7 @@ export class GroupService implements Service {
       new UserWork(ports.clock, options.getAccount),
       createDecisionDuty(host.group),
       { waits: (node) => groupWaits({ node, channels: ports.channels, admission }) },
+      this.switchWait,
       upgrades,
       rollbacks,
       forwarder,

@@ -153,6 +153,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
           const account = server.getAccount({ id: user, roles });
           return account && createChildLogger(account.logger, { node: id, group });
         },
+        defersWork: (): boolean => rpc.switchWait.defersWork(lifecycle.node!),
         limitCompaction: backup?.limitCompaction.bind(backup),
       });
     },

@@ -95,9 +95,11 @@ export class ServiceCallDuty implements Duty {
     dispatch();
   }
 
-  #dispatch({ replica, snapshots }: RaftNode, caller: ServiceCaller): void {
+  #dispatch({ defersWork, replica, snapshots }: RaftNode, caller: ServiceCaller): void {
     // The state is incomplete during the import of a split, and while a snapshot is restored. `maintain` tries again.
     if (!replica.split.isReady || snapshots.whenRestored()) return;
+    // The outcome of a call continues its run, which must not happen before an expected switch.
+    if (defersWork) return;
     try {
       caller.dispatch();
     } catch (thrown) {

@@ -156,6 +156,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly effects = new ApplyEffects();
   #started: StartedEntry | undefined;
   #principal: LoggedPrincipal | undefined;
+  /** See `TimestampedProposal.defersWork`. */
+  #defersWork = false;
   /** Set while its proposal runs. The other work at an entry is not for its principal. */
   #payer: LoggedPrincipal | undefined;
 
@@ -286,7 +288,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   /**
    * Applies the next entry: first due timers and ended sessions, as many as one entry handles, then its
-   * proposal, then messages.
+   * proposal, then messages. An entry that defers work only has its proposal.
    *
    * @throws DecoraftError `SchemaMismatch` if this build cannot decode or run the entry. The owner must then
    *   stop the replica. It must also stop after an error of the disk.
@@ -312,10 +314,11 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     const { index } = entry;
     if (this.#started?.index !== index) {
       this.#assertNext(index);
-      const { time, principal, proposal, seed } = decodeEntry(entry);
+      const { time, principal, proposal, seed, defersWork = false } = decodeEntry(entry);
       if (proposal.kind === 'agree-machines') this.upgrades.assertApplicable(proposal);
       if (proposal.kind === 'verdict') this.calls.applyVerdict(proposal);
       this.#principal = principal;
+      this.#defersWork = defersWork;
       this.advanceTime(time);
       this.calls.beginEntry(index);
       this.commands.begin(entry, this.#time, seed);
@@ -568,7 +571,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     // commands would see the old time.
     const wasReady = this.features.ownership.isReady;
     if (kind !== 'advance-time' || this.#nextWorkMs <= this.#time) this.messages.noteChange();
-    if (this.nextDueMs <= this.#time) yield* this.#runDue(limit, kind === 'advance-time');
+    // A switch may replace the very code that is due.
+    const mayRunDue = !this.#defersWork && kind !== 'agree-machines';
+    if (mayRunDue && this.nextDueMs <= this.#time) yield* this.#runDue(limit, kind === 'advance-time');
     this.#payer = this.#principal;
     this.quotas.bill(this.#payer);
     const applied = yield* proposal.kind === 'command'
@@ -578,7 +583,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.quotas.bill(undefined);
     // If the proposal has called `viewAtEndOfEntry`, that view shows the whole entry: nothing may change after it.
     const hasEnded = this.#applied >= entry.index;
-    if (wasReady && !hasEnded && this.messages.nextDueMs <= this.#time)
+    if (wasReady && !hasEnded && !this.#defersWork && this.messages.nextDueMs <= this.#time)
       yield* this.messages.runPending(limit);
     this.#applied = entry.index;
     return this.effects.attachTo(applied);
@@ -731,7 +736,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   *#endSessions(sessions: readonly SessionId[]): PausableWork<Outcome> {
     for (const session of sessions) this.sessions.end(session);
-    yield* this.#releaseSessions(WORK_PER_ENTRY);
+    if (!this.#defersWork) yield* this.#releaseSessions(WORK_PER_ENTRY);
     return EMPTY_OUTCOME;
   }
 
