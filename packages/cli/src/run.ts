@@ -123,6 +123,14 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'List dead letters and waiting messages; retry or discard them.',
     load: async () => (await import('./cluster/messages.js')).messagesCommand,
   },
+  pause: {
+    summary: 'Stop the timers, messages and runs of a machine.',
+    load: async () => (await import('./cluster/pauses.js')).pauseCommand,
+  },
+  resume: {
+    summary: 'Let paused timers, messages and runs continue.',
+    load: async () => (await import('./cluster/pauses.js')).resumeCommand,
+  },
   faults: {
     summary: 'List the calls that have run out of time, memory or stack.',
     load: async () => (await import('./cluster/faults.js')).faultsCommand,

@@ -246,6 +246,15 @@ groups:
           summary: '{{ $value }} messages or timers of group {{ $labels.group }} wait.'
           description: 'Run `decoraft messages` to see what they wait for. They run by themselves when the cause is gone.'
 
+      - alert: DecoraftMachinePaused
+        expr: max without (instance, pod) ((decoraft_machine_paused == 1) and on (job, instance, group) decoraft_is_leader == 1)
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The timers, messages and runs of {{ $labels.machine }} in group {{ $labels.group }} are paused.'
+          description: 'An operator or a restore has paused them. Run `decoraft resume` with the name of the machine when its code and data are right.'
+
       - alert: DecoraftWorkflowStuck
         expr: max without (instance, pod) ((decoraft_workflow_stuck_runs > 0) and on (job, instance, group) decoraft_is_leader == 1)
         for: 5m

@@ -42,9 +42,10 @@ export const statusCommand = defineClusterCommand({
   }),
 });
 
-function listProblems({ deadLetters, hasFailedEntities }: GroupInfo): readonly string[] {
+function listProblems({ deadLetters, hasFailedEntities, pausedMachines = [] }: GroupInfo): readonly string[] {
   return [
     ...(deadLetters ? [`${formatNumber(deadLetters)} dead letter(s); run \`decoraft messages\`.`] : []),
+    ...pausedMachines.map((name) => `${name} is paused; run \`decoraft resume ${name}\`.`),
     ...(hasFailedEntities ? ['Entities cannot wake or migrate; the console names them.'] : []),
   ];
 }
@@ -188,6 +189,7 @@ function toStatus({ nodes, view }: ClusterSurvey) {
     machines: view.machines,
     upgradesHeld: view.areUpgradesHeld,
     backup: view.backup ?? null,
+    pausedMachines: view.pausedMachines ?? [],
   };
 }
 

@@ -13,6 +13,7 @@ interface RestoreFlags extends Selection {
   readonly address: string;
   readonly skip?: readonly string[];
   readonly ignoreHashes?: true;
+  readonly paused?: true;
 }
 
 /** `decoraft restore`: creates the first node of a new cluster from a backup. */
@@ -41,6 +42,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
         'Leave out these groups, such as those created after the moment. They start empty.',
         parseList,
       )
+      .option('--paused', 'Run no timer, message or service call of a workflow until `decoraft resume`.')
       .option('--ignore-hashes', 'Continue if the replay reaches another state than the cluster had.'),
   async run({ from, options, showProgress, signal, terminal: { cwd, print } }) {
     const { app, id, ignoreHashes, to } = options;
@@ -79,6 +81,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
       print(
         'No hash covers the last entries: the state is only right if your classes run them as the cluster did.',
       );
+    if (options.paused) print('Timers, messages and runs are paused until `decoraft resume --all`.');
     print(
       `Start node ${id} on it. Empty the directories of the other nodes first: with their data, they remain the old cluster.`,
     );

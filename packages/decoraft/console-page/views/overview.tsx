@@ -6,6 +6,7 @@ import { Value } from './dashboard-values.js';
 import { listFaultProblems } from './faults.js';
 import { findFault, Groups } from './groups.js';
 import { listMessageProblems } from './messages.js';
+import { listPauseProblems } from './pauses.js';
 import { Placement } from './placement.js';
 
 /** The limit per dashboard, so that one cannot hide the others. */
@@ -51,6 +52,7 @@ function listAllProblems({ dashboards: { error, value = [] }, node }: Sources): 
     ...faults,
     ...node.groups.flatMap(listFaultProblems),
     ...node.groups.flatMap(listMessageProblems),
+    ...node.groups.flatMap(listPauseProblems),
     ...unchecked,
     ...value.flatMap((each) => listProblems(each, MAX_PROBLEMS)),
   ].toSorted((left, right) => Number(right.tone === 'bad') - Number(left.tone === 'bad'));
@@ -66,6 +68,7 @@ export function Health(sources: Sources) {
     node.groups.filter(findFault).length +
       node.groups.flatMap(listFaultProblems).length +
       node.groups.flatMap(listMessageProblems).length +
+      node.groups.flatMap(listPauseProblems).length +
       Number(Boolean(dashboards.error)),
   );
   return (

@@ -8,6 +8,7 @@ import { Badge, CallText, Dialog, Figures, formatNumber, formatTime, Table } fro
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { useLive, usePoll } from '../hooks.js';
 import { NamedSubscriptions } from './named-subscriptions.js';
+import { Pauses } from './pauses.js';
 
 export function Sessions({ cluster, group, service }: ViewProps) {
   const { live } = new ConfigurationClient(cluster, CONFIGURATION_NAME);
@@ -132,9 +133,9 @@ export function Sessions({ cluster, group, service }: ViewProps) {
   );
 }
 
-export function Timers({ group, service }: ViewProps) {
+export function Timers({ cluster, group, service }: ViewProps) {
   const source = usePoll(() => service.timers(group.name));
-  const { count, next, nowMs = 0 } = source.value ?? {};
+  const { count, machines, next, nowMs = 0 } = source.value ?? {};
   const renderDue = ({ timeMs }: { timeMs: number }) =>
     nowMs - timeMs > 1_000 ? (
       <span class="bad">{formatDuration(nowMs - timeMs)} late</span>
@@ -144,6 +145,7 @@ export function Timers({ group, service }: ViewProps) {
   return (
     <>
       <Figures values={{ Scheduled: count, Next: next?.[0] && renderDue(next[0]) }} />
+      {machines && <Pauses cluster={cluster} service={service} machines={machines} />}
       <Table
         source={source}
         rows={next}

@@ -65,6 +65,8 @@ export interface GroupAdmin {
   setUpgradesHeld(isHeld: boolean): Promise<void>;
   endSessions(principal: string): Promise<number>;
   resolveMessages(action: 'retry' | 'discard', selection: MessageSelection): Promise<number>;
+  pause(machine: string): Promise<unknown>;
+  resume(machine: string): Promise<unknown>;
   listFaults(): Promise<GroupFaults>;
   close(): void;
 }
@@ -184,7 +186,15 @@ export class ConsoleService extends RpcService {
       principal: timer.principal?.id,
       timeMs: timer.dueMs,
     }));
-    return { count: timers.count + entities.timerCount, nowMs: node?.logClock.now() ?? replica.time, next };
+    const { names: paused, pausable } = replica.pauses;
+    const machines = pausable.map((name) => ({ name, isPaused: paused.includes(name) }));
+    const nowMs = node?.logClock.now() ?? replica.time;
+    return { count: timers.count + entities.timerCount, nowMs, next, machines };
+  }
+
+  /** Pauses or resumes the timers, messages and runs of a machine. */
+  @rpc setPaused(group: string, machine: string, isPaused: boolean): Promise<void> {
+    return this.#change(group, (admin) => (isPaused ? admin.pause(machine) : admin.resume(machine)));
   }
 
   /** Lists the messages and timers that have failed or wait. */
@@ -311,6 +321,7 @@ async function describeGroup(group: ConsoleGroup): Promise<GroupRecord> {
     backupUrl: group.backup?.url,
     problems: findProblems(group, backup),
     messages: group.replica.messages.status,
+    pausedMachines: group.replica.pauses.names,
     faultyMethods: group.faultyMethods,
     undecidedIndex: group.awaitedCall?.position.index,
   };

@@ -33,6 +33,8 @@ export interface GroupRecord {
   readonly problems: readonly string[];
   /** The numbers of dead letters, and of messages and timers that wait. */
   readonly messages: { readonly failed: number; readonly waiting: number };
+  /** The machines whose timers, messages and runs an operator has paused. */
+  readonly pausedMachines: readonly string[];
   /** The methods that have recently run out of time, memory or stack. */
   readonly faultyMethods: readonly string[];
   /** The entry whose call waits for a decision. */
@@ -90,6 +92,8 @@ export interface TimerList {
   /** The current log time. */
   readonly nowMs: number;
   readonly next: readonly CallRecord[];
+  /** The machines that an operator can pause. */
+  readonly machines: readonly { readonly name: string; readonly isPaused: boolean }[];
 }
 
 export interface VersionList {

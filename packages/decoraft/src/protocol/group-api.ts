@@ -142,6 +142,10 @@ export const GROUP_METHOD = {
    * bytes.
    */
   endSessions: 'end-sessions',
+  /**
+   * Unary, to the leader: a `pause` proposal. Returns the names of the machines that are paused afterwards.
+   */
+  pause: 'pause',
   /** Unary, to the leader: takes a `MessageSelection`, and returns a `MessageList`. */
   listMessages: 'list-messages',
   /** Unary, to the leader: a `resolve-messages` proposal. Returns its result. */
@@ -408,6 +412,8 @@ export interface GroupInfo {
   /** The number of messages and timers whose command has thrown. */
   readonly deadLetters?: number;
   readonly hasFailedEntities?: boolean;
+  /** The machines whose timers, messages and runs an operator has paused. */
+  readonly pausedMachines?: readonly string[];
   /** The call that has had a fault, while the group waits for a decision on it. */
   readonly undecided?: { readonly index: number; readonly step: number };
   /** Whether a new version of a machine waits for members or for the end of a hold. */

@@ -85,6 +85,7 @@ export {
   getCalls,
   type MachineHash,
   type OpenSessionProposal,
+  type PauseProposal,
   type Proposal,
   type RequestId,
   type SetGroupLimitsProposal,

@@ -46,6 +46,7 @@ export type Proposal =
   | ResolveMessagesProposal
   | RepairProposal
   | ServiceReplyProposal
+  | PauseProposal
   | VerdictProposal
   | SplitProposal;
 
@@ -196,6 +197,14 @@ export interface ServiceReplyProposal {
   readonly call: Call;
 }
 
+/** Proposed by the leader for an operator: pauses or resumes the timers, messages and runs of machines. */
+export interface PauseProposal {
+  readonly kind: 'pause';
+  readonly isPaused: boolean;
+  /** A registered name; `undefined` for all machines of the application. */
+  readonly machine: string | undefined;
+}
+
 /** Hash of one machine's state. `MASTER_MACHINE` stands for all state outside of machines. */
 export interface MachineHash {
   readonly machine: MachineId;
@@ -252,6 +261,7 @@ const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
   'resolve-messages': 19,
   repair: 45,
   'user-turns': 20,
+  pause: 50,
   'service-reply': 21,
   verdict: 22,
 }) satisfies Record<Proposal['kind'], number>;
@@ -335,6 +345,9 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
       ).finish();
     case 'repair':
       return writeRepair(writer, proposal).finish();
+    case 'pause':
+      writer.u8(Number(proposal.isPaused));
+      return (proposal.machine === undefined ? writer.u8(0) : writer.u8(1).text(proposal.machine)).finish();
     case 'service-reply':
       writeCalls(writer, [proposal.call]);
       return writer.finish();
@@ -420,6 +433,8 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
       };
     case 'repair':
       return readRepair(reader);
+    case 'pause':
+      return { kind, isPaused: reader.u8() === 1, machine: reader.u8() === 1 ? reader.text() : undefined };
     case 'service-reply':
       return { kind, call: readCalls(reader)[0]! };
     case 'verdict':

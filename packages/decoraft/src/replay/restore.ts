@@ -40,6 +40,10 @@ export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
   readonly address: string;
   /** Groups to leave out with all their parts, such as those created after the moment. They start empty. */
   readonly skip?: readonly string[] | undefined;
+  /**
+   * Pauses the timers, messages and runs of all machines, until `ClusterAdmin.resume` or `decoraft resume`.
+   */
+  readonly paused?: boolean | undefined;
   /** Continues if the replayed state differs from the hashes that the cluster has logged. */
   readonly ignoresHashes?: boolean | undefined;
   /** Writes only `group`, whether or not it fits the others. Only to verify it: never start the result. */
@@ -250,14 +254,14 @@ async function writeGroup(
   target: Target,
   options: RestoreOptions,
 ): Promise<void> {
-  const { address, id, onProgress, signal } = options;
+  const { address, id, onProgress, paused: isPaused = false, signal } = options;
   // The node chooses the size of its further segments.
   const storage = durableStorage(target.directory, { segmentBytes: MIN_SEGMENT_BYTES });
   const log = await storage.open({ nodeId: nodeId(id) });
   try {
     const member = { ...memberRecord({ id, address }), disk: log.diskId };
     const read = (onRead?: (bytes: number) => void): AsyncIterable<Uint8Array> =>
-      countBytes(createRestoredSnapshot(state.read(), { ...target, member }), onRead, signal);
+      countBytes(createRestoredSnapshot(state.read(), { ...target, member }, { isPaused }), onRead, signal);
     const index = toIndex(target.index);
     const term = toTerm(state.term);
     const metadata = { index, term, configuration: createConfiguration({ voters: [nodeId(id)] }) };

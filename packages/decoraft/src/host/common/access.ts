@@ -30,6 +30,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   endSessions: ADMIN,
   repair: ADMIN,
   holdCommands: ADMIN,
+  pause: ADMIN,
   listMessages: ADMIN,
   resolveMessages: ADMIN,
   listFaults: ADMIN,

@@ -23,7 +23,7 @@ import {
   toTerm,
 } from '../../raft/index.js';
 import { decodeValue, encodeValue } from '../../rpc/index.js';
-import { removeSessions, Replica } from '../../state-machine/index.js';
+import { pauseSnapshot, removeSessions, Replica } from '../../state-machine/index.js';
 import { encodeNodeSnapshotHeader, readNodeSnapshot } from '../common/group-state.js';
 import { getMemberIds, listMembers, MemberDirectory } from '../common/members.js';
 
@@ -182,11 +182,14 @@ const MAX_ELAPSED_MS = 100 * 365 * 86_400_000;
 export async function* createRestoredSnapshot(
   replica: AsyncIterable<Uint8Array>,
   { clusterId, index, member }: RestoredGroupIdentity,
+  { isPaused = false } = {},
 ): AsyncGenerator<Uint8Array> {
   // Ids removed from the old group may be used in the new one.
   yield encodeNodeSnapshotHeader(encodeMembershipSnapshot({ clusterId, members: [member], retired: [] }));
   const { sections } = new Replica({ encode: encodeValue, decode: decodeValue });
-  yield* removeSessions(replica, index, sections);
+  yield* removeSessions(replica, index, sections, (head) =>
+    isPaused ? pauseSnapshot(head, clusterId) : head,
+  );
 }
 
 /**

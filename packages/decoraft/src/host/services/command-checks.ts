@@ -34,6 +34,7 @@ const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
   'delivered',
   'repair',
   'resolve-messages',
+  'pause',
   'service-reply',
   'verdict',
 ]);

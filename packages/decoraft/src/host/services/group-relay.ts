@@ -80,6 +80,7 @@ export class GroupRelay {
         GROUP_METHOD.rollBack,
         GROUP_METHOD.repair,
         GROUP_METHOD.holdCommands,
+        GROUP_METHOD.pause,
         GROUP_METHOD.listMessages,
         GROUP_METHOD.resolveMessages,
         GROUP_METHOD.decideCall,

@@ -34,6 +34,7 @@ import { groupWaits } from './group-waits.js';
 import { LeaderForwarder } from './leader-forwarder.js';
 import { LiveQueryService } from './live-queries.js';
 import { listMessageMethods } from './message-service.js';
+import { createPauseMethod } from './pause-service.js';
 import { decodeText, PeerService } from './peer-service.js';
 import { QueryService, type ReadCounts } from './query-service.js';
 import { RaftMessageService } from './raft-message-service.js';
@@ -186,6 +187,7 @@ export class GroupService implements Service {
       ...repairs.methods,
       ...live.methods,
       ...rollbacks.methods,
+      createPauseMethod(host, upgrades),
       ...new SplitService(host, this.#queries, admission).methods,
       ...listMessageMethods(host),
       ...new PeerService(host).methods,
@@ -229,6 +231,7 @@ export class GroupService implements Service {
       areUpgradesHeld: node.replica.machines.activations.isHeld,
       deadLetters: node.replica.messages.state.failed.count,
       hasFailedEntities: node.replica.entities.describeFailed().length > 0,
+      pausedMachines: node.replica.pauses.names,
       hasPendingUpgrades: this.#upgrades.waiting.length > 0,
       waiting: this.#host.ports.waits.list(),
       ...this.#duties.describe(node),

@@ -158,6 +158,32 @@ export class ClusterAdmin {
   }
 
   /**
+   * Stops the timers, the incoming messages and the runs of a machine, until {@link resume}. They wait, and
+   * none is lost. The calls of clients and `sessionEnded()` continue. The parts of a split group follow a
+   * moment later.
+   *
+   * @param machine A registered name. By default, all machines that the group runs.
+   * @returns The names of all paused machines of the group.
+   * @throws DecoraftError `NotFound` for an unknown machine; `InvalidArgument` for a part of a split group.
+   */
+  pause(machine?: string): Promise<readonly string[]> {
+    return this.#setPaused(true, machine);
+  }
+
+  /**
+   * Ends a {@link pause}, and returns and throws like it. If all members have a newer release, the group
+   * switches first.
+   */
+  resume(machine?: string): Promise<readonly string[]> {
+    return this.#setPaused(false, machine);
+  }
+
+  async #setPaused(isPaused: boolean, machine: string | undefined): Promise<readonly string[]> {
+    const proposal = encodeProposal({ kind: 'pause', isPaused, machine });
+    return decodeValue(await this.#callLeader(GROUP_METHOD.pause, proposal)) as readonly string[];
+  }
+
+  /**
    * Ends all sessions of a principal, with their subscriptions and locks. The principal can open new ones,
    * unless `isRevoked` refuses it.
    *

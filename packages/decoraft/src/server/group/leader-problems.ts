@@ -6,5 +6,11 @@ export function findLeaderProblems(group: GroupStatus): readonly string[] {
   if (!group.node?.isLeader) return [];
   const { failed, waiting } = group.replica.messages.status;
   const messages = `${failed} dead letter(s) and ${waiting} waiting message(s); run \`decoraft messages\``;
-  return [...findProblems(group, group.backup?.state), ...(failed + waiting > 0 ? [messages] : [])];
+  const { names } = group.replica.pauses;
+  const paused = names.length > 0 ? [`paused: ${names.join(', ')}; run \`decoraft resume\``] : [];
+  return [
+    ...findProblems(group, group.backup?.state),
+    ...paused,
+    ...(failed + waiting > 0 ? [messages] : []),
+  ];
 }

@@ -2,7 +2,9 @@ import {
   ANONYMOUS,
   type Clock,
   copyPrincipal,
+  createDeferred,
   DecoraftError,
+  type Deferred,
   getErrorMessage,
   getErrorMessageWithoutCode,
   hasCode,
@@ -76,6 +78,8 @@ export class ServiceCaller {
   readonly #inFlight = new Set<string>();
   /** For each workflow, the IDs of the runs to visit in the next dispatch. A scan follows the order of this map. */
   readonly #changedRuns = new Map<MachineId, Set<string>>();
+  /** The paused workflows for which work has been left. Each promise resolves when its pause has ended. */
+  readonly #paused = new Map<MachineId, Deferred<void>>();
   #needsScan = true;
 
   constructor(options: ServiceCallerOptions) {
@@ -102,6 +106,7 @@ export class ServiceCaller {
 
   /** Begins an attempt for each ready step that finds a free slot. Reads the replica, so no command may be running. */
   dispatch(): void {
+    this.#noteResumed();
     if (this.#needsScan) this.#scan();
     for (const [machine, runIds] of this.#changedRuns) {
       for (const runId of runIds) {
@@ -117,12 +122,33 @@ export class ServiceCaller {
     this.#stopped.abort(
       new DecoraftError('Cancelled', 'this node no longer leads; the next leader repeats the step'),
     );
+    for (const resumed of this.#paused.values()) resumed.resolve();
+  }
+
+  /**
+   * Returns the end of a workflow's pause, which causes a scan; `undefined` if the workflow is not paused.
+   */
+  #whenResumed(machine: MachineId): Promise<void> | undefined {
+    if (!this.#options.workflows.isPaused(machine)) return undefined;
+    const resumed = this.#paused.get(machine) ?? createDeferred<void>();
+    this.#paused.set(machine, resumed);
+    return resumed.promise;
+  }
+
+  #noteResumed(): void {
+    for (const [machine, resumed] of this.#paused) {
+      if (this.#options.workflows.isPaused(machine)) continue;
+      this.#paused.delete(machine);
+      this.#needsScan = true;
+      resumed.resolve();
+    }
   }
 
   /** Reads the queue of service calls of each workflow, and begins attempts until the slots are taken. */
   #scan(): void {
     for (const slots of this.#slotsByService.values()) slots.beginScan();
     for (const machine of this.#changedRuns.keys()) {
+      if (this.#whenResumed(machine)) continue;
       for (const service of this.#options.workflows.listQueuedServices(machine))
         this.#scanService(machine, service);
     }
@@ -143,6 +169,7 @@ export class ServiceCaller {
 
   /** Begins an attempt for each ready step of one run, unless the step is in flight already or finds no slot. */
   #visit(machine: MachineId, runId: string): void {
+    if (this.#whenResumed(machine)) return;
     const journal = this.#options.workflows.findJournal(machine, runId);
     if (!journal?.readyCall) return;
     const user = getUser(journal.principal);
@@ -232,6 +259,13 @@ export class ServiceCaller {
     const delayMs = principal && server.getAccount(principal)?.getDelayMs();
     if (delayMs) await this.#pause(attempt, delayMs);
     while (!signal.aborted) {
+      const resumed = this.#whenResumed(attempt.machine);
+      if (resumed) {
+        // The call was in flight when the pause began. Its outcome waits here, so the service is not called
+        // again.
+        await this.#getSlots(attempt.call.service).freeDuring(resumed);
+        continue;
+      }
       try {
         return await propose(proposal, principal);
       } catch (thrown) {

@@ -20,7 +20,7 @@ export interface ReplicaContext {
   readonly calls: UserCalls;
   readonly live: LiveResults;
   readonly effects: ApplyEffects;
-  readonly features: Pick<Features, 'ownership'>;
+  readonly features: Pick<Features, 'ownership' | 'pausedMachines'>;
   /** The log time, in milliseconds since 1970. */
   readonly time: number;
   /** The index of the entry being applied; between entries, that of the last one. */

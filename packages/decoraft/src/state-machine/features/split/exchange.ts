@@ -74,6 +74,7 @@ export class SplitExchange {
       case 'message':
         return this.messages.receive(item, from);
       case 'settings':
+      case 'pauses':
       case 'session-opened':
       case 'session-ended':
       case 'sessions':

@@ -101,5 +101,6 @@ export class Split extends SplitGroup implements Feature, Ownership {
 
   settingsChanged(): void {
     this.#exchange.root.announceSettings();
+    this.#exchange.root.updatePauses();
   }
 }

@@ -8,6 +8,7 @@ import type {
   SlotRange,
 } from '../../../protocol/index.js';
 import type { Kept } from '../keys/idempotency-keys.js';
+import type { PauseOrder } from '../pauses/pauses.js';
 
 export type Item = CopyItem | RootItem | MessageItem | EventItem;
 
@@ -35,6 +36,7 @@ export type CopyItem =
 /** From the root to all its descendants. */
 export type RootItem =
   | { readonly kind: 'settings'; readonly index: number; readonly settings: Uint8Array }
+  | { readonly kind: 'pauses'; readonly order: PauseOrder }
   | { readonly kind: 'session-opened'; readonly session: SharedSession }
   | { readonly kind: 'session-ended'; readonly id: SessionId }
   /** All sessions, by ID; the others have ended. Each is encoded alone, because one value has limited items. */

@@ -44,6 +44,7 @@ export class RootState implements EventSink {
   constructor(replica: SplittableReplica, split: SplitGroup) {
     this.#replica = replica;
     this.#split = split;
+    replica.pauses.onOrder = (order) => split.sendDown({ kind: 'pauses', order });
   }
 
   get isActive(): boolean {
@@ -79,6 +80,18 @@ export class RootState implements EventSink {
       this.#keepSettings({ kind: 'settings', index: commands.index, settings });
   }
 
+  /**
+   * Must be called in a descendant after its own code, that of the root, or the order to pause has changed.
+   */
+  updatePauses(): void {
+    const { entities, machines, pauses } = this.#replica;
+    if (!this.#split.isChild) return;
+    pauses.update((id) => {
+      const own = machines.activations.of(id);
+      return own !== undefined && entities.stores.has(id) && own.behaviour !== this.behaviours?.get(id);
+    });
+  }
+
   sessionOpened(session: Session): void {
     if (this.#split.hasNeighbours)
       this.#split.sendDown({ kind: 'session-opened', session: toShared(session) });
@@ -95,6 +108,7 @@ export class RootState implements EventSink {
     const { settings, settingsIndex: index } = this.#split.state;
     this.#split.getLink(child).isOutdated = false;
     this.#split.send(child, { kind: 'settings', index, settings });
+    this.#split.send(child, { kind: 'pauses', order: this.#replica.pauses.order });
     const writer = new ByteWriter().u32(sessions.size);
     for (const session of sessions.all()) writer.bytes(codec.encode(toShared(session)));
     this.#split.send(child, { kind: 'sessions', sessions: writer.finish() });
@@ -104,6 +118,10 @@ export class RootState implements EventSink {
     const { codec, limits, machines, sessions } = this.#replica;
     if (item.kind === 'session-ended') return sessions.end(item.id);
     if (item.kind === 'session-opened') return this.#addSession(item.session);
+    if (item.kind === 'pauses') {
+      this.#replica.pauses.adopt(item.order);
+      return this.updatePauses();
+    }
     if (item.kind === 'sessions') {
       const reader = new ByteReader(item.sessions);
       const all = readMany(reader, () => codec.decode(reader.bytes()) as SharedSession);
@@ -117,6 +135,7 @@ export class RootState implements EventSink {
     limits.restore(settings.limits);
     machines.activations.isHeld = settings.areUpgradesHeld;
     this.#replica.messages.wakeAll();
+    this.updatePauses();
   }
 
   /** @returns The condition that the item waits for, if it was not taken. */

@@ -4,6 +4,7 @@ import type { NewEvent } from '../../replica/events/event-sink.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntityStores } from '../entities/feature.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
+import type { Pauses } from '../pauses/pauses.js';
 
 /** The subscriptions of the root that take the events of all its descendants. */
 export interface RootSubscriptions {
@@ -25,5 +26,6 @@ export interface RootSubscriptions {
 export interface SplittableReplica extends ReplicaCore {
   readonly entities: EntityStores;
   readonly keys: KeyedCommands;
+  readonly pauses: Pauses;
   readonly named?: RootSubscriptions;
 }

@@ -125,6 +125,11 @@ export class Workflows implements Feature {
     return instance instanceof Workflow ? getJournal(instance) : undefined;
   }
 
+  /** Whether an operator has stopped the runs of a workflow. */
+  isPaused(machine: MachineId): boolean {
+    return this.#core.features.pausedMachines.has(machine);
+  }
+
   /** Returns a page of one of the indexes of `Workflow`. After a split, the page only has the runs of this group. */
   readPage<Index extends RunIndex>(machine: MachineId, index: Index, range: IndexRange): RunPage<Index> {
     const readOwnPart = this.#getIndexes(machine).open(index, range, index);
@@ -169,6 +174,8 @@ export class Workflows implements Feature {
    */
   #applyServiceReply({ call }: ServiceReplyProposal): void {
     const { commands, principal } = this.#core;
+    if (this.isPaused(call.machine))
+      throw new DecoraftError('Unavailable', 'an operator has paused the workflow');
     const outcome = commands.deliver({ principal, ...call });
     if (outcome.kind !== 'succeeded') throw new DecoraftError(outcome.error.code, outcome.error.message);
   }

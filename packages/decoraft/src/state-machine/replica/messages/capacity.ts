@@ -37,6 +37,12 @@ const LARGE_FRACTION = 1 / 64;
 const WAITING_FRACTION = 0.1;
 
 /**
+ * Clients may queue this part of the limits for paused machines. These messages do not count against those
+ * for other machines until the pause ends, and even then must leave room for them.
+ */
+const PAUSED_FRACTION = 0.5;
+
+/**
  * The most characters that a dead letter keeps of its error. Each dead letter counts with this full length: the
  * real text may depend on the version of Node.js, and all replicas must count alike.
  */
@@ -76,6 +82,13 @@ export class Capacity {
     if (added.count > maxCount) return tooLarge(`it sends more than ${maxCount} messages`, 'messages');
     if (weigh(added) > maxBytes) return tooLarge(`it sends more than ${maxBytes} bytes`, 'messageBytes');
 
+    const paused = mailboxes.sumCounted(features.pausedMachines);
+    if (features.pausedMachines.has(receiver.machine)) {
+      const problem = `${paused.count} messages already wait for \`decoraft resume\``;
+      if (paused.count >= PAUSED_FRACTION * maxCount) return noRoom(problem, 'messages');
+      if (weigh(paused) >= PAUSED_FRACTION * maxBytes) return noRoom(problem, 'messageBytes');
+    }
+
     // In a split group, the queue to each neighbour has its own limit on the number of messages.
     const neighbour = features.ownership.findRoute(receiver.key);
     const queued =
@@ -86,7 +99,7 @@ export class Capacity {
     }
 
     const totalBytes = this.#totalBytes + weigh(added);
-    const countedBytes = totalBytes - weigh(mailboxes.exempt);
+    const countedBytes = totalBytes - weigh(mailboxes.exempt) - weigh(paused);
     if (countedBytes > maxBytes || totalBytes > STOPS_AT.client * this.#budgetBytes)
       return noRoom(`the pending messages would take ${totalBytes} bytes`, 'messageBytes');
 
@@ -154,10 +167,16 @@ export class Capacity {
     return pending.count >= maxCount || weigh(pending) >= maxBytes;
   }
 
-  /** The letters in this group's mailboxes, without those in `Mailboxes.exempt`. */
+  /**
+   * The letters in this group's mailboxes, without those in `Mailboxes.exempt` and those for paused machines.
+   */
   get #countedForClients(): Backlog {
     const { exempt, total } = this.#owner.state.mailboxes;
-    return { count: total.count - exempt.count, bytes: total.bytes - exempt.bytes };
+    const paused = this.#owner.state.mailboxes.sumCounted(this.#core.features.pausedMachines);
+    return {
+      count: total.count - exempt.count - paused.count,
+      bytes: total.bytes - exempt.bytes - paused.bytes,
+    };
   }
 
   /** The size of the letters in this group's mailboxes, and of the messages on their way to other groups. */

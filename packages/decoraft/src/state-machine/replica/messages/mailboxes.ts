@@ -24,12 +24,19 @@ import type { Need } from '../shortage.js';
 import type { Address, Backlog, Message } from './delivery.js';
 import { type Aside, getKind, type Letter, tally } from './message.js';
 
+const PAUSED: MessageError = {
+  code: 'Unavailable',
+  message: 'an operator has paused its machine; run `decoraft resume`',
+};
+
 /** The queue that a mailbox is in, which depends on its first letter. */
 type MailboxPlace =
   /** The first letter can run. */
   | { readonly kind: 'ready'; readonly entry: WaitQueueEntry<Mailbox> }
   /** The first letter cannot run until its need is met. */
   | { readonly kind: 'waiting'; readonly entry: WaitQueueEntry<Mailbox>; readonly need: Need }
+  /** An operator has paused the receiver. */
+  | { readonly kind: 'paused'; readonly entry: WaitQueueEntry<Mailbox> }
   /** The first letter waits for the turn of the user that has caused it. */
   | { readonly kind: 'held'; readonly entry: WaitQueueEntry<Mailbox>; readonly user: string };
 
@@ -83,6 +90,8 @@ export interface LetterPlace {
 export class Mailboxes {
   readonly ready = new WaitQueue<Mailbox>();
   readonly waiting = new WaitQueue<Mailbox>();
+  /** Separate from {@link waiting}, whose mailboxes are checked again after every change of the group. */
+  readonly paused = new WaitQueue<Mailbox>();
   /** The mailboxes that wait for the turn of a user, by its ID. No queue in this map is empty. */
   readonly held = new Map<string, WaitQueue<Mailbox>>();
   /** The letters of each user, for its quotas. `MessageState` also counts the dead letters here. */
@@ -94,6 +103,8 @@ export class Mailboxes {
    * the letters that a full quota may stop. Otherwise a few users could keep those limits full.
    */
   readonly exempt: Backlog = { count: 0, bytes: 0 };
+  /** The rest of {@link total}, by the machine of the receiver. */
+  readonly #countedByMachine = new Map<MachineId, Backlog>();
   /** See {@link getMailboxName}. */
   readonly #byName = new Map<string, Mailbox>();
   /** The due timers by the address of their owner, which can still cancel them. */
@@ -118,6 +129,17 @@ export class Mailboxes {
   /** Returns the number of due timers of a machine, or of all its entities, that have not run yet. */
   countTimers(machine: MachineId): number {
     return this.#timerCounts.get(machine) ?? 0;
+  }
+
+  /** Returns the letters for these machines, without those in {@link exempt}. */
+  sumCounted(machines: Iterable<MachineId>): Backlog {
+    const sum = { count: 0, bytes: 0 };
+    for (const machine of machines) {
+      const { bytes, count } = this.#getCounted(machine);
+      sum.count += count;
+      sum.bytes += bytes;
+    }
+    return sum;
   }
 
   /** Returns the pending messages of a chain, without its first. */
@@ -148,9 +170,11 @@ export class Mailboxes {
     return [...this.held.values()].flatMap((queue) => queue.toArray());
   }
 
-  /** Returns the mailboxes that cannot run now: until their need is met, or until the turn of a user. */
+  /**
+   * Returns the mailboxes that cannot run now: until their need is met, the turn of a user, or a pause ends.
+   */
   listStopped(): Mailbox[] {
-    return [...this.waiting.toArray(), ...this.listHeld()];
+    return [...this.waiting.toArray(), ...this.listHeld(), ...this.paused.toArray()];
   }
 
   /** Appends a letter to its mailbox, and returns that mailbox. A new mailbox is ready. */
@@ -219,6 +243,13 @@ export class Mailboxes {
     mailbox.place = { kind: 'waiting', entry: this.waiting.add(mailbox), need };
   }
 
+  /** Stops a mailbox until an operator resumes its machine. */
+  pause(mailbox: Mailbox): void {
+    this.#dequeue(mailbox);
+    mailbox.place = { kind: 'paused', entry: this.paused.add(mailbox) };
+    mailbox.reason = PAUSED;
+  }
+
   /** Moves the first message of a mailbox to a mailbox in which it delays fewer others, and returns that mailbox. */
   setAside(mailbox: Mailbox, aside: Aside): Mailbox {
     const letter = mailbox.first;
@@ -273,6 +304,14 @@ export class Mailboxes {
     if (timers?.size === 0) this.#timersByOwner.delete(address);
   }
 
+  #getCounted(machine: MachineId): Backlog {
+    const existing = this.#countedByMachine.get(machine);
+    if (existing) return existing;
+    const counted = { count: 0, bytes: 0 };
+    this.#countedByMachine.set(machine, counted);
+    return counted;
+  }
+
   /** Adds a letter to all counts that include it, or subtracts it. */
   #tally(mailbox: Mailbox, { aside, message }: Letter, change: 1 | -1): void {
     const { chain, hops, machine, timer } = message;
@@ -283,6 +322,7 @@ export class Mailboxes {
     this.byUser[getKind(message)].count(message, change);
     const mayWaitForQuota = timer === undefined ? aside === 'user' : message.principal?.quotas !== undefined;
     if (hops > 0 || mayWaitForQuota) tally(this.exempt, message, change);
+    else tally(this.#getCounted(machine), message, change);
     if (hops === 0) return;
     const ofChain = this.#chains.get(chain) ?? { count: 0, bytes: 0 };
     tally(ofChain, message, change);

@@ -20,9 +20,10 @@ export interface StoppedLetter extends Letter {
 
 /**
  * A snapshot stores the messages in chunks, and the first byte of a chunk says what it lists. `ready` messages can run,
- * `waiting` ones have a need that is not met, and `held` ones wait for the turn of their user.
+ * `waiting` ones have a need that is not met, `held` ones wait for the turn of their user, and `paused` ones
+ * for an operator.
  */
-const CHUNK = { ready: 1, waiting: 2, held: 3, deadLetters: 4, needs: 5, errors: 6 } as const;
+const CHUNK = { ready: 1, waiting: 2, held: 3, deadLetters: 4, needs: 5, errors: 6, paused: 7 } as const;
 
 /** The values of `Letter.aside`, by their byte in a snapshot. */
 const ASIDES = [undefined, 'sender', 'user'] as const;
@@ -70,6 +71,7 @@ export class MessageState {
     const ready = listLetters(this.mailboxes.ready.toArray());
     const waiting = listLetters(this.mailboxes.waiting.toArray());
     const held = listLetters(this.mailboxes.listHeld());
+    const paused = listLetters(this.mailboxes.paused.toArray());
     const deadLetters = [...this.deadLetters.values()];
     const stopped = this.mailboxes.waiting
       .toArray()
@@ -78,6 +80,7 @@ export class MessageState {
       yield* writeChunks(CHUNK.ready, ready, writeLetter);
       yield* writeChunks(CHUNK.waiting, waiting, writeLetter);
       yield* writeChunks(CHUNK.held, held, writeLetter);
+      yield* writeChunks(CHUNK.paused, paused, writeLetter);
       yield* writeChunks(CHUNK.deadLetters, deadLetters, writeLetter);
       yield* writeChunks(CHUNK.needs, stopped, (writer, { need }) => writer.text(JSON.stringify(need)));
     }
@@ -98,7 +101,7 @@ export class MessageState {
   /** @param waiting The waiting mailboxes that have been read so far, by the IDs of their first letters. */
   #readChunk(reader: ByteReader, waiting: Map<number, Mailbox>): void {
     const kind = reader.u8();
-    assertUncorrupted(kind >= CHUNK.ready && kind <= CHUNK.errors, `a chunk has the unknown kind ${kind}`);
+    assertUncorrupted(kind >= CHUNK.ready && kind <= CHUNK.paused, `a chunk has the unknown kind ${kind}`);
     while (reader.remaining > 0) {
       const id = reader.u53();
       if (kind === CHUNK.errors) this.#readError(id, reader, waiting.get(id));
@@ -112,6 +115,7 @@ export class MessageState {
     if (kind === CHUNK.deadLetters) return this.addDeadLetter({ ...letter, error: undefined });
     const mailbox = this.mailboxes.add(letter);
     if (kind === CHUNK.held) this.mailboxes.hold(mailbox);
+    if (kind === CHUNK.paused) this.mailboxes.pause(mailbox);
     if (kind === CHUNK.waiting) waiting.set(mailbox.first.id, mailbox);
   }
 

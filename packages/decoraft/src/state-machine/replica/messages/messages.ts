@@ -16,6 +16,9 @@
  * 4. The command throws, or can never fit. The letter becomes a **dead letter**, which stays until an operator retries or discards
  *    it. If there is no room for another dead letter, it waits instead.
  *
+ * While an operator has **paused** its receiver, a letter gets no attempt, and keeps its place in its
+ * mailbox.
+ *
  * A message may request a **reply**: a further message that carries its result or error back to the sender.
  * Workflows use that. The sender then handles the error, so there is no dead letter.
  *
@@ -182,6 +185,7 @@ export class Messages implements Delivery {
 
   /** Whether {@link fire} accepts more timers of a machine. Until it does, they stay with their owners. */
   takesTimers(machine: MachineId): boolean {
+    if (this.#core.features.pausedMachines.has(machine)) return false;
     return this.state.mailboxes.countTimers(machine) < MAX_WAITING_TIMERS;
   }
 
@@ -249,6 +253,14 @@ export class Messages implements Delivery {
   wakeAll(): void {
     const { mailboxes } = this.state;
     for (const mailbox of mailboxes.waiting.toArray()) mailboxes.requeue(mailbox);
+  }
+
+  /** Lets the mailboxes of the machines run again that are no longer paused. */
+  wakeResumed(): void {
+    const { mailboxes } = this.state;
+    const { pausedMachines } = this.#core.features;
+    for (const mailbox of mailboxes.paused.toArray())
+      if (!pausedMachines.has(mailbox.first.message.machine)) mailboxes.requeue(mailbox);
   }
 
   /**
@@ -326,6 +338,7 @@ export class Messages implements Delivery {
     const { mailboxes } = this.state;
     const { message } = mailbox.first;
     this.noteChange();
+    if (this.#core.features.pausedMachines.has(message.machine)) return mailboxes.pause(mailbox);
     const earlier = mailboxes.findEarlier(mailbox.first);
     if (earlier) {
       // An earlier message of the same sender was set aside, so this one queues after it.

@@ -11,7 +11,7 @@ import type { Message } from './delivery.js';
 
 /** The parts of a replica that have limited room. */
 export interface Resources extends ReplicaContext {
-  readonly features: Pick<Features, 'ownership' | 'sinks'>;
+  readonly features: Pick<Features, 'ownership' | 'pausedMachines' | 'sinks'>;
   readonly messages: { readonly capacity: Capacity };
   readonly quotas: UserQuotas;
   readonly tables: TableStores;

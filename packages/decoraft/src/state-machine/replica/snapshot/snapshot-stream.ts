@@ -309,6 +309,7 @@ const PREFIX_BYTES = 5;
  * belong to the machines and follow log time, which continues where it was. Each section converts itself.
  *
  * @param index The index of the restored group, at least that of the snapshot.
+ * @param edit Makes further changes to the head.
  * @throws DecoraftError `Corrupted`; `Unimplemented` for another format; `InvalidArgument` if `index` is too
  *   low.
  */
@@ -316,6 +317,7 @@ export async function* removeSessions(
   chunks: AsyncIterable<Uint8Array>,
   index: number,
   sections: readonly Section[],
+  edit = (head: ReplicaSnapshotHeader): ReplicaSnapshotHeader => head,
 ): AsyncGenerator<Uint8Array> {
   const waiting: Uint8Array[] = [];
   let bytes = 0;
@@ -332,7 +334,7 @@ export async function* removeSessions(
     if (end === undefined || bytes < end) continue;
     isHead = false;
     const read = concatBytes(waiting);
-    yield convertHead(read.subarray(PREFIX_BYTES, end), index, sections);
+    yield convertHead(edit(decodeHead(read.subarray(PREFIX_BYTES, end))), index, sections);
     if (bytes > end) yield read.subarray(end);
   }
   if (isHead) throw new DecoraftError('Corrupted', 'cannot read the snapshot: it ends within its head');
@@ -348,8 +350,7 @@ function endOfHead(read: Uint8Array): number {
   );
 }
 
-function convertHead(head: Uint8Array, index: number, owners: readonly Section[]): Uint8Array {
-  const before = decodeHead(head);
+function convertHead(before: ReplicaSnapshotHeader, index: number, owners: readonly Section[]): Uint8Array {
   if (index < before.index) {
     throw new DecoraftError(
       'InvalidArgument',
