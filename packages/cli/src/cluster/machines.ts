@@ -13,7 +13,9 @@ import {
   parseValue,
   isEngineIndex,
   isIndex,
+  isOperatorCommand,
   takesEntityKey,
+  toInternalCall,
   toJson,
 } from 'decoraft/internal/protocol';
 import { createInterruptSignal, Interrupted } from '../output.js';
@@ -41,10 +43,15 @@ export const getCommand = defineClusterCommand({
 
 export const callCommand = defineClusterCommand({
   description: 'Runs a command once and prints its result.',
-  define: (command) => addCallArguments(command, 'command'),
+  define: (command) =>
+    addCallArguments(command, 'command').option(
+      '--internal',
+      'Call or list internal commands. Needs the role admin, and the node logs your ID.',
+    ),
   run: (invocation) =>
     withCall('cmd', invocation, async (cluster, call) => {
-      printValue(invocation, await cluster.command(call, { timeoutMs: invocation.timeoutMs }));
+      const sent = invocation.options['internal'] ? toInternalCall(call) : call;
+      printValue(invocation, await cluster.command(sent, { timeoutMs: invocation.timeoutMs }));
     }),
 });
 
@@ -111,7 +118,10 @@ function withCall(
   });
 }
 
-async function readChoices(cluster: Cluster, { group, timeoutMs }: Invocation): Promise<readonly Choice[]> {
+async function readChoices(
+  cluster: Cluster,
+  { group, options, timeoutMs }: Invocation,
+): Promise<readonly Choice[]> {
   const reflection = new ReflectionClient(cluster, REFLECTION_SERVICE, { timeoutMs });
   const names = (await reflection.list()).filter(({ kind }) => kind === 'machine').map(({ name }) => name);
   const described = await Promise.all(Array.from(new Set(names), (name) => reflection.describe(name)));
@@ -123,7 +133,11 @@ async function readChoices(cluster: Cluster, { group, timeoutMs }: Invocation): 
   }
   return selected.flatMap((machine) =>
     machine.operations
-      .filter((operation) => !operation.internal && !isEngineIndex(operation))
+      .filter((operation) =>
+        options['internal']
+          ? isOperatorCommand(machine.name, operation)
+          : !operation.internal && !isEngineIndex(operation),
+      )
       .map((operation) => ({ name: `${machine.name}.${operation.name}`, machine, operation })),
   );
 }

@@ -6,10 +6,13 @@ import {
   getUnionOptions,
   isEngineIndex,
   isIndex,
+  isOperatorCommand,
   type NamedTypes,
   type Operation,
   type ParameterSchema,
   parseValue,
+  takesEntityKey,
+  toInternalCall,
   toJson,
 } from '../../src/protocol/index.js';
 import { type ReflectedMachine, REFLECTION_SERVICE, ReflectionClient } from '../../src/service/client.js';
@@ -165,6 +168,10 @@ function CallForm({
     while (args.at(-1) === undefined && parameters[args.length - 1]?.optional) args.pop();
     checkArguments(operation, types, args, `${machine.name}.${name}`);
     const call = { machine: machine.name, operation: id, name, args, isIndex: isIndex(operation) };
+    if (operation.internal) {
+      const key = takesEntityKey(operation) ? (args[0] as string) : undefined;
+      return cluster.command(toInternalCall({ ...call, key }));
+    }
     return kind === 'cmd' ? cluster.command(call) : cluster.live(call);
   };
   return (
@@ -181,6 +188,9 @@ function CallForm({
         }}
       >
         <h2>Arguments</h2>
+        {operation.internal && (
+          <p class="notice warn">This command is internal: it may trust its arguments.</p>
+        )}
         {fields.length === 0 && <p class="muted">This method has none.</p>}
         {fields.map((field) => (
           <Control field={field} />
@@ -204,8 +214,8 @@ async function listMethods(cluster: Cluster) {
   const described = await Promise.all(names.map(({ name }) => reflection.describe(name)));
   return described.flat().flatMap((machine) => {
     if (machine.kind !== 'machine' || machine.group !== cluster.groupName) return [];
-    const callable = machine.operations.filter(
-      (each) => each.kind !== 'sub' && !each.internal && !isEngineIndex(each),
+    const callable = machine.operations.filter((each) =>
+      each.internal ? isOperatorCommand(machine.name, each) : each.kind !== 'sub' && !isEngineIndex(each),
     );
     return callable.map((operation) => ({ name: `${machine.name}.${operation.name}`, machine, operation }));
   });
@@ -215,7 +225,10 @@ export function Call({ cluster }: ViewProps) {
   const source = usePoll(() => listMethods(cluster), [], 5_000);
   const [selected, select] = useState('');
   const { value: methods = [] } = source;
-  const method = methods.find(({ name }) => name === selected) ?? methods[0];
+  const method =
+    methods.find(({ name }) => name === selected) ??
+    methods.find(({ operation }) => !operation.internal) ??
+    methods[0];
   if (!method) return <Placeholder source={source}>This group has no machines.</Placeholder>;
   return (
     <>
@@ -226,11 +239,16 @@ export function Call({ cluster }: ViewProps) {
           value={method.name}
           onChange={(event) => select(event.currentTarget.value)}
         >
-          {Object.entries({ cmd: 'Commands', qry: 'Queries' }).map(([kind, label]) => (
-            <optgroup label={label}>
-              {methods.map(({ name, operation }) => operation.kind === kind && <option>{name}</option>)}
-            </optgroup>
-          ))}
+          {Object.entries({ cmd: 'Commands', qry: 'Queries', internal: 'Internal commands' }).map(
+            ([kind, label]) => (
+              <optgroup label={label}>
+                {methods.map(
+                  ({ name, operation }) =>
+                    (operation.internal ? 'internal' : operation.kind) === kind && <option>{name}</option>,
+                )}
+              </optgroup>
+            ),
+          )}
         </select>
       </div>
       <CallForm key={method.name} cluster={cluster} {...method} />

@@ -4,6 +4,7 @@ import {
   type ActionRecord,
   type DashboardField,
   type DashboardRecord,
+  DATA_BROWSER,
   type PageRecord,
   type RowRecord,
   runAction,
@@ -14,6 +15,7 @@ import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { type Loaded, settle, usePoll } from '../hooks.js';
 import { toDashboardLink } from '../links.js';
 import { Chart, Facts, Timeline, Value } from './dashboard-values.js';
+import { EditButton } from './edit.js';
 import { listProblems, Problems } from './overview.js';
 
 interface Props extends ViewProps {
@@ -154,7 +156,12 @@ export function Dashboard(props: Props) {
             ),
           )}
         </h1>
-        {page && !isLoading && <div class="toolbar">{renderButtons(page.actions)}</div>}
+        {page && !isLoading && (
+          <div class="toolbar">
+            {renderButtons(page.actions)}
+            {dashboard.machine === DATA_BROWSER.machine && <EditButton key={link} {...props} />}
+          </div>
+        )}
         {path.length === 0 && <p class="muted">{dashboard.description}</p>}
       </div>
       {page && (error ?? page.isStale) && (

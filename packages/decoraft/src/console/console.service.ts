@@ -4,6 +4,7 @@ import type { GroupMeters, HostPorts, PendingUpgrade, RaftNode } from '../host/i
 import {
   type BackupState,
   type Call,
+  type EditableValue,
   getNodeName,
   type GroupFaults,
   type GroupMember,
@@ -195,6 +196,11 @@ export class ConsoleService extends RpcService {
   /** Pauses or resumes the timers, messages and runs of a machine. */
   @rpc setPaused(group: string, machine: string, isPaused: boolean): Promise<void> {
     return this.#change(group, (admin) => (isPaused ? admin.pause(machine) : admin.resume(machine)));
+  }
+
+  /** Reads the value at a path of the data browser for an edit; `undefined` if the path ends before a field. */
+  @rpc readValue(group: string, path: readonly string[]): EditableValue | undefined {
+    return this.#getGroup(group).replica.operator.readValue(path);
   }
 
   /** Lists the messages and timers that have failed or wait. */

@@ -8,7 +8,7 @@ export const MAX_ROWS = 100;
 
 /** The methods that `ConsoleService.readFrom` passes on. */
 export const RELAYED_READS = {
-  console: ['overview', 'sample', 'commands', 'timers', 'messages', 'versions'],
+  console: ['overview', 'sample', 'commands', 'timers', 'messages', 'versions', 'readValue'],
   dashboards: ['list', 'page'],
 };
 

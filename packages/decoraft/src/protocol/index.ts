@@ -25,7 +25,23 @@ export {
   toTableIndexPart,
 } from './fingerprint.js';
 export { DRAFTS_DIRECTORY, hashSource, LOCK_FILE_NAME, type Sources, stripTrivia } from './project-files.js';
-export { findReferencedNames, getSchemaParts } from './schema-parts.js';
+export {
+  CALL_INTERNAL,
+  EDIT_VALUE,
+  type EditableValue,
+  isOperatorCommand,
+  OPERATOR_MACHINE,
+  OPERATOR_NAME,
+  toEditCall,
+  toInternalCall,
+} from './operator-calls.js';
+export {
+  findReferencedNames,
+  getElementSchema,
+  getPropertySchemas,
+  getSchemaParts,
+  toObjectSchema,
+} from './schema-parts.js';
 export { checkArguments, checkValue, matchesSchema } from './check-arguments.js';
 export {
   argumentsHash,
@@ -166,6 +182,7 @@ export {
   checkFields,
   type FieldChange,
   findFieldChanges,
+  findFieldType,
   findStaleField,
   findTableSchema,
   hasTables,

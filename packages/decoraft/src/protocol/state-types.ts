@@ -106,6 +106,15 @@ function getStateText(state: StateTypes): string {
   return text;
 }
 
+/** Returns the type of a field, in which no value matches a type without a schema. */
+export function findFieldType(
+  state: StateTypes,
+  field: string,
+): { readonly schema: Schema; readonly types: NamedTypes } | undefined {
+  if (!Object.hasOwn(state.fields, field)) return undefined;
+  return { schema: parseSchema(state.fields[field]!), types: parseTypes(state, NEVER) };
+}
+
 /** @param opaque Stands for each type without a schema. */
 function parseTypes({ fields, types = {} }: StateTypes, opaque: Schema): NamedTypes {
   const named = Object.fromEntries(Object.entries(types).map(([name, type]) => [name, parseSchema(type)]));

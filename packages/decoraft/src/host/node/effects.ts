@@ -58,6 +58,10 @@ export class EffectHandler {
       if ('code' in effect && effect.kind !== 'migration-failed') this.#logFailure(effect);
       if (effect.kind === 'machine-agreed' || effect.kind === 'migration-failed')
         this.#reportVersionChange(effect);
+      if (effect.kind === 'operator-acted' && this.#parts.node.isLeader) {
+        const { action, index, key, operator: principal } = effect;
+        this.#options.ports.logger.log('warn', `an operator has ${action}`, { principal, key, index });
+      }
       if (effect.kind === 'entities-purged') this.#parts.snapshots.requireCoverage(effect.index);
     }
     const found = effects.filter((effect) => effect.kind === 'diverged');

@@ -4,6 +4,7 @@ import {
   getCalls,
   getSession,
   MAX_BATCH_ARGUMENT_BYTES,
+  OPERATOR_MACHINE,
   type Proposal,
 } from '../../protocol/index.js';
 import type { CallContext } from '../../rpc/index.js';
@@ -170,6 +171,8 @@ function checkQuarantine({ sequencer }: Parts): CallCheck {
       )
         continue;
       const own = replica.keys.unwrap(getCalls(checked)[at]!);
+      // An operator may be correcting the very data that has caused the fault.
+      if (own.machine === OPERATOR_MACHINE) continue;
       const described = replica.checker.describe(checked.kind === 'command' ? 'cmd' : 'sub', own, principal);
       const refusal = containment.quarantine.findRefusal(identifyCall(described), origin.session);
       if (refusal) reject(findings, call, refusal);
@@ -189,7 +192,10 @@ function checkSpace({ sequencer, space }: Parts): CallCheck {
     for (const [at, call] of getCalls(proposal).entries()) {
       // A repeated command must receive its first reply.
       if (origin.sequence + at <= logged || findings.rejections?.has(call)) continue;
-      if (!refuse && replica.entities.stores.has(replica.keys.unwrap(calls[at]!).machine)) continue;
+      const { machine } = replica.keys.unwrap(calls[at]!);
+      // An operator must be able to repair a full group, and to free its space.
+      if (machine === OPERATOR_MACHINE) continue;
+      if (!refuse && replica.entities.stores.has(machine)) continue;
       const growth = measure(context, () =>
         findGrowth(replica, calls[at]!, origin.session, context.caller?.principal),
       );

@@ -225,7 +225,12 @@ function createState(
       onLargeMachine: (machine, bytes) => logger.log('warn', LARGE_MACHINE, { machine, bytes }),
       onLargeEntity: (entity) => logger.log('warn', LARGE_ENTITY, { ...entity }),
       onCommand: (call, position, outcome) =>
-        history.add(replica.machines.activations.of(call.machine), call, position, outcome),
+        history.add(
+          replica.machines.activations.of(call.machine) ?? replica.operator.findTable(call),
+          call,
+          position,
+          outcome,
+        ),
       onBug(bug) {
         meters.addBug(bug);
         if (isDevelopment) shareStack(bug);

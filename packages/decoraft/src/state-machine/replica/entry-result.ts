@@ -51,6 +51,7 @@ export type Effect =
   | MigrationFailed
   | EntityFailed
   | ErrorWithheld
+  | OperatorActed
   | EntitiesPurged;
 
 /** The text of an error that the state only has in general terms: see `encodeStableError`. */
@@ -58,6 +59,17 @@ export interface ErrorWithheld {
   readonly kind: 'error-withheld';
   readonly code: ErrorCode;
   readonly message: string;
+}
+
+/** An operator has changed the state in a way that clients cannot. The leader logs it. */
+interface OperatorActed {
+  readonly kind: 'operator-acted';
+  readonly index: number;
+  /** Completes "an operator has …". */
+  readonly action: string;
+  readonly key: string | undefined;
+  /** The ID of the principal; `undefined` without authentication. */
+  readonly operator: string | undefined;
 }
 
 /** The group has deleted the last entity that a split has moved, so its snapshot is far too large. */

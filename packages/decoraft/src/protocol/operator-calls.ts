@@ -1,0 +1,75 @@
+/**
+ * The changes that only an operator may make. They travel as commands of a machine that has no state, so they
+ * run once, follow a key after a split, and are logged with their caller, like any other command.
+ */
+import { machineId, operationId } from './ids.js';
+import type { Operation, Schema } from './schema.js';
+
+export const OPERATOR_NAME = 'decoraft.operator';
+export const OPERATOR_MACHINE = /* @__PURE__ */ machineId(OPERATOR_NAME);
+
+function declare(name: string, parameters: Readonly<Record<string, Schema>>): Operation {
+  return {
+    id: operationId(name),
+    name,
+    kind: 'cmd',
+    parameters: Object.entries(parameters).map(([own, schema]) => ({ name: own, schema, optional: false })),
+    result: { kind: 'unknown' },
+  };
+}
+
+/** Replaces one value. Part of the log's format. See {@link EditableValue}; `seen` and `value` are JSON. */
+export const EDIT_VALUE = /* @__PURE__ */ declare('edit', {
+  path: { kind: 'array', element: { kind: 'string' } },
+  seen: { kind: 'string' },
+  value: { kind: 'string' },
+});
+
+/** Runs an internal command. Part of the log's format. */
+export const CALL_INTERNAL = /* @__PURE__ */ declare('call', {
+  machine: { kind: 'string' },
+  operation: { kind: 'number' },
+  args: { kind: 'array', element: { kind: 'unknown' } },
+});
+
+/** A field, or a value within a field, as an operator has seen it. */
+export interface EditableValue {
+  /** The machine, the key if it has entities, the field, and then properties, indexes and keys of Maps. */
+  readonly path: readonly string[];
+  readonly key: string | undefined;
+  /** As TypeScript. */
+  readonly type: string;
+  readonly json: string;
+}
+
+/** A `MachineCall` of the client. */
+interface ClientCall {
+  readonly machine: string;
+  readonly operation: number;
+  readonly name: string;
+  readonly args: readonly unknown[];
+  readonly key?: string | undefined;
+}
+
+/** Returns the command that sets a value to `json`, unless that value has changed since it was seen. */
+export function toEditCall(seen: Omit<EditableValue, 'type'>, json: string): ClientCall {
+  const args = [seen.path, seen.json, json];
+  return { machine: OPERATOR_NAME, operation: EDIT_VALUE.id, name: EDIT_VALUE.name, args, key: seen.key };
+}
+
+/** Returns the command that runs an internal one. */
+export function toInternalCall(call: ClientCall): ClientCall {
+  const args = [call.machine, call.operation, call.args];
+  return {
+    machine: OPERATOR_NAME,
+    operation: CALL_INTERNAL.id,
+    name: CALL_INTERNAL.name,
+    args,
+    key: call.key,
+  };
+}
+
+/** Whether an operator may call an internal operation. Those of Decoraft itself trust their arguments. */
+export function isOperatorCommand(machine: string, { internal, kind, name }: Operation): boolean {
+  return internal === true && kind === 'cmd' && !name.startsWith('$') && !machine.startsWith('decoraft.');
+}

@@ -1,0 +1,220 @@
+/**
+ * # Changes by an operator
+ *
+ * An administrator can call an internal command, and can replace one value in the state. Both arrive as
+ * commands: see `protocol/operator-calls.ts`. An edit runs like a method that assigns the value, so
+ * transactions, indexes, live queries, snapshots and splits need no code here. `value-slot.ts` finds the
+ * value and checks its type.
+ */
+import { type CheckAccess, DecoraftError, forbidContext, type Principal } from '../../../base/index.js';
+import {
+  type Call,
+  CALL_INTERNAL,
+  EDIT_VALUE,
+  type EditableValue,
+  isOperatorCommand,
+  isWorkflow,
+  machineId,
+  type OperationId,
+  OPERATOR_MACHINE,
+  OPERATOR_NAME,
+  type Outcome,
+  type SessionId,
+} from '../../../protocol/index.js';
+import { decodeCall, getOperation } from '../../replica/calls/decode-call.js';
+import { type CommandMethod, toRejection } from '../../replica/calls/operation.js';
+import { toErrorOutcome } from '../../replica/entry-result.js';
+import type { CallTable, RegisteredMachine } from '../../replica/machines/registration.js';
+import type { ReplicaCore } from '../../replica/replica-core.js';
+import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica/seams.js';
+import { resetDerived } from '../../state/machine-state.js';
+import { ABORTED } from '../../state/undo-log.js';
+import { ValueSlot } from './value-slot.js';
+
+const TABLE: CallTable = {
+  name: OPERATOR_NAME,
+  operations: new Map([EDIT_VALUE, CALL_INTERNAL].map((operation) => [operation.id, operation])),
+  types: {},
+};
+
+type EditArguments = readonly [path: readonly string[], seen: string, value: string];
+type CallArguments = readonly [machine: string, operation: OperationId, args: readonly unknown[]];
+
+export class OperatorCalls implements Feature {
+  readonly calls: SystemCalls = {
+    machine: OPERATOR_MACHINE,
+    run: (call, session, principal) => this.#run(call, session, principal),
+    check: (call, context) => {
+      this.#check(call, context);
+      return call;
+    },
+    findFirstUse: (call, checkAccess) => this.#findFirstUse(call, checkAccess),
+  };
+  readonly #core: ReplicaCore;
+
+  constructor(core: ReplicaCore) {
+    this.#core = core;
+  }
+
+  /**
+   * Returns the table that describes a call, if it is an operator's. The group never activates that table.
+   */
+  findTable({ machine }: Call): CallTable | undefined {
+    return machine === OPERATOR_MACHINE ? TABLE : undefined;
+  }
+
+  /**
+   * Reads a value for an edit, outside of the log. Returns `undefined` if the path ends before a field.
+   *
+   * @throws DecoraftError `NotFound`; `InvalidArgument` if the value cannot be edited; `Moved`.
+   */
+  readValue(path: readonly string[]): EditableValue | undefined {
+    const hasKey = this.#core.machines.inspect(machineId(path[0] ?? ''))?.entities !== undefined;
+    if (path.length < (hasKey ? 3 : 2)) return undefined;
+    const { instances, key, openSlot } = this.#findTarget(path);
+    const { json, type } = openSlot(instances.read(key));
+    return { path, key, type, json };
+  }
+
+  /** An edit depends on the state, so only its entry can check more than the caller. */
+  #check(call: Call, { checkAccess, isApplied, kind }: CheckContext): void {
+    getOperation(kind, TABLE, call);
+    this.#authorize(call, checkAccess);
+    this.#readArguments(call);
+    // A repeated command must receive its first reply, whatever the group has activated since.
+    if (call.operation === CALL_INTERNAL.id && !isApplied) this.#resolveInternal(call);
+  }
+
+  #authorize(call: Call, checkAccess: CheckAccess | undefined): void {
+    const { name: method } = getOperation('cmd', TABLE, call);
+    checkAccess?.(['admin'], { kind: 'cmd', target: OPERATOR_NAME, method }, () => this.#readArguments(call));
+  }
+
+  /**
+   * A release may add an internal command only for a repair. Like any addition, it waits for its first use.
+   */
+  #findFirstUse(call: Call, checkAccess: CheckAccess | undefined): FirstUse | undefined {
+    if (call.operation !== CALL_INTERNAL.id) return undefined;
+    this.#authorize(call, checkAccess);
+    const { machines } = this.#core;
+    const [name, id] = this.#readArguments(call) as CallArguments;
+    const machine = machineId(name);
+    const operation = machines.find(machine)?.newest.operations.get(id);
+    if (!operation || !isOperatorCommand(name, operation)) return undefined;
+    const isActive = machines.activations.of(machine)?.operations.get(id)?.internal === true;
+    return isActive ? undefined : { machine, name: `${name}.${operation.name}` };
+  }
+
+  #run(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
+    if (call.operation === EDIT_VALUE.id) return this.#edit(call, session, principal);
+    const { codec, commands } = this.#core;
+    try {
+      const { command, key, where } = this.#resolveInternal(call);
+      const outcome = commands.run(command, session, principal);
+      if (outcome.kind === 'value') this.#report(`called ${where}`, key, principal);
+      return outcome;
+    } catch (thrown) {
+      return toErrorOutcome(codec, thrown);
+    }
+  }
+
+  /** Returns the internal command within a call, with checked arguments. */
+  #resolveInternal(call: Call) {
+    const { codec, dispatcher } = this.#core;
+    const [name, operation, args] = this.#readArguments(call) as CallArguments;
+    const given = { machine: machineId(name), operation, args: codec.encode(args) };
+    const bound = dispatcher.resolve('cmd', given);
+    if (!isOperatorCommand(bound.machine.name, bound.operation)) {
+      const message = `${bound.where} is not an internal command of your machines; call a public command directly`;
+      throw new DecoraftError('InvalidArgument', message);
+    }
+    const command = { ...given, args: bound.check(given.args) };
+    return { command, key: bound.instances.keys && String(args[0]), where: bound.where };
+  }
+
+  #edit(call: Call, session: SessionId | undefined, principal: Principal | undefined): Outcome {
+    const { codec, commands, options } = this.#core;
+    // Without a session, so that the end of the console's session calls no `sessionEnded()` of the entity.
+    const position = commands.nextPosition(undefined, principal);
+    let outcome: Outcome;
+    try {
+      const [path, seen, value] = this.#readArguments(call) as EditArguments;
+      const { instances, key, machine, openSlot, where } = this.#findTarget(path);
+      const run = (self: RegisteredMachine): Uint8Array => {
+        const slot = openSlot(self);
+        if (slot.json !== seen) throw createConflictError(where, slot.json);
+        slot.write(value);
+        rebuildDerivedFields(self);
+        return codec.encode(undefined);
+      };
+      const method: CommandMethod = {
+        machine,
+        name: '$edit',
+        where: `an edit of ${machine.name}`,
+        observer: undefined,
+        run,
+      };
+      const { result } = instances.change(key, commands.execute, method, call.args, position);
+      outcome = { kind: 'value', value: result };
+      this.#report(`edited ${where}`, key, principal);
+    } catch (thrown) {
+      outcome = toErrorOutcome(codec, thrown);
+    }
+    options.onCommand?.(call, { ...position, session }, outcome);
+    return outcome;
+  }
+
+  /** Finds the existing instance that a path names. Runs none of its code. */
+  #findTarget([name = '', ...rest]: readonly string[]) {
+    const { machines } = this.#core;
+    const id = machineId(name);
+    const activated = machines.activations.of(id);
+    if (!activated) throw new DecoraftError('NotFound', `the group runs no machine ${name}; check the name`);
+    const { active: machine } = machines.find(id)!;
+    const { state } = activated;
+    const isOwn =
+      machine.name.startsWith('decoraft.') || !machine.isTransactional || isWorkflow(machine.table);
+    if (isOwn || machine.instance.snapshot || !state) {
+      const reason = isOwn ? 'Decoraft manages its state' : 'its class stores no typed fields';
+      throw new DecoraftError(
+        'InvalidArgument',
+        `${name} cannot be edited, because ${reason}; call a command`,
+      );
+    }
+    const instances = machines.getInstances(id);
+    const key = instances.keys && rest.shift();
+    if (instances.keys?.exists(key) === false)
+      throw new DecoraftError('NotFound', `${name} has no entity ${JSON.stringify(key)}; check the key`);
+    const where = [key === undefined ? name : `${name}[${JSON.stringify(key)}]`, ...rest].join('.');
+    const openSlot = ({ instance }: RegisteredMachine) => new ValueSlot(instance, state, rest, where);
+    return { machine, instances, key, where, openSlot };
+  }
+
+  #readArguments(call: Call): readonly unknown[] {
+    return decodeCall('cmd', TABLE, call, { codec: this.#core.codec });
+  }
+
+  /** Leaves out values and arguments, which may be secret. `decoraft replay` has them. */
+  #report(action: string, key: string | undefined, principal: Principal | undefined): void {
+    const { effects, visibleIndex: index } = this.#core;
+    effects.addEffects([{ kind: 'operator-acted', index, action, key, operator: principal?.id }]);
+  }
+}
+
+function createConflictError(where: string, current: string): DecoraftError {
+  const message = `${where} has changed to ${current.slice(0, 200)} since you have read it; check it, and edit again`;
+  return new DecoraftError('CommandRejected', message);
+}
+
+/**
+ * Fills the derived fields as after a restart, but within the transaction: the hook may refuse the new value.
+ */
+function rebuildDerivedFields({ derived, instance, name }: RegisteredMachine): void {
+  const where = `${name}.restored`;
+  resetDerived(instance, derived);
+  try {
+    forbidContext(where, () => instance.restored?.());
+  } catch (thrown) {
+    throw thrown === ABORTED ? thrown : toRejection(thrown, where);
+  }
+}

@@ -1,0 +1,168 @@
+import { DecoraftError } from '../../../base/index.js';
+import {
+  canonicalKey,
+  checkValue,
+  describeSchema,
+  findFieldType,
+  findTableSchema,
+  fromJson,
+  getElementSchema,
+  getPropertySchemas,
+  getUnionOptions,
+  isPlainObject,
+  type NamedTypes,
+  type Schema,
+  type StateTypes,
+  toJson,
+  toObjectSchema,
+} from '../../../protocol/index.js';
+
+/**
+ * The limits of a value: its parts, characters and bytes, and its levels. A change needs a new
+ * `SEMANTICS_VERSION`.
+ */
+const MAX_SIZE = 20_000;
+const MAX_DEPTH = 32;
+
+/** A property of an object, an element of an array, or an entry of a Map. */
+interface Place {
+  readonly container: object;
+  readonly key: string | number;
+  readonly schema: Schema;
+}
+
+/** One value in the fields of an instance, with its declared type. Depends only on replicated state. */
+export class ValueSlot {
+  readonly #where: string;
+  readonly #types: NamedTypes;
+  readonly #place: Place;
+  /**
+   * The outermost container with several possible types. Only a check of all its parts shows that they fit
+   * together.
+   */
+  readonly #union: Place | undefined;
+
+  /**
+   * @param path A field, and then properties, indexes and keys.
+   * @param where Names the value in errors.
+   * @throws DecoraftError `NotFound`; `InvalidArgument` if the value cannot be edited.
+   */
+  constructor(
+    instance: object,
+    state: StateTypes,
+    [field = '', ...segments]: readonly string[],
+    where: string,
+  ) {
+    this.#where = where;
+    const type = findFieldType(state, field);
+    if (!type) throw new DecoraftError('NotFound', `${where}: the group stores no field ${field}`);
+    if (findTableSchema(type.schema)) throw this.#refuse('a table cannot be edited; call a command');
+    let place: Place = { container: instance, key: field, schema: type.schema };
+    for (const segment of segments) {
+      const container = readPlace(place);
+      const key = findKey(container, segment);
+      if (key === undefined)
+        throw new DecoraftError(
+          'NotFound',
+          `${where} is gone, or has no name of its own; edit the value that contains it`,
+        );
+      const options = getUnionOptions(place.schema, type.types);
+      const schemas = options.flatMap((option) => listPartSchemas(option, container, key));
+      const containerCount = options.filter(({ kind }) => kind !== 'void' && kind !== 'literal').length;
+      if (containerCount > 1 || schemas.length > 1) this.#union ??= place;
+      const schema: Schema = schemas.length === 1 ? schemas[0]! : { kind: 'union', options: schemas };
+      place = { container: container as object, key, schema };
+    }
+    this.#types = type.types;
+    this.#place = place;
+    this.#assertEditable();
+  }
+
+  get type(): string {
+    return describeSchema(this.#place.schema);
+  }
+
+  get json(): string {
+    return toJson(readPlace(this.#place));
+  }
+
+  /**
+   * Replaces the value. Must run in a transaction, because it may throw after the change.
+   *
+   * @throws DecoraftError `InvalidArgument` unless the text is JSON of the declared type.
+   */
+  write(json: string): void {
+    const { container, key, schema } = this.#place;
+    const value = this.#parse(json);
+    if (!isSmall(value)) throw this.#refuse('the new value is too large; call a command');
+    if (checkValue(schema, this.#types, value, this.#where) !== value)
+      throw this.#refuse(`the new value has a property that ${this.type} does not declare; remove it`);
+    if (container instanceof Map) container.set(key, value);
+    else if (!Reflect.set(container, key, value))
+      throw this.#refuse('it is frozen; edit the value that contains it');
+    if (this.#union) checkValue(this.#union.schema, this.#types, readPlace(this.#union), this.#where);
+  }
+
+  #assertEditable(): void {
+    const value = readPlace(this.#place);
+    if (!isSmall(readPlace(this.#union ?? this.#place)))
+      throw this.#refuse('the value is too large to check; edit one of its parts, or call a command');
+    // A single value is replaced as a whole, so even a damaged one, such as NaN, can be corrected.
+    if (typeof value !== 'object' || value instanceof Date) return;
+    if (canonicalKey(this.#parse(this.json)) !== canonicalKey(value))
+      throw this.#refuse('JSON would change some parts of the value; edit one part at a time');
+  }
+
+  #parse(json: string): unknown {
+    let parsed: unknown;
+    try {
+      parsed = JSON.parse(json);
+    } catch {
+      throw this.#refuse(`${json.slice(0, 40)} is not JSON; put a string in double quotes`);
+    }
+    return fromJson(parsed, this.#place.schema, this.#types);
+  }
+
+  #refuse(problem: string): DecoraftError {
+    return new DecoraftError('InvalidArgument', `${this.#where}: ${problem}`);
+  }
+}
+
+function readPlace({ container, key }: Place): unknown {
+  return container instanceof Map ? container.get(key) : Reflect.get(container, key);
+}
+
+/** Returns the key of an existing part. */
+function findKey(container: unknown, segment: string): string | number | undefined {
+  const numbers = String(Number(segment)) === segment ? [Number(segment)] : [];
+  if (container instanceof Map) return [segment, ...numbers].find((key) => container.has(key));
+  if (Array.isArray(container)) return numbers.find((index) => Object.hasOwn(container, index));
+  return isPlainObject(container) && Object.hasOwn(container, segment) ? segment : undefined;
+}
+
+/** Returns the types that a schema declares for a part; none if the container is of another kind. */
+function listPartSchemas(schema: Schema, container: unknown, key: string | number): readonly Schema[] {
+  if (schema.kind === 'unknown') return [schema];
+  if (container instanceof Map) return schema.kind === 'map' ? [schema.value] : [];
+  if (!Array.isArray(container)) {
+    const object = toObjectSchema(schema);
+    return object ? getPropertySchemas(object, String(key)) : [];
+  }
+  if (schema.kind === 'array') return [schema.element];
+  const element = schema.kind === 'tuple' && getElementSchema(schema, Number(key), container.length);
+  return element ? [element] : [];
+}
+
+/** Stops at the limits, so it also ends for a cycle. */
+function isSmall(value: unknown, budget = { left: MAX_SIZE }, depth = 0): boolean {
+  const isBinary = ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
+  budget.left -= 1;
+  if (typeof value === 'string') budget.left -= value.length;
+  if (isBinary) budget.left -= value.byteLength;
+  if (budget.left < 0 || depth > MAX_DEPTH) return false;
+  if (typeof value !== 'object' || value === null || isBinary) return true;
+  const isCollection = Array.isArray(value) || value instanceof Map || value instanceof Set;
+  const parts: Iterable<unknown> = isCollection ? value : Object.entries(value);
+  for (const part of parts) if (!isSmall(part, budget, depth + 1)) return false;
+  return true;
+}
