@@ -70,6 +70,10 @@ export class Office {
     return unwrap(this.#append({ kind: 'resolve-messages', action, selection }).outcome);
   }
 
+  setPaused(isPaused: boolean, machine?: string): unknown {
+    return unwrap(this.#append({ kind: 'pause', isPaused, machine }).outcome);
+  }
+
   /** Appends the entries that a leader would, and returns their number. */
   pass(durationMs: number): number {
     const { appliedIndex } = this.replica;

@@ -398,6 +398,17 @@ it('a timer that fails and one that waits fire their alerts', async (context) =>
   ]);
 });
 
+it('a paused machine fires only its own alert', async (context) => {
+  const world = await startMonitored({ tickMs: 1_000 }, { machines: () => ({ boxes: entities(Box) }) });
+  const { cluster } = world;
+  const box = BoxClient.entities(await cluster.connect(), 'boxes').get('a');
+  const { proposer } = cluster.node(await cluster.leader()).groupStatus.node!;
+  await cluster.during(proposer.proposeOwn({ kind: 'pause', isPaused: true, machine: 'boxes' }));
+  await cluster.during(Promise.all([box.noteLater(0, 'late'), box.tell('b', 'waits')]));
+  await cluster.pass(70_000, 500);
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftMachinePaused']);
+});
+
 it('a run whose service is missing fires its alert', async (context) => {
   const world = await startMonitored({ tickMs: 1_000 }, { machines: () => ({ scripts: entities(Script) }) });
   const { cluster } = world;

@@ -165,7 +165,9 @@ async function usePurses(node: DecoraftNode, cluster: Cluster): Promise<void> {
     'both timers have failed',
     async () => (await admin.listMessages({ state: 'failed' })).count === 2,
   );
+  await admin.pause('purses');
   await admin.resolveMessages('retry', { state: 'failed', key: '8' });
+  await admin.resume();
   await admin.resolveMessages('discard', { state: 'failed', key: '9' });
   admin.close();
 }

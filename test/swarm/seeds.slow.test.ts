@@ -57,6 +57,13 @@ test.each(seeds(1))('a call with faults on some nodes has one outcome: seed %i',
   expectNoViolation(seed, 'containment heavyShare=0.8 outageShare=0.5 durationMs=3000', 'transfer snapshot'),
 );
 
+test('pauses during a split lose no timer or message', { tags: 'long' }, async () => {
+  const focus = 'pauses timers messages splits placed transfer snapshot clients=3 thinkMs=40 durationMs=4000';
+  const { pairs, violation } = await new Swarm(1, focus).run();
+  expect(violation).toBeUndefined();
+  expect(pairs).toContain('pauses + splits');
+});
+
 test('a world with all features has no violation', { tags: 'long' }, async () => {
   const focus = `${NAMES.join(' ')} limits.timers=1 limits.messages=1 maxSplits=1
     upgradeAtMs=1500 restartShare=0.4 thinkMs=200 durationMs=4000 clients=3 transfer broken-connection`;

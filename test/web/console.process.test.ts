@@ -21,6 +21,8 @@ import { Ledger } from '../upgrades/rolling-upgrade/v2/generated/operations.js';
 import { BadTill, Till } from '../upgrades/tills.js';
 import { BoxClient } from '../messages/generated/box.client.js';
 import { Box } from '../messages/generated/operations.js';
+import { Tab } from '../operator/generated/operations.js';
+import { TabClient } from '../operator/generated/tab.client.js';
 import { SecureCluster } from '../security/secure-cluster.js';
 import { MOVES } from '../split/support.js';
 import { Script } from '../workflows/generated/operations.js';
@@ -207,6 +209,47 @@ describe('the console in Chromium', () => {
     await click('dialog footer button:last-child');
     await see('There is no dead letter');
     expect(await box.read()).toEqual(['second']);
+  });
+
+  it('pauses a machine, edits a value, and calls an internal command', { tags: 'long' }, async (context) => {
+    const chromium = chromiumFor(context);
+    const { address } = await start({ machines: { tabs: entities(Tab) }, secret, console: 'open' });
+    const tab = TabClient.entities(later(await connect([address], { secret })), 'tabs', PATIENT).get('ada');
+    await tab.add('tea', 3);
+    const page = later(await Page.open(chromium, `http://${address}/console`));
+    const { click, fill, follow, see } = operate(page);
+    await follow('Timers');
+    await click('[aria-label="Pause tabs"]');
+    await click('dialog .primary');
+    await see(/^(?!.*Pause tabs).*1 problem.*tabs paused/);
+    await click('[aria-label="Resume tabs"]');
+    await click('dialog .primary');
+    await see(/Healthy.*tabs running/);
+
+    for (const label of ['Data', 'tabs', 'ada', 'items', 'tea', 'cents']) await follow(label);
+    await see('Value 3');
+    await click('.heading button');
+    await fill('textarea', '"5"');
+    await click('dialog .primary');
+    await see('InvalidArgument');
+    await tab.add('tea', 4);
+    await fill('textarea', '5');
+    await click('dialog .primary');
+    await see('has changed to 4');
+    await tab.add('tea', 3);
+    await click('dialog .primary');
+    await expect.poll(() => tab.getTotal()).toBe(5);
+
+    await follow('Call');
+    await fill('main select', 'tabs.divide');
+    await see('This command is internal');
+    await fill('[name=field-0]', 'ada');
+    await fill('[name=field-1]', '2');
+    await click('form button');
+    await see('done 2');
+    await follow('Log');
+    await see(/console tabs.divide\("ada", 2\).*console decoraft.operator.edit/);
+    expect(page.console).toEqual([]);
   });
 
   it('draws the parallel steps of a run, and cancels it', async (context) => {

@@ -248,7 +248,7 @@ groups:
 
       - alert: DecoraftMachinePaused
         expr: max without (instance, pod) ((decoraft_machine_paused == 1) and on (job, instance, group) decoraft_is_leader == 1)
-        for: 15m
+        for: 10m
         labels:
           severity: warning
         annotations:

@@ -30,7 +30,7 @@ export const USERS: readonly Mutation[] = [
     name: 'the seed of an entry is constant',
     test,
     file: 'packages/decoraft/src/host/node/proposer.ts',
-    find: 'principal, ports.random,',
-    replace: 'principal, () => 0 * ports.random(),',
+    find: 'ports.random,',
+    replace: '() => 0 * ports.random(),',
   },
 ];

@@ -20,6 +20,7 @@ import { members } from './members.js';
 import { messages } from './messages.js';
 import { namedSubscriptions } from './named-subscriptions.js';
 import { oddValues } from './odd-values.js';
+import { pauses } from './pauses.js';
 import { drains, splits } from './placement.js';
 import { queues } from './queues.js';
 import { quotas } from './quotas.js';
@@ -35,6 +36,7 @@ import { versions } from './versions.js';
 import { workflows } from './workflows.js';
 
 export const FEATURES: readonly Feature[] = [
+  pauses,
   singleMachine,
   queues,
   maps,

@@ -69,7 +69,7 @@ export function toInternalCall(call: ClientCall): ClientCall {
   };
 }
 
-/** Whether an operator may call an internal operation. Those of Decoraft itself trust their arguments. */
+/** Whether an operator may call an internal operation. Decoraft's own commands trust their arguments. */
 export function isOperatorCommand(machine: string, { internal, kind, name }: Operation): boolean {
   return internal === true && kind === 'cmd' && !name.startsWith('$') && !machine.startsWith('decoraft.');
 }

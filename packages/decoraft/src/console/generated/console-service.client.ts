@@ -3,6 +3,7 @@
 import { ServiceClient } from '../../client/index.js';
 import type { GroupFaults } from '../../protocol/faults.js';
 import type { MessageList, MessageSelection } from '../../protocol/messages.js';
+import type { EditableValue } from '../../protocol/operator-calls.js';
 import type { RollbackRequest, RollbackStep } from '../../protocol/rollbacks.js';
 import type { ConsoleService } from '../console.service.js';
 import type { CommandRecord, MethodSample, NodeRecord, TimerList, VersionList } from '../records.js';
@@ -60,6 +61,22 @@ export class ConsoleServiceClient extends ServiceClient {
    */
   timers(group: string): Promise<TimerList> {
     return this.unary('timers', [group]);
+  }
+
+  /**
+   * Pauses or resumes the timers, messages and runs of a machine.
+   * @see {@link ConsoleService.setPaused}
+   */
+  setPaused(group: string, machine: string, isPaused: boolean): Promise<void> {
+    return this.unary('setPaused', [group, machine, isPaused]);
+  }
+
+  /**
+   * Reads the value at a path of the data browser for an edit; `undefined` if the path ends before a field.
+   * @see {@link ConsoleService.readValue}
+   */
+  readValue(group: string, path: readonly string[]): Promise<EditableValue | undefined> {
+    return this.unary('readValue', [group, path]);
   }
 
   /**

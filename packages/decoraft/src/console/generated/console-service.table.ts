@@ -9,6 +9,8 @@ rpc readFrom(id: string, method: string, encodedArgs: Uint8Array): Uint8Array
 rpc sample(group: string): MethodSample
 rpc commands(group: string, text: string, onlyFailed: boolean, showsHousekeeping?: boolean): CommandRecord[]
 rpc timers(group: string): TimerList
+rpc setPaused(group: string, machine: string, isPaused: boolean): void
+rpc readValue(group: string, path: string[]): EditableValue | undefined
 rpc messages(group: string, selection: MessageSelection): MessageList
 rpc resolveMessages(group: string, action: "retry" | "discard", selection: MessageSelection): void
 rpc faults(group: string): GroupFaults
@@ -24,6 +26,7 @@ type CallRecord = { key: string; name: string; args: string; principal: string |
 type CommandRecord = { key: string; name: string; args: string; principal: string | undefined; timeMs: number;
   index: number; term: number; session: number | undefined; isMessage: boolean; hasFailed: boolean;
   result: string }
+type EditableValue = { path: string[]; key: string | undefined; type: string; json: string }
 type ErrorCode = "Behind" | "Cancelled" | "ClusterMismatch" | "CommandRejected" | "Corrupted" |
   "DeadlineExceeded" | "DiskFailed" | "DiskFull" | "Indeterminate" | "Internal" | "InvalidArgument" |
   "Moved" | "NoLeader" | "NoSpace" | "NotFound" | "NotLeader" | "NotMember" | "Overloaded" |
@@ -35,8 +38,8 @@ type FaultReport = { session?: number | undefined; args: string; method: string;
 type GroupFaults = { undecided: UndecidedCall | undefined; failed: ReportedCall[]; unreachable: string[] }
 type GroupRecord = { name: string; leader: string | undefined; term: number; commitIndex: number;
   members: MemberProgress[]; backupAgeMs: number | undefined; backupUrl: string | undefined;
-  problems: string[]; messages: { failed: number; waiting: number }; faultyMethods: string[];
-  undecidedIndex: number | undefined }
+  problems: string[]; messages: { failed: number; waiting: number }; pausedMachines: string[];
+  faultyMethods: string[]; undecidedIndex: number | undefined }
 type MemberProgress = { id: string; address: string; role: MemberRole; appliedIndex: number | undefined }
 type MemberRole = "voter" | "learner" | "joining" | "leaving"
 type MessageError = { code: ErrorCode; message: string }
@@ -58,7 +61,8 @@ type RollbackRequest = { machines?: string[] | undefined; to?: number | "newest"
   isDryRun?: boolean | undefined }
 type RollbackStep = { machine: string; from: number; to: number; deployedAtMs: number; notes: string[];
   refusal?: string | undefined }
-type TimerList = { count: number; nowMs: number; next: CallRecord[] }
+type TimerList = { count: number; nowMs: number; next: CallRecord[]; machines: { name: string;
+  isPaused: boolean }[] }
 type UndecidedCall = { position: CallPosition; report: FaultReport | undefined; missingTerms: number[];
   silentMembers: string[]; waitedMs: number }
 type VersionList = { isHeld: boolean; machines: VersionRecord[] }

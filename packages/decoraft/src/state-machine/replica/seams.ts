@@ -36,8 +36,6 @@ export interface Feature {
   readonly section?: Section;
   readonly ownership?: Ownership;
   readonly guard?: Guard;
-  /** The machines whose timers and messages must not run. After a removal, call `Messages.wakeResumed`. */
-  readonly pausedMachines?: ReadonlySet<MachineId>;
   readonly commandVerifier?: CommandVerifier | undefined;
   readonly queryVerifier?: QueryVerifier | undefined;
   /** The log time at which {@link runDue} has work. Read for every entry. */
@@ -182,7 +180,11 @@ export class Features {
   readonly calls = new Map<MachineId, SystemCalls>();
   readonly sinks: EventSink[] = [];
   ownership = OWNS_EVERYTHING;
-  pausedMachines: ReadonlySet<MachineId> = new Set();
+  /**
+   * The machines whose timers and messages must not run. The feature that changes the set stores it in
+   * snapshots, and calls `Messages.wakeResumed` after a removal.
+   */
+  readonly pausedMachines = new Set<MachineId>();
   guard: Guard | undefined;
   commandVerifier: CommandVerifier | undefined;
   queryVerifier: QueryVerifier | undefined;
@@ -194,7 +196,6 @@ export class Features {
     if (calls) this.calls.set(calls.machine, calls);
     if (events) this.sinks.push(events);
     if (ownership) this.ownership = ownership;
-    if (feature.pausedMachines) this.pausedMachines = feature.pausedMachines;
     this.guard ??= feature.guard;
     this.commandVerifier ??= commandVerifier;
     this.queryVerifier ??= queryVerifier;

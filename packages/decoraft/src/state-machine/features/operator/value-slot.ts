@@ -68,7 +68,7 @@ export class ValueSlot {
         );
       const options = getUnionOptions(place.schema, type.types);
       const schemas = options.flatMap((option) => listPartSchemas(option, container, key));
-      const containerCount = options.filter(({ kind }) => kind !== 'void' && kind !== 'literal').length;
+      const containerCount = options.filter(({ kind }) => kind !== 'void' && kind !== 'null').length;
       if (containerCount > 1 || schemas.length > 1) this.#union ??= place;
       const schema: Schema = schemas.length === 1 ? schemas[0]! : { kind: 'union', options: schemas };
       place = { container: container as object, key, schema };

@@ -39,16 +39,12 @@ export interface PauseOrder {
 const NO_ORDER: PauseOrder = { epoch: '', machines: [] };
 
 export class Pauses implements Feature {
-  /**
-   * The machines of {@link order}, and those that a part only resumes after its switch: see {@link update}.
-   */
-  readonly pausedMachines = new Set<MachineId>();
   readonly entries: EntryHandlers = { pause: (proposal) => this.#apply(proposal) };
   readonly section: Section = {
     name: SECTION,
     save: () => {
-      const isInitial = this.#order.epoch === '' && this.pausedMachines.size === 0;
-      return isInitial ? undefined : { head: encode(this.#order, [...this.pausedMachines]) };
+      const isInitial = this.#order.epoch === '' && this.#paused.size === 0;
+      return isInitial ? undefined : { head: encode(this.#order, [...this.#paused]) };
     },
     decode: (data) => {
       const { order, paused } = data ? decode(data.head) : { order: NO_ORDER, paused: [] };
@@ -62,10 +58,15 @@ export class Pauses implements Feature {
   /** Receives each new order while its entry is applied. */
   onOrder: ((order: PauseOrder) => void) | undefined;
   readonly #core: ReplicaCore;
+  /**
+   * The machines of {@link order}, and those that a part only resumes after its switch: see {@link update}.
+   */
+  readonly #paused: Set<MachineId>;
   #order = NO_ORDER;
 
   constructor(core: ReplicaCore) {
     this.#core = core;
+    this.#paused = core.features.pausedMachines;
   }
 
   get order(): PauseOrder {
@@ -75,7 +76,7 @@ export class Pauses implements Feature {
   /** The sorted names of the paused machines. */
   get names(): readonly string[] {
     const { machines } = this.#core;
-    return [...this.pausedMachines].flatMap((id) => machines.findTable(id)?.name ?? []).toSorted(compareText);
+    return [...this.#paused].flatMap((id) => machines.findTable(id)?.name ?? []).toSorted(compareText);
   }
 
   /** The sorted names of the machines that an operator can pause. */
@@ -98,9 +99,9 @@ export class Pauses implements Feature {
    *   because the operator has resumed the corrected code, and not the code that this part still runs.
    */
   update(isOutdated: (machine: MachineId) => boolean = () => false): void {
-    const before = [...this.pausedMachines];
+    const before = [...this.#paused];
     this.#replace([...this.#order.machines, ...before.filter(isOutdated)]);
-    if (before.some((machine) => !this.pausedMachines.has(machine))) this.#core.messages.wakeResumed();
+    if (before.some((machine) => !this.#paused.has(machine))) this.#core.messages.wakeResumed();
   }
 
   /** @returns The encoded {@link names}. */
@@ -120,10 +121,9 @@ export class Pauses implements Feature {
     throw new DecoraftError('NotFound', message);
   }
 
-  /** The core keeps a reference to the set. */
   #replace(machines: readonly MachineId[]): void {
-    this.pausedMachines.clear();
-    for (const machine of machines) this.pausedMachines.add(machine);
+    this.#paused.clear();
+    for (const machine of machines) this.#paused.add(machine);
   }
 }
 
