@@ -13,6 +13,7 @@ import { type GeneratedFile, type GenerateOptions, readImportExtensions } from '
 import { checkBuild } from './releases/checks.js';
 import { checkMigrationTypes } from './releases/migration-checks.js';
 import { type Build, planBuild } from './releases/plan.js';
+import { checkCalledServices } from './releases/services.js';
 
 export interface EvolutionOptions extends GenerateOptions {
   /** Absolute paths of the files that were searched for classes. */
@@ -39,6 +40,8 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
     sources,
   );
   const findings = [...matched.findings];
+  const readServices = matched.pairs.map(({ now }) => now).filter(({ kind }) => kind === 'service');
+  const services = [...readServices, ...matched.unread.filter(({ kind }) => kind === 'service')];
   const builds = matched.pairs.flatMap(({ before, now: { model, ...now } }) => {
     if (model.kind === 'service') return [];
     try {
@@ -46,7 +49,7 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
       return [
         planBuild(
           { ...now, model },
-          { root, previous, repairsMigration, resetsLock, tsconfig: getTsconfig(model) },
+          { root, previous, repairsMigration, resetsLock, services, tsconfig: getTsconfig(model) },
         ),
       ];
     } catch (thrown) {
@@ -79,12 +82,10 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
     );
     const losses = checkBuild(build, senders, specifier);
     findings.push(...(losses.length > 0 ? losses : checkMigrationTypes(build, types)));
+    findings.push(...checkCalledServices(build, services));
     if (build.releases.length > 0) files.push(types);
   }
-  const classes = [
-    ...builds,
-    ...matched.pairs.map(({ now }) => now).filter(({ kind }) => kind === 'service'),
-  ];
+  const classes = [...builds, ...readServices];
   if (lockPath !== undefined)
     files.push({ path: lockPath, text: lockText({ classes: [...matched.unread, ...classes] }) });
   return { classes, builds, files, findings };

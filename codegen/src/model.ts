@@ -113,6 +113,8 @@ export interface CodeModel {
   readonly queries: string;
   /** The commands of its timers and messages, as `Class.firstName`; `Class.*` if the name is computed. */
   readonly defers: readonly string[];
+  /** Empty unless it is a workflow. May contain duplicates. */
+  readonly serviceUses: readonly ServiceUse[];
   readonly takesArguments: boolean;
   /** Like `Sources`, with absolute paths. */
   readonly sources: Sources;
@@ -120,6 +122,16 @@ export interface CodeModel {
   readonly packages: ReadonlySet<string>;
   /** Imports that the fingerprint should cover, but cannot. */
   readonly faults: readonly string[];
+}
+
+/** `this.service<Bank>('bank').pay` has two uses: of the registration `bank`, and of the method `pay`. */
+export interface ServiceUse {
+  readonly kind: 'registration' | 'method';
+  readonly name: string;
+  /** The compiler's name for the type argument. */
+  readonly type: string;
+  /** The absolute path of the file that declares the type, if it is a class. */
+  readonly sourcePath: string | undefined;
 }
 
 export interface ServiceModel extends DecoratedClass {

@@ -93,6 +93,7 @@ export const PROBLEM_CODES = [
   'field-dropped',
   'deferred-command-changed',
   'awaited-result-changed',
+  'called-service-changed',
   'event-changed',
   'release-missing',
   'release-edited',

@@ -6,6 +6,7 @@ import type { NamedClass } from '../model.js';
 import { findNearest } from '../project.js';
 import { readSource } from '../read/fingerprint/modules.js';
 import { type Build, isReleased } from '../releases/plan.js';
+import { listEarlierServiceCalls } from '../releases/services.js';
 import { getImportSpecifier, Imports, type OutputFile, relativePath, tableFileName } from './imports.js';
 import { emitErrorCodes, TABLE_NAME } from './operations.js';
 import { emitLiteral, header, indent, propertyName, quote, wrapLines } from './source-text.js';
@@ -74,6 +75,7 @@ function emitProjectFacts(build: Build, { path }: OutputFile, imports: Imports):
     ...(names.length > 0 ? [`releases: [${names.join(', ')}],`] : []),
     ...emitProperties({
       isReleased: isReleased(build) || undefined,
+      earlierServiceCalls: listEarlierServiceCalls(build),
       isBuiltIn: isBuiltIn(model) || undefined,
       sources: Object.fromEntries(sources),
     }),

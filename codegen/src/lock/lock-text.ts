@@ -198,6 +198,14 @@ const MIGRATION = v.object({
   touches: v.exactOptional(v.array(v.string())),
 });
 
+const CALLED_SERVICE = v.object({
+  service: v.string(),
+  source: v.string(),
+  registrations: v.array(v.string()),
+  methods: TEXTS,
+  types: TEXTS,
+});
+
 const CODE = v.object({
   id: ID,
   release: COUNT,
@@ -205,6 +213,7 @@ const CODE = v.object({
   migrations: v.exactOptional(v.array(MIGRATION)),
   queries: v.string(),
   defers: v.array(v.string()),
+  services: v.exactOptional(v.array(CALLED_SERVICE)),
   enums: v.exactOptional(v.record(v.string(), v.record(v.string(), v.string()))),
   releases: v.exactOptional(v.string()),
 });

@@ -53,7 +53,19 @@ export interface LockedMigration extends Migration {
 /** For each field, the values of the enums in its type: `{ tasks: { 'Priority.High': '1' } }`. */
 export type StoredEnums = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
+/** A service class as a workflow uses it. Signatures and types are text, as in the rest of the lock file. */
+export interface CalledService {
+  readonly service: string;
+  readonly source: string;
+  /** The names that the workflow passes to `this.service`, unless it computes them. */
+  readonly registrations: readonly string[];
+  /** The signatures of the methods that the workflow calls, by name. */
+  readonly methods: Readonly<Record<string, string>>;
+  readonly types: Readonly<Record<string, string>>;
+}
+
 export interface LockedCode extends Code, Pick<CodeModel, 'defers' | 'queries'> {
+  readonly services?: readonly CalledService[];
   readonly enums?: StoredEnums;
   readonly migrations?: readonly LockedMigration[];
   /** The directory of the releases, relative to the lock, once it exists. Stays when the class is renamed. */

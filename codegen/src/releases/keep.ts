@@ -4,6 +4,7 @@ import { DRAFTS_DIRECTORY, isWorkflow } from 'decoraft/internal/protocol';
 import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { dirname } from 'node:path/posix';
+import { isDeepStrictEqual } from 'node:util';
 import { bundleClass, RELEASE, toCommonJs } from '../bundler.js';
 import { emitRelease, emitSourcesComment } from '../emit/release.js';
 import type { LockedMachine } from '../lock/lock.js';
@@ -54,8 +55,7 @@ export function keepDrafts(builds: readonly Build[]): readonly string[] {
     const path = getDraftPath(build.root, build.code.id);
     const now = new Date();
     try {
-      if (readDraft(build.root, build.code.id)?.code.queries === build.code.queries)
-        utimesSync(`${path}.txt`, now, now);
+      if (hasCurrentDraft(build)) utimesSync(`${path}.txt`, now, now);
       else writeDraft(path, freeze(build));
       return [];
     } catch (thrown) {
@@ -65,6 +65,11 @@ export function keepDrafts(builds: readonly Build[]): readonly string[] {
   if (warnings.length < builds.length)
     removeOldDrafts(`${builds[0]!.root}/${DRAFTS_DIRECTORY}`, MAX_DRAFTS + builds.length);
   return warnings;
+}
+
+function hasCurrentDraft({ code, root }: Build): boolean {
+  const draft = readDraft(root, code.id)?.code;
+  return draft?.queries === code.queries && isDeepStrictEqual(draft.services, code.services);
 }
 
 function writeDraft(path: string, { text }: KeptCode): void {

@@ -201,7 +201,12 @@ export function findEventLosses(older: LockedClass, now: LockedClass): readonly 
 const toEvent = ({ result }: LockedOperation, { types }: LockedClass) =>
   ({ operation: { kind: 'sub', result }, types }) as const;
 
-function findCallChange(was: LockedOperation, older: LockedClass, now: LockedClass): string | undefined {
+/** Describes why `now` would refuse or misread a call of `older`; `undefined` if it would not. */
+export function findCallChange(
+  was: LockedOperation,
+  older: LockedClass,
+  now: LockedClass,
+): string | undefined {
   const own = findOperation(was, now);
   if (!own) return 'it no longer exists';
   const [difference] = findArgumentDifferences(

@@ -6,6 +6,7 @@
  *
  * - `plan.ts` places a class after its releases: its number and its ID. `migrations.ts` decides its version.
  * - `losses.ts` and `enums.ts` find data that an edit would lose, and `checks.ts` reports it.
+ * - `services.ts` records and checks the service methods that the releases of workflows call.
  * - `script.ts` converts a bundle into the code of a release, with the statements of `guards.ts`.
  * - `release-file.ts` is the format of releases and drafts, and `keep.ts` writes and prunes them.
  */
@@ -25,6 +26,7 @@ import {
   sortReleases,
   toReleaseFile,
 } from './release-file.js';
+import { listCalledServices } from './services.js';
 
 export interface BuildOptions {
   /** The directory of the lock. */
@@ -32,6 +34,8 @@ export interface BuildOptions {
   readonly tsconfig: string | undefined;
   /** The entry of the class in the lock: the code that was generated last. */
   readonly previous: LockedMachine | undefined;
+  /** All service classes of the project. */
+  readonly services: readonly LockedClass[];
   /** See `GenerateOptions`. */
   readonly resetsLock: boolean;
   readonly repairsMigration: boolean;
@@ -53,7 +57,7 @@ export interface Build
 /** @throws Error If a release was edited. */
 export function planBuild(
   now: CurrentMachine,
-  { previous, repairsMigration, resetsLock, root, tsconfig }: BuildOptions,
+  { previous, repairsMigration, resetsLock, root, services, tsconfig }: BuildOptions,
 ): Build {
   const usual = `${dirname(now.model.sourcePath)}/releases/${kebabCase(now.name)}`;
   const directory = [usual, resolve(root, previous?.code.releases ?? usual)].find(existsSync) ?? usual;
@@ -71,6 +75,7 @@ export function planBuild(
   const { fingerprint, id, version } = identify(now, migrations);
   const { defers, queries } = now.model.code;
   const enums = listStoredEnums(now.model);
+  const called = listCalledServices(now.model.code.serviceUses, services, root);
   const code = {
     id,
     release: last?.code.id === id ? last.number : getNextNumber(releases),
@@ -81,6 +86,7 @@ export function planBuild(
       now.operations.map((operation) => operationText(operation, now.types)).toSorted(),
     ),
     defers,
+    ...(called.length > 0 && { services: called }),
     ...(enums && { enums }),
     ...(last && { releases: relative(root, directory) }),
   };

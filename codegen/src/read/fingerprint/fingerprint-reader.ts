@@ -37,6 +37,7 @@ export const NO_CODE: CodeModel = {
   indexed: {},
   queries: '',
   defers: [],
+  serviceUses: [],
   takesArguments: false,
   sources: {},
   packages: new Set(),
@@ -105,6 +106,7 @@ export class FingerprintReader {
       ),
       queries: whole.hash,
       defers: [...new Set(units.flatMap(({ defers }) => defers))].toSorted(),
+      serviceUses: units.flatMap(({ serviceUses }) => serviceUses),
       takesArguments: (members.all.find(ts.isConstructorDeclaration)?.parameters.length ?? 0) > 0,
       sources: Object.fromEntries([
         ...sources,

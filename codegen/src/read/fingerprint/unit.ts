@@ -1,9 +1,11 @@
 import { ts } from 'ts-morph';
 import { digest } from '../../digest.js';
+import type { ServiceUse } from '../../model.js';
 import type { Binding, Bindings, Route } from './bindings.js';
 import { countEarlierEffects } from './loading.js';
 import { getName, isStatic, type Members } from './members.js';
 import type { OpaqueModule, OpaqueModules } from './modules.js';
+import { readServiceMethods, readServiceNames } from './service-uses.js';
 import { findTopLevel, getLabel, getPropertyName, isIgnored, unwrap } from './syntax.js';
 
 export interface UnitContext {
@@ -28,6 +30,7 @@ export class Unit implements Route {
   readonly names = new Set<string>();
   /** See `CodeModel.defers`. */
   readonly defers: string[] = [];
+  readonly serviceUses: ServiceUse[] = [];
   /** Whether it passes the machine or its class on, so that any member may be used. */
   leaksMachine = false;
   /** Whether it reads the `name` of a function or class, so that {@link variableNames} matter. */
@@ -55,6 +58,7 @@ export class Unit implements Route {
   readonly #write = (wrapped: ts.Node): void => {
     const node = unwrap(wrapped);
     this.#noteReflection(node);
+    if (this.#context.members.isWorkflow) this.#noteServices(node);
     if (isIgnored(node) || this.#writeForMachine(node)) return;
     const { bindings, options } = this.#context;
     const name = getPropertyName(node);
@@ -95,6 +99,12 @@ export class Unit implements Route {
     const isCalled = ts.isCallExpression(node.parent) && node.parent.expression === node;
     if (isCalled || isMachine(unwrap(node.expression))) this.names.add('*');
     this.leaksMachine ||= members.isThis(node.expression);
+  }
+
+  #noteServices(node: ts.Node): void {
+    const { checker } = this.#context.bindings;
+    this.serviceUses.push(...readServiceMethods(node, checker));
+    if (this.#isOwnCall(node, 'service')) this.serviceUses.push(...readServiceNames(node, checker));
   }
 
   #writeName(name: string): void {

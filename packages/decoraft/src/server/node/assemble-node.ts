@@ -22,6 +22,7 @@ import type { RaftService } from '../group/raft-service.js';
 import { addMonitor, type Monitor } from '../monitoring/monitor.js';
 import { Declarations } from '../placement/declarations.js';
 import { NodePlacement } from '../placement/node-placement.js';
+import { checkEarlierServiceCalls } from '../workflows/check-services.js';
 import { checkOpenEntities, checkRoles } from './check-roles.js';
 import { createHttpApi } from './http.js';
 import type { NodeDescription, ServiceRegistration } from './options.js';
@@ -230,6 +231,7 @@ export async function assembleNode(
   };
   try {
     checkOpenEntities(node, listServed());
+    checkEarlierServiceCalls(listServed(), server);
     await server.listen();
     await startOrJoin(raft, node);
     await placement?.start();

@@ -53,12 +53,17 @@ export type MachineSteps<Machine> = {
   >;
 };
 
+/** One method of a service as a step. Like {@link CommandStep}, this type must keep its name. */
+export type ServiceStep<Service, Name extends keyof Service> = (
+  ...args: Service[Name] extends (...args: infer Args) => unknown ? Args : never
+) => Steps<Service[Name] extends (...args: never[]) => infer Result ? Awaited<Result> : never>;
+
 /** The methods of a service as steps. A workflow cannot call a method that returns a stream. */
 export type ServiceSteps<Service> = {
-  readonly [Name in MethodNames<Service>]: Service[Name] extends (...args: infer Args) => infer Result
+  readonly [Name in MethodNames<Service>]: Service[Name] extends (...args: never[]) => infer Result
     ? Awaited<Result> extends AsyncIterable<unknown>
       ? never
-      : (...args: Args) => Steps<Awaited<Result>>
+      : ServiceStep<Service, Name>
     : never;
 };
 

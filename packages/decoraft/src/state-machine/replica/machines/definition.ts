@@ -34,6 +34,8 @@ export interface MachineFacts {
   readonly releases?: readonly Release[];
   /** Whether the last release has all code of the class, including its queries. */
   readonly isReleased?: boolean;
+  /** The methods that only earlier releases call, such as `bank.pay`, each with the last such release. */
+  readonly earlierServiceCalls?: Readonly<Record<string, number>>;
   /** Whether the class is part of Decoraft, so that it runs from its package in production too. */
   readonly isBuiltIn?: boolean;
   readonly sources?: Sources;

@@ -1,0 +1,32 @@
+import { DecoraftError } from '../../base/index.js';
+import { localProject } from '../../project/index.js';
+import type { RpcServer } from '../../rpc/server/index.js';
+import { getDefinition, getOriginal, type StateMachine } from '../../state-machine/index.js';
+
+/**
+ * Refuses a production node that no longer registers a service which the runs of an earlier release call.
+ * Tests of the new code cannot notice that, and neither can the generator, which only reads the classes.
+ *
+ * @throws DecoraftError `SchemaMismatch`
+ */
+export function checkEarlierServiceCalls(
+  groups: readonly { readonly machines: ReadonlyMap<string, StateMachine> }[],
+  server: Pick<RpcServer, 'services'>,
+): void {
+  const registered = new Set(
+    server.services().flatMap(({ methods, name }) => methods.map((method) => `${name}.${method.name}`)),
+  );
+  for (const [name, machine] of groups.flatMap(({ machines }) => [...machines])) {
+    const definition = getDefinition(getOriginal(machine).constructor);
+    if (!localProject.requiresRelease(definition)) continue;
+    for (const [step, release] of Object.entries(definition.earlierServiceCalls ?? {})) {
+      if (registered.has(step)) continue;
+      throw new DecoraftError(
+        'SchemaMismatch',
+        `runs of release ${release} of ${name} may call ${step}, which the option services does not have; ` +
+          'keep the service under that name too, until those runs have ended and ' +
+          `\`npx decoraft release --prune REF\` has pruned release ${release}`,
+      );
+    }
+  }
+}
