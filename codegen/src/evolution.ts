@@ -14,6 +14,7 @@ import { checkBuild } from './releases/checks.js';
 import { checkMigrationTypes } from './releases/migration-checks.js';
 import { type Build, planBuild } from './releases/plan.js';
 import { checkCalledServices } from './releases/services.js';
+import { checkSharedModules, planReleaseFiles, updateImports } from './releases/shared-modules.js';
 
 export interface EvolutionOptions extends GenerateOptions {
   /** Absolute paths of the files that were searched for classes. */
@@ -42,24 +43,21 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
   const findings = [...matched.findings];
   const readServices = matched.pairs.map(({ now }) => now).filter(({ kind }) => kind === 'service');
   const services = [...readServices, ...matched.unread.filter(({ kind }) => kind === 'service')];
+  const getImportExtension = readImportExtensions(options);
   const builds = matched.pairs.flatMap(({ before, now: { model, ...now } }) => {
     if (model.kind === 'service') return [];
     try {
       const previous = isLockedMachine(before) ? before : undefined;
+      const importExtension = getImportExtension(dirname(model.sourcePath));
+      const tsconfig = getTsconfig(model);
       return [
         planBuild(
           { ...now, model },
-          { root, previous, repairsMigration, resetsLock, services, tsconfig: getTsconfig(model) },
+          { root, previous, repairsMigration, resetsLock, services, tsconfig, importExtension },
         ),
       ];
     } catch (thrown) {
-      findings.push({
-        code: 'release-edited',
-        position: model.position,
-        subject: model.name,
-        message: getErrorMessage(thrown),
-        remedy: 'Restore the file from git, and exclude the releases from tools that change code.',
-      });
+      findings.push(createEditedFinding(model, getErrorMessage(thrown)));
       return [];
     }
   });
@@ -67,10 +65,11 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
     ...matched.unread,
     ...builds.flatMap(({ draft, releases }) => [draft, ...releases.filter(({ isPruned }) => !isPruned)]),
   ].filter(isLockedMachine);
-  const files: GeneratedFile[] = builds.flatMap(({ releases }) =>
-    releases.filter(({ path }) => !existsSync(path)),
-  );
-  const getImportExtension = readImportExtensions(options);
+  for (const { model, releases } of builds)
+    findings.push(...checkSharedModules(releases).map((message) => createEditedFinding(model, message)));
+  const files = findings.some(({ code }) => code === 'release-edited')
+    ? []
+    : builds.flatMap(planReleaseUpdates);
   for (const build of builds.filter(
     ({ draft, model, releases }) => draft || releases.length > 0 || model.evolution.migrate,
   )) {
@@ -89,4 +88,23 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
   if (lockPath !== undefined)
     files.push({ path: lockPath, text: lockText({ classes: [...matched.unread, ...classes] }) });
   return { classes, builds, files, findings };
+}
+
+/** A release without a file is a draft that a migration needs. */
+function planReleaseUpdates({ importExtension, releases }: Build): readonly GeneratedFile[] {
+  return releases.flatMap((release) =>
+    existsSync(release.path)
+      ? updateImports(release, importExtension)
+      : planReleaseFiles(release, importExtension),
+  );
+}
+
+function createEditedFinding({ name, position }: NamedClass, message: string): Finding {
+  return {
+    code: 'release-edited',
+    position,
+    subject: name,
+    message,
+    remedy: 'Restore the file from git, and exclude the releases from tools that change code.',
+  };
 }

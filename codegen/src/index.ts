@@ -33,7 +33,7 @@ export {
   type GenerateResult,
   type OpenApiResult,
 } from './project.js';
-export { addRelease, freeze, keepDrafts, prune, listUnreleased, planRelease } from './releases/keep.js';
+export { addRelease, freeze, keepDrafts, prune, listUnreleased, planRelease, removeUnusedModules, writeRelease } from './releases/keep.js';
 export { type Build, isReleased } from './releases/plan.js';
 export { type KeptCode, readDraft, type ReleaseFile } from './releases/release-file.js';
 export { type StaleFile, staleFiles, writeFiles, type Written } from './write-files.js';

@@ -6,7 +6,7 @@ import type { ts } from 'ts-morph';
 import { type Bundle, IMPORT_META, isDecoraft, LAYER } from '../bundler.js';
 import { digest } from '../digest.js';
 import type { Build } from '../releases/plan.js';
-import { listImportedNames, type Script, toScript } from '../releases/script.js';
+import { listImportedNames, type MappedCode, type Script, toScript } from '../releases/script.js';
 import { relativePath } from './imports.js';
 import { emitTableLiteral } from './operations.js';
 import { emitFacts } from './registration.js';
@@ -40,21 +40,22 @@ export function emitRelease(build: Build, bundle: Bundle): string {
   const script = toScript(bundle);
   // Other modules are optional ones that the bundler has not found.
   const required = bundle.required.filter((name) => isBuiltin(name) || isDecoraft(name, false));
-  return [
-    emitSourcesComment(build),
+  const statements = [
     `import { callGuard as $$guard } from ${locateLayer('base')};`,
     `import { defineOperations as $$define, runScript as $$run, type Release as $$Release } from ${locateLayer('state-machine')};`,
     ...script.imports.map((statement) => emitImport(statement, locate)),
     ...required.map(
       (name, at) => `import ${isBuiltin(name) ? '' : '* as '}$$module${at} from ${quote(name)};`,
     ),
-    '',
     'let $$class;',
     `const $$release: $$Release = { id: '${code.id}', load: () => ($$class ??= $$load()) };`,
     'export default $$release;',
+  ];
+  return [
+    emitSourcesComment(build),
+    ...statements.map(keepFormat),
     '',
-    '// prettier-ignore',
-    'function $$load() {',
+    keepFormat('function $$load() {'),
     ...(bundle.required.length > 0 ? emitRequire(required) : []),
     ...emitScript(script, build, bundle),
     '',
@@ -107,11 +108,23 @@ function emitScript(
     'const $$script = {',
     `  release: ${build.code.release},`,
     `  variables: { ${variables.join(', ')} },`,
-    '  code: `\\',
-    `${code.replaceAll(/[\\`]|\$\{/g, '\\$&')}\`,`,
-    `  sources: [${paths.map((path) => quote(path)).join(', ')}],`,
-    '  lines: `',
-    `${lines.join(' ').replaceAll(/(.{100}\S*) /g, '$1\n')}\`,`,
+    ...emitMappedCode({ code, lines, sources: paths }),
     '};',
   ];
+}
+
+/** Emits the properties of some code in an object literal. */
+export function emitMappedCode({ code, lines, sources }: MappedCode): readonly string[] {
+  return [
+    '  code: `\\',
+    `${code.replaceAll(/[\\`]|\$\{/g, '\\$&')}\`,`,
+    `  sources: [${sources.map((path) => quote(path)).join(', ')}],`,
+    '  lines: `',
+    `${lines.join(' ').replaceAll(/(.{100}\S*) /g, '$1\n')}\`,`,
+  ];
+}
+
+/** Prettier and oxfmt have no comment that excludes a whole file. */
+export function keepFormat(statement: string): string {
+  return `// prettier-ignore\n${statement}`;
 }

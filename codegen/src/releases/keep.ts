@@ -21,6 +21,7 @@ import {
   type ReleaseFile,
   toReleaseFile,
 } from './release-file.js';
+import { listUnusedModules, planReleaseFiles } from './shared-modules.js';
 
 /** A node needs only the drafts since its last snapshot, and takes one at each switch. */
 const MAX_DRAFTS = 1_000;
@@ -107,15 +108,27 @@ export function planRelease(build: Build): ReleaseFile | undefined {
   return toReleaseFile(freeze(build), build.directory, build.code.release);
 }
 
-/** Adds earlier code to the releases in a directory. Returns `undefined` if they have it already. */
-export function addRelease(kept: KeptCode, directory: string): ReleaseFile | undefined {
+/** Writes the result of {@link planRelease}, with the shared modules that are not stored yet. */
+export function writeRelease(release: ReleaseFile, { importExtension }: Build): void {
+  writeFiles({ files: planReleaseFiles(release, importExtension), orphans: [] });
+}
+
+/** Deletes the shared modules that no release imports any more, and returns their paths. */
+export function removeUnusedModules(builds: readonly Build[]): readonly string[] {
+  const neighbours = new Map(builds.map(({ directory }) => [dirname(directory), directory]));
+  return writeFiles({ files: [], orphans: [...neighbours.values()].flatMap(listUnusedModules) }).removed;
+}
+
+/** Adds earlier code to the releases of a machine. Returns `undefined` if they have it already. */
+export function addRelease(kept: KeptCode, build: Build): ReleaseFile | undefined {
+  const { directory } = build;
   const releases = readReleases(directory);
   if (findRelease({ releases }, kept.code.id)) return undefined;
   // Its own number keeps it before the releases that have followed it.
   const isTaken = releases.some(({ number }) => number === kept.code.release);
   const number = Math.min(kept.code.release - (isTaken ? 1 : 0), getNextNumber(releases));
   const release = toReleaseFile(kept, directory, number);
-  writeFiles({ files: [release], orphans: [] });
+  writeRelease(release, build);
   return release;
 }
 

@@ -9,12 +9,13 @@
  * - `services.ts` records and checks the service methods that the releases of workflows call.
  * - `script.ts` converts a bundle into the code of a release, with the statements of `guards.ts`.
  * - `release-file.ts` is the format of releases and drafts, and `keep.ts` writes and prunes them.
+ * - `shared-modules.ts` stores the packages of all releases once. `sealed-file.ts` protects both from edits.
  */
 import { type Migration, operationText } from 'decoraft/internal/protocol';
 import { existsSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path/posix';
 import { digest } from '../digest.js';
-import { kebabCase } from '../emit/imports.js';
+import { type ImportExtension, kebabCase } from '../emit/imports.js';
 import { type LockedClass, type LockedMachine, type LockedMigration } from '../lock/lock.js';
 import { listStoredEnums } from './enums.js';
 import { type CurrentMachine, describeState, findStep, hashIndexes, planMigrations } from './migrations.js';
@@ -32,6 +33,8 @@ export interface BuildOptions {
   /** The directory of the lock. */
   readonly root: string;
   readonly tsconfig: string | undefined;
+  /** For the imports of shared modules. */
+  readonly importExtension: ImportExtension;
   /** The entry of the class in the lock: the code that was generated last. */
   readonly previous: LockedMachine | undefined;
   /** All service classes of the project. */
@@ -43,7 +46,7 @@ export interface BuildOptions {
 
 /** A machine as its sources define it now, with its releases. */
 export interface Build
-  extends Omit<CurrentMachine, 'code'>, LockedMachine, Pick<BuildOptions, 'root' | 'tsconfig'> {
+  extends Omit<CurrentMachine, 'code'>, LockedMachine, Pick<BuildOptions, 'importExtension' | 'root' | 'tsconfig'> {
   /** The directory of its releases, which need not exist. */
   readonly directory: string;
   /** The oldest first. */
@@ -57,7 +60,7 @@ export interface Build
 /** @throws Error If a release was edited. */
 export function planBuild(
   now: CurrentMachine,
-  { previous, repairsMigration, resetsLock, root, services, tsconfig }: BuildOptions,
+  { importExtension, previous, repairsMigration, resetsLock, root, services, tsconfig }: BuildOptions,
 ): Build {
   const usual = `${dirname(now.model.sourcePath)}/releases/${kebabCase(now.name)}`;
   const directory = [usual, resolve(root, previous?.code.releases ?? usual)].find(existsSync) ?? usual;
@@ -96,6 +99,7 @@ export function planBuild(
     code,
     root,
     tsconfig,
+    importExtension,
     directory,
     releases,
     draft: kept ? undefined : draft,

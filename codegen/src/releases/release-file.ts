@@ -1,14 +1,14 @@
 /**
- * A release is one TypeScript file that depends on no other file of the project. It starts with the entry that
- * the lock had for its class. A draft is the same text, outside of version control.
+ * A release is one TypeScript file, which imports no file of the project except its shared modules. It starts with
+ * the entry that the lock had for its class. A draft is the same text with all its modules, outside of git.
  */
 import { compareText, getErrorMessage } from 'decoraft/internal/base';
 import { DRAFTS_DIRECTORY } from 'decoraft/internal/protocol';
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { digest } from '../digest.js';
+import { existsSync, readdirSync } from 'node:fs';
 import { getExtension } from '../emit/imports.js';
 import { lockText, readLock } from '../lock/lock-text.js';
 import type { LockedMachine } from '../lock/lock.js';
+import { readSealed, seal } from './sealed-file.js';
 
 /** The code of a release or draft. */
 export interface KeptCode extends LockedMachine {
@@ -25,31 +25,19 @@ export interface ReleaseFile extends KeptCode {
 }
 
 const FILE_NAME = /^(\d+)-[\da-f]+(\.pruned)?\.release\.[cm]?ts$/;
-const HEAD =
-  '// Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.';
-const CHECKSUM = /^\/\/ Checksum: (\w+)$/m;
 const ENTRY = '//| ';
 
 export function createKeptCode(locked: LockedMachine, module: string): KeptCode {
   const entry = lockText({ classes: [locked] })
     .trimEnd()
     .replaceAll(/^/gm, ENTRY);
-  // Bundled code has lost its types, and the checksum forbids the edits that a linter would demand.
-  const rest = `\n// @ts-nocheck\n/* eslint-disable */\n${entry}\n\n${module}`;
-  return { ...locked, text: `${HEAD}\n// Checksum: ${getChecksum(rest)}${rest}` };
-}
-
-/** Notices a search and replace, but not a formatter. */
-function getChecksum(text: string): string {
-  return digest(text.replaceAll(/[\s"'(),;\\]/g, ''));
+  return { ...locked, text: seal(`${entry}\n\n${module}`) };
 }
 
 /** @throws Error If the file was edited. */
 function readKeptCode(path: string): KeptCode {
-  const text = readFileSync(path, 'utf8').replaceAll('\r\n', '\n');
-  const [, checksum, ...rest] = text.split(CHECKSUM);
+  const text = readSealed(path);
   try {
-    if (checksum !== getChecksum(rest.join(''))) throw new Error('was edited after its release');
     const entry = text.slice(text.indexOf(ENTRY), text.indexOf('\n\n')).replaceAll(/^\/\/\| /gm, '');
     return { ...(readLock(entry).classes[0] as LockedMachine), text };
   } catch (cause) {

@@ -6,18 +6,20 @@ import { ts } from 'ts-morph';
 import { type Bundle, RELEASE, type SourceLine } from '../bundler.js';
 import { emitGuardHelpers, type Insertion, planGuards } from './guards.js';
 
-export interface Script {
+export interface Script extends MappedCode {
   /** The statements that must stay at the top level of the release. */
   readonly imports: readonly ts.ImportDeclaration[];
+}
+
+export interface MappedCode {
   readonly code: string;
-  /** Absolute paths. */
+  /** Absolute paths; in a file, they start at the directory of the lock. */
   readonly sources: readonly string[];
   /** The entry of the line map for each line of the code. */
   readonly lines: readonly string[];
 }
 
-interface Line {
-  /** Includes the line break. */
+export interface Line {
   readonly text: string;
   /** The bundler joins lines, such as those of a chain of calls. Columns count from 0. */
   readonly parts: readonly (SourceLine & { readonly column: number })[];
@@ -107,6 +109,24 @@ function findNeedlessNaming(file: ts.SourceFile): ReadonlySet<number> {
   };
   visit(file);
   return positions;
+}
+
+/** Returns the lines of some code with their sources, and without their line breaks. */
+export function splitLines({ code, lines, sources }: MappedCode): readonly Line[] {
+  let path = sources[0]!;
+  return code.split('\n').map((text, at) => {
+    const matches = (lines[at] ?? '').matchAll(/(?:(\d+):)?(\d+)(?:@(\d+))?/g);
+    const parts = Array.from(matches, ([, source, line, column = '0']) => {
+      if (source !== undefined) path = sources[Number(source)]!;
+      return { path, line: Number(line), column: Number(column) };
+    });
+    return { text, parts };
+  });
+}
+
+/** Reverses {@link splitLines}. */
+export function joinLines(lines: readonly Line[]): MappedCode {
+  return { code: lines.map(({ text }) => text).join('\n'), ...encodeLines(lines) };
 }
 
 function encodeLines(lines: readonly Line[]): Pick<Script, 'lines' | 'sources'> {

@@ -66,7 +66,7 @@ class Repository extends Workspace {
   }
 
   get ids(): readonly string[] {
-    return this.list('releases/till').map((name) => name.split(/[-.]/).at(1)!);
+    return this.list('releases/till').filter((name) => name.endsWith('.ts')).map((name) => name.split(/[-.]/).at(1)!);
   }
 }
 
@@ -205,7 +205,7 @@ describe('decoraft release', () => {
         'tsconfig.json': JSON.stringify({ compilerOptions }),
         'src/node_modules/fee/package.json': '{ "main": "index.js" }',
         'src/node_modules/fee/index.d.ts': 'export function fee(): string;',
-        'src/node_modules/fee/index.js': "exports.fee = () => require('node:util').format('%d', 1);",
+        'src/node_modules/fee/index.js': "exports.fee = () => require('node:util').format('%d', 1);" + '\nexports.fee();'.repeat(60),
         [`src/till.machine.${extension}`]: `import { cmd, StateMachine } from 'decoraft';
         import { fee } from 'fee';
         import { z } from 'zod';

@@ -14,8 +14,10 @@ import {
   planRelease,
   prune,
   readLock,
+  removeUnusedModules,
   staleFiles,
   writeFiles,
+  writeRelease,
 } from '@decoraft/codegen';
 import { Option } from 'commander';
 import { dirname, relative } from 'node:path';
@@ -107,7 +109,8 @@ function release(generator: Generator, terminal: Terminal): ExitCode {
   // Machines may import generated files.
   writeFiles(result);
   const planned = result.builds.map((build) => ({ build, file: planRelease(build) }));
-  writeFiles({ files: planned.flatMap(({ file }) => file ?? []), orphans: [] });
+  for (const { build, file } of planned) if (file) writeRelease(file, build);
+  removeUnusedModules(result.builds);
   const exitCode = write(generator.generate(), { ...terminal, print: () => undefined }, true);
   for (const { build, file } of planned) {
     const subject = `${build.name}: release ${build.code.release}`;
@@ -151,7 +154,7 @@ function keepEarlier(kept: KeptCode, builds: readonly Build[], { cwd, print, pri
     return printError(
       `warning: ${kept.name} was not kept, because no current class takes its place; give the class that name for this run`,
     );
-  const file = addRelease(kept, build.directory);
+  const file = addRelease(kept, build);
   if (file) print(`${build.name}: kept earlier code: ${relative(cwd, file.path)}`);
 }
 
@@ -164,7 +167,7 @@ function pruneAll(
     const build = findBuild(locked, builds);
     return build ? prune(build, locked) : [];
   });
-  for (const path of orphans) print(`removed ${relative(cwd, path)}`);
+  for (const path of [...orphans, ...removeUnusedModules(builds)]) print(`removed ${relative(cwd, path)}`);
   if (orphans.length === 0) print('No release can be deleted.');
 }
 

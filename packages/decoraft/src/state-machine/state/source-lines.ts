@@ -3,17 +3,29 @@
  *
  * A release keeps its code as a string, which no compiler or bundler changes. That string runs as a script with
  * a name of its own. So a frame of a stack has the same position in every build, and one map leads to its source.
+ *
+ * Releases may share lines, such as those of a package. They share only text: each release runs its whole
+ * script, and so has variables of its own.
  */
 import { stableHash } from '../../base/index.js';
 import type { StateMachine } from '../api/machine.js';
 
-/** The code in a release file. Old files must keep working, so this is a format. */
-export interface ReleasedScript {
+/** The body of a function that returns a class. Old release files must keep working, so this is a format. */
+export interface ReleasedScript extends MappedCode {
   /** See `Code.release`. */
   readonly release: number;
   /** The values that the code imports, by their names in it. */
   readonly variables: Readonly<Record<string, unknown>>;
-  /** The body of a function that returns the class. */
+  /** The lines to insert into the code, in order. */
+  readonly shared?: readonly SharedLines[];
+}
+
+/**
+ * The lines of `module` from `start` until before `end` precede the script's own line `at`. All count from 0.
+ */
+type SharedLines = readonly [at: number, module: MappedCode, start: number, end: number];
+
+interface MappedCode {
   readonly code: string;
   /** Paths from the directory of the lock. */
   readonly sources: readonly string[];
@@ -45,9 +57,12 @@ const loaded = new Map<string, { readonly script: ReleasedScript; parts?: readon
 
 /** Runs the modules of a release, and returns its class. Called by release files, not by users. */
 export function runScript(script: ReleasedScript): ReleasedClass {
-  const { code, lines, release, sources, variables } = script;
+  const { release, shared = [], variables } = script;
+  const code = assembleLines(script, (part) => part.code.split('\n')).join('\n');
+  const modules = new Set(shared.map(([, module]) => module));
+  const maps = [script, ...modules].flatMap(({ lines, sources }) => [sources.join(), lines]);
   // The ID would not do: two releases with the same ID may differ in their lines.
-  const name = `decoraft-release-${release}-${stableHash([code, sources.join(), lines].join()).toString(16)}`;
+  const name = `decoraft-release-${release}-${stableHash([code, ...maps].join()).toString(16)}`;
   loaded.set(name, { script });
   const text = `(function (${Object.keys(variables).join()}) { 'use strict';\n${code}\n})\n//# sourceURL=${name}`;
   // oxlint-disable-next-line no-eval -- The text is part of the build. `new Function` would add lines of its own.
@@ -63,14 +78,32 @@ export function toSourceStack(stack: string): string {
   return stack.replaceAll(FRAME, (frame, name: string, line: string, column: string, end: string) => {
     const known = loaded.get(name);
     if (!known) return frame;
-    known.parts ??= parseLines(known.script);
+    known.parts ??= assembleLines(known.script, parseLines);
     // Stacks count from 1, and the head of the function takes the first line.
     const part = known.parts[Number(line) - 2]?.findLast(({ start }) => start < Number(column));
     return part ? `${part.place}${end} [release ${known.script.release}]` : frame;
   });
 }
 
-function parseLines({ lines, sources }: ReleasedScript): readonly LinePart[][] {
+/** Returns an item for each line of the whole script, including the shared lines. */
+function assembleLines<Line>(
+  script: ReleasedScript,
+  read: (part: MappedCode) => readonly Line[],
+): readonly Line[] {
+  const own = read(script);
+  const linesByModule = new Map<MappedCode, readonly Line[]>();
+  const pieces: (readonly Line[])[] = [];
+  let next = 0;
+  for (const [at, module, start, end] of script.shared ?? []) {
+    const lines = linesByModule.get(module) ?? read(module);
+    linesByModule.set(module, lines);
+    pieces.push(own.slice(next, at), lines.slice(start, end));
+    next = at;
+  }
+  return [...pieces, own.slice(next)].flat();
+}
+
+function parseLines({ lines, sources }: MappedCode): readonly LinePart[][] {
   const entries = lines.trim().split(/\s+/);
   let path = sources[0];
   return entries.map((entry) =>
