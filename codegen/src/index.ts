@@ -33,7 +33,18 @@ export {
   type GenerateResult,
   type OpenApiResult,
 } from './project.js';
-export { addRelease, freeze, keepDrafts, prune, listUnreleased, planRelease, removeUnusedModules, writeRelease } from './releases/keep.js';
+export {
+  addRelease,
+  freeze,
+  keepDrafts,
+  prune,
+  listUnreleased,
+  planRelease,
+  removeUnusedModules,
+  writeRelease,
+} from './releases/keep.js';
 export { type Build, isReleased } from './releases/plan.js';
-export { type KeptCode, readDraft, type ReleaseFile } from './releases/release-file.js';
+export { type KeptCode, parseReleasePath, readDraft, type ReleaseFile } from './releases/release-file.js';
+export { readRetired, type ReleaseName, retire } from './releases/retired.js';
+export { listSharedModules } from './releases/shared-modules.js';
 export { type StaleFile, staleFiles, writeFiles, type Written } from './write-files.js';

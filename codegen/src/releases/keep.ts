@@ -4,7 +4,6 @@ import { DRAFTS_DIRECTORY, isWorkflow } from 'decoraft/internal/protocol';
 import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { dirname } from 'node:path/posix';
-import { isDeepStrictEqual } from 'node:util';
 import { bundleClass, RELEASE, toCommonJs } from '../bundler.js';
 import { emitRelease, emitSourcesComment } from '../emit/release.js';
 import type { LockedMachine } from '../lock/lock.js';
@@ -21,6 +20,7 @@ import {
   type ReleaseFile,
   toReleaseFile,
 } from './release-file.js';
+import { retire } from './retired.js';
 import { listUnusedModules, planReleaseFiles } from './shared-modules.js';
 
 /** A node needs only the drafts since its last snapshot, and takes one at each switch. */
@@ -70,7 +70,7 @@ export function keepDrafts(builds: readonly Build[]): readonly string[] {
 
 function hasCurrentDraft({ code, root }: Build): boolean {
   const draft = readDraft(root, code.id)?.code;
-  return draft?.queries === code.queries && isDeepStrictEqual(draft.services, code.services);
+  return draft?.queries === code.queries && JSON.stringify(draft.services) === JSON.stringify(code.services);
 }
 
 function writeDraft(path: string, { text }: KeptCode): void {
@@ -126,7 +126,7 @@ export function addRelease(kept: KeptCode, build: Build): ReleaseFile | undefine
   if (findRelease({ releases }, kept.code.id)) return undefined;
   // Its own number keeps it before the releases that have followed it.
   const isTaken = releases.some(({ number }) => number === kept.code.release);
-  const number = Math.min(kept.code.release - (isTaken ? 1 : 0), getNextNumber(releases));
+  const number = Math.min(kept.code.release - (isTaken ? 1 : 0), getNextNumber(releases, directory));
   const release = toReleaseFile(kept, directory, number);
   writeRelease(release, build);
   return release;
@@ -152,8 +152,7 @@ export function prune(build: Build, oldest: LockedMachine): readonly string[] {
   );
   for (const { isPruned, path } of needed)
     if (!isPruned) renameSync(path, path.replace(RELEASE, '.pruned$&'));
-  return writeFiles({
-    files: [],
-    orphans: old.filter((release) => !needed.includes(release)).map(({ path }) => path),
-  }).removed;
+  const paths = old.filter((release) => !needed.includes(release)).map(({ path }) => path);
+  for (const path of paths) retire(path, 'pruned');
+  return paths;
 }

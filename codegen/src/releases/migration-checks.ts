@@ -93,7 +93,7 @@ function* checkHistory({
       subject,
       message: `has two different migrations to version ${one.version}: ${relative(root, one.path)} and ${relative(root, other.path)}`,
       remedy:
-        'Delete the release that was never deployed, and run `npx decoraft generate --reset-lock`. Its migration then leads to the next version.',
+        'Run `npx decoraft release --discard FILE` for the release that was never deployed. Its migration then leads to the next version.',
     };
   }
 }
@@ -140,13 +140,13 @@ function* checkUndo(build: Build, types: string): Iterable<Finding> {
   const isUndone = earlier && hasItsCode(build) && !current.some(hasItsCode);
   const { by, dropped, renamed } = last.code.migrations?.at(-1) ?? {};
   if (!isUndone || !(by ?? dropped ?? renamed)) return;
-  const files = current.map(({ path }) => relative(root, path)).join(', ');
+  const files = current.map(({ path }) => relative(root, path)).join(' ');
   yield {
     code: 'migration-undone',
     position: model.position,
     subject,
     message: `has the code of release ${earlier.number} again, but would still migrate its state to version ${version}`,
-    remedy: `If no group has switched to version ${version}, delete ${files}, and run \`npx decoraft generate --reset-lock\`. Otherwise migrate back:${describeMigrate(build, types)}`,
+    remedy: `If no group has switched to version ${version}, run \`npx decoraft release --discard ${files}\`. Otherwise migrate back:${describeMigrate(build, types)}`,
   };
 }
 

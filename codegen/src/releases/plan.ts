@@ -10,6 +10,7 @@
  * - `script.ts` converts a bundle into the code of a release, with the statements of `guards.ts`.
  * - `release-file.ts` is the format of releases and drafts, and `keep.ts` writes and prunes them.
  * - `shared-modules.ts` stores the packages of all releases once. `sealed-file.ts` protects both from edits.
+ * - `retired.ts` lists the releases that were deleted on purpose.
  */
 import { type Migration, operationText } from 'decoraft/internal/protocol';
 import { existsSync } from 'node:fs';
@@ -27,6 +28,7 @@ import {
   sortReleases,
   toReleaseFile,
 } from './release-file.js';
+import { readRetired } from './retired.js';
 import { listCalledServices } from './services.js';
 
 export interface BuildOptions {
@@ -46,7 +48,10 @@ export interface BuildOptions {
 
 /** A machine as its sources define it now, with its releases. */
 export interface Build
-  extends Omit<CurrentMachine, 'code'>, LockedMachine, Pick<BuildOptions, 'importExtension' | 'root' | 'tsconfig'> {
+  extends
+    Omit<CurrentMachine, 'code'>,
+    LockedMachine,
+    Pick<BuildOptions, 'importExtension' | 'root' | 'tsconfig'> {
   /** The directory of its releases, which need not exist. */
   readonly directory: string;
   /** The oldest first. */
@@ -65,13 +70,22 @@ export function planBuild(
   const usual = `${dirname(now.model.sourcePath)}/releases/${kebabCase(now.name)}`;
   const directory = [usual, resolve(root, previous?.code.releases ?? usual)].find(existsSync) ?? usual;
   let releases = readReleases(directory);
+  const isDiscarded = readRetired(directory).some(
+    ({ id, number }) => id === previous?.code.id && number === previous.code.release,
+  );
   const draft =
-    resetsLock || releases.some(({ code }) => code.id === previous?.code.id) ? undefined : previous;
+    resetsLock || isDiscarded || releases.some(({ code }) => code.id === previous?.code.id)
+      ? undefined
+      : previous;
   // A migration starts at a release, so in development the draft becomes one.
   const needsDraft =
     draft !== undefined && findStep(draft, now) !== undefined && !hasSameState(draft, releases.at(-1));
   const kept = needsDraft ? readDraft(root, draft.code.id) : undefined;
-  if (kept) releases = sortReleases([...releases, toReleaseFile(kept, directory, getNextNumber(releases))]);
+  if (kept)
+    releases = sortReleases([
+      ...releases,
+      toReleaseFile(kept, directory, getNextNumber(releases, directory)),
+    ]);
   const last = releases.at(-1);
   const hasLastId = last !== undefined && identify(now, last.code.migrations ?? []).id === last.code.id;
   const migrations = planMigrations(now, releases, { isReleased: hasLastId, repairsMigration });
@@ -81,7 +95,7 @@ export function planBuild(
   const called = listCalledServices(now.model.code.serviceUses, services, root);
   const code = {
     id,
-    release: last?.code.id === id ? last.number : getNextNumber(releases),
+    release: last?.code.id === id ? last.number : getNextNumber(releases, directory),
     fingerprint,
     ...(version > 1 && { migrations }),
     queries: digest(

@@ -1,13 +1,16 @@
 /**
- * A release is one TypeScript file, which imports no file of the project except its shared modules. It starts with
- * the entry that the lock had for its class. A draft is the same text with all its modules, outside of git.
+ * A release is one TypeScript file, which imports no file of the project except its shared modules. It starts
+ * with the entry that the lock had for its class. A draft is the same text with all its modules, outside of
+ * git.
  */
 import { compareText, getErrorMessage } from 'decoraft/internal/base';
 import { DRAFTS_DIRECTORY } from 'decoraft/internal/protocol';
 import { existsSync, readdirSync } from 'node:fs';
+import { basename } from 'node:path/posix';
 import { getExtension } from '../emit/imports.js';
 import { lockText, readLock } from '../lock/lock-text.js';
 import type { LockedMachine } from '../lock/lock.js';
+import { readRetired, type ReleaseName } from './retired.js';
 import { readSealed, seal } from './sealed-file.js';
 
 /** The code of a release or draft. */
@@ -24,7 +27,7 @@ export interface ReleaseFile extends KeptCode {
   readonly isPruned: boolean;
 }
 
-const FILE_NAME = /^(\d+)-[\da-f]+(\.pruned)?\.release\.[cm]?ts$/;
+const FILE_NAME = /^(\d+)-([\da-f]+)(\.pruned)?\.release\.[cm]?ts$/;
 const ENTRY = '//| ';
 
 export function createKeptCode(locked: LockedMachine, module: string): KeptCode {
@@ -45,14 +48,18 @@ function readKeptCode(path: string): KeptCode {
   }
 }
 
+/** Returns `undefined` for a file that is not a release. */
+export function parseReleasePath(path: string): (ReleaseName & Pick<ReleaseFile, 'isPruned'>) | undefined {
+  const [, number, id, pruned] = FILE_NAME.exec(basename(path)) ?? [];
+  return id === undefined ? undefined : { number: Number(number), id, isPruned: pruned !== undefined };
+}
+
 /** Returns the releases in a directory, the oldest first. Throws like {@link readKeptCode}. */
 export function readReleases(directory: string): readonly ReleaseFile[] {
   const releases = (existsSync(directory) ? readdirSync(directory) : []).flatMap((name) => {
     const path = `${directory}/${name}`;
-    const [, number, pruned] = FILE_NAME.exec(name) ?? [];
-    return number
-      ? [{ ...readKeptCode(path), path, number: Number(number), isPruned: pruned !== undefined }]
-      : [];
+    const parsed = parseReleasePath(path);
+    return parsed ? [{ ...readKeptCode(path), path, number: parsed.number, isPruned: parsed.isPruned }] : [];
   });
   return sortReleases(releases);
 }
@@ -64,8 +71,9 @@ export function sortReleases(releases: readonly ReleaseFile[]): readonly Release
   );
 }
 
-export function getNextNumber(releases: readonly ReleaseFile[]): number {
-  return Math.max(0, ...releases.map(({ number }) => number)) + 1;
+export function getNextNumber(releases: readonly ReleaseFile[], directory: string): number {
+  const taken = [...releases, ...readRetired(directory)];
+  return Math.max(0, ...taken.map(({ number }) => number)) + 1;
 }
 
 export function toReleaseFile(kept: KeptCode, directory: string, number: number): ReleaseFile {

@@ -2,6 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { digest } from '../digest.js';
 import type { GeneratedFile } from '../project.js';
+import { RETIRED_FILE_NAME } from './retired.js';
 
 const HEAD =
   '// Written by `decoraft release`. Commit it, and never edit it: logs and backups need this code.';
@@ -19,6 +20,7 @@ const MARKS = `// @generated
 
 const GIT_ATTRIBUTES = `# Written by \`decoraft release\`. GitHub and GitLab collapse these files in reviews.
 *.release.* linguist-generated gitlab-generated
+${RETIRED_FILE_NAME} merge=union
 `;
 
 /** Matches the specifier of each shared module in a release. The group is the part before the extension. */

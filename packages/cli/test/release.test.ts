@@ -26,6 +26,16 @@ class Repository extends Workspace {
     return this;
   }
 
+  /** Makes the class import a file that is large enough to become a shared module. */
+  useFees(factor: number): this {
+    const fees = Array.from({ length: 60 }, (_, at) => at * factor);
+    this.write('fees.ts', `export const FEES = [\n${fees.join(',\n')}\n];`);
+    return this.edit('+= 10', '+= FEES[10]!').edit(
+      "'decoraft';\n",
+      "'decoraft'; import { FEES } from './fees.js';\n",
+    );
+  }
+
   renameField(name: string): this {
     return this.edit(name, `${name}Sum`).edit(
       `private ${name}`,
@@ -65,8 +75,14 @@ class Repository extends Workspace {
     return [own, other];
   }
 
+  get modules(): readonly string[] {
+    return this.list('releases/_modules').filter((name) => name.endsWith('.ts'));
+  }
+
   get ids(): readonly string[] {
-    return this.list('releases/till').filter((name) => name.endsWith('.ts')).map((name) => name.split(/[-.]/).at(1)!);
+    return this.list('releases/till')
+      .filter((name) => name.endsWith('.ts'))
+      .map((name) => name.split(/[-.]/).at(1)!);
   }
 }
 
@@ -127,14 +143,105 @@ describe('decoraft release', () => {
     expect(project.ids).toEqual([first, second]);
   });
 
-  test('brings back a release that `git revert` has deleted', async () => {
+  test('brings back a release that `git revert` has deleted, with its modules', async () => {
     const project = new Repository();
     const first = await project.commit('release');
-    const second = await project.edit('10', '11').commit('release');
+    const second = await project.useFees(1).commit('release');
+    const { modules } = project;
+    expect(modules).toHaveLength(1);
     project.git('revert', '--no-edit', 'HEAD');
-    await project.commit('release', '--from', second);
-    expect(project.ids).toEqual([first, second, first]);
+    expect(await project.refuse('release', '--check')).toMatch(
+      /release 2 was deleted.*`npx decoraft release`/,
+    );
+
+    const clone = new Workspace();
+    clone.remove('.');
+    project.git('clone', '--depth=1', `file://${project.root}`, clone.root);
+    expect(await clone.run('release')).toMatchObject({
+      code: 1,
+      errors: expect.stringContaining('--unshallow'),
+    });
+
+    await project.commit('release');
+    expect([project.ids, project.modules]).toEqual([[first, second, first], modules]);
+    expect(project.has(`releases/till/0003-${first}.release.ts`)).toBe(true);
+    expect(await project.run('release', '--check')).toMatchObject({ code: 0, errors: '' });
   });
+
+  test('finds a release that a merged branch has added and reverted', { tags: 'long' }, async () => {
+    const project = new Repository();
+    await project.commit('release');
+    project.git('checkout', '-b', 'feature');
+    await project.edit('10', '11').commit('release');
+    project.git('revert', '--no-edit', 'HEAD');
+    project.git('checkout', 'main');
+    expect(await project.run('release', '--check')).toMatchObject({ code: 0, errors: '' });
+    project.git('merge', '--no-ff', '--no-edit', 'feature');
+    expect(await project.refuse('release', '--check')).toContain('release 2 was deleted');
+  });
+
+  test('--discard deletes a reverted migration for good, and its number stays taken', async () => {
+    const project = new Repository();
+    const first = await project.commit('release');
+    await project.renameField('sales').commit('release');
+    const refused = await project.run('release', '--discard', `releases/till/0001-${first}.release.ts`);
+    expect(refused.errors).toContain('release 2 of Till needs release 1');
+    project.git('revert', '--no-edit', 'HEAD');
+    const remedy = /migration-undone[^]*?`npx decoraft (.*?)`/.exec(await project.refuse('release'))!.at(1);
+    await project.commit(...remedy!.split(' '));
+    expect(project.ids).toEqual([first]);
+    expect((await project.edit('10', '11').run('release')).output).toMatch(/^Till: release 3 changes/);
+  });
+
+  test('accepts a deleted class, with or without its releases', async () => {
+    const project = new Repository();
+    project.write('safe.machine.ts', TILL.replace('Till', 'Safe'));
+    await project.useFees(1).commit('release');
+    project.remove(SOURCE);
+    await project.commit('release');
+    expect(project.read('decoraft.lock.json') + project.list('generated').join()).not.toMatch(/till/i);
+    expect(project.modules).toHaveLength(1);
+    project.remove('releases/till');
+    await project.commit('release');
+    expect([project.has('releases/till'), project.modules]).toEqual([false, []]);
+
+    project.write(SOURCE, TILL.replaceAll('sales', 'coins'));
+    const { output } = await project.run('release', '--discard', 'releases/till');
+    expect(output).toContain('Till: release 2 is the first');
+  });
+
+  test('keeps a shared module while a release of any branch imports it', { tags: 'long' }, async () => {
+    const project = new Repository();
+    const first = await project.useFees(1).commit('release');
+    project.git('checkout', '-b', 'feature');
+    await project.edit('20', '21').commit('release');
+    expect(project.modules).toHaveLength(1);
+    project.git('checkout', 'main');
+    await project.useFees(2).commit('release');
+    const both = project.modules;
+    await project.commit('release', '--prune', 'HEAD');
+    expect([both.length, project.modules.length]).toEqual([2, 1]);
+    project.git('merge', '--no-edit', '--strategy-option=ours', '--strategy-option=no-renames', 'feature');
+    expect(await project.refuse('release', '--check')).toContain('is missing, but a release imports it');
+    await project.commit('release');
+    expect(project.ids).not.toContain(first);
+    await project.commit('release', '--from', first);
+    expect([project.ids[0], project.modules]).toEqual([first, both]);
+  });
+
+  test(
+    'adapts the imports of shared modules to the compiler, and refuses an edited module',
+    { tags: 'long' },
+    async () => {
+      const project = new Repository();
+      const first = await project.useFees(1).commit('release');
+      project.edit('"compilerOptions":{', '$&"allowImportingTsExtensions":true,', 'tsconfig.json');
+      await project.commit('release');
+      expect(project.read(`releases/till/0001-${first}.release.ts`)).toContain(project.modules[0]);
+      project.edit('59', '58', `releases/_modules/${project.modules[0]}`);
+      expect(await project.refuse('release', '--check')).toMatch(/release-edited[^]*_modules/);
+    },
+  );
 
   test('keeps the code of two branches', async () => {
     const project = new Repository();
@@ -152,10 +259,8 @@ describe('decoraft release', () => {
       () => project.renameField('sales'),
       () => project.renameField('refunds'),
     );
-    expect(await project.refuse('release')).toMatch(/release-conflict[^]*--reset-lock/);
-    project.remove(`releases/till/0002-${theirs}.release.ts`);
-    await project.commit('generate', '--reset-lock');
-    await project.commit('release');
+    expect(await project.refuse('release')).toMatch(/release-conflict[^]*--discard/);
+    await project.commit('release', '--discard', `releases/till/0002-${theirs}.release.ts`);
     expect(project.read('generated/till.table.ts')).toContain('version 3');
     expect(project.ids).not.toContain(theirs);
   });
@@ -169,6 +274,7 @@ describe('decoraft release', () => {
       await project.edit('11', '12').commit('release'),
     ];
     await project.commit('release', '--prune', 'HEAD~');
+    await project.commit('release');
     expect(project.ids).toEqual(kept);
   });
 
@@ -205,7 +311,8 @@ describe('decoraft release', () => {
         'tsconfig.json': JSON.stringify({ compilerOptions }),
         'src/node_modules/fee/package.json': '{ "main": "index.js" }',
         'src/node_modules/fee/index.d.ts': 'export function fee(): string;',
-        'src/node_modules/fee/index.js': "exports.fee = () => require('node:util').format('%d', 1);" + '\nexports.fee();'.repeat(60),
+        'src/node_modules/fee/index.js':
+          "exports.fee = () => require('node:util').format('%d', 1);" + '\nexports.fee();'.repeat(60),
         [`src/till.machine.${extension}`]: `import { cmd, StateMachine } from 'decoraft';
         import { fee } from 'fee';
         import { z } from 'zod';

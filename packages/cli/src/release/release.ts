@@ -32,10 +32,12 @@ import {
 } from '../command.js';
 import { GLOBS_HELP, type SourceFlags, toGenerateOptions, write } from '../generate.js';
 import { reportProblems, reportStale } from '../report.js';
+import { DeletedReleases } from './deleted-releases.js';
 import { EarlierCode } from './earlier-code.js';
 
 interface ReleaseFlags extends SourceFlags {
   readonly check?: true;
+  readonly discard?: readonly string[];
   readonly from?: string;
   readonly prune?: string;
   readonly repair?: true;
@@ -47,14 +49,15 @@ export const releaseCommand: CliCommand<ReleaseFlags> = {
     command
       .description(
         'Generates, and keeps the code of each changed machine as a numbered file in releases/, next to its ' +
-          'source. Commit these files: later builds run old log entries with them.\n\n' +
+          'source. Commit these files: later builds run old log entries with them. Brings back releases that ' +
+          '`git revert` has deleted.\n\n' +
           'Exits with 0 on success, 1 for problems or a missing release, 2 for invalid arguments.',
       )
       .argument('[globs...]', GLOBS_HELP)
       .addOption(
         new Option(
           '--check',
-          'Write nothing; exit with 1 if a machine needs a release, or generated files are stale.',
+          'Write nothing; exit with 1 if a machine needs a release, a release was deleted, or generated files are stale.',
         ).conflicts(['from', 'prune']),
       )
       .option(
@@ -67,6 +70,12 @@ export const releaseCommand: CliCommand<ReleaseFlags> = {
           '--prune <ref>',
           'Only delete the releases before those of this revision of git, or lock file: the oldest build that a node or backup may still need.',
         ).conflicts('from'),
+      )
+      .addOption(
+        new Option(
+          '--discard <files...>',
+          'First delete these releases for good, because they were never deployed. Their numbers stay taken.',
+        ).conflicts(['check', 'from', 'prune']),
       )
       .addOption(
         new Option(
@@ -84,9 +93,11 @@ async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: T
   const options = { ...toGenerateOptions(patterns, flags, terminal), lockPath: findLockPath(terminal.cwd) };
   const generator = createGenerator({ ...options, repairsMigration: flags.repair ?? false });
   const result = generator.generate();
-  if (flags.check) return check(result, terminal);
+  const deleted = new DeletedReleases(result.builds, dirname(options.lockPath), terminal);
+  if (deleted.reportHiddenRevert()) return EXIT.failed;
+  if (flags.check) return deleted.report() ? EXIT.failed : check(result, terminal);
   if (flags.prune !== undefined) {
-    if (reportProblems(result, terminal)) return EXIT.failed;
+    if (deleted.report() || reportProblems(result, terminal)) return EXIT.failed;
     const lock = readReleasedLock(flags.prune, {
       cwd: terminal.cwd,
       directory: dirname(options.lockPath),
@@ -95,6 +106,8 @@ async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: T
     pruneAll(result.builds, readLock(lock).classes.filter(isLockedMachine), terminal);
     return write(generator.generate(), terminal, true);
   }
+  if (flags.discard) deleted.discard(flags.discard);
+  deleted.restore();
   // Before the problems are reported: the earlier code may solve them.
   if (flags.from !== undefined && result.builds.length > 0) {
     const found = new EarlierCode(options).find(flags.from);
