@@ -71,6 +71,7 @@ it('a stuck run is a problem until an operator retries or fails its step', async
     { title: '1. note', offsetMs: timeline[0]!.durationMs },
     { title: '2. gateway.charge', offsetMs: timeline[0]!.durationMs, tone: 'bad' },
   ]);
+  expect(getFacts(await page('scripts', ['runs', '1']))).toMatchObject({ Release: '1' });
   expect(getFacts(await page('scripts', ['runs', '1', '2']))).toMatchObject({
     'Failed attempts': gateway.attempts.length,
     'Idempotency key': gateway.attempts[0]!.key,

@@ -231,7 +231,7 @@ describe('a restore changes nothing', () => {
     await expectRefusal(
       { before, ...old },
       'SchemaMismatch',
-      /cannot replay group main at entry \d+: .* accounts at version 2/,
+      /cannot replay group main at entry \d+: .* release 2 of machine accounts/,
     );
   });
 

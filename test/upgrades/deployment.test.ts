@@ -164,7 +164,7 @@ describe('a joining node', () => {
     await untilSwitched();
     machines = () => ({});
     await expect(cluster.joinNode('d')).rejects.toThrow(
-      'machine sum at version 2, but this build does not register it',
+      'release 2 of machine sum, but this build does not register it',
     );
     machines = () => createMachines([]);
     await expect(cluster.joinNode('e')).rejects.toThrow('this build has Sum at version 1');
@@ -207,7 +207,7 @@ describe('a new version', () => {
     await cluster.pass(ROUND_MS);
     for (const id of ['a', 'b']) {
       expect(getWaits(id)).toEqual([
-        'all members to run version 2 of machine sum: c cannot run it, or did not respond',
+        'all members to run release 2 of machine sum: c cannot run it, or did not respond',
       ]);
     }
     await deploy(build, ['c']);
@@ -215,7 +215,7 @@ describe('a new version', () => {
     for (const id of IDS) {
       expect(cluster.node(id).areUpgradesHeld).toBe(true);
       expect(getWaits(id)).toEqual([
-        expect.stringContaining('an operator to release version 2 of machine sum'),
+        expect.stringContaining('an operator to allow release 2 of machine sum'),
       ]);
     }
     await expect(run(build, 'double')).rejects.toThrow('upgrades are held');

@@ -71,7 +71,7 @@ describe("the version of Decoraft's semantics", () => {
     await waitsFor(`all members to run version ${NEXT}`);
     await cluster.during(cluster.node('a').holdUpgrades());
     await update('c');
-    await waitsFor(`an operator to release version ${NEXT}`);
+    await waitsFor(`an operator to allow version ${NEXT}`);
     expect(switches).toEqual([]);
 
     await cluster.during(cluster.node('a').releaseUpgrades());

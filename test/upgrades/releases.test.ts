@@ -113,6 +113,23 @@ describe('three nodes', () => {
     await expect(deploy('c', () => new Source(10))).rejects.toThrow('takes arguments');
   });
 
+  it('call a release by its number, although the state keeps its version', async () => {
+    const { cluster, deploy, run } = await start(() => new Account());
+    const scrape = () => cluster.during(cluster.assembled('a').monitor.collectMetrics());
+    await run('deposit', 1);
+    await deploy('ab', () => new DoublingAccount());
+    const waits = cluster.node('a').waiting.map(({ what }) => what);
+    expect(waits).toContain('all members to run release 2 of machine own');
+    expect(await scrape()).toMatch(/machine_release_waiting\{.*"own"\} 2/);
+    await deploy('c', () => new DoublingAccount());
+    expect(await scrape()).toMatch(/machine_release\{.*"own"\} 2/);
+    const client = await cluster.connect();
+    expect(await cluster.during(client.info())).toMatchObject({
+      releases: { own: 2 },
+      versions: { own: 1 },
+    });
+  });
+
   it('keep the old code while one is down for two releases, and then switch to the last', async () => {
     class Last extends DoublingAccount {
       @cmd override deposit(amount: number): void {

@@ -118,7 +118,7 @@ it('a rolling upgrade of three nodes under load switches versions once, loses an
     expect(await downgraded.ended()).toBe(1);
     expect(downgraded.errors).toContain('SchemaMismatch');
     expect(downgraded.errors).toContain(
-      'the log contains machine ledger at version 2 while this build has Ledger at version 1',
+      'the log contains release 2 of machine ledger with a state of version 2, while this build has Ledger at version 1',
     );
     expect(downgraded.errors).toContain('start the build that the group last ran');
     await start('b', 'v2').line('STARTED');

@@ -64,7 +64,7 @@ it('a run ends on the code that it began with, and a build without that code doe
     `releases/trip/${readdirSync(project.path('releases/trip')).find((name) => name.endsWith('.ts'))}`,
   );
   project.replace(FILE, 'second', 'third');
-  const refusal = /has runs that began with code that this build lacks; run `npx decoraft (.+?)`/;
+  const refusal = /has runs that began with release 1, which this build lacks; run `npx decoraft (.+?)`/;
   const output = await deploy('third');
   expect(output).toMatch(refusal);
   await project.decoraft(refusal.exec(output)![1]!);

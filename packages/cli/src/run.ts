@@ -184,7 +184,7 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: async () => (await import('./cluster/rollback.js')).rollbackCommand,
   },
   upgrades: {
-    summary: 'Hold or release new versions of machines.',
+    summary: 'Hold or allow the switch to new releases.',
     load: async () => (await import('./cluster/members.js')).upgradesCommand,
   },
   get: {

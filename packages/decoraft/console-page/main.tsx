@@ -25,7 +25,7 @@ const VIEWS = [
   ['Call', Call, 'Run a command, or follow a query as it changes.'],
   ['Sessions', Sessions, 'Clients, their subscriptions, and unacknowledged events.'],
   ['Timers', Timers, 'Scheduled commands, in the order in which they fire.'],
-  ['Versions', Versions, 'A machine switches when all members can run its new version.'],
+  ['Releases', Versions, 'A machine switches when all members can run its new release.'],
   ['Members', Members, 'Add and remove nodes, or move the leadership.'],
   ['Messages', Messages, 'Messages and timers that have failed, or that wait.'],
   ['Faults', Faults, 'Calls that have run out of time, memory or stack, on any member.'],

@@ -122,7 +122,7 @@ export const transferCommand = defineClusterCommand({
 
 export const upgradesCommand = defineClusterCommand({
   description:
-    '`hold` keeps the machines of all groups at their versions, so that a new build can be rolled back. After ' +
+    '`hold` keeps the machines of all groups on their releases, so that a new build can be rolled back. After ' +
     '`release`, the group switches when all members can, and the previous build only starts after `decoraft rollback`.',
   define: (command) => command.addArgument(new Argument('<action>').choices(['hold', 'release'])),
   async run(invocation) {
@@ -213,7 +213,7 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
       if (wait.waitedMs >= MIN_SHOWN_WAIT_MS) lines.push(`${id}: ${describeWait(wait)}`);
   }
   lines.push(
-    `Machines: ${machines.map(({ name, release, version }) => `${name} v${version} (release ${release})`).join(', ') || 'none'}`,
+    `Machines: ${machines.map(({ name, release }) => `${name} (release ${release})`).join(', ') || 'none'}`,
   );
   for (const { name, rolledBackFrom } of machines.filter((machine) => machine.rolledBackFrom))
     lines.push(`${name} is rolled back from release ${rolledBackFrom}, until a newer one is deployed.`);

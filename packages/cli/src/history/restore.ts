@@ -23,7 +23,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
     'the backup: in their latest state, at a time, or before an entry. Start the node as usual; other nodes ' +
     'join it with empty directories. The old cluster is not affected and can keep running: members of ' +
     'different clusters ignore each other.\n\n' +
-    'The entries after the nearest snapshot run through your classes, which must still serve the versions of ' +
+    'The entries after the nearest snapshot run through your classes, which must still have the releases of ' +
     'that time. A `decoraft backup` of a cluster with one group needs no classes. Other groups than that of ' +
     'the entry are restored to just before its time. The parts of a split group return to the latest ' +
     'states that fit together, so that no message between them is lost or repeated.\n\n' +

@@ -199,8 +199,8 @@ export function Versions({ cluster, group, service }: ViewProps) {
             ),
           ],
           ['State', 'bare end', renderUpgrade],
-          ['Running', 'number', ({ running }) => (running ? `v${running}` : '–')],
-          ['Waiting', 'number', ({ waiting }) => (waiting ? `v${waiting}` : '–')],
+          ['Running', 'number', ({ running }) => (running ? `release ${running}` : '–')],
+          ['Waiting', 'number', ({ waiting }) => (waiting ? `release ${waiting}` : '–')],
         ]}
       >
         This group has no machines.
@@ -227,7 +227,7 @@ export function Versions({ cluster, group, service }: ViewProps) {
         >
           <p>
             {verb === 'Hold'
-              ? 'All machines keep their versions, so that you can roll a new build back.'
+              ? 'All machines keep their releases, so that you can roll a new build back.'
               : 'The group switches when all members can. The previous build then only starts after a rollback.'}
           </p>
         </Dialog>

@@ -106,11 +106,13 @@ export interface ClusterInfo {
   /** The highest index in the node's log; above `commitIndex` while entries await a majority. */
   readonly lastIndex: number;
   readonly members: readonly MemberInfo[];
-  /** The machine versions that the group has activated, by machine name; empty if none. */
+  /** The numbers of the releases that the group runs, by machine name; empty if none. */
+  readonly releases: Readonly<Record<string, number>>;
+  /** The versions of the machines' states, which only migrations raise. */
   readonly versions: Readonly<Record<string, number>>;
   /**
    * Waits of the node, the oldest first: for a leader, a majority, a learner that is catching up or, on the
-   * leader, members that cannot run a newer machine version. Usually empty.
+   * leader, members that cannot run a newer release. Usually empty.
    */
   readonly waiting: readonly PendingWait[];
 }
@@ -551,6 +553,7 @@ function toClusterInfo({ id, machines, members, waiting = [], ...info }: GroupIn
     appliedIndex,
     lastIndex,
     members: roles,
+    releases: Object.fromEntries(machines.map(({ name, release }) => [name, release])),
     versions,
     waiting,
   };

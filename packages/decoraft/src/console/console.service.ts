@@ -223,16 +223,16 @@ export class ConsoleService extends RpcService {
     return admin.listFaults().finally(() => admin.close());
   }
 
-  /** Compares the versions that the group runs with those of this node's build. */
+  /** Compares the releases that the group runs with those of this node's build. */
   @rpc versions(group: string): VersionList {
     const { pendingUpgrades, replica } = this.#getGroup(group);
     const { activations } = replica.machines;
     const machines = Array.from(replica.machines.registered(), ({ id, name }) => {
-      const { members = [], version } = pendingUpgrades.find(({ machine }) => machine === name) ?? {};
+      const { members = [], release } = pendingUpgrades.find(({ machine }) => machine === name) ?? {};
       return {
         name,
-        running: activations.of(id)?.activated.version,
-        waiting: version,
+        running: activations.of(id)?.release,
+        waiting: release,
         blockedBy: members.map(getNodeName),
         rolledBackFrom: activations.of(id)?.activated.rollback?.withdrawn.at(-1)?.release,
       };

@@ -105,9 +105,9 @@ export interface VersionRecord {
   /** The newest release, while an operator has rolled it back. */
   readonly rolledBackFrom: number | undefined;
   readonly name: string;
-  /** `undefined` for a new machine. */
+  /** The number of the active release; `undefined` for a new machine. */
   readonly running: number | undefined;
   readonly waiting: number | undefined;
-  /** Members that cannot run the waiting version, or do not respond. */
+  /** Members that cannot run the waiting release, or do not respond. */
   readonly blockedBy: readonly string[];
 }

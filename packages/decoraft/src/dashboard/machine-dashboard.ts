@@ -174,7 +174,7 @@ export class MachineDashboard {
       if (outcome.kind === 'value') return decodeValue(outcome.value);
       const isOutdated = (replica.machines.activations.of(id)?.activated.version ?? version) < version;
       const hint = isOutdated
-        ? `; the dashboard needs version ${version} of ${name}, so finish the upgrade`
+        ? `; the dashboard needs the newest release of ${name}, so finish the upgrade`
         : '';
       throw new DecoraftError(outcome.code, `${outcome.message}${hint}`);
     };

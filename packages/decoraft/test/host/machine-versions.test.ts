@@ -13,6 +13,7 @@ const own = (version: number, table = `t${version}`, id = machine): LocalSupport
   machine: id,
   version,
   table,
+  release: version,
   activated: { machine: id, name: `m${id}`, version, table: 'text' },
 });
 const offer = (version: number, table = `t${version}`, id = machine): SupportedVersion => ({

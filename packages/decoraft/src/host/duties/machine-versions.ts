@@ -11,6 +11,7 @@ import {
   type Call,
   DEFAULT_GROUP,
   groupServiceName,
+  isSystemMachine,
   type MachineDefinition,
   type MachineId,
   machineId,
@@ -37,6 +38,8 @@ export interface PendingUpgrade {
   readonly machine: string;
   /** The pending version. It may equal the activated one but have another operation table. */
   readonly version: number;
+  /** The number of the pending release. Other arguments of a constructor keep that of the active one. */
+  readonly release: number;
   /** Members that cannot run it or did not respond; empty if only the hold of upgrades delays it. */
   readonly members: readonly string[];
 }
@@ -72,9 +75,13 @@ export function planUpgrades(
     if (!isNew(offer, activated(offer.machine)) || failed(offer)) continue;
     const members = findMembersWithout(offer, others);
     if (members.length === 0) machines.push(offer.activated);
-    else waiting.push({ machine: offer.activated.name, version: offer.version, members });
+    else waiting.push(toPendingUpgrade(offer, members));
   }
   return { machines, waiting };
+}
+
+function toPendingUpgrade(offer: LocalSupportedVersion, members: readonly string[]): PendingUpgrade {
+  return { machine: offer.activated.name, version: offer.version, release: offer.release, members };
 }
 
 export function hasPendingUpgrades(
@@ -142,10 +149,9 @@ export class MachineUpgradeCoordinator implements Duty {
   }
 
   waits(node: RaftNode): readonly Wait[] {
-    return this.#waiting.flatMap(({ machine, members, version }) => {
-      const isMigration =
-        node.replica.machines.activations.of(machineId(machine))?.activated.version !== version;
-      const subject = `${isMigration ? `version ${version}` : 'this build'} of machine ${machine}`;
+    return this.#waiting.flatMap((pending) => {
+      const { members } = pending;
+      const subject = describePending(pending, node);
       if (members.length > 0) {
         return {
           what: `all members to run ${subject}`,
@@ -154,7 +160,7 @@ export class MachineUpgradeCoordinator implements Duty {
       }
       if (!node.replica.machines.activations.isHeld) return [];
       return {
-        what: `an operator to release ${subject}`,
+        what: `an operator to allow ${subject}`,
         details: 'all members can run it; call raft.releaseUpgrades()',
       };
     });
@@ -315,8 +321,8 @@ export class MachineUpgradeCoordinator implements Duty {
       this.#getFailed(node),
     );
     const { isHeld } = replica.machines.activations;
-    const held = isHeld ? machines.map(({ name, version }) => ({ machine: name, version, members: [] })) : [];
-    this.#waiting = [...waiting, ...held];
+    const held = isHeld ? own.filter(({ activated }) => machines.includes(activated)) : [];
+    this.#waiting = [...waiting, ...held.map((offer) => toPendingUpgrade(offer, []))];
     if (!isHeld) await this.#propose(node, false, machines);
   }
 
@@ -330,6 +336,14 @@ export class MachineUpgradeCoordinator implements Duty {
     }
     this.#resetRetry();
   }
+}
+
+function describePending({ machine, release, version }: PendingUpgrade, { replica }: RaftNode): string {
+  const id = machineId(machine);
+  // Decoraft's own rules have versions, but no releases.
+  if (isSystemMachine(id)) return `version ${version} of machine ${machine}`;
+  const hasActiveNumber = replica.machines.activations.of(id)?.release === release;
+  return `${hasActiveNumber ? 'this build of ' : ''}release ${release} of machine ${machine}`;
 }
 
 /** Whether the group has activated nothing yet, as far as this server knows. */

@@ -33,6 +33,8 @@ export interface MemberVersions extends SupportedVersions {
 
 /** A version that this server can run, with the definition to propose for it. */
 export interface LocalSupportedVersion extends SupportedVersion {
+  /** See `Code.release`. */
+  readonly release: number;
   readonly activated: MachineDefinition;
 }
 
@@ -45,7 +47,8 @@ export function getLocalSupportedVersions(
 ): readonly LocalSupportedVersion[] {
   return Array.from(classes, ({ id: machine, name, table, version }) => {
     const { hash, text } = getTableText(table);
-    return { machine, version, table: hash, activated: { machine, name, version, table: text } };
+    const release = table.code?.release ?? 1;
+    return { machine, version, release, table: hash, activated: { machine, name, version, table: text } };
   });
 }
 

@@ -87,11 +87,11 @@ export class EffectHandler {
     const { onVersion, ports } = this.#options;
     const { from, index, machine, to } = change;
     if (change.kind === 'migration-failed') {
-      const step = from === to ? 'the switch to its new code' : `migration to version ${to}`;
-      const message = `machine ${machine} stays at version ${from}: ${step} failed`;
+      const step = from === to ? '' : `, because the migration of its state to version ${to} failed`;
+      const message = `machine ${machine} cannot switch to release ${change.release}${step}`;
       ports.logger.log('error', `${message}: ${change.code}: ${change.message}`, { machine, index });
     } else if (change.hasNewBehaviour) {
-      const versions = from === to ? '' : `, and from version ${from} to ${to}`;
+      const versions = from === to ? '' : `, and its state from version ${from} to ${to}`;
       const message = `machine ${machine} switched to release ${change.release} at index ${index}${versions}`;
       ports.logger.log('info', message, { machine, index });
     }

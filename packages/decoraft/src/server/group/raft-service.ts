@@ -277,7 +277,7 @@ export class RaftService extends RaftEventEmitter {
   }
 
   /**
-   * Keeps all machines of the group at their versions, fields and operations until {@link releaseUpgrades},
+   * Keeps all machines of the group at their releases, fields and operations until {@link releaseUpgrades},
    * so that a new build can be rolled back. Call it on any node before the last member is upgraded. The hold
    * is replicated and survives restarts. Commands and subscriptions that need the new build fail with
    * `SchemaMismatch` in the meantime.
@@ -289,7 +289,7 @@ export class RaftService extends RaftEventEmitter {
   }
 
   /**
-   * Ends {@link holdUpgrades}, and throws like it. If all members can run a new version, the group switches
+   * Ends {@link holdUpgrades}, and throws like it. If all members can run a new release, the group switches
    * to it within about 4 s, and the previous build can no longer start.
    */
   async releaseUpgrades(): Promise<void> {

@@ -132,7 +132,7 @@ export class Courier implements Duty {
     const { copy } = node.replica.split.state;
     const isCopied = copy?.child.group === group && copy.hasBegun && !copy.cursor;
     return isCopied && tables !== node.replica.split.tables
-      ? 'it runs other versions of the entities'
+      ? 'it runs other releases of the entities'
       : undefined;
   }
 

@@ -174,6 +174,8 @@ export interface MigrationFailed {
   /** The version that the machine keeps. */
   readonly from: number;
   readonly to: number;
+  /** The number of the release to which the group could not switch. */
+  readonly release: number;
   readonly code: ErrorCode;
   readonly message: string;
 }

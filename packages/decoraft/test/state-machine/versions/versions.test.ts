@@ -288,6 +288,7 @@ describe('a failed migration', () => {
         machine: 'ledger',
         from: 1,
         to: 2,
+        release: 2,
         code: 'Internal',
         message: expect.stringContaining('ledger.migrate() from version 1 threw: too much') as string,
       },
@@ -336,7 +337,9 @@ describe('an agreement that this build cannot run', () => {
     applyAll(replica, log.slice(0, 3));
     const before = replica.stateHash();
     expect(() => apply(replica, log.at(3)!)).toThrow(
-      mismatch('machine ledger at version 2 while this build has Ledger at version 1'),
+      mismatch(
+        'release 2 of machine ledger with a state of version 2, while this build has Ledger at version 1',
+      ),
     );
     expect(replica.stateHash()).toBe(before);
   });
@@ -346,7 +349,7 @@ describe('an agreement that this build cannot run', () => {
     applyAll(second, log);
     const replica = createReplica(new FirstLedger());
     const before = replica.stateHash();
-    expect(() => replica.restore(second.snapshot())).toThrow(mismatch('at version 2'));
+    expect(() => replica.restore(second.snapshot())).toThrow(mismatch('a state of version 2'));
     expect(replica.stateHash()).toBe(before);
     expect(() => new Replica(jsonCodec).restore(second.snapshot())).toThrow(mismatch('does not register it'));
   });

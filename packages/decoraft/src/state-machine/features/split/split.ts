@@ -151,7 +151,7 @@ export class Splitter {
     } else if (item.kind === 'entity') {
       const store = machines.activations.of(item.machine) && this.#replica.entities.stores.get(item.machine);
       if (!store) return `a build with the entities of ID ${item.machine}`;
-      if (item.record && store.isNewer(item.record)) return `a newer version of ${store.machine.name}`;
+      if (item.record && store.isNewer(item.record)) return `a newer release of ${store.machine.name}`;
       store.replace(item.key, item.record ? new Uint8Array(item.record) : undefined);
     } else if (item.kind === 'rows') {
       if (!machines.activations.of(item.machine)) return `a build with the entities of ID ${item.machine}`;

@@ -108,8 +108,8 @@ export class Workflows implements Feature {
       // An index cannot be read while it is being built. Then missing code is only noticed when a run needs it.
       if (this.#getIndexes(machine).isBuilding) continue;
       for (const { key } of this.#listFirstOfEachPrefix(machine, '$running')) {
-        const [code, release] = key;
-        this.#core.pins.load(machine, RUN_PART, { code, release });
+        const [code, releaseId, release] = key;
+        this.#core.pins.load(machine, RUN_PART, { code, releaseId, release });
       }
     }
   }
@@ -159,8 +159,8 @@ export class Workflows implements Feature {
   /** Yields the IDs of the runs with a step that has taken a minute longer than expected. */
   *listStuck(machine: MachineId, nowMs: number): Iterable<string> {
     for (const { key } of this.#listFirstOfEachPrefix(machine, '$running')) {
-      const [code, release] = key;
-      const range = { prefix: [code, release], max: [code, release, nowMs], limit: PAGE_SIZE };
+      const prefix = key.slice(0, -1);
+      const range = { prefix, max: [...prefix, nowMs], limit: PAGE_SIZE };
       for (const { entity } of this.#scan(machine, '$running', range)) yield entity;
     }
   }

@@ -169,9 +169,10 @@ export class Run {
 
   #createJournal(args: Encoded): Journal {
     const { context, group, run } = this.#command;
-    const { code, release } = group.pins.pin(run.machine.id, RUN_PART);
+    const { code, release, releaseId } = group.pins.pin(run.machine.id, RUN_PART);
     return {
       code,
+      releaseId,
       release,
       args,
       principal: copyLoggedPrincipal(run.position.principal),

@@ -230,10 +230,10 @@ export abstract class Workflow extends StateMachine {
    * Internal. Lists the running runs by the hash and the release of their code, and then by the time from which they
    * count as stuck.
    */
-  @index $running(): { key: [string, string, number] } | undefined {
+  @index $running(): { key: [string, string, number, number] } | undefined {
     const { journal } = this.$run;
     return journal?.status.state === 'running'
-      ? { key: [journal.code, journal.release, journal.stuckMs] }
+      ? { key: [journal.code, journal.releaseId, journal.release, journal.stuckMs] }
       : undefined;
   }
 

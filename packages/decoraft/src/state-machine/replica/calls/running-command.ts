@@ -56,10 +56,11 @@ export interface CommandExecution {
   readonly isDestroyed: boolean;
 }
 
-/** The hash of one part of a fingerprint, and the ID of a release that has it. */
+/** The hash of one part of a fingerprint, and the ID and number of a release that has it. */
 export interface CodePin {
   readonly code: string;
-  readonly release: string;
+  readonly releaseId: string;
+  readonly release: number;
 }
 
 export interface CodePins {

@@ -72,10 +72,10 @@ export class MachineRegistry {
 
   /** See `VersionedMachine.select`. */
   select(table: ActivatedOperations): RunnableVersion {
-    const { machine, name, version } = table.activated;
+    const { machine, name } = table.activated;
     const selected = this.#machines.get(machine)?.select(table);
     if (selected) return selected;
-    const message = `the log contains machine ${name} at version ${version}, but this build does not register it; start a build that does`;
+    const message = `the log contains release ${table.release} of machine ${name}, but this build does not register it; start a build that does`;
     throw new DecoraftError('SchemaMismatch', message);
   }
 

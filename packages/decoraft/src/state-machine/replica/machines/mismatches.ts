@@ -93,7 +93,7 @@ export function createMissingCodeError(table: ActivatedOperations, newest: Regis
   const problems = [
     version === newest.version
       ? findMismatch(newest, table)
-      : `while this build has ${machine} at version ${newest.version}`,
+      : `with a state of version ${version}, while this build has ${machine} at version ${newest.version}`,
     changed.length > 0 &&
       `with other code than ${machine} has in this build (changed: ${changed.join(', ')})`,
   ];
@@ -109,11 +109,11 @@ export function createMissingCodeError(table: ActivatedOperations, newest: Regis
 }
 
 export function createMismatch(
-  { activated, code }: ActivatedOperations,
+  { code, name, release }: ActivatedOperations,
   problem: string,
   data?: object,
 ): DecoraftError {
-  const found = `the log contains machine ${activated.name} at version ${activated.version} ${problem}`;
+  const found = `the log contains release ${release} of machine ${name} ${problem}`;
   const remedy = `start the build that the group last ran${code ? `, or ${describeRecovery(code.id)}` : ''}`;
   return new DecoraftError('SchemaMismatch', `${found}; ${remedy}`, { data: { ...data, code: code?.id } });
 }

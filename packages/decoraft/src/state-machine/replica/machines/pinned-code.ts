@@ -16,21 +16,21 @@ export class PinnedCode implements CodePins {
   }
 
   pin(machine: MachineId, part: string): CodePin {
-    const { fingerprint, id } = this.#machines.activations.of(machine)!.code!;
-    return { code: fingerprint[part]!, release: id };
+    const { fingerprint, id, release } = this.#machines.activations.of(machine)!.code!;
+    return { code: fingerprint[part]!, releaseId: id, release };
   }
 
-  load(id: MachineId, part: string, { code, release }: CodePin): MachineClass {
+  load(id: MachineId, part: string, { code, release, releaseId }: CodePin): MachineClass {
     const machine = this.#machines.find(id)!;
     let cause: unknown;
     try {
-      const type = machine.findCode(part, code, release);
+      const type = machine.findCode(part, code, releaseId);
       if (type) return type;
     } catch (thrown) {
       rethrowFault(thrown);
       cause = thrown;
     }
-    const message = `${machine.name} has runs that began with code that this build lacks; ${describeRecovery(release)}`;
-    throw (this.failure = new DecoraftError('SchemaMismatch', message, { cause, data: { code: release } }));
+    const message = `${machine.name} has runs that began with release ${release}, which this build lacks; ${describeRecovery(releaseId)}`;
+    throw (this.failure = new DecoraftError('SchemaMismatch', message, { cause, data: { code: releaseId } }));
   }
 }

@@ -146,7 +146,8 @@ export class Upgrades {
       if (thrown === SUSPENDED) throw thrown;
       if (thrown instanceof CallFailed) this.#faulty.set(id, definition.table);
       const { code, message } = DecoraftError.from(thrown);
-      return { kind: 'migration-failed', index, machine: name, from: from ?? to, to, code, message };
+      const { release } = table;
+      return { kind: 'migration-failed', index, machine: name, from: from ?? to, to, release, code, message };
     }
     activations.activate(table);
     if (before && before.behaviour !== table.behaviour) instances.behaviourChanged?.(before.behaviour);
