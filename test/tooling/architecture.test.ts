@@ -125,7 +125,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'api',
     'state',
     'replica',
-    'features/access features/keys features/entities features/operator features/pauses features/rollback',
+    'features/access features/keys features/entities features/operator features/pauses features/removal features/rollback',
     'features/checks features/named features/repair features/space features/split features/workflows',
   ],
   host: ['common', 'peers', 'snapshots', 'members', 'containment', 'node', 'duties', 'services'],

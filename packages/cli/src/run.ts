@@ -179,6 +179,10 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Make another member the leader.',
     load: async () => (await import('./cluster/members.js')).transferCommand,
   },
+  'remove-machine': {
+    summary: 'Delete a machine with its data.',
+    load: async () => (await import('./cluster/remove-machine.js')).removeMachineCommand,
+  },
   rollback: {
     summary: 'Switch machines back to their previous releases.',
     load: async () => (await import('./cluster/rollback.js')).rollbackCommand,

@@ -187,6 +187,7 @@ function toStatus({ nodes, view }: ClusterSurvey) {
     undecidedIndex: view.undecided?.index ?? null,
     members,
     machines: view.machines,
+    removedMachines: view.removedMachines,
     upgradesHeld: view.areUpgradesHeld,
     backup: view.backup ?? null,
     pausedMachines: view.pausedMachines ?? [],
@@ -217,6 +218,8 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
   );
   for (const { name, rolledBackFrom } of machines.filter((machine) => machine.rolledBackFrom))
     lines.push(`${name} is rolled back from release ${rolledBackFrom}, until a newer one is deployed.`);
+  for (const { hasRows, name } of status.removedMachines)
+    lines.push(`${name} is removed${hasRows ? ', and its rows are being deleted' : ''}.`);
   if (backup) {
     const age = `${formatNumber(Math.round(backup.ageMs / 1_000))} s`;
     lines.push(`Backup: ${age} old, ${backup.problem ?? `up to entry ${formatNumber(backup.index)}`}.`);

@@ -131,6 +131,8 @@ export const GROUP_METHOD = {
   transfer: 'transfer',
   /** Unary, to the leader: takes a `RollbackRequest`, and returns its `RollbackStep`s. */
   rollBack: 'roll-back',
+  /** Unary, to the leader: takes a `MachineRemovalRequest`. A preview returns `MachineContents`. */
+  removeMachine: 'remove-machine',
   /** Unary, between nodes: throws `SchemaMismatch` unless the build can run these `MachineDefinition`s. */
   checkMachines: 'check-machines',
   /** Unary, between nodes: returns the definitions that a member runs. */
@@ -406,7 +408,9 @@ export interface GroupInfo {
     /** The newest release, while an operator has rolled it back. */
     readonly rolledBackFrom?: number | undefined;
   }[];
-  /** Whether a snapshot covers the last switch, so that a restart needs only the active releases. */
+  /** The machines that an operator has removed, and whether the group is still deleting their rows. */
+  readonly removedMachines: readonly { readonly name: string; readonly hasRows: boolean }[];
+  /** Whether a snapshot covers the last switch or removal, so that a restart needs only the active releases. */
   readonly isSwitchSaved: boolean;
   readonly areUpgradesHeld: boolean;
   /** The number of messages and timers whose command has thrown. */

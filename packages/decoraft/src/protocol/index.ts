@@ -117,6 +117,7 @@ export {
   type UnsubscribeProposal,
   type UpgradeMachinesProposal,
 } from './log-entries.js';
+export type { MachineContents, MachineRemovalRequest } from './machine-removal.js';
 export * from './members.js';
 export {
   checkGroupLimitOptions,

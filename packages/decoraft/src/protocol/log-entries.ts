@@ -17,6 +17,7 @@ import {
   writeMachineDefinition,
 } from './group-settings.js';
 import type { MachineId, OperationId, SessionId, SubscriptionId } from './ids.js';
+import type { MachineRemovalProposal } from './machine-removal.js';
 import { readMessageSelection, type ResolveMessagesProposal, writeMessageSelection } from './messages.js';
 import { MAX_BATCH_CALLS } from './message-limits.js';
 import { readMany } from './read-many.js';
@@ -41,6 +42,7 @@ export type Proposal =
   | SetGroupLimitsProposal
   | AdvanceTimeProposal
   | UserTurnsProposal
+  | MachineRemovalProposal
   | UpgradeMachinesProposal
   | HoldUpgradesProposal
   | ResolveMessagesProposal
@@ -253,6 +255,8 @@ const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
   'events-seen': 12,
   configure: 10,
   'advance-time': 11,
+  'remove-machine': 40,
+  'reuse-machine': 41,
   'agree-machines': 13,
   'hold-upgrades': 14,
   split: 16,
@@ -330,6 +334,9 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
       writer.u32(proposal.users.length);
       for (const user of proposal.users) writer.text(user);
       return writer.finish();
+    case 'remove-machine':
+    case 'reuse-machine':
+      return writer.text(proposal.name).finish();
     case 'agree-machines':
       writer.u8(Number(proposal.onlyFirst)).u32(proposal.machines.length);
       for (const machine of proposal.machines) writeMachineDefinition(writer, machine);
@@ -421,6 +428,9 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
       return { kind };
     case 'user-turns':
       return { kind, users: readMany(reader, () => reader.text()) };
+    case 'remove-machine':
+    case 'reuse-machine':
+      return { kind, name: reader.text() };
     case 'agree-machines':
       return readUpgrade(reader);
     case 'hold-upgrades':

@@ -27,6 +27,8 @@ export interface MachineRows {
 export class GroupRows {
   /** Whether a machine may write rows. If not, the node loads no engine. */
   isUsed = false;
+  /** The machines whose rows only wait for {@link deleteHidden}. Reads find none of them. Replicated. */
+  hidden = new Set<number>();
   #create: CreateRowDatabase = () => new MemoryDatabase();
   #store = new RowStore(this.#create());
   #isClosed = false;
@@ -57,15 +59,31 @@ export class GroupRows {
     const prefix = encodeUint32(machine);
     this.isUsed = true;
     return {
-      get: (key) => this.#store.get(prefix + key),
+      get: (key) => (this.hidden.has(machine) ? undefined : this.#store.get(prefix + key)),
       set: (key, value) => this.#store.set(prefix + key, value),
       delete: (key) => this.#store.set(prefix + key, undefined),
       defer: (key, encode) => this.#store.defer(prefix + key, encode),
-      list: (range, limit, maxBytes) =>
-        this.#store
+      list: (range, limit, maxBytes) => {
+        if (this.hidden.has(machine)) return [];
+        return this.#store
           .list({ ...range, from: prefix + range.from, to: prefix + range.to }, limit, maxBytes)
-          .map(([key, value]) => [key.slice(MACHINE_PREFIX_BYTES), value]),
+          .map(([key, value]) => [key.slice(MACHINE_PREFIX_BYTES), value]);
+      },
     };
+  }
+
+  /** Deletes the first rows of a {@link hidden} machine. After the last row, the machine is no longer hidden. */
+  deleteHidden(machine: number, limit: number, maxBytes: number): void {
+    const prefix = encodeUint32(machine);
+    // A list lacks the values of deferred rows, and each replica defers others. So only `get` may measure them.
+    const rows = this.#store.list({ from: prefix, to: `${prefix}\xff`, isKeysOnly: true }, limit);
+    let bytes = 0;
+    for (const [key] of rows) {
+      if (bytes >= maxBytes) return;
+      bytes += this.#store.get(key)?.length ?? 0;
+      this.#store.set(key, undefined);
+    }
+    if (rows.length < limit) this.hidden.delete(machine);
   }
 
   /** Resolves when the write buffer has room. Waits for a checkpoint in progress, and for space on the disk. */

@@ -226,6 +226,7 @@ export class MachineUpgradeCoordinator implements Duty {
         'SchemaMismatch',
         `${call}: this call needs the new build of the machine, but ${reason}`,
       );
+    machines.assertNotRemoved(machine);
     if (machines.activations.isHeld) throw refuse('upgrades are held; call raft.releaseUpgrades() on a node');
     if (isWithdrawn(machines.activations.of(machine)?.activated, machines.find(machine)!.newest.table))
       throw refuse(

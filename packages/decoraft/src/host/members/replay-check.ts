@@ -16,7 +16,7 @@ export function assertCanReplay(log: LogStore, replica: Replica): void {
   const versions = new Map(machines.activations.all.map(({ machine, version }) => [machine, version]));
   for (const definition of readDefinitions(log, replica)) {
     const { machine, version } = definition;
-    if (machines.findName(machine) === undefined || version < (versions.get(machine) ?? 0)) continue;
+    if (replica.upgrades.isBarred(machine) || version < (versions.get(machine) ?? 0)) continue;
     versions.set(machine, version);
     replica.upgrades.assertRunnable(definition);
   }

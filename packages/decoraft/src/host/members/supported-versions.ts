@@ -68,7 +68,7 @@ export function getDueVersions(
   const others = [...machines.runnable()].filter((own) => {
     if (!ignoresRoot && !replica.features.ownership.mayActivate(own)) return false;
     const activated = machines.activations.of(own.id)?.activated;
-    if (!activated) return true;
+    if (!activated) return !replica.upgrades.isBarred(own.id);
     if (isWithdrawn(activated, own.table)) return false;
     if (activated.version !== own.version) return own.version > activated.version;
     return activated.table !== getTableText(own.table).text;

@@ -62,6 +62,7 @@ export class EffectHandler {
         const { action, index, key, operator: principal } = effect;
         this.#options.ports.logger.log('warn', `an operator has ${action}`, { principal, key, index });
       }
+      if (effect.kind === 'machine-removed') this.#parts.snapshots.requireCoverage(effect.index);
       if (effect.kind === 'entities-purged') this.#parts.snapshots.requireCoverage(effect.index);
     }
     const found = effects.filter((effect) => effect.kind === 'diverged');

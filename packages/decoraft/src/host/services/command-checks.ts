@@ -28,6 +28,8 @@ const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
   'configure',
   'advance-time',
   'user-turns',
+  'remove-machine',
+  'reuse-machine',
   'agree-machines',
   'hold-upgrades',
   'split',

@@ -77,6 +77,7 @@ export class GroupRelay {
         transfer,
         configure,
         endSessions,
+        GROUP_METHOD.removeMachine,
         GROUP_METHOD.rollBack,
         GROUP_METHOD.repair,
         GROUP_METHOD.holdCommands,

@@ -33,6 +33,7 @@ import { createDecisionDuty, listFaultMethods } from './fault-service.js';
 import { groupWaits } from './group-waits.js';
 import { LeaderForwarder } from './leader-forwarder.js';
 import { LiveQueryService } from './live-queries.js';
+import { createMachineRemovalMethod } from './machine-removal-service.js';
 import { listMessageMethods } from './message-service.js';
 import { createPauseMethod } from './pause-service.js';
 import { decodeText, PeerService } from './peer-service.js';
@@ -188,6 +189,7 @@ export class GroupService implements Service {
       ...live.methods,
       ...rollbacks.methods,
       createPauseMethod(host, upgrades),
+      createMachineRemovalMethod(host),
       ...new SplitService(host, this.#queries, admission).methods,
       ...listMessageMethods(host),
       ...new PeerService(host).methods,
@@ -227,6 +229,9 @@ export class GroupService implements Service {
         release: node.replica.machines.activations.of(machine)!.release,
         rolledBackFrom: rollback?.withdrawn.at(-1)?.release,
       })),
+      removedMachines: node.replica.removals.all
+        .filter(({ isReusable }) => !isReusable)
+        .map(({ machine, name }) => ({ name, hasRows: node.replica.rows.hidden.has(machine) })),
       isSwitchSaved: node.snapshots.hasRequiredCoverage,
       areUpgradesHeld: node.replica.machines.activations.isHeld,
       deadLetters: node.replica.messages.state.failed.count,

@@ -21,6 +21,8 @@ import {
   type GroupInfo,
   type GroupMember,
   groupServiceName,
+  type MachineContents,
+  type MachineRemovalRequest,
   type MessageList,
   type MessageSelection,
   type ReportedCall,
@@ -150,6 +152,36 @@ export class ClusterAdmin {
    */
   async rollBack(request: RollbackRequest = {}): Promise<readonly RollbackStep[]> {
     return decodeValue(await this.#callLeader(GROUP_METHOD.rollBack, encodeValue(request))) as RollbackStep[];
+  }
+
+  /** Counts what {@link removeMachine} would delete in this group, without its other parts. Throws like that. */
+  async previewMachineRemoval(name: string): Promise<MachineContents> {
+    return decodeValue(await this.#requestRemoval({ name, action: 'preview' })) as MachineContents;
+  }
+
+  /**
+   * Deletes a machine with its fields, tables, entities, timers and subscriptions. Messages to it become dead
+   * letters. The parts of a split group follow a moment later. Safe to repeat. A node can start with a build
+   * without the machine once its {@link survey} has it in `removedMachines`, and `isSwitchSaved`.
+   *
+   * @throws DecoraftError `NotFound` for an unknown machine; `InvalidArgument` for one of Decoraft's own.
+   */
+  async removeMachine(name: string): Promise<void> {
+    await this.#requestRemoval({ name, action: 'remove' });
+  }
+
+  /**
+   * Lets a removed machine start again without data, once all members register it. In a split group, first wait
+   * until all parts have removed it.
+   *
+   * @throws DecoraftError `NotFound` if the group has never removed such a machine.
+   */
+  async reuseMachine(name: string): Promise<void> {
+    await this.#requestRemoval({ name, action: 'reuse' });
+  }
+
+  #requestRemoval(request: MachineRemovalRequest): Promise<Uint8Array> {
+    return this.#callLeader(GROUP_METHOD.removeMachine, encodeValue(request));
   }
 
   /** See `RaftService.holdUpgrades` and `releaseUpgrades`. */

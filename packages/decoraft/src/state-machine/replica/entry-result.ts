@@ -49,6 +49,7 @@ export type Effect =
   | SessionEndFailed
   | MachineUpgraded
   | MigrationFailed
+  | MachineRemoved
   | EntityFailed
   | ErrorWithheld
   | OperatorActed
@@ -72,7 +73,13 @@ interface OperatorActed {
   readonly operator: string | undefined;
 }
 
-/** The group has deleted the last entity that a split has moved, so its snapshot is far too large. */
+/** A build without the machine can only start from a snapshot at or after this entry. */
+interface MachineRemoved {
+  readonly kind: 'machine-removed';
+  readonly index: number;
+}
+
+/** The group has deleted the last rows that a split or a removal has left, so its snapshot is far too large. */
 interface EntitiesPurged {
   readonly kind: 'entities-purged';
   readonly index: number;

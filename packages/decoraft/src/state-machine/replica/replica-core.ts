@@ -204,7 +204,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       listeners: options,
     });
     this.queries = new QueryRunner({ ...common, checker: this.checker, indexes, views, rows: this.rows });
-    this.upgrades = new Upgrades(common);
+    this.upgrades = new Upgrades({ ...common, rows: this.rows });
     this.sections.push(this.upgrades.history.section);
     machines.register(SEMANTICS_NAME, new Semantics());
   }

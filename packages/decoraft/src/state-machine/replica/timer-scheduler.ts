@@ -31,6 +31,8 @@ export interface SchedulingGroup {
   readonly findActivated: (machine: MachineId) => CallTable | undefined;
   /** @throws DecoraftError `NotFound` unless the group runs a machine of this name. */
   readonly getReceiver: (name: string) => Receiver;
+  /** @throws DecoraftError `NotFound` if an operator has removed the machine. */
+  readonly assertNotRemoved: (name: string) => void;
   readonly messages: Delivery;
   /** See `UserQuotas.findShortage`. */
   readonly quotas: {
@@ -146,6 +148,8 @@ export class MachineTimerScheduler implements TimerScheduler {
   #send({ key, machine }: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
     const { getReceiver, getRun, messages, quotas } = this.#group;
     const run = getRun();
+    // This error is not transient: a letter that waited for a removed machine would block its mailbox forever.
+    this.#group.assertNotRemoved(machine);
     const receiver = demand(run, () => getReceiver(machine));
     const position = getPosition(run, request);
     const message = Object.assign(this.#createCall(receiver, key, request), {

@@ -123,6 +123,7 @@ export function createEntityInstances(
       return { machine: store.machine.id, source, close: () => source.close() };
     },
     decode: (version, _table, stored) => store.decode(stored, version),
+    restored: () => store.restored(),
     beforeSwitch: () => store.noteSwitch(),
     behaviourChanged: (before) => store.beginMigration(before),
   };

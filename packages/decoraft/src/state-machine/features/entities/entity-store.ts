@@ -431,10 +431,15 @@ export class EntityStore {
     this.#options.machine.getMigrations({ version: Math.min(...counts.keys()) }, active);
     return () => {
       this.#cache.clear();
-      this.#rows.restored(timerCount);
+      this.#rows.timerCount = timerCount;
       this.#counts = new Map(counts);
       this.#migration = migration;
     };
+  }
+
+  /** Finds the next timer. Only the whole snapshot says whether the rows are hidden. */
+  restored(): void {
+    this.#rows.listDue(0, 1);
   }
 
   close(): void {

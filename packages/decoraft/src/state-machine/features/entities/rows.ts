@@ -58,12 +58,6 @@ export class EntityRows {
     this.#indexer = indexer;
   }
 
-  /** Must be called after a snapshot has replaced the rows. */
-  restored(timerCount: number): void {
-    this.timerCount = timerCount;
-    this.listDue(0, 1);
-  }
-
   get(key: string): Uint8Array | undefined {
     return this.#rows.get(toRow(RECORD, key));
   }

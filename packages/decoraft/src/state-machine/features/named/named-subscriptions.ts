@@ -16,6 +16,7 @@ import {
   type EventContracts,
   type EventPosition,
   formatPosition,
+  type MachineId,
   machineId,
   MAX_NAMED_SUBSCRIPTIONS,
   type NamedSelection,
@@ -135,6 +136,10 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
     this.#core.features.settingsChanged();
     this.#core.effects.addNotices(this.#endConsumers(topic, createDeletedError(selection)));
     return true;
+  }
+
+  machineRemoved(machine: MachineId): void {
+    for (const topic of this.all) if (topic.machine === machine) this.delete(topic.selection);
   }
 
   /** Runs {@link SKIP_NAMED}. */

@@ -99,6 +99,13 @@ export class Split extends SplitGroup implements Feature, Ownership {
     this.#exchange.root.sessionRemoved(id);
   }
 
+  /** Starts a copy again, because the next build could neither send nor receive the machine's entities. */
+  machineRemoved(machine: MachineId): void {
+    const { copy } = this.state;
+    if (!copy || !this.#replica.entities.stores.has(machine)) return;
+    copy.hasBegun = false;
+  }
+
   settingsChanged(): void {
     this.#exchange.root.announceSettings();
     this.#exchange.root.updatePauses();

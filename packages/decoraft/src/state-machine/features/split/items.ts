@@ -7,6 +7,7 @@ import type {
   SessionId,
   SlotRange,
 } from '../../../protocol/index.js';
+import type { Removal } from '../../replica/machines/machine-registry.js';
 import type { Kept } from '../keys/idempotency-keys.js';
 import type { PauseOrder } from '../pauses/pauses.js';
 
@@ -52,6 +53,7 @@ export interface Settings {
   readonly singles: readonly MachineDefinition[];
   /** The other machines. A descendant copies such a definition if that or its own has the mark of a rollback. */
   readonly entities: readonly MachineDefinition[];
+  readonly removals: readonly Removal[];
   /** See `hashBehaviour`. No descendant activates other code, which may need newer {@link singles}. */
   readonly behaviours: readonly (readonly [machine: MachineId, hash: number])[];
   /** The prefixes of the events that named subscriptions take, and whether one of them refuses when full. */

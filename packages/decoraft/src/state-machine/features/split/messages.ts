@@ -62,7 +62,7 @@ export class MessageRouter {
     const mayBeOlder = (own?.release ?? 0) <= release;
     // Such a release never arrives. Its message must become a dead letter, and not block the queue.
     const isWithdrawn = own?.activated.rollback?.withdrawn.some((each) => each.release === release);
-    if (mayBeOlder && !isWithdrawn && this.#check(message) !== args)
+    if (mayBeOlder && !isWithdrawn && !machines.isRemoved(machine) && this.#check(message) !== args)
       return `the sender's build of the machine ${machines.findName(machine) ?? `with ID ${machine}`}`;
     return messages.capacity.isFullFor(from) ? 'its pending messages to run' : undefined;
   }

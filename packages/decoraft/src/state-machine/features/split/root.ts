@@ -73,6 +73,7 @@ export class RootState implements EventSink {
         .filter(({ machine }) => !entities.stores.has(machine) && !isSystemMachine(machine))
         .map(({ machine, name, table, version }) => ({ machine, name, version, table })),
       entities: activations.all.filter(({ machine }) => entities.stores.has(machine)),
+      removals: this.#replica.removals.all,
       behaviours: activations.all.map(({ machine }) => [machine, activations.of(machine)!.behaviour]),
       events: named?.listEvents() ?? [],
     } satisfies Settings);
@@ -129,6 +130,8 @@ export class RootState implements EventSink {
       for (const { id } of Array.from(sessions.alive())) if (!ids.has(id)) sessions.end(id);
       return all.forEach((session) => this.#addSession(session));
     }
+    // First, because a removal restarts a split, whose child must not receive these settings before that.
+    this.#replica.removals.follow((codec.decode(item.settings) as Settings).removals);
     this.#keepSettings(item);
     this.restored();
     const settings = this.#readSettings();

@@ -5,6 +5,7 @@ import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntityStores } from '../entities/feature.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
 import type { Pauses } from '../pauses/pauses.js';
+import type { MachineRemovals } from '../removal/feature.js';
 
 /** The subscriptions of the root that take the events of all its descendants. */
 export interface RootSubscriptions {
@@ -27,5 +28,6 @@ export interface SplittableReplica extends ReplicaCore {
   readonly entities: EntityStores;
   readonly keys: KeyedCommands;
   readonly pauses: Pauses;
+  readonly removals: MachineRemovals;
   readonly named?: RootSubscriptions;
 }

@@ -173,9 +173,11 @@ export class Workflows implements Feature {
    * @throws DecoraftError If the run could not continue. The leader then proposes the same outcome again.
    */
   #applyServiceReply({ call }: ServiceReplyProposal): void {
-    const { commands, principal } = this.#core;
+    const { commands, machines, principal } = this.#core;
     if (this.isPaused(call.machine))
       throw new DecoraftError('Unavailable', 'an operator has paused the workflow');
+    // An operator has removed the workflow during the call.
+    if (!machines.activations.of(call.machine)) return;
     const outcome = commands.deliver({ principal, ...call });
     if (outcome.kind !== 'succeeded') throw new DecoraftError(outcome.error.code, outcome.error.message);
   }

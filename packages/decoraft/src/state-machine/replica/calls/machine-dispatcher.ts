@@ -49,6 +49,7 @@ export class MachineDispatcher {
    */
   #bind(kind: OperationKind, call: Call): BoundOperation {
     const { machine: id } = call;
+    this.#machines.assertNotRemoved(id);
     const { active: machine, newest } = this.#machines.find(id) ?? {};
     const table = kind === 'qry' || isReservedMachine(id) ? machine : this.#machines.activations.of(id);
     if (!machine || !table)

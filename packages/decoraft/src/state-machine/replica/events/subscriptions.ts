@@ -322,6 +322,15 @@ export class Subscriptions {
     });
   }
 
+  /** Ends the subscriptions to all events of a machine. */
+  endOfMachine(
+    { activated, operations }: ActivatedOperations,
+    error: DecoraftError,
+  ): readonly DeliveryNotice[] {
+    const events = [...operations.values()].filter(({ kind }) => kind === 'sub');
+    return events.flatMap(({ id }) => this.#endAll(eventPrefix(activated.machine, id as OperationId), error));
+  }
+
   /** Ends all subscriptions to an event, with any parameters. The topics of sinks stay. */
   #endAll(prefix: string, error: DecoraftError): readonly DeliveryNotice[] {
     const affected = [...this.#byId.values()].filter(({ key }) => key.startsWith(prefix));

@@ -10,6 +10,7 @@ import { findDefinition } from './definition.js';
 import { createInspector, type StateInspector } from './inspector.js';
 import type { InstanceKeys, Instances } from './instances.js';
 import { type ActivatedOperations, ActivatedVersions, type RunnableVersion } from './machine-versions.js';
+import { createUnregisteredError } from './mismatches.js';
 import { type RegisteredMachine, validateBuiltInMachine, validateMachine } from './registration.js';
 import { createReleasedInstance } from './released-instance.js';
 import { createSingleInstance } from './single-instance.js';
@@ -24,9 +25,28 @@ export interface MachineRegistryOptions extends VersionedMachineOptions {
   readonly host: (machine: VersionedMachine) => Instances | undefined;
 }
 
+/** The record of a machine that an operator has deleted with its data. */
+export interface Removal {
+  readonly machine: MachineId;
+  readonly name: string;
+  /** For the dead letters that name them by ID. */
+  readonly commands: readonly { readonly id: number; readonly name: string }[];
+  /** The number of removals with this ID. A part of a split group that lags may only receive the last record. */
+  readonly count: number;
+  /** Whether the group may activate a machine with this ID again. */
+  readonly isReusable: boolean;
+}
+
+export function createRemovedError(name: string): DecoraftError {
+  const remedy = `to start it again without data, run \`npx decoraft remove-machine ${name} --reuse\``;
+  return new DecoraftError('NotFound', `an operator has removed machine ${name}; ${remedy}`);
+}
+
 /** Holds the machines of this build, and the versions that the group has activated. */
 export class MachineRegistry {
   readonly activations = new ActivatedVersions();
+  /** Replicated. The build may still register these machines. */
+  removals = new Map<MachineId, Removal>();
   /** The machines that a message has needed before their activation. Only a hint for the leader. */
   readonly missedReceivers = new Set<MachineId>();
   /** The keys of each machine that has one instance per key. */
@@ -73,10 +93,18 @@ export class MachineRegistry {
   /** See `VersionedMachine.select`. */
   select(table: ActivatedOperations): RunnableVersion {
     const { machine, name } = table.activated;
-    const selected = this.#machines.get(machine)?.select(table);
+    const selected = this.#machines.get(table.activated.machine)?.select(table);
     if (selected) return selected;
-    const message = `the log contains release ${table.release} of machine ${name}, but this build does not register it; start a build that does`;
-    throw new DecoraftError('SchemaMismatch', message);
+    const message = `the log contains release ${table.release} of machine ${name}, but this build does not register it    throw createUnregisteredError(table);
+  }
+
+  isRemoved(id: MachineId): boolean {
+    return this.removals.get(id)?.isReusable === false;
+  }
+
+  /** @throws DecoraftError `NotFound` */
+  assertNotRemoved(id: MachineId): void {
+    if (this.isRemoved(id)) throw createRemovedError(this.removals.get(id)!.name);
   }
 
   /** The registered name of a machine; `undefined` if it is built in or not registered. */
@@ -92,6 +120,11 @@ export class MachineRegistry {
   /** Returns the activated operations of a machine, in this group or in the one that runs it. */
   findTable(id: MachineId): ActivatedOperations | undefined {
     return this.activations.of(id) ?? this.#options.features.ownership.findRemote(id);
+  }
+
+  /** Returns the ID that a name stands for in the log. */
+  findId(name: string): MachineId {
+    return machineId(name);
   }
 
   /** See `SchedulingGroup.getReceiver`. */

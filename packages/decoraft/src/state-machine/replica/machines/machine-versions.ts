@@ -69,6 +69,10 @@ export class ActivatedVersions {
     this.restore([...this.#byId.values(), table]);
   }
 
+  deactivate(machine: MachineId): void {
+    this.restore([...this.#byId.values()].filter(({ activated }) => activated.machine !== machine));
+  }
+
   /** Replaces all versions. If a machine occurs twice, the later one applies. */
   restore(tables: readonly ActivatedOperations[]): void {
     const byId = new Map(tables.map((table) => [table.activated.machine, table]));

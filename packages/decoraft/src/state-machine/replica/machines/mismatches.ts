@@ -108,6 +108,18 @@ export function createMissingCodeError(table: ActivatedOperations, newest: Regis
   return new DecoraftError('SchemaMismatch', message, { data: { ...data, code: table.code?.id } });
 }
 
+/** Returns the error of a build that lacks a machine of its group. `data.unrunnable` names the machine. */
+export function createUnregisteredError({
+  activated: { name, version },
+}: ActivatedOperations): DecoraftError {
+  const problem = `the log contains machine ${name} at version ${version}, but this build does not register it`;
+  const remedies =
+    `. To delete the machine with its data, run \`npx decoraft remove-machine ${name}\` while a majority runs ` +
+    'such a build, and then start this node again';
+  const message = `${problem}; start a build that does${name.startsWith('decoraft.') ? '' : remedies}`;
+  return new DecoraftError('SchemaMismatch', message, { data: { unrunnable: name } });
+}
+
 export function createMismatch(
   { code, name, release }: ActivatedOperations,
   problem: string,

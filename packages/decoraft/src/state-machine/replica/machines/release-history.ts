@@ -37,6 +37,10 @@ export class ReleaseHistory {
     return this.#releases.filter(({ table }) => table.activated.machine === machine);
   }
 
+  forget(machine: MachineId): void {
+    this.#releases = this.#releases.filter(({ table }) => table.activated.machine !== machine);
+  }
+
   /** Must be called when the group has switched to the build of its members. */
   add(before: ActivatedOperations, after: ActivatedOperations, timeMs: number): void {
     const { machine } = after.activated;

@@ -5,6 +5,7 @@ import {
   type MachineId,
   type UpgradeMachinesProposal,
 } from '../../../protocol/index.js';
+import type { GroupRows } from '../../../rows/index.js';
 import type { LiveResults } from '../calls/live-queries.js';
 import { CallFailed, type UserCalls } from '../calls/user-calls.js';
 import { type ApplyEffects, type MachineUpgraded, type MigrationFailed, SUSPENDED } from '../entry-result.js';
@@ -26,6 +27,7 @@ export interface UpgradesOptions {
   readonly effects: ApplyEffects;
   readonly features: Features;
   readonly tables: TableStores;
+  readonly rows: GroupRows;
 }
 
 /** Switches machines to the versions that entries activate, with the same result on every replica. */
@@ -61,6 +63,11 @@ export class Upgrades {
     const activated = this.#machines.activations.of(own.id);
     if (!activated) return !this.#machines.missedReceivers.has(own.id);
     return this.#machines.find(own.id)?.active === own && canWaitForUse(activated, own);
+  }
+
+  /** Whether the group must not activate a machine: an operator has removed it, or its old rows still exist. */
+  isBarred(machine: MachineId): boolean {
+    return this.#machines.isRemoved(machine) || this.#options.rows.hidden.has(machine);
   }
 
   /** Whether the migration to this definition has run out of time, memory or stack. Each try pauses the group. */
@@ -104,7 +111,8 @@ export class Upgrades {
   /** Returns the versions that still apply: a newer proposal may have overtaken this one. */
   #getApplicable({ machines, onlyFirst, replaces }: UpgradeMachinesProposal): readonly MachineDefinition[] {
     const { activations } = this.#machines;
-    const current = machines.filter(
+    const allowed = machines.filter(({ machine }) => !this.isBarred(machine));
+    const current = allowed.filter(
       ({ machine, version }) => (activations.of(machine)?.activated.version ?? 0) <= version,
     );
     if (replaces) {
@@ -139,8 +147,11 @@ export class Upgrades {
     const migration = { machine: runnable, method: `the migration of ${name}`, isLarge: true };
     try {
       instances.beforeSwitch(runnable !== machine.active);
+      const isReused = !before && this.#machines.removals.has(id);
+      if (isReused && !instances.keys)
+        this.#options.calls.runLogged(migration, () => machine.restart(runnable, table));
       // Instances with keys migrate one by one, later.
-      if (from === undefined || instances.keys) machine.become(runnable, table);
+      else if (from === undefined || instances.keys) machine.become(runnable, table);
       else this.#options.calls.runLogged(migration, () => machine.switchTo(runnable, table));
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;

@@ -7,7 +7,12 @@
  */
 import { DecoraftError, withoutLimits } from '../../../base/index.js';
 import { hasTables, type MachineId, type OperationTable } from '../../../protocol/index.js';
-import { callRestoredHook, decodeMachineState, restoreMachineState } from '../../state/machine-state.js';
+import {
+  callRestoredHook,
+  decodeMachineState,
+  resetMachineState,
+  restoreMachineState,
+} from '../../state/machine-state.js';
 import { initialRows } from '../../state/table-fields.js';
 import { type ClassDefinition, constructAsRecorded, getDefinition, type MachineClass } from './definition.js';
 import {
@@ -137,6 +142,17 @@ export class VersionedMachine {
     callRestoredHook(runnable);
     this.#active = runnable;
     withoutLimits(() => freeState(before));
+  }
+
+  /**
+   * Activates a class with its initial state. On some replicas, it may have held the state of a removed machine.
+   *
+   * @throws DecoraftError Like the hooks of the class.
+   */
+  restart(runnable: RunnableVersion, table: ActivatedOperations): void {
+    updatePendingFields(runnable, table);
+    resetMachineState(runnable, runnable.initial);
+    this.#active = runnable;
   }
 
   /** Returns a class whose fingerprint has this part, if this build has kept any. @param id A class that had it. */

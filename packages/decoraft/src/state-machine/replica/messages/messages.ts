@@ -60,7 +60,7 @@ import type { Mailbox } from './mailboxes.js';
 import { getKind, type Letter } from './message.js';
 import { MessageState } from './message-state.js';
 import { isMet, type Resources } from './needs.js';
-import { createFilter, formatCommand, listMessages, shorten } from './selection.js';
+import { createFilter, formatCommand, formatMachine, listMessages, shorten } from './selection.js';
 
 /**
  * For each message that an entry has added, it may run this many more letters than other entries. Otherwise clients
@@ -224,6 +224,13 @@ export class Messages implements Delivery {
       if (place && place.entry.item.message !== this.#running) mailboxes.remove(place);
   }
 
+  /** Removes the due timers of a machine, or of all its entities. */
+  cancelTimersOfMachine(machine: MachineId): void {
+    const { mailboxes } = this.state;
+    const all = [...mailboxes.ready.toArray(), ...mailboxes.listStopped()];
+    mailboxes.extract(all, ({ message }) => message.machine === machine && message.timer !== undefined);
+  }
+
   /** Removes the pending messages and timers of the entities that move to another group, and returns them, the oldest first. */
   extract(isSelected: (key: string) => boolean): readonly Message[] {
     const { mailboxes } = this.state;
@@ -358,7 +365,10 @@ export class Messages implements Delivery {
     // Without room for a dead letter, a command that throws normally waits, and runs again later. A machine without
     // rollback cannot run a command twice. So it has a reserve for dead letters, and beyond that waits before it runs.
     const usedFraction = this.capacity.deadLetterFraction;
-    const usesReserve = usedFraction >= 1 && machines.find(message.machine)?.active.isTransactional === false;
+    const usesReserve =
+      usedFraction >= 1 &&
+      machines.activations.of(message.machine) !== undefined &&
+      machines.find(message.machine)?.active.isTransactional === false;
     const maxFraction = usesReserve ? RESERVE_WITHOUT_ROLLBACK : 1;
     const hasRoom = usedFraction < maxFraction;
     if (usesReserve && !hasRoom) return waitForDeadLetter(maxFraction);
@@ -536,7 +546,7 @@ export class Messages implements Delivery {
 
   /** Returns `machine`, or `machine/key` for an entity. */
   #formatAddress({ key, machine }: Address): string {
-    const name = this.#core.machines.findName(machine) ?? `#${machine}`;
+    const name = formatMachine(this.#core, machine);
     return key === undefined ? name : `${name}/${key}`;
   }
 }

@@ -1,5 +1,6 @@
 /** Finds the dead and waiting letters that an operator has selected, and describes them. */
 import {
+  type MachineId,
   MAX_LISTED_MESSAGES,
   type MessageList,
   type MessageRecord,
@@ -22,18 +23,23 @@ const MAX_CANDIDATES = 10 * MAX_LISTED_MESSAGES;
  * Returns the command of a message as `machine.method`. The names are those that the group has activated, not those
  * of this build, so they are equal on all replicas.
  */
-export function formatCommand({ machines }: ReplicaContext, { machine, operation }: Message): string {
-  const table = machines.findTable(machine);
-  const machineName = table?.name ?? `#${machine}`;
-  const methodName = table?.operations.get(operation)?.name ?? `#${operation}`;
-  return `${machineName}.${methodName}`;
+export function formatCommand(core: ReplicaContext, { machine, operation }: Message): string {
+  const { machines } = core;
+  const command =
+    machines.findTable(machine)?.operations.get(operation) ??
+    machines.removals.get(machine)?.commands.find(({ id }) => id === operation);
+  return `${formatMachine(core, machine)}.${command?.name ?? `#${operation}`}`;
+}
+
+export function formatMachine({ machines }: ReplicaContext, machine: MachineId): string {
+  return (machines.findTable(machine) ?? machines.removals.get(machine))?.name ?? `#${machine}`;
 }
 
 /** Returns the test for all conditions of a selection, except for its `state`. */
 export function createFilter(core: ReplicaContext, selection: MessageSelection): (letter: Letter) => boolean {
   const { command, from = 0, key, to = Infinity } = selection;
   const hasCommand = (message: Message): boolean =>
-    command === core.machines.findTable(message.machine)?.name || command === formatCommand(core, message);
+    command === formatMachine(core, message.machine) || command === formatCommand(core, message);
   return ({ id, message }) =>
     id >= from &&
     id <= to &&

@@ -148,6 +148,12 @@ export class TableStores {
     draft.save();
   }
 
+  /** Ends the background work of a machine whose rows are all being deleted. */
+  forget(machine: MachineId): void {
+    const store = this.#stores.find(({ id }) => id === machine);
+    if (store) store.summary = createSummary();
+  }
+
   /** Called when the group has activated other code of a machine. If stored rows may need a migration or new index entries, starts the background work for that. */
   switched(before: ActivatedOperations, after: ActivatedOperations): void {
     const store = this.#stores.find(({ id }) => id === after.activated.machine);

@@ -1,0 +1,23 @@
+/** The request, the entry and the response of `GROUP_METHOD.removeMachine`. */
+
+export interface MachineRemovalRequest {
+  /** The registered name. */
+  readonly name: string;
+  readonly action: 'preview' | 'remove' | 'reuse';
+}
+
+/** Proposed by the leader for an operator. Has no effect when it is repeated. */
+export interface MachineRemovalProposal {
+  /** The second kind lets the group activate a removed machine again, without its data. */
+  readonly kind: 'remove-machine' | 'reuse-machine';
+  readonly name: string;
+}
+
+/** The data that the removal of a machine deletes in one group, in addition to its fields and tables. */
+export interface MachineContents {
+  /** 0 for a single machine. */
+  readonly entities: number;
+  readonly timers: number;
+  /** Their unread events are deleted too. */
+  readonly namedSubscriptions: readonly string[];
+}

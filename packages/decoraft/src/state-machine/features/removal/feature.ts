@@ -1,0 +1,183 @@
+/**
+ * # Removing a machine
+ *
+ * 1. One entry deactivates the machine, and deletes all that it has in the heap. Its rows may be millions, so
+ *    the entry only hides them. From here on, replicas with and without its class must behave alike.
+ * 2. A `Removal` stays in the state. It keeps the builds that still register the machine from activating it
+ *    again, until an operator allows that. The parts of a split group receive it with the root's settings.
+ * 3. Each member takes a snapshot, from which a build without the machine starts.
+ * 4. Later entries delete the hidden rows in rounds.
+ *
+ * Messages to the machine belong to their senders, so they stay: they fail like any invalid message.
+ *
+ * The numbers in this file are part of the log's semantics.
+ */
+import { ByteReader, ByteWriter, DecoraftError } from '../../../base/index.js';
+import type { MachineId } from '../../../protocol/index.js';
+import { createRemovedError, type Removal } from '../../replica/machines/machine-registry.js';
+import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
+import type { ReplicaCore } from '../../replica/replica-core.js';
+import type { EntryHandlers, Feature } from '../../replica/seams.js';
+import type { Section, SectionData } from '../../replica/snapshot/sections.js';
+
+const ROWS_PER_ROUND = 1_000;
+const BYTES_PER_ROUND = 2 ** 20;
+const ROUND_INTERVAL_MS = 20;
+
+interface SavedState {
+  readonly removals: readonly Removal[];
+  /** See `GroupRows.hidden`. */
+  readonly hidden: readonly number[];
+  readonly nextRoundMs: number;
+}
+
+const NO_REMOVALS: SavedState = { removals: [], hidden: [], nextRoundMs: 0 };
+
+export class MachineRemovals implements Feature {
+  readonly entries: EntryHandlers = {
+    'remove-machine': ({ name }) => this.#remove(name),
+    'reuse-machine': ({ name }) => this.#reuse(name),
+  };
+  readonly section: Section = {
+    name: 'removals',
+    save: () => this.#save(),
+    decode: (data) => {
+      const state = data ? (JSON.parse(new ByteReader(data.head).text()) as SavedState) : NO_REMOVALS;
+      return () => this.#restore(state);
+    },
+    convertForRestore: (head) => head,
+  };
+  readonly #core: ReplicaCore;
+  #nextRoundMs = 0;
+
+  constructor(core: ReplicaCore) {
+    this.#core = core;
+  }
+
+  get all(): readonly Removal[] {
+    return [...this.#core.machines.removals.values()];
+  }
+
+  /**
+   * Returns the machine that a removal would delete; `undefined` if it has been removed already.
+   *
+   * @throws DecoraftError `NotFound`; `InvalidArgument` for one of Decoraft's own machines.
+   */
+  select(name: string): ActivatedOperations | undefined {
+    const { activations } = this.#core.machines;
+    if (name.startsWith('decoraft.'))
+      throw new DecoraftError('InvalidArgument', `${name} is a part of Decoraft, and cannot be removed`);
+    const active = activations.listed.find((definition) => definition.name === name);
+    if (active) return activations.of(active.machine);
+    if (this.all.some((removal) => removal.name === name && !removal.isReusable)) return undefined;
+    const names = activations.listed.map((definition) => definition.name).join(', ') || 'none';
+    throw new DecoraftError('NotFound', `the group runs no machine ${name}; it has ${names}`);
+  }
+
+  /** Repeats the removals of the root in a part of a split group. */
+  follow(ofRoot: readonly Removal[]): void {
+    const { features, machines } = this.#core;
+    for (const removal of ofRoot) {
+      const isNew = removal.count > (machines.removals.get(removal.machine)?.count ?? 0);
+      // A removal restarts a split in progress, so a new part has no data from before it.
+      const isHistory = removal.isReusable && !features.ownership.isReady;
+      machines.removals.set(removal.machine, removal);
+      if (isNew && !isHistory) this.#delete(removal);
+    }
+  }
+
+  get nextDueMs(): number {
+    return this.#core.rows.hidden.size > 0 ? this.#nextRoundMs : Infinity;
+  }
+
+  runDue(_limit: number, isIdle: boolean): void {
+    if (!isIdle) return;
+    const { effects, rows, time, visibleIndex: index } = this.#core;
+    for (const machine of rows.hidden) rows.deleteHidden(machine, ROWS_PER_ROUND, BYTES_PER_ROUND);
+    this.#nextRoundMs = time + ROUND_INTERVAL_MS;
+    if (rows.hidden.size === 0) effects.addEffects([{ kind: 'entities-purged', index }]);
+  }
+
+  #remove(name: string): void {
+    const { features, machines } = this.#core;
+    const table = this.select(name);
+    if (!table) return;
+    const { machine } = table.activated;
+    const commands = [...table.operations.values()].filter(({ kind }) => kind === 'cmd');
+    const removal: Removal = {
+      machine,
+      name,
+      commands: commands.map((command) => ({ id: command.id, name: command.name })),
+      count: (machines.removals.get(machine)?.count ?? 0) + 1,
+      isReusable: false,
+    };
+    machines.removals.set(machine, removal);
+    this.#delete(removal);
+    features.settingsChanged();
+  }
+
+  #reuse(name: string): void {
+    const { features, machines } = this.#core;
+    const removals = this.all.filter((removal) => removal.name === name);
+    if (removals.length === 0)
+      throw new DecoraftError(
+        'NotFound',
+        `no machine ${name} has been removed from this group; check the name`,
+      );
+    for (const removal of removals) machines.removals.set(removal.machine, { ...removal, isReusable: true });
+    features.settingsChanged();
+  }
+
+  #delete({ machine, name }: Removal): void {
+    const { effects, features, live, machines, messages, rows, subscriptions, tables, timers, upgrades } =
+      this.#core;
+    const table = machines.activations.of(machine);
+    // A part of a split group does not run the single machines.
+    if (!table) return;
+    effects.addNotices(subscriptions.endOfMachine(table, createRemovedError(name)));
+    machines.activations.deactivate(machine);
+    rows.hidden.add(machine);
+    this.#resetInstances(machine);
+    // One round is enough for most machines.
+    rows.deleteHidden(machine, ROWS_PER_ROUND, BYTES_PER_ROUND);
+    tables.forget(machine);
+    timers.restore(timers.all().filter((pending) => pending.machine !== machine));
+    messages.cancelTimersOfMachine(machine);
+    messages.wakeAll();
+    upgrades.history.forget(machine);
+    for (const feature of features.all) feature.machineRemoved?.(machine);
+    live.invalidateAll();
+    effects.addEffects([{ kind: 'machine-removed', index: this.#core.visibleIndex }]);
+  }
+
+  /** Does the same as a snapshot that lacks the machine. */
+  #resetInstances(machine: MachineId): void {
+    const { machines } = this.#core;
+    const instances = machines.getInstances(machine);
+    try {
+      const install = instances.decode(machines.find(machine)!.active);
+      install();
+      instances.restored?.();
+    } catch {
+      // A hook of the class has thrown. Its fields are no longer state, and a new activation resets them again.
+    }
+  }
+
+  #save(): SectionData | undefined {
+    const { all: removals } = this;
+    if (removals.length === 0) return undefined;
+    const state: SavedState = {
+      removals,
+      hidden: [...this.#core.rows.hidden],
+      nextRoundMs: this.#nextRoundMs,
+    };
+    return { head: new ByteWriter().text(JSON.stringify(state)).finish() };
+  }
+
+  #restore({ hidden, nextRoundMs, removals }: SavedState): void {
+    const { machines, rows } = this.#core;
+    machines.removals = new Map(removals.map((removal) => [removal.machine, removal]));
+    rows.hidden = new Set(hidden);
+    this.#nextRoundMs = nextRoundMs;
+  }
+}
