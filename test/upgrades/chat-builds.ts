@@ -1,4 +1,6 @@
 import type { StateMachine } from 'decoraft';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { Replica } from 'decoraft/internal/state-machine';
 import { ClusterAdmin } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
 import { SplitCluster } from '../split/support.js';
@@ -17,7 +19,7 @@ export async function startChat(first: Build) {
   });
   onTestFinished(() => admin.close());
   const { chat, rooms } = await cluster.connectToRooms({ sessionTimeoutMs: 3_600_000 });
-  await cluster.during(rooms.get('any').list());
+  await cluster.during(rooms.get('any').close());
 
   async function deploy(build: Build, ids = 'abc'): Promise<void> {
     for (const id of ids) {
@@ -28,4 +30,10 @@ export async function startChat(first: Build) {
   }
 
   return { admin, chat, cluster, deploy, rooms };
+}
+
+export function createReplica(machines: Record<string, StateMachine | undefined>): Replica {
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  for (const [name, machine] of Object.entries(machines)) if (machine) replica.register(name, machine);
+  return replica;
 }

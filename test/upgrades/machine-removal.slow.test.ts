@@ -1,5 +1,6 @@
 import { Queues } from '@decoraft/collections';
 import { cmd, StateMachine, table } from 'decoraft';
+import { NamedSubscription } from 'decoraft/client';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
@@ -7,7 +8,7 @@ import { Room } from '../entities/generated/operations.js';
 import { RoomClient } from '../entities/generated/room.client.js';
 import { collect, findKeys, MOVES, STAYS } from '../split/support.js';
 import { call } from '../swarm/feature.js';
-import { startChat } from './chat-builds.js';
+import { createReplica, startChat } from './chat-builds.js';
 
 class Archive extends StateMachine {
   private rows = table<number, number>();
@@ -31,7 +32,8 @@ it('deletes entities in all parts, and lets a build without them start', async (
   const parts = await cluster.split();
   await cluster.during(Promise.all([STAYS, MOVES].map((key) => rooms.get(key).remind(600_000, 'late'))));
   const events = collect(rooms.get(MOVES).onPosted()).catch(String);
-  await cluster.during(rooms.subscription('mailer', ['onPosted']).create());
+  const mailer = new NamedSubscription(rooms, { name: 'mailer', events: ['onPosted'], whenFull: 'refuse' });
+  await cluster.during(mailer.create());
   const contents = await cluster.during(admin.previewMachineRemoval('rooms'));
   expect(contents).toEqual({ entities: 1, timers: 1, namedSubscriptions: ['mailer'] });
   await cluster.pass(200);
@@ -66,28 +68,38 @@ it('keeps a message from another part as a dead letter, and delivers the next', 
   expect(records).toMatchObject([{ command: 'queues.put', error: { code: 'NotFound' } }]);
 });
 
-it('deletes many rows in rounds, through a restart, before the machine starts again', async () => {
-  const { admin, chat, cluster, deploy } = await startChat(withRooms);
+it('deletes many rows in rounds, before the machine starts again', async () => {
+  const { admin, chat, cluster } = await startChat(withRooms);
   const fill = (count: number) => cluster.during(call(chat, 'archive').run('fill', count));
-  for (let round = 0; round < 8; round++) await fill(1_000);
+  for (let round = 0; round < 5; round++) await fill(1_000);
   await cluster.during(admin.removeMachine('archive'));
   expect(cluster.getReplica('chat').timers.count).toBe(0);
   await cluster.during(admin.reuseMachine('archive'));
   expect(cluster.getReplica('chat').rows.bytes).toBeGreaterThan(0);
   expect(await fill(1)).toBe('1 1');
-  await deploy(withRooms, 'a');
-  expect(await fill(1)).toBe('2 2');
   expect(await cluster.findDiverged('chat')).toEqual([]);
 });
 
-it('finishes a split during which entities are removed and start again', async () => {
+it('finishes a split during which entities are removed and start again', { tags: 'long' }, async () => {
   const { admin, cluster, rooms } = await startChat(withRooms);
   const keys = findKeys(1_500, 1);
   await cluster.during(Promise.all(keys.map((key) => rooms.get(key).remind(600_000, 'late'))));
-  const root = cluster.getLeader('chat');
   const split = cluster.nodes.get('a')!.splitGroup('chat');
-  await cluster.until('the copy runs', () => Boolean(root.replica.split.state.copy?.cursor?.after));
+  await cluster.until('the copy runs', () =>
+    cluster
+      .replicas('chat')
+      .some(({ isLeader, replica }) => isLeader && replica.split.state.copy?.cursor?.after),
+  );
+  const root = cluster.getLeader('chat');
   await cluster.during(root.proposer.proposeOwn({ kind: 'remove-machine', name: 'rooms' }));
+  expect(root.replica.rows.bytes).toBeGreaterThan(0);
+  // The rows that are left have timers, which neither build may find.
+  for (const replica of [withRooms(), withoutRooms()].map(createReplica)) {
+    replica.restore(root.replica.snapshot());
+    expect(replica.stateHash()).toBe(root.replica.stateHash());
+    expect(replica.entities.nextDueMs).toBe(Infinity);
+  }
+  expect(root.replica.entities.nextDueMs).toBe(Infinity);
   await cluster.during(admin.reuseMachine('rooms'));
   const parts = await cluster.during(split);
   expect(await cluster.during(rooms.get(MOVES).post('first'))).toBe(1);

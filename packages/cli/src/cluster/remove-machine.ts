@@ -14,8 +14,9 @@ interface Holder extends MachineContents {
 
 export const removeMachineCommand = defineClusterCommand({
   description:
-    'Deletes a machine with all its data, so that a build without it can start. Run it while the nodes still have ' +
-    'the machine. Only a backup brings the data back. Without --force, only shows what is lost. Safe to repeat.',
+    'Deletes a machine with all its data, so that a build without it can start. Run it while the nodes ' +
+    'still have the machine. Only a backup brings the data back. Without --force, only shows what is ' +
+    'lost. Safe to repeat.',
   define: (command) =>
     command
       .argument('<name>', 'The registered name.')
@@ -78,7 +79,7 @@ async function reuse(invocation: Invocation, name: string, holders: readonly Hol
 async function awaitMembers(invocation: Invocation, name: string, holders: readonly Holder[]): Promise<void> {
   const isSaved = (info: GroupInfo): boolean => hasRemoved(info, name) && info.isSwitchSaved;
   for (const { group } of holders) {
-    const what = `the members of ${group} to save the removal; keep the build until this command has succeeded`;
+    const what = `the members of ${group} to save the removal; keep the build until then`;
     await useAdmin(invocation, group, (admin) =>
       waitFor(
         admin,

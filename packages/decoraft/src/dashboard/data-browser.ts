@@ -35,7 +35,7 @@ export function createDataBrowser({ machines, split }: Replica): Dashboard<AnyMa
       const inspectors = [...machines.registered()].map(({ id }) => machines.inspect(id)!);
       return listMachines(reader, inspectors, request);
     }
-    const inspector = machines.inspect(machineId(name));
+    const inspector = machines.inspect(machines.translateId(machineId(name)));
     if (inspector?.name !== name) return undefined;
     const key = inspector.entities && path.shift();
     if (inspector.entities && key === undefined) return listEntities(inspector.entities, split, request);

@@ -38,4 +38,4 @@ export {
   type TokenOptions,
   withContext,
 } from '../server/index.js';
-export { entities, type Entities, type EntityOptions } from '../state-machine/index.js';
+export { entities, type Entities, type EntityOptions, renamed } from '../state-machine/index.js';

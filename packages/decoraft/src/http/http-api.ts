@@ -70,6 +70,8 @@ export interface HttpHandlers {
 export interface ServedTarget extends ApiTarget {
   /** The group of a machine. */
   readonly group?: { readonly group: string; readonly limits: GroupLimits };
+  /** The earlier names of a machine, whose URLs stay valid. The oldest first. */
+  readonly formerNames?: readonly string[];
   /** The ID of a service. */
   readonly id?: number;
   /** Returns the roles that an operation declares. */
@@ -320,13 +322,14 @@ class Routes {
         routes.set('run', { ...routes.get('start')!, awaited: status.operation });
         routes.set('result', { ...status, awaited: status.operation });
       }
-      this.#byName.set(target.name, [...(this.#byName.get(target.name) ?? []), { target, routes }]);
+      for (const name of [target.name, ...(target.formerNames ?? [])])
+        this.#byName.set(name, [...(this.#byName.get(name) ?? []), { target, routes }]);
     }
   }
 
   get document(): string {
     return (this.#document ??= JSON.stringify(
-      createOpenApi(Array.from(this.#byName.values(), ([first]) => first!.target)),
+      createOpenApi(this.targets.filter((target) => this.#byName.get(target.name)?.[0]?.target === target)),
     ));
   }
 
@@ -449,12 +452,21 @@ async function runKeyed(call: ApiCall, key: string): Promise<unknown> {
   });
 }
 
+/** During a rolling update, the leader may only have the first name of a renamed machine. */
+function getFirstName({ formerNames, name }: ServedTarget): string {
+  return formerNames?.[0] ?? name;
+}
+
 function toMachineCall({ args, entity, operation: { id, name }, target }: ApiCall): MachineCall {
-  return { machine: target.name, operation: id, name, args, key: entity };
+  return { machine: getFirstName(target), operation: id, name, args, key: entity };
 }
 
 function encodeCall({ args, operation, target }: ApiCall): Call {
-  return { machine: machineId(target.name), operation: operation.id as OperationId, args: encodeValue(args) };
+  return {
+    machine: machineId(getFirstName(target)),
+    operation: operation.id as OperationId,
+    args: encodeValue(args),
+  };
 }
 
 function getService({ cluster, target: { id, name } }: ApiCall) {

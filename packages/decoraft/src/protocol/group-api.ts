@@ -410,7 +410,7 @@ export interface GroupInfo {
   }[];
   /** The machines that an operator has removed, and whether the group is still deleting their rows. */
   readonly removedMachines: readonly { readonly name: string; readonly hasRows: boolean }[];
-  /** Whether a snapshot covers the last switch or removal, so that a restart needs only the active releases. */
+  /** Whether a snapshot covers the last switch or removal, so that a restart needs only the active code. */
   readonly isSwitchSaved: boolean;
   readonly areUpgradesHeld: boolean;
   /** The number of messages and timers whose command has thrown. */

@@ -106,6 +106,11 @@ export interface OperationTable {
   readonly code?: Code;
   /** The encoded arguments of the constructor; `null` for one that is not data. Added at registration. */
   readonly arguments?: readonly (string | null)[];
+  /**
+   * All registered names of a renamed machine: its ID is the hash of the first, and the last is current.
+   * Added at registration.
+   */
+  readonly names?: readonly string[] | undefined;
 }
 
 /** The code of a machine, as the generator has read it. */

@@ -72,10 +72,10 @@ export class GroupRows {
     };
   }
 
-  /** Deletes the first rows of a {@link hidden} machine. After the last row, the machine is no longer hidden. */
+  /** Deletes the first rows of a {@link hidden} machine. After the last row, it is no longer hidden. */
   deleteHidden(machine: number, limit: number, maxBytes: number): void {
     const prefix = encodeUint32(machine);
-    // A list lacks the values of deferred rows, and each replica defers others. So only `get` may measure them.
+    // A list lacks the values of deferred rows, which differ between replicas. So `get` measures them.
     const rows = this.#store.list({ from: prefix, to: `${prefix}\xff`, isKeysOnly: true }, limit);
     let bytes = 0;
     for (const [key] of rows) {

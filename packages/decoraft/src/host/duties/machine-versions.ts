@@ -150,7 +150,8 @@ export class MachineUpgradeCoordinator implements Duty {
 
   waits(node: RaftNode): readonly Wait[] {
     return this.#waiting.flatMap((pending) => {
-      const { members } = pending;
+      const { members } id = pending node.replica.machines.translateId(machineId(machine));
+      const isMigration = node.replica.machines.activations.of(id)?.activated.version !== version;
       const subject = describePending(pending, node);
       if (members.length > 0) {
         return {

@@ -154,7 +154,7 @@ export class ClusterAdmin {
     return decodeValue(await this.#callLeader(GROUP_METHOD.rollBack, encodeValue(request))) as RollbackStep[];
   }
 
-  /** Counts what {@link removeMachine} would delete in this group, without its other parts. Throws like that. */
+  /** Counts what {@link removeMachine} would delete in this part of a group. Has the same errors. */
   async previewMachineRemoval(name: string): Promise<MachineContents> {
     return decodeValue(await this.#requestRemoval({ name, action: 'preview' })) as MachineContents;
   }
@@ -171,8 +171,8 @@ export class ClusterAdmin {
   }
 
   /**
-   * Lets a removed machine start again without data, once all members register it. In a split group, first wait
-   * until all parts have removed it.
+   * Lets a removed machine start again without data, once all members register it. In a split group, first
+   * wait until all parts have removed it.
    *
    * @throws DecoraftError `NotFound` if the group has never removed such a machine.
    */

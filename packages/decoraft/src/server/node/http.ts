@@ -3,7 +3,12 @@ import { HttpApi, type ServedTarget } from '../../http/index.js';
 import type { ApiOperation } from '../../protocol/index.js';
 import { isProxied, type RpcServer } from '../../rpc/server/index.js';
 import { findServiceTable } from '../../service/standard/index.js';
-import { getEntityOptions, getOperationRoles, getOperations } from '../../state-machine/index.js';
+import {
+  getEntityOptions,
+  getFormerNames,
+  getOperationRoles,
+  getOperations,
+} from '../../state-machine/index.js';
 import type { ServedGroup } from '../group/node-groups.js';
 import type { NodePorts } from '../group/options.js';
 import type { RaftService } from '../group/raft-service.js';
@@ -46,7 +51,15 @@ function listTargets(server: RpcServer, groups: readonly ServedGroup[]): readonl
     Array.from(group.machines, ([name, machine]): ServedTarget => {
       const { operations, types } = getOperations(machine);
       const kind = getEntityOptions(machine) ? 'entities' : 'machine';
-      return { name, kind, operations, types, group, getAccess: (each) => getOperationRoles(machine, each) };
+      return {
+        name,
+        formerNames: getFormerNames(machine),
+        kind,
+        operations,
+        types,
+        group,
+        getAccess: (each) => getOperationRoles(machine, each),
+      };
     }),
   );
   const services = server.services().flatMap((service): ServedTarget[] => {

@@ -1,5 +1,6 @@
 import { DecoraftError, is, parseOptions } from '../../base/index.js';
 import type { StateMachine } from './machine.js';
+import { copyFormerNames } from './renamed.js';
 
 /** Options of {@link entities}. They may differ between nodes. */
 export interface EntityOptions {
@@ -58,7 +59,9 @@ export function selectEntities(
 ): Record<string, StateMachine> {
   const selected = Object.entries(machines).flatMap(([name, machine]) => {
     const options = getEntityOptions(machine);
-    return options ? [[name, entities(machine.constructor as new () => StateMachine, options)] as const] : [];
+    if (!options) return [];
+    const template = entities(machine.constructor as new () => StateMachine, options);
+    return [[name, copyFormerNames(machine, template)] as const];
   });
   return Object.fromEntries(selected);
 }

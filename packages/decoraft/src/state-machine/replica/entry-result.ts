@@ -79,7 +79,7 @@ interface MachineRemoved {
   readonly index: number;
 }
 
-/** The group has deleted the last rows that a split or a removal has left, so its snapshot is far too large. */
+/** The group has deleted the last rows that a split or a removal has left, so its snapshot is too large. */
 interface EntitiesPurged {
   readonly kind: 'entities-purged';
   readonly index: number;

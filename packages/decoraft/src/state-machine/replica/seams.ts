@@ -120,7 +120,7 @@ export interface Ownership {
   noteChange(machine: MachineId, key: string): void;
   /** Must be called when a row of a table changes. */
   noteRowChange(machine: MachineId, row: RowKey): void;
-  /** Returns the operations of a machine that only another group runs. */
+  /** Returns the operations of a machine that only another group runs, by the hash of any of its names. */
   findRemote(machine: MachineId): ActivatedOperations | undefined;
   /** Returns the neighbour on the path to an instance, or to the single machines; `undefined` if that is here. */
   findRoute(key: string | undefined): string | undefined;

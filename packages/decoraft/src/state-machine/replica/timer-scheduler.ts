@@ -148,7 +148,7 @@ export class MachineTimerScheduler implements TimerScheduler {
   #send({ key, machine }: NonNullable<RequestedTimer['to']>, request: RequestedTimer): void {
     const { getReceiver, getRun, messages, quotas } = this.#group;
     const run = getRun();
-    // This error is not transient: a letter that waited for a removed machine would block its mailbox forever.
+    // This error is not transient: a letter that waited for a removed machine would block its mailbox.
     this.#group.assertNotRemoved(machine);
     const receiver = demand(run, () => getReceiver(machine));
     const position = getPosition(run, request);

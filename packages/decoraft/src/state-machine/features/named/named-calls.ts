@@ -78,7 +78,16 @@ export class NamedCalls implements SystemCalls {
   check<Checked extends Call>(call: Checked, context: CheckContext): Checked {
     if (this.findFirstUse(call, context.checkAccess))
       throw new DecoraftError('SchemaMismatch', 'the group has not activated the events of the subscription');
-    return this.#core.checker.checkDeclared(call, context);
+    return this.#useFirstName(this.#core.checker.checkDeclared(call, context), context);
+  }
+
+  /** A subscription is stored with the first name of its machine, so that consumers find it with any name. */
+  #useFirstName<Checked extends Call>(call: Checked, { kind }: CheckContext): Checked {
+    const { codec, dispatcher, machines } = this.#core;
+    const args = dispatcher.resolve(kind, call).read(call.args);
+    const [[, name]] = splitNamedArguments(args);
+    const { firstName = name } = machines.find(machines.translateId(machineId(name))) ?? {};
+    return firstName === name ? call : { ...call, args: codec.encode(args.with(1, firstName)) };
   }
 
   findFirstUse(call: Call, checkAccess?: CheckAccess): FirstUse | undefined {
@@ -86,7 +95,8 @@ export class NamedCalls implements SystemCalls {
     // A later version may have removed an event.
     if (call.operation === DELETE_NAMED.id || call.operation === SKIP_NAMED.id) return undefined;
     const { machines } = this.#core;
-    const target = [...machines.registered()].find((machine) => machine.name === machineName);
+    const targetId = machines.translateId(machineId(machineName));
+    const target = [...machines.registered()].find(({ id }) => id === targetId);
     if (!target) {
       const message = `subscription ${name}: the group has no machine ${machineName.slice(0, 100)}`;
       throw new DecoraftError('NotFound', message);
@@ -120,8 +130,8 @@ export class NamedCalls implements SystemCalls {
 
   /** A named subscription selects all parameters, so `authorize` receives no arguments. */
   #authorizeEvents([, name, events]: NamedSelection, checkAccess: CheckAccess): void {
-    const { checker } = this.#core;
-    const machine = machineId(name);
+    const { checker, machines } = this.#core;
+    const machine = machines.translateId(machineId(name));
     for (const operation of events) {
       if (checker.findClass(machine, operation))
         checker.authorize({ machine, operation }, checkAccess, () => []);

@@ -274,7 +274,7 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
       const operations = activations.of(topic.machine)?.operations;
       return {
         name,
-        machine: selection[1],
+        machine: activations.of(topic.machine)?.name ?? selection[1],
         events: selection[2].map((id) => ({ id, name: operations?.get(id)?.name ?? `#${id}` })),
         whenFull,
         hasOverflowed,

@@ -107,6 +107,7 @@ export class MachineRemovals implements Feature {
     const removal: Removal = {
       machine,
       name,
+      names: table.names ?? [name],
       commands: commands.map((command) => ({ id: command.id, name: command.name })),
       count: (machines.removals.get(machine)?.count ?? 0) + 1,
       isReusable: false,
@@ -159,7 +160,7 @@ export class MachineRemovals implements Feature {
       install();
       instances.restored?.();
     } catch {
-      // A hook of the class has thrown. Its fields are no longer state, and a new activation resets them again.
+      // A hook has thrown. The fields are no longer state, and a new activation resets them again.
     }
   }
 

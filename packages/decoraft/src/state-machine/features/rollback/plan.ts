@@ -25,6 +25,7 @@ import {
   type ActivatedOperations,
   listFields,
   markRollback,
+  withNames,
 } from '../../replica/machines/machine-versions.js';
 import type { DeployedRelease } from '../../replica/machines/release-history.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
@@ -94,7 +95,8 @@ function planSwitch(machine: Machine, to: RollbackRequest['to']): PlannedSwitch 
     .map(({ table }) => ({ release: table.release, id: table.code?.id ?? '' }));
   const ignoredFields = [...listFields(active), ...(activated.rollback?.ignoredFields ?? [])];
   return {
-    definition: markRollback(target, { withdrawn, ignoredFields }),
+    // Clients and other machines may already use a new name.
+    definition: markRollback(withNames(target, active), { withdrawn, ignoredFields }),
     step: { ...unchanged, to: target.release, notes: listConsequences(machine, target) },
   };
 }

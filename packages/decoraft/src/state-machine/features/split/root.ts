@@ -10,7 +10,11 @@ import {
 import type { DeliveryNotice } from '../../replica/entry-result.js';
 import { getEventPrefix, parseEventPrefix } from '../../replica/events/event-keys.js';
 import { ACCEPTED_FRACTION, type EventSink, type NewEvent } from '../../replica/events/event-sink.js';
-import { type ActivatedOperations, toActivatedOperations } from '../../replica/machines/machine-versions.js';
+import {
+  type ActivatedOperations,
+  indexByNames,
+  toActivatedOperations,
+} from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { Session } from '../../replica/sessions.js';
 import { ShortageError } from '../../replica/shortage.js';
@@ -58,7 +62,7 @@ export class RootState implements EventSink {
     this.#events = new Map(settings?.events);
     this.entities = settings?.entities ?? [];
     this.behaviours = settings && new Map(settings.behaviours);
-    this.singles = new Map(settings?.singles.map((one) => [one.machine, toActivatedOperations(one)]));
+    this.singles = indexByNames(settings?.singles.map(toActivatedOperations) ?? []);
   }
 
   /** Must be called in the root after its limits, machines or named subscriptions may have changed. */

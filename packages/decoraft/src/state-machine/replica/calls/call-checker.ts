@@ -71,13 +71,16 @@ export class CallChecker {
   /**
    * Authorises and validates a new call before it is logged.
    *
-   * @returns The call to log: `call` itself, unless its arguments have schemas or undeclared properties.
+   * @returns The call to log: `call` itself, unless its arguments have schemas or undeclared properties, or
+   *   its machine is renamed.
    * @throws DecoraftError `NotFound`, `Unimplemented`, `SchemaMismatch` or `InvalidArgument`; errors of
    *   `checkAccess`.
    */
   check<Checked extends Call>(call: Checked, context: CheckContext): Checked {
     const system = this.#options.features.calls.get(call.machine);
-    return system ? system.check(call, context) : this.checkDeclared(call, context);
+    return system
+      ? system.check(call, context)
+      : this.checkDeclared(this.#options.machines.translate(call), context);
   }
 
   /** Like {@link check}, but only against the roles and types that the class declares. */
@@ -139,7 +142,7 @@ export class CallChecker {
     const operation = own?.operations.get(id);
     if (!own || !operation)
       throw new DecoraftError('Unimplemented', `machine ${machine} has no operation with id ${id}`);
-    const name = { kind: operation.kind, target: own.name, method: operation.name };
+    const name = { kind: operation.kind, target: machines.find(machine)!.name, method: operation.name };
     const caller = checkAccess(own.roles.get(id), name, readArguments);
     if (!machines.getInstances(machine).keys) return caller;
     // The newest class may have wider roles only because it guards its keys, which the active class still decides.
@@ -154,8 +157,9 @@ export class CallChecker {
    * Recognises a call that failed its {@link check} only because the group has not activated this
    * build. Such a call upgrades the group, so it throws like {@link check} unless `checkAccess` allows it.
    */
-  findFirstUse(call: Call, checkAccess?: CheckAccess): FirstUse | undefined {
+  findFirstUse(received: Call, checkAccess?: CheckAccess): FirstUse | undefined {
     const { features, machines } = this.#options;
+    const call = machines.translate(received);
     const system = features.calls.get(call.machine);
     if (system) return system.findFirstUse(call, checkAccess);
     const own = isReservedMachine(call.machine) ? undefined : machines.find(call.machine)?.newest;

@@ -124,7 +124,7 @@ export class CommandRunner {
       codec,
       timers,
       findActivated: (machine) => machines.findTable(machine),
-      assertNotRemoved: (name) => machines.assertNotRemoved(machines.findId(name)),
+      assertNotRemoved: (name) => machines.assertNameNotRemoved(name),
       getReceiver: (name) => machines.getReceiver(name),
       messages,
       quotas,

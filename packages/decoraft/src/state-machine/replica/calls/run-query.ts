@@ -13,6 +13,7 @@ import { QueryCaller } from '../../api/query-context.js';
 import { rebuildDerived } from '../../state/machine-state.js';
 import { detachError, toErrorOutcome } from '../entry-result.js';
 import type { EntityIndexes } from '../indexes/entity-indexes.js';
+import type { MachineRegistry } from '../machines/machine-registry.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Features } from '../seams.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
@@ -28,6 +29,7 @@ export interface QueryRunnerOptions {
   readonly calls: UserCalls;
   readonly checker: CallChecker;
   readonly live: LiveResults;
+  readonly machines: MachineRegistry;
   readonly features: Features;
   readonly indexes: EntityIndexes;
   readonly tables: TableStores;
@@ -48,8 +50,9 @@ export class QueryRunner {
    *
    * @throws DecoraftError For an invalid or refused call; `CommandRejected` if the query throws.
    */
-  run(call: Call, checkAccess?: CheckAccess): Uint8Array {
-    const { calls, checker, codec, indexes } = this.#options;
+  run(received: Call, checkAccess?: CheckAccess): Uint8Array {
+    const { calls, checker, codec, indexes, machines } = this.#options;
+    const call = machines.translate(received);
     const { bound, caller: principal } = checker.admit('qry', call, checkAccess);
     const parsed = bound.parse(call.args, principal);
     const args = bound.readNew(parsed);
@@ -83,8 +86,13 @@ export class QueryRunner {
   }
 
   /** See `ReplicaCore.watch`. Throws for an invalid or refused call. */
-  watch(call: Call, onChange: () => void, checkAccess?: CheckAccess): WatchedResult | { outcome: Outcome } {
-    const { calls, checker, codec, indexes, live } = this.#options;
+  watch(
+    received: Call,
+    onChange: () => void,
+    checkAccess?: CheckAccess,
+  ): WatchedResult | { outcome: Outcome } {
+    const { calls, checker, codec, indexes, live, machines } = this.#options;
+    const call = machines.translate(received);
     if (isReservedMachine(call.machine) || call.operation === LIST_KEYS.id)
       return { outcome: toKeptOutcome(this.run(call, checkAccess)) };
     const { bound, caller: principal } = checker.admit('qry', call, checkAccess);

@@ -1,7 +1,14 @@
 import { DecoraftError } from '../../../base/index.js';
-import { isReservedMachine, isSystemMachine, type MachineId, machineId } from '../../../protocol/index.js';
+import {
+  type Call,
+  isReservedMachine,
+  isSystemMachine,
+  type MachineId,
+  machineId,
+} from '../../../protocol/index.js';
 import { getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
+import { getFormerNames } from '../../api/renamed.js';
 import type { Features } from '../seams.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
 import type { TableOpener } from '../tables/open-tables.js';
@@ -29,9 +36,11 @@ export interface MachineRegistryOptions extends VersionedMachineOptions {
 export interface Removal {
   readonly machine: MachineId;
   readonly name: string;
+  /** Includes its former names, the oldest first. */
+  readonly names: readonly string[];
   /** For the dead letters that name them by ID. */
   readonly commands: readonly { readonly id: number; readonly name: string }[];
-  /** The number of removals with this ID. A part of a split group that lags may only receive the last record. */
+  /** The number of removals with this ID. A part of a split group may only receive the last record. */
   readonly count: number;
   /** Whether the group may activate a machine with this ID again. */
   readonly isReusable: boolean;
@@ -53,6 +62,8 @@ export class MachineRegistry {
   readonly keyed: InstanceKeys[] = [];
   readonly #options: MachineRegistryOptions;
   readonly #machines = new Map<MachineId, VersionedMachine>();
+  /** By the hash of each current or former name in this build. */
+  readonly #idsByName = new Map<MachineId, MachineId>();
   readonly #instances = new Map<MachineId, Instances>();
 
   constructor(options: MachineRegistryOptions) {
@@ -62,18 +73,39 @@ export class MachineRegistry {
   /** See `ReplicaCore.register`. */
   register(name: string, original: StateMachine): void {
     const instance = this.#selectInstance(original);
-    const newest = validateMachine(name, instance, getEntityOptions(instance));
-    const { id } = newest;
-    const other = isReservedMachine(id) ? undefined : this.#machines.get(id);
-    if (other || isReservedMachine(id)) {
-      const owner = other ? `machine ${other.name}` : 'a built-in machine';
-      const message =
-        other?.name === name
-          ? `a machine named ${name} is already registered; choose another name`
-          : `machine ${name} has the same ID as ${owner}; rename one of them`;
-      throw new DecoraftError('InvalidArgument', message);
-    }
+    const formerNames = getFormerNames(original);
+    const newest = validateMachine(name, instance, getEntityOptions(instance), formerNames);
+    const names = [...formerNames, name];
+    for (const each of names) this.#assertUnused(each);
     this.#add(newest);
+    for (const each of names) this.#idsByName.set(machineId(each), newest.id);
+  }
+
+  #assertUnused(name: string): void {
+    const hash = machineId(name);
+    const id = this.#idsByName.get(hash);
+    if (id === undefined && !isReservedMachine(hash)) return;
+    const other = id === undefined ? undefined : this.#machines.get(id);
+    const owner = other ? `machine ${other.name}` : 'a built-in machine';
+    let message = `machine ${name} has the same ID as ${owner}; rename one of them`;
+    if (other?.name === name) message = `a machine named ${name} is already registered; choose another name`;
+    else if (other?.newest.table.names?.includes(name))
+      message = `${name} is a former name of ${owner}; choose another name`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
+
+  /**
+   * Returns the ID for the hash of a name in a new call. The result depends on the build, so a call must be
+   * translated before it is logged.
+   */
+  translateId(hash: MachineId): MachineId {
+    return this.#idsByName.get(hash) ?? this.activations.ofName(hash)?.activated.machine ?? hash;
+  }
+
+  /** See {@link translateId}. Returns `call` itself unless it has the new name of a renamed machine. */
+  translate<Translated extends Call>(call: Translated): Translated {
+    const machine = this.translateId(call.machine);
+    return machine === call.machine ? call : { ...call, machine };
   }
 
   /**
@@ -122,18 +154,26 @@ export class MachineRegistry {
     return this.activations.of(id) ?? this.#options.features.ownership.findRemote(id);
   }
 
-  /** Returns the ID that a name stands for in the log. */
-  findId(name: string): MachineId {
-    return machineId(name);
+  /** See `SchedulingGroup.assertNotRemoved`. */
+  assertNameNotRemoved(name: string): void {
+    for (const { machine, names } of this.removals.values())
+      if (names.includes(name) && !this.#findByName(name)) this.assertNotRemoved(machine);
+  }
+
+  /** Only uses the names that the group has activated, so all replicas find the same machine. */
+  #findByName(name: string): ActivatedOperations | undefined {
+    const hash = machineId(name);
+    const table = this.#options.features.ownership.findRemote(hash) ?? this.activations.ofName(hash);
+    return table?.name === name || table?.names?.includes(name) ? table : undefined;
   }
 
   /** See `SchedulingGroup.getReceiver`. */
   getReceiver(name: string): Receiver {
-    const id = machineId(name);
-    const remote = this.#options.features.ownership.findRemote(id);
-    if (remote?.name === name) return { ...remote, id };
+    const table = this.#findByName(name);
+    const id = table?.activated.machine ?? machineId(name);
     const machine = this.#machines.get(id);
-    if (machine?.name === name && !isSystemMachine(id) && this.activations.of(id)) return machine.active;
+    if (table && table !== this.activations.of(id)) return { ...table, id };
+    if (table && machine && !isSystemMachine(id)) return machine.active;
     if (machine) this.missedReceivers.add(id);
     const message = `send: the group runs no machine ${name}; check the name, and that all nodes register it`;
     throw new ShortageError(

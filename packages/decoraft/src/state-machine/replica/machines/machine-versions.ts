@@ -1,9 +1,11 @@
 import {
   decodeOperationTable,
+  encodeOperationTable,
   hashBehaviour,
   isSystemMachine,
   type MachineDefinition,
   type MachineId,
+  machineId,
   type OperationTable,
   type Rollback,
   SEMANTICS_MACHINE,
@@ -13,7 +15,7 @@ import { type CallTable, indexOperations, type RegisteredMachine } from './regis
 
 /** The operations of a machine as activated by the group, ready to validate calls. */
 export interface ActivatedOperations
-  extends CallTable, Pick<OperationTable, 'arguments' | 'code' | 'fields' | 'state'> {
+  extends CallTable, Pick<OperationTable, 'arguments' | 'code' | 'fields' | 'names' | 'state'> {
   readonly activated: MachineDefinition;
   /** See {@link hashBehaviour}. */
   readonly behaviour: number;
@@ -35,6 +37,31 @@ export function toActivatedOperations(activated: MachineDefinition): ActivatedOp
   };
 }
 
+/** Returns the name whose hash is the ID of a machine. */
+export function getFirstName({ name, names }: Pick<ActivatedOperations, 'name' | 'names'>): string {
+  return names?.[0] ?? name;
+}
+
+/** Returns a table with the registered names of another. */
+export function withNames(
+  table: ActivatedOperations,
+  { name, names }: ActivatedOperations,
+): ActivatedOperations {
+  const { activated } = table;
+  const text = encodeOperationTable({ ...decodeOperationTable(activated.table, name), names });
+  return toActivatedOperations({ ...activated, name, table: text });
+}
+
+/** Returns tables by the hash of each name that their machines have had. */
+export function indexByNames(
+  tables: readonly ActivatedOperations[],
+): ReadonlyMap<MachineId, ActivatedOperations> {
+  const aliases = tables.flatMap((table) =>
+    (table.names ?? []).map((name) => [machineId(name), table] as const),
+  );
+  return new Map([...aliases, ...tables.map((table) => [table.activated.machine, table] as const)]);
+}
+
 /**
  * The machine versions that the group has activated. Part of the replicated state: only `apply` changes it.
  * A machine without one has no state, and runs no command.
@@ -45,6 +72,7 @@ export class ActivatedVersions {
   /** Rises with each change, so that caches can notice it. Local to this replica. */
   revision = 0;
   #byId: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
+  #byName: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
 
   /** See `SEMANTICS_VERSION`. `undefined` until the group has applied its first activation. */
   get semanticsVersion(): number | undefined {
@@ -53,6 +81,11 @@ export class ActivatedVersions {
 
   of(machine: MachineId): ActivatedOperations | undefined {
     return this.#byId.get(machine);
+  }
+
+  /** Like {@link of}, for the hash of any name that a machine has had. */
+  ofName(hash: MachineId): ActivatedOperations | undefined {
+    return this.#byName.get(hash);
   }
 
   /** Sorted by machine ID. */
@@ -77,6 +110,7 @@ export class ActivatedVersions {
   restore(tables: readonly ActivatedOperations[]): void {
     const byId = new Map(tables.map((table) => [table.activated.machine, table]));
     this.#byId = new Map([...byId].toSorted(([left], [right]) => left - right));
+    this.#byName = indexByNames([...this.#byId.values()]);
     this.revision += 1;
   }
 }

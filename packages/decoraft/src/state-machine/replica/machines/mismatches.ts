@@ -109,13 +109,15 @@ export function createMissingCodeError(table: ActivatedOperations, newest: Regis
 }
 
 /** Returns the error of a build that lacks a machine of its group. `data.unrunnable` names the machine. */
-export function createUnregisteredError({
-  activated: { name, version },
-}: ActivatedOperations): DecoraftError {
-  const problem = `the log contains machine ${name} at version ${version}, but this build does not register it`;
+export function createUnregisteredError({ activated, name, names }: ActivatedOperations): DecoraftError {
+  const { version } = activated;
+  const was = JSON.stringify(names ?? name);
+  const found = `the log contains machine ${name} at version ${version}`;
+  const problem = `${found}, but this build does not register it`;
   const remedies =
-    `. To delete the machine with its data, run \`npx decoraft remove-machine ${name}\` while a majority runs ` +
-    'such a build, and then start this node again';
+    `. If its name has changed, register it as \`renamed(machine, { was: ${was} })\`. ` +
+    `To delete the machine with its data, run \`npx decoraft remove-machine ${name}\` while a majority ` +
+    'runs such a build, and then start this node again';
   const message = `${problem}; start a build that does${name.startsWith('decoraft.') ? '' : remedies}`;
   return new DecoraftError('SchemaMismatch', message, { data: { unrunnable: name } });
 }

@@ -118,6 +118,7 @@ export function validateMachine(
   name: string,
   instance: StateMachine,
   entityOptions?: Required<EntityOptions>,
+  formerNames: readonly string[] = [],
 ): RegisteredMachine {
   const className = instance.constructor.name;
   const tags = mergeTags(className, getMemberTags(instance));
@@ -151,7 +152,7 @@ export function validateMachine(
   const encoded = isReservedMachine(machineId(name)) ? [] : getArguments(instance).encoded;
   return {
     ...named,
-    id: machineId(name),
+    id: machineId(formerNames[0] ?? name),
     entityOptions,
     key: undefined,
     version: table.version ?? 1,
@@ -159,6 +160,7 @@ export function validateMachine(
       ...table,
       ...(!instance.snapshot && { fields: getStateFields(named) }),
       ...(encoded.length > 0 && { arguments: encoded }),
+      ...(formerNames.length > 0 && { names: [...formerNames, name] }),
     },
     operations,
     types: table.types,

@@ -6,6 +6,7 @@
 import { DecoraftError } from '../../../base/index.js';
 import { entities, getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
+import { copyFormerNames } from '../../api/renamed.js';
 import { type ClassDefinition, constructAsRecorded, getArguments, getDefinition } from './definition.js';
 import { assertGeneratedMembers } from './registration.js';
 
@@ -29,7 +30,7 @@ export function createReleasedInstance(original: StateMachine): StateMachine {
     : constructAsRecorded(type, getArguments(original).encoded, original);
   originals.set(released, original);
   if (!options) forwardFields(original, released, definition);
-  return released;
+  return copyFormerNames(original, released);
 }
 
 /** Returns the instance that the program has registered for a running one. */

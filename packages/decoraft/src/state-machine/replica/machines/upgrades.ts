@@ -61,11 +61,13 @@ export class Upgrades {
   canWaitForUse(own: RegisteredMachine): boolean {
     if (this.#options.features.ownership.hasNeighbours) return false;
     const activated = this.#machines.activations.of(own.id);
+    // A message may wait for any name of a renamed machine, but only the first one counts as missed.
+    if (!activated && own.table.names) return false;
     if (!activated) return !this.#machines.missedReceivers.has(own.id);
     return this.#machines.find(own.id)?.active === own && canWaitForUse(activated, own);
   }
 
-  /** Whether the group must not activate a machine: an operator has removed it, or its old rows still exist. */
+  /** Whether the group must not activate a machine: an operator has removed it, or it has old rows. */
   isBarred(machine: MachineId): boolean {
     return this.#machines.isRemoved(machine) || this.#options.rows.hidden.has(machine);
   }

@@ -4,6 +4,9 @@
  * A build has the newest class of a machine, and the classes of its releases. The group records the fingerprint
  * of the code that is active, and each replica runs a class that has it. Numbers play no part in that choice, so
  * releases may be skipped, repeated, or made on two branches. A class is loaded when it is first needed.
+ *
+ * The registered name appears in errors that a command can catch and store. So it is recorded like the
+ * arguments of the constructor, and a new name is a switch to another instance.
  */
 import { DecoraftError, withoutLimits } from '../../../base/index.js';
 import { hasTables, type MachineId, type OperationTable } from '../../../protocol/index.js';
@@ -50,13 +53,16 @@ export interface VersionedMachineOptions {
   readonly project: Project | undefined;
 }
 
-/** The version of a stored state, and the arguments of the class that has written it. */
-type Start = Pick<OperationTable, 'arguments' | 'version'>;
+/** The version of a stored state, and the arguments and names of the instance that has written it. */
+type Start = Pick<OperationTable, 'arguments' | 'names' | 'version'>;
 
 /** A registered machine with all its classes, one of which is active. */
 export class VersionedMachine {
   readonly id: MachineId;
+  /** The name in this build. Replicated behaviour must use that of {@link active}. */
   readonly name: string;
+  /** The name whose hash is the ID. */
+  readonly firstName: string;
   /** The class that was registered, or in production its last release. */
   readonly newest: RunnableVersion;
   readonly #options: VersionedMachineOptions;
@@ -71,6 +77,7 @@ export class VersionedMachine {
     this.#definition = getDefinition(getOriginal(newest.instance).constructor);
     this.id = newest.id;
     this.name = newest.name;
+    this.firstName = newest.table.names?.[0] ?? newest.name;
     this.#active = this.newest = options.connect(newest);
     this.#loaded = [this.newest];
   }
@@ -113,7 +120,7 @@ export class VersionedMachine {
   getMigrations(start: Start, target: RegisteredMachine): readonly MigrationStep[] {
     const { version = 1 } = start;
     if (version >= target.version) return [];
-    const key = JSON.stringify([version, start.arguments]);
+    const key = JSON.stringify([version, start.arguments, start.names]);
     const known = this.#steps.get(target) ?? new Map<string, readonly MigrationStep[]>();
     if (!known.has(key)) this.#steps.set(target, known.set(key, this.#loadMigrations(start, target)));
     return known.get(key)!;
@@ -145,7 +152,7 @@ export class VersionedMachine {
   }
 
   /**
-   * Activates a class with its initial state. On some replicas, it may have held the state of a removed machine.
+   * Activates a class with its initial state. On some replicas, it may have the state of a removed machine.
    *
    * @throws DecoraftError Like the hooks of the class.
    */
@@ -178,16 +185,19 @@ export class VersionedMachine {
 
   #instantiate(
     type: MachineClass,
-    { arguments: recorded = [] }: Pick<OperationTable, 'arguments'>,
+    { arguments: recorded = [], names }: Pick<OperationTable, 'arguments' | 'names'>,
   ): RunnableVersion {
     const known = this.#loaded.find(
       ({ instance, table }) =>
         Object.getPrototypeOf(instance) === type.prototype &&
+        JSON.stringify(table.names) === JSON.stringify(names) &&
         JSON.stringify(table.arguments ?? []) === JSON.stringify(recorded),
     );
     if (known) return known;
     const instance = constructAsRecorded(type, recorded, this.newest.instance);
-    const runnable = this.#options.connect(validateMachine(this.name, instance, this.newest.entityOptions));
+    const name = names?.at(-1) ?? this.firstName;
+    const validated = validateMachine(name, instance, this.newest.entityOptions, names?.slice(0, -1));
+    const runnable = this.#options.connect(validated);
     this.#loaded.push(runnable);
     return runnable;
   }

@@ -41,6 +41,7 @@ import type {
   TimerId,
 } from '../../../protocol/index.js';
 import { encodeStableError } from '../calls/replies.js';
+import { getFirstName } from '../machines/machine-versions.js';
 import type { PausableWork } from '../pausable.js';
 import type { Need, Shortage } from '../shortage.js';
 import type { Section } from '../snapshot/sections.js';
@@ -60,7 +61,7 @@ import type { Mailbox } from './mailboxes.js';
 import { getKind, type Letter } from './message.js';
 import { MessageState } from './message-state.js';
 import { isMet, type Resources } from './needs.js';
-import { createFilter, formatCommand, formatMachine, listMessages, shorten } from './selection.js';
+import { createFilter, formatCommand, listMessages, shorten } from './selection.js';
 
 /**
  * For each message that an entry has added, it may run this many more letters than other entries. Otherwise clients
@@ -546,7 +547,10 @@ export class Messages implements Delivery {
 
   /** Returns `machine`, or `machine/key` for an entity. */
   #formatAddress({ key, machine }: Address): string {
-    const name = formatMachine(this.#core, machine);
+    const { machines } = this.#core;
+    const known = machines.findTable(machine) ?? machines.removals.get(machine);
+    // Mailboxes keep the order of each sender by this text, so it must not change with the registered name.
+    const name = known ? getFirstName(known) : `#${machine}`;
     return key === undefined ? name : `${name}/${key}`;
   }
 }

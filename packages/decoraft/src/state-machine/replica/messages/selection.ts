@@ -31,7 +31,7 @@ export function formatCommand(core: ReplicaContext, { machine, operation }: Mess
   return `${formatMachine(core, machine)}.${command?.name ?? `#${operation}`}`;
 }
 
-export function formatMachine({ machines }: ReplicaContext, machine: MachineId): string {
+function formatMachine({ machines }: ReplicaContext, machine: MachineId): string {
   return (machines.findTable(machine) ?? machines.removals.get(machine))?.name ?? `#${machine}`;
 }
 
