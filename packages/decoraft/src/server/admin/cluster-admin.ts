@@ -154,7 +154,7 @@ export class ClusterAdmin {
     return decodeValue(await this.#callLeader(GROUP_METHOD.rollBack, encodeValue(request))) as RollbackStep[];
   }
 
-  /** Counts what {@link removeMachine} would delete in this part of a group. Has the same errors. */
+  /** Counts what {@link removeMachine} would delete in this part of a group. Throws the same errors. */
   async previewMachineRemoval(name: string): Promise<MachineContents> {
     return decodeValue(await this.#requestRemoval({ name, action: 'preview' })) as MachineContents;
   }

@@ -40,7 +40,7 @@ export function getFormerNames(machine: StateMachine): readonly string[] {
   return formerNames.get(machine) ?? [];
 }
 
-/** Gives an instance that takes the place of another one the same former names, and returns it. */
+/** Copies the former names to an instance that replaces another, and returns that instance. */
 export function copyFormerNames(from: StateMachine, to: StateMachine): StateMachine {
   const was = formerNames.get(from);
   return was ? renamed(to, { was }) : to;

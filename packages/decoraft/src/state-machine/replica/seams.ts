@@ -54,8 +54,6 @@ export interface Feature {
   sessionOpened?(session: Session): void;
   /** Called when an ended session has released everything that it held. */
   sessionRemoved?(id: SessionId): void;
-  /** Called when a machine has lost its data. From then on, some replicas may run a build without it. */
-  machineRemoved?(machine: MachineId): void;
   /** Limits, activated versions or the events that a sink takes may have changed. */
   settingsChanged?(): void;
   /** Frees memory that the groups of a node share. Called outside of the log. */

@@ -31,6 +31,12 @@ interface SavedState {
   readonly nextRoundMs: number;
 }
 
+/** A feature that keeps state about machines. */
+interface RemovalListener {
+  /** Called when a machine has lost its data. From then on, some replicas may run a build without it. */
+  machineRemoved(machine: MachineId): void;
+}
+
 const NO_REMOVALS: SavedState = { removals: [], hidden: [], nextRoundMs: 0 };
 
 export class MachineRemovals implements Feature {
@@ -48,10 +54,12 @@ export class MachineRemovals implements Feature {
     convertForRestore: (head) => head,
   };
   readonly #core: ReplicaCore;
+  readonly #listeners: readonly RemovalListener[];
   #nextRoundMs = 0;
 
-  constructor(core: ReplicaCore) {
+  constructor(core: ReplicaCore, listeners: readonly RemovalListener[]) {
     this.#core = core;
+    this.#listeners = listeners;
   }
 
   get all(): readonly Removal[] {
@@ -130,8 +138,7 @@ export class MachineRemovals implements Feature {
   }
 
   #delete({ machine, name }: Removal): void {
-    const { effects, features, live, machines, messages, rows, subscriptions, tables, timers, upgrades } =
-      this.#core;
+    const { effects, live, machines, messages, rows, subscriptions, tables, timers, upgrades } = this.#core;
     const table = machines.activations.of(machine);
     // A part of a split group does not run the single machines.
     if (!table) return;
@@ -146,7 +153,7 @@ export class MachineRemovals implements Feature {
     messages.cancelTimersOfMachine(machine);
     messages.wakeAll();
     upgrades.history.forget(machine);
-    for (const feature of features.all) feature.machineRemoved?.(machine);
+    for (const listener of this.#listeners) listener.machineRemoved(machine);
     live.invalidateAll();
     effects.addEffects([{ kind: 'machine-removed', index: this.#core.visibleIndex }]);
   }
