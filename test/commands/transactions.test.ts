@@ -238,7 +238,7 @@ function createReplica(machine: StateMachine, options?: ReplicaOptions): Replica
   // The classes of one log differ in their hooks, and thus in whether their tables list fields.
   const table = encodeOperationTable(getOperations(machine));
   const machines = [{ machine: machineId('machine'), name: 'machine', version: 1, table }];
-  Array.from(replica.upgrades.activate({ kind: 'agree-machines', onlyFirst: false, machines }, 0));
+  Array.from(replica.upgrades.activate({ kind: 'agree-machines', onlyFirst: false, machines }, 0, 0));
   return replica;
 }
 

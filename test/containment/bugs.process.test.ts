@@ -1,5 +1,6 @@
 /** Every kind of bug in every place of user code, on three processes. CI runs each place with one of the bugs. */
 import type { Cluster } from 'decoraft/client';
+import { hasCode } from 'decoraft/internal/base';
 import { describeFault } from 'decoraft/internal/protocol';
 import { ClusterAdmin } from 'decoraft/server';
 import { afterAll, beforeAll, describe, expect, it, onTestFailed } from 'vitest';
@@ -96,10 +97,10 @@ describe('the whole table', { tags: 'long', timeout: 900_000 }, () => {
     await withCluster(async () => {
       const till = app.single(backend, 'Till').with({ consistency: 'linearizable' });
       for (let count = 0; count < 300; count++) await till.read('deep but allowed');
-      await till.add('deep but allowed');
+      for (let count = 0; count < 60; count++) await till.add('deep but allowed');
       await getError(till.add('finiteRecursion'));
       await Promise.all(cluster.nodes.map((node) => node.kill()));
-      expect(await till.count()).toBe(1);
+      expect(await till.count()).toBe(60);
     });
   });
 
@@ -162,7 +163,10 @@ const getHooked = (client: Cluster, key: string): AppClient =>
 const getFirst = (items: AsyncIterable<unknown>): Promise<unknown> => items[Symbol.asyncIterator]().next();
 
 async function getError(call: Promise<unknown>): Promise<string> {
-  const error = await call.catch((thrown: unknown) => thrown);
+  const thrown = await call.catch((reason: unknown) => reason);
+  // If a check has ended the leader's process, the client cannot know whether its first attempt was logged.
+  const hasLostAttempt = cluster.restartCount > 0 && hasCode(thrown, 'Indeterminate');
+  const error = hasLostAttempt ? (thrown as Error).cause : thrown;
   expect(String(error)).toContain('ResourceExhausted');
   return String(error);
 }

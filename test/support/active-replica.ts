@@ -4,6 +4,6 @@ import { Replica, type StateMachine } from 'decoraft/internal/state-machine';
 export class ActiveReplica extends Replica {
   override register(name: string, instance: StateMachine): void {
     super.register(name, instance);
-    Array.from(this.upgrades.activate({ ...this.upgrades.createFirstProposal(), onlyFirst: false }, 0));
+    Array.from(this.upgrades.activate({ ...this.upgrades.createFirstProposal(), onlyFirst: false }, 0, 0));
   }
 }

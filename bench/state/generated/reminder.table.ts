@@ -23,8 +23,8 @@ qry $calls($range: { prefix?: string | number | boolean | (string | number | boo
 qry $running($range: { prefix?: string | number | boolean | (string | number | boolean)[];
   startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
   number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, string, number] }[];
-  next?: string; isIncomplete?: true }
+  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, string, number,
+  number] }[]; next?: string; isIncomplete?: true }
 type RunError = { code: string; message: string; data?: unknown }
 type RunState = "running" | "completed" | "failed" | "cancelled"
 type RunStatus<void> = { state: "completed"; startedMs: number; endedMs: number; result: undefined } |

@@ -24,8 +24,8 @@ qry $calls($range: { prefix?: string | number | boolean | (string | number | boo
 qry $running($range: { prefix?: string | number | boolean | (string | number | boolean)[];
   startsWith?: string; min?: string | number | boolean | (string | number | boolean)[]; max?: string |
   number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
-  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, string, number] }[];
-  next?: string; isIncomplete?: true }
+  allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, string, number,
+  number] }[]; next?: string; isIncomplete?: true }
 type Instruction = ["sleep" | "insist" | "receive" | "print" | "loop", number] | ["sell" | "charge" |
   "chargeTwice" | "chargeCancellably" | "throw", string] | ["context" | "crash"] | ["all" | "try" |
   "sequence", Instruction[]]

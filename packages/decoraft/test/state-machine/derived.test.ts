@@ -82,7 +82,7 @@ describe('a derived field', () => {
     target.replica.register('things', target.instance);
     const { upgrades } = target.replica;
     target.replica.restore(earlier);
-    Array.from(upgrades.activate({ ...upgrades.createFirstProposal(), onlyFirst: false }, 0));
+    Array.from(upgrades.activate({ ...upgrades.createFirstProposal(), onlyFirst: false }, 0, 0));
     expect(target.instance.byOwner).toEqual(new Map([['ann', ['a']]]));
     expect(target.instance.total).toBe(1);
     expect(target.instance.cache).toBeInstanceOf(WeakMap);

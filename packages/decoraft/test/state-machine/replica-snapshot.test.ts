@@ -198,7 +198,7 @@ describe('machines, across a restore', () => {
     for (const index of [1, 2, 3, 4]) source.skip(index);
     const used = buildReplica(log);
     used.restore(source.snapshot());
-    Array.from(used.upgrades.activate({ ...used.upgrades.createFirstProposal(), onlyFirst: false }, 4));
+    Array.from(used.upgrades.activate({ ...used.upgrades.createFirstProposal(), onlyFirst: false }, 4, 0));
     const fresh = createReplica();
     for (const index of [1, 2, 3, 4]) fresh.skip(index);
     expect(used.snapshot()).toEqual(fresh.snapshot());

@@ -104,7 +104,7 @@ export class ConsoleServiceClient extends ServiceClient {
   }
 
   /**
-   * Compares the versions that the group runs with those of this node's build.
+   * Compares the releases that the group runs with those of this node's build.
    * @see {@link ConsoleService.versions}
    */
   versions(group: string): Promise<VersionList> {

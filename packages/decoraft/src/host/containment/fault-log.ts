@@ -72,7 +72,7 @@ export class FaultLog {
     const { index, key, method, stack, user } = failed;
     this.counts.set(method, (this.counts.get(method) ?? 0) + 1);
     // Without the arguments, which may be secret.
-    const fields = Object.entries({ index, key, user, stack: stack.split('\n') });
+    const fields = Object.entries({ index, key, user, stack: stack === '' ? undefined : stack.split('\n') });
     const known = Object.fromEntries(fields.filter(([, value]) => value !== undefined));
     this.#logger.logOnce(method, 'error', describeFault(method, failed), known);
   }

@@ -150,8 +150,7 @@ export class MachineUpgradeCoordinator implements Duty {
 
   waits(node: RaftNode): readonly Wait[] {
     return this.#waiting.flatMap((pending) => {
-      const { members } id = pending node.replica.machines.translateId(machineId(machine));
-      const isMigration = node.replica.machines.activations.of(id)?.activated.version !== version;
+      const { members } = pending;
       const subject = describePending(pending, node);
       if (members.length > 0) {
         return {
@@ -341,7 +340,7 @@ export class MachineUpgradeCoordinator implements Duty {
 }
 
 function describePending({ machine, release, version }: PendingUpgrade, { replica }: RaftNode): string {
-  const id = machineId(machine);
+  const id = replica.machines.translateId(machineId(machine));
   // Decoraft's own rules have versions, but no releases.
   if (isSystemMachine(id)) return `version ${version} of machine ${machine}`;
   const hasActiveNumber = replica.machines.activations.of(id)?.release === release;

@@ -15,6 +15,7 @@ import {
   isOperatorCommand,
   isWorkflow,
   machineId,
+  type MachineId,
   type OperationId,
   OPERATOR_MACHINE,
   OPERATOR_NAME,
@@ -69,7 +70,7 @@ export class OperatorCalls implements Feature {
    * @throws DecoraftError `NotFound`; `InvalidArgument` if the value cannot be edited; `Moved`.
    */
   readValue(path: readonly string[]): EditableValue | undefined {
-    const hasKey = this.#core.machines.inspect(machineId(path[0] ?? ''))?.entities !== undefined;
+    const hasKey = this.#core.machines.inspect(this.#findId(path[0] ?? ''))?.entities !== undefined;
     if (path.length < (hasKey ? 3 : 2)) return undefined;
     const { instances, key, openSlot } = this.#findTarget(path);
     const { json, type } = openSlot(instances.read(key));
@@ -98,7 +99,7 @@ export class OperatorCalls implements Feature {
     this.#authorize(call, checkAccess);
     const { machines } = this.#core;
     const [name, id] = this.#readArguments(call) as CallArguments;
-    const machine = machineId(name);
+    const machine = this.#findId(name);
     const operation = machines.find(machine)?.newest.operations.get(id);
     if (!operation || !isOperatorCommand(name, operation)) return undefined;
     const isActive = machines.activations.of(machine)?.operations.get(id)?.internal === true;
@@ -122,7 +123,7 @@ export class OperatorCalls implements Feature {
   #resolveInternal(call: Call) {
     const { codec, dispatcher } = this.#core;
     const [name, operation, args] = this.#readArguments(call) as CallArguments;
-    const given = { machine: machineId(name), operation, args: codec.encode(args) };
+    const given = { machine: this.#findId(name), operation, args: codec.encode(args) };
     const bound = dispatcher.resolve('cmd', given);
     if (!isOperatorCommand(bound.machine.name, bound.operation)) {
       const message = `${bound.where} is not an internal command of your machines; call a public command directly`;
@@ -167,7 +168,7 @@ export class OperatorCalls implements Feature {
   /** Finds the existing instance that a path names. Runs none of its code. */
   #findTarget([name = '', ...rest]: readonly string[]) {
     const { machines } = this.#core;
-    const id = machineId(name);
+    const id = this.#findId(name);
     const activated = machines.activations.of(id);
     if (!activated) throw new DecoraftError('NotFound', `the group runs no machine ${name}; check the name`);
     const { active: machine } = machines.find(id)!;
@@ -188,6 +189,12 @@ export class OperatorCalls implements Feature {
     const where = [key === undefined ? name : `${name}[${JSON.stringify(key)}]`, ...rest].join('.');
     const openSlot = ({ instance }: RegisteredMachine) => new ValueSlot(instance, state, rest, where);
     return { machine, instances, key, where, openSlot };
+  }
+
+  /** These calls are logged with their names, so only the names that the group has activated may count. */
+  #findId(name: string): MachineId {
+    const hash = machineId(name);
+    return this.#core.machines.activations.ofName(hash)?.activated.machine ?? hash;
   }
 
   #readArguments(call: Call): readonly unknown[] {

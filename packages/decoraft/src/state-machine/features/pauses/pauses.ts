@@ -104,6 +104,13 @@ export class Pauses implements Feature {
     if (before.some((machine) => !this.#paused.has(machine))) this.#core.messages.wakeResumed();
   }
 
+  /** Ends the pause of a removed machine, so that its messages become dead letters instead of waiting for ever. */
+  machineRemoved(machine: MachineId): void {
+    if (!this.#paused.delete(machine)) return;
+    this.adopt({ ...this.#order, machines: this.#order.machines.filter((id) => id !== machine) });
+    this.#core.messages.wakeResumed();
+  }
+
   /** @returns The encoded {@link names}. */
   #apply({ isPaused, machine: name }: PauseProposal): Uint8Array {
     const selected = this.#select(name);

@@ -11,6 +11,7 @@ import {
 import { toPrefixRange } from '../../../rows/index.js';
 import { entities, getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
+import { copyFormerNames, getFormerNames } from '../../api/renamed.js';
 import type { CommandMethod } from '../../replica/calls/operation.js';
 import type { CommandExecution, CommandPosition } from '../../replica/calls/running-command.js';
 import { toErrorOutcome } from '../../replica/entry-result.js';
@@ -43,9 +44,10 @@ export function cloneMachine(
   type = original.constructor as new () => StateMachine,
 ): StateMachine {
   const options = getEntityOptions(original);
-  return options
+  const clone = options
     ? entities(type, options)
     : constructAsRecorded(type, getArguments(original).encoded, original);
+  return copyFormerNames(original, clone);
 }
 
 /**
@@ -187,7 +189,12 @@ export class Shadow {
       ?.load();
     if (!type)
       throw new DecoraftError('NotFound', `this build has no release ${release} of ${name}; see releases/`);
-    const chosen = validateMachine(name, cloneMachine(original, type), entityOptions);
+    const chosen = validateMachine(
+      name,
+      cloneMachine(original, type),
+      entityOptions,
+      getFormerNames(original),
+    );
     return { ...definition, version: chosen.version, table: encodeOperationTable(chosen.table) };
   }
 

@@ -124,10 +124,9 @@ export class MachineRegistry {
 
   /** See `VersionedMachine.select`. */
   select(table: ActivatedOperations): RunnableVersion {
-    const { machine, name } = table.activated;
     const selected = this.#machines.get(table.activated.machine)?.select(table);
     if (selected) return selected;
-    const message = `the log contains release ${table.release} of machine ${name}, but this build does not register it    throw createUnregisteredError(table);
+    throw createUnregisteredError(table);
   }
 
   isRemoved(id: MachineId): boolean {
