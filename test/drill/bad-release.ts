@@ -39,6 +39,7 @@ Object.assign(process.env, {
   DECORAFT_SECRET: secret,
   TSX_TSCONFIG_PATH: project.path('tsconfig.json'),
 });
+let lastShellStartMs = 0;
 const nodes = new Map<string, NodeProcess>();
 const admin = new ClusterAdmin({ addresses, secret, timeoutMs: 10 * timeoutMs });
 
@@ -95,6 +96,7 @@ async function forAllAccounts(work: (account: number) => Promise<void>): Promise
 }
 
 async function shell(line: string): Promise<string> {
+  lastShellStartMs = performance.now();
   const { stdout } = await promisify(exec)(
     line.replace('npx decoraft', 'node node_modules/@decoraft/cli/dist/main.js'),
     { cwd: project.root, maxBuffer: 2 ** 28 },
@@ -130,10 +132,7 @@ async function deploy(release: number): Promise<void> {
     if (release > 1) await node.whenReady();
   }
   for (const node of nodes.values()) await node.whenReady();
-  await until(`release ${release} is active`, async () => {
-    const { view } = await admin.survey();
-    return view.machines.some((machine) => machine.name === 'accounts' && machine.release === release);
-  });
+  await until(`release ${release} is active`, () => runsRelease(admin, release));
   report(`Release ${release} is active.`);
 }
 
@@ -148,9 +147,27 @@ async function causeDamage(load: Load): Promise<void> {
   report('The group has split, and every account has had a deposit under release 2.');
 }
 
+/** Reports the time from the start of the command line to a deposit that has run on release 1. */
+async function measureRollback(load: Load): Promise<void> {
+  const groups = ['main', ...(await admin.getPlacement()).groups.map(({ name }) => name)];
+  const awaitSwitch = async (group: string): Promise<void> => {
+    const own = new ClusterAdmin({ addresses, group, secret });
+    await until(`${group} is rolled back`, () => runsRelease(own, 1)).finally(() => own.close());
+  };
+  await Promise.all(groups.map(awaitSwitch));
+  await load.deposit(0);
+  const tookMs = Math.round(performance.now() - lastShellStartMs);
+  report(`All ${groups.length} groups run release 1, ${tookMs} ms after the start of the command.`);
+}
+
+async function runsRelease(group: ClusterAdmin, release: number): Promise<boolean> {
+  const { view } = await group.survey();
+  return view.machines.some((machine) => machine.name === 'accounts' && machine.release === release);
+}
+
 async function followPage(load: Load): Promise<void> {
   const damaged = accounts.filter((account) => getAmount(account) % 300 === 150);
-  await followStep(1);
+  await Promise.all([followStep(1), measureRollback(load)]);
   const listed = (await followStep(2)).match(/^accounts\/.*/gm);
   deepStrictEqual(listed, damaged.map((account) => `accounts/${account}`).toSorted());
   load.isRepairing = true;
