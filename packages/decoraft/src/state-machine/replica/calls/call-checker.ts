@@ -144,10 +144,13 @@ export class CallChecker {
       throw new DecoraftError('Unimplemented', `machine ${machine} has no operation with id ${id}`);
     const name = { kind: operation.kind, target: machines.find(machine)!.name, method: operation.name };
     const caller = checkAccess(own.roles.get(id), name, readArguments);
-    if (!machines.getInstances(machine).keys) return caller;
+    const { keys } = machines.getInstances(machine);
     // The newest class may have wider roles only because it guards its keys, which the active class still decides.
+    // After a rollback, the wider roles may be the very mistake.
+    if (!keys && !machines.activations.of(machine)?.activated.rollback?.withdrawn.length) return caller;
     const { active } = machines.find(machine)!;
     if (active !== own && active.roles.has(id)) checkAccess(active.roles.get(id), name, readArguments);
+    if (!keys) return caller;
     // The active class decides, because it runs the call: `EntityIndexes` checks the query of an index.
     if (!isIndex(active.operations.get(id) ?? operation)) features.guard?.admit(call, caller, readArguments);
     return caller;
