@@ -1,5 +1,5 @@
 import { DecoraftError } from '../base/index.js';
-import { decodeTimestampedProposal, isChildGroup } from '../protocol/index.js';
+import { decodeTimestampedProposal, isChildGroup, type MachineId } from '../protocol/index.js';
 import { toActivatedOperations } from '../state-machine/index.js';
 import type { Chain } from './history.js';
 
@@ -29,14 +29,20 @@ export async function findSwitch(chains: readonly Chain[], wanted: MachineReleas
 
 /** Returns Infinity if the chain has no such switch up to `limitMs`. */
 async function scan(chain: Chain, { machine, release }: MachineRelease, limitMs: number): Promise<number> {
+  // The machine may have received its name only after the switch.
+  const switchTimes = new Map<MachineId, number>();
   for await (const entries of chain.entries(chain.starts[0].index + 1, chain.end.index)) {
     for (const { data, kind } of entries) {
       if (kind !== 'normal' || data.length === 0) continue;
       const { proposal, time } = decodeTimestampedProposal(data);
       if (time > limitMs) return Infinity;
       if (proposal.kind !== 'agree-machines') continue;
-      const definition = proposal.machines.find(({ name }) => name === machine);
-      if (definition && toActivatedOperations(definition).release === release) return time;
+      for (const definition of proposal.machines) {
+        const { machine: id } = definition;
+        const { name, names = [name], release: own } = toActivatedOperations(definition);
+        if (own === release && !switchTimes.has(id)) switchTimes.set(id, time);
+        if (names.includes(machine) && switchTimes.has(id)) return switchTimes.get(id)!;
+      }
     }
   }
   return Infinity;
