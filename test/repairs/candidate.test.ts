@@ -130,6 +130,16 @@ describe('a candidate', () => {
     expect(await bank.find(1)).toEqual([]);
   });
 
+  it('does not bring back the data of a removed machine that has started again', async () => {
+    const bank = new Bank();
+    for (const key of ['ada', 'bob']) bank.run('deposit', key, 10);
+    bank.log.append({ kind: 'remove-machine', name: 'accounts' });
+    bank.log.append({ kind: 'reuse-machine', name: 'accounts' });
+    bank.log.activate(1);
+    bank.run('deposit', 'ada', 3);
+    expect(await bank.find(1)).toMatchObject([{ key: 'ada', state: { candidate: { cents: 3 } } }]);
+  });
+
   it('reports other results, and does not repair a single machine', async () => {
     const bank = new Bank();
     bank.run('deposit', 'ada', 5);

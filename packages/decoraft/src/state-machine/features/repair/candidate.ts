@@ -95,6 +95,8 @@ interface Tracked extends Address {
   part: EntityReplica;
   /** Whether the key exists in that part. */
   exists: boolean;
+  /** The `Removal.count` of the machine when the copy was made. */
+  readonly removalCount: number;
   /** Whether the history lacks a change of the key. */
   hasGap: boolean;
   /** The last entry at which the timers of the copy were checked. */
@@ -235,7 +237,7 @@ export class Candidate {
    */
   *compare(actual: EntityReplica, keys?: ReadonlySet<string>): Iterable<KeyDifference | undefined> {
     for (const name of keys ?? this.#tracked.keys()) {
-      const tracked = this.#tracked.get(name);
+      const tracked = this.#findCurrent(actual, name);
       if (tracked?.part === actual && holds(actual, tracked)) yield this.#compareKey(actual, tracked);
     }
   }
@@ -262,12 +264,19 @@ export class Candidate {
     return this.machines.has(address.machine) ? this.#tracked.get(this.#getName(address)) : undefined;
   }
 
+  /** Ignores a copy from before a removal of its machine: any release would have lost that data. */
+  #findCurrent(actual: EntityReplica, name: string): Tracked | undefined {
+    const tracked = this.#tracked.get(name);
+    if (!tracked || !this.#options.releases) return tracked;
+    return tracked.removalCount === countRemovals(actual, tracked.machine) ? tracked : undefined;
+  }
+
   /** Copies a key at its first use. Returns `undefined` for a key that is not followed. */
   #track(actual: EntityReplica, address: Address): Tracked | undefined {
     const { key, machine } = address;
     if (!this.machines.has(machine) || !holds(actual, address)) return undefined;
     const name = this.#getName(address);
-    const known = this.#tracked.get(name);
+    const known = this.#findCurrent(actual, name);
     if (known || this.#options.keys?.has(name) === false || !isValidKey(key)) return known;
     this.#assertNotOlder(actual, machine);
     this.#shadow.copy(actual, address);
@@ -276,6 +285,7 @@ export class Candidate {
       key,
       part: actual,
       exists: exists(actual, address),
+      removalCount: countRemovals(actual, machine),
       hasGap: false,
       index: 0,
       keepsTimers: false,
@@ -432,6 +442,10 @@ function holds({ features, machines }: EntityReplica, { key, machine }: Address)
   return (
     ownership.isReady && !!machines.activations.of(machine) && (key === undefined || ownership.holds(key))
   );
+}
+
+function countRemovals({ machines }: EntityReplica, machine: MachineId): number {
+  return machines.removals.get(machine)?.count ?? 0;
 }
 
 function exists({ machines }: EntityReplica, { key, machine }: Address): boolean {
