@@ -85,6 +85,22 @@ it('an order that was on its way at the time of the backup does not resume a res
   expect(part.replica.pauses.names).toEqual([]);
 });
 
+it('a part does not resume a paused machine on the way to its removal', () => {
+  const root = new GroupLog();
+  const part = root.startSplit();
+  root.finishSplit(part);
+  root.append({ kind: 'pause', isPaused: true, machine: 'rooms' });
+  root.deliver(part);
+  root.append({ kind: 'remove-machine', name: 'rooms' });
+  const { features, pauses } = part.replica;
+  while (pauses.pausable.includes('rooms')) {
+    expect(pauses.names).toEqual(['rooms']);
+    root.deliver(part, 'state', 1);
+  }
+  root.deliver(part);
+  expect(features.pausedMachines.size).toBe(0);
+});
+
 it('a paused workflow calls no service, also on the next leader, and a call in flight is not repeated', async () => {
   const gateway = new Gateway();
   const machines = () => ({ halls: entities(Hall), purchases: entities(Purchase) });

@@ -55,11 +55,14 @@ export class MachineRemovals implements Feature {
   };
   readonly #core: ReplicaCore;
   readonly #listeners: readonly RemovalListener[];
+  readonly #pauses: RemovalListener;
   #nextRoundMs = 0;
 
-  constructor(core: ReplicaCore, listeners: readonly RemovalListener[]) {
+  /** @param pauses Only called in the root, whose order ends the pause in the parts of a split group. */
+  constructor(core: ReplicaCore, listeners: readonly RemovalListener[], pauses: RemovalListener) {
     this.#core = core;
     this.#listeners = listeners;
+    this.#pauses = pauses;
   }
 
   get all(): readonly Removal[] {
@@ -123,6 +126,8 @@ export class MachineRemovals implements Feature {
     machines.removals.set(machine, removal);
     this.#delete(removal);
     features.settingsChanged();
+    // Last, because a part would run the paused work if the end of the pause arrived before the removal.
+    this.#pauses.machineRemoved(machine);
   }
 
   #reuse(name: string): void {
