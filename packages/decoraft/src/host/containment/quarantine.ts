@@ -97,7 +97,7 @@ export class Quarantine {
     // A process may also have ended for another reason, such as `kill -9`.
     const isCertain = cause !== 'crash' || failed.index !== undefined || this.isRepeat(failed);
     this.#culprits.add(getCulprit(failed), failed, hasEndedProcess && isCertain ? WEIGHT_OF_CRASH : 1);
-    // Otherwise honest calls that need more than the short limit would keep it in force for ever.
+    // Otherwise honest calls that need more than the short limit would keep it in force forever.
     if (cause !== 'stack' && !failed.hadShortLimit) this.#methods.add(getLimitScope(failed), failed);
     if (user === undefined) this.#clients.add(getClient(failed, failed.session), failed);
     if (hasEndedProcess && cause === 'time') this.#crashes.add(method, failed);

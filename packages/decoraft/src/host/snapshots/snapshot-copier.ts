@@ -58,7 +58,7 @@ export class SnapshotCopier {
    * Resolves when the log has the snapshot. Rejects when the signal aborts.
    *
    * @param what Describes the wait, for operators.
-   * @param minIndex Earlier snapshots are of no use.
+   * @param minIndex Earlier snapshots are ignored.
    * @throws DecoraftError `DiskFailed`; `ClusterMismatch` if this node was removed.
    */
   async copy(what: string, minIndex = 0): Promise<SnapshotOffer['header']['message']> {

@@ -104,7 +104,7 @@ export class Pauses implements Feature {
     if (before.some((machine) => !this.#paused.has(machine))) this.#core.messages.wakeResumed();
   }
 
-  /** Ends the pause of a removed machine, so that its messages become dead letters instead of waiting for ever. */
+  /** Ends the pause of a removed machine, so that its messages become dead letters instead of waiting forever. */
   machineRemoved(machine: MachineId): void {
     if (!this.#paused.delete(machine)) return;
     this.adopt({ ...this.#order, machines: this.#order.machines.filter((id) => id !== machine) });

@@ -150,7 +150,7 @@ export class QueryRunner {
       if (machine.instance.restore) views.settle(machine.id);
       rebuildDerived(machine);
     });
-    // The reads of these results refer to the replaced objects. Those of an entity only refer to its key.
+    // Live queries of a single machine watch the replaced objects. For an entity, they only watch its key.
     if (machine.key === undefined) live.find(machine.id)?.invalidateAll();
   }
 }

@@ -109,10 +109,9 @@ export function createMissingCodeError(table: ActivatedOperations, newest: Regis
 }
 
 /** Returns the error of a build that lacks a machine of its group. `data.unrunnable` names the machine. */
-export function createUnregisteredError({ activated, name, names }: ActivatedOperations): DecoraftError {
-  const { version } = activated;
+export function createUnregisteredError({ name, names, release }: ActivatedOperations): DecoraftError {
   const was = JSON.stringify(names ?? name);
-  const found = `the log contains machine ${name} at version ${version}`;
+  const found = `the log contains release ${release} of machine ${name}`;
   const problem = `${found}, but this build does not register it`;
   const remedies =
     `. If its name has changed, register it as \`renamed(machine, { was: ${was} })\`. ` +
