@@ -1,7 +1,9 @@
 /** Removes one machine and renames another, with real releases, three processes and the command line. */
+import { spawnSync } from 'node:child_process';
 import { rmSync } from 'node:fs';
+import { pathToFileURL } from 'node:url';
 import { connect } from 'decoraft/client';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { freePeers, NodeProcess, until } from '../support/node-process.js';
 import { call } from '../swarm/feature.js';
 import { Project } from './project.js';
@@ -16,7 +18,7 @@ const MACHINES = 'till: new Till(), stalls: entities(Stall)';
 
 const PROGRAM = `import { entities, renamed, startNode } from 'decoraft/server';
 import { Stall, Till } from './generated/operations.js';
-const [id, dataDir, peers = '{}'] = process.argv.slice(2);
+const [id, dataDir, peers = '{}'] = process.argv[4]?.startsWith('{') ? process.argv.slice(2) : [];
 await startNode({ id, dataDir, peers: JSON.parse(peers), machines: { ${MACHINES} } });`;
 
 it(
@@ -47,6 +49,8 @@ it(
     const deploy = (ids: string, program: string) =>
       Promise.all(Array.from(ids, async (id) => (await launch(id, program)).whenReady()));
 
+    vi.stubEnv('DECORAFT_BACKUP', pathToFileURL(project.path('backup')).href);
+    onTestFinished(() => void vi.unstubAllEnvs());
     await project.decoraft('release');
     const first = await project.bundle('node.ts', 'first');
     project.replace('node.ts', MACHINES, "desk: renamed(new Till(), { was: 'till' })");
@@ -75,6 +79,16 @@ it(
     expect(await sell('desk')).toBe(4);
     expect(nodes.get('c')?.output).toContain('copying the state of another member');
     expect(nodes.get('a')?.output).not.toContain('copying');
+    const verify = [
+      'node_modules/@decoraft/cli/dist/main.js',
+      'backups',
+      'backup',
+      '--verify',
+      '--app',
+      second,
+    ];
+    const { status, stderr } = spawnSync(process.execPath, verify, { cwd: project.root, encoding: 'utf8' });
+    expect(status, stderr).toBe(0);
     expect(await decoraft('remove-machine stalls --reuse')).toContain('starts without data');
   },
 );

@@ -15,6 +15,8 @@ import { waitFor } from './members.js';
 /** The groups of a cluster switch at different moments of one rolling update. */
 const DEPLOYMENT_MS = 600_000;
 
+const SEE_RELEASES = '`decoraft status` lists the machines with their releases.';
+
 interface GroupStep extends RollbackStep {
   readonly group: string;
 }
@@ -30,6 +32,7 @@ export const rollbackCommand = defineClusterCommand({
       .option('--to <release>', 'The number of another release that the named machines have run recently.')
       .addOption(new Option('--undo', 'Return to the newest release.').conflicts('to'))
       .option('--force', 'Confirms the change.'),
+  nextSteps: { NotFound: SEE_RELEASES, InvalidArgument: SEE_RELEASES },
   async run(invocation) {
     const request = parseRequest(invocation);
     const found: GroupStep[] = [];
@@ -82,8 +85,7 @@ async function plan(admin: ClusterAdmin, request: RollbackRequest): Promise<read
 /** Leaves out the groups that the last deployment has not changed. Throws unless all other steps are possible. */
 function selectSteps(found: readonly GroupStep[], { machines, to }: RollbackRequest): readonly GroupStep[] {
   const unknown = machines?.find((name) => !found.some(({ machine }) => machine === name));
-  if (unknown !== undefined)
-    throw new DecoraftError('NotFound', `no group runs a machine ${unknown}; \`decoraft status\` lists them`);
+  if (unknown !== undefined) throw new DecoraftError('NotFound', `no group runs a machine ${unknown}`);
   if (found.length === 0) {
     const noSwitch = 'no machine has switched to another release yet; to go back, start the previous build';
     throw new DecoraftError('NotFound', to === 'newest' ? 'no machine is rolled back' : noSwitch);

@@ -14,6 +14,8 @@ export interface BackupSource {
     readonly clusterId: string;
     readonly appliedIndex: number;
     readonly appliedTimeMs: number;
+    /** A snapshot must follow this entry, because later builds may be unable to replay the earlier ones. */
+    readonly retiredIndex: number;
     /** The registered disks of the members. A new cluster registers them just after its first election. */
     readonly disks: readonly number[];
   };

@@ -299,10 +299,12 @@ export class Uploader {
     chain.costBytes += getCost(segment);
   }
 
-  #isSnapshotDue({ costBytes, needsOldKey, snapshot, timeMs }: Chain): boolean {
-    const { clock, snapshotIntervalMs } = this.#options;
+  #isSnapshotDue({ costBytes, index, needsOldKey, snapshot, timeMs }: Chain): boolean {
+    const { clock, snapshotIntervalMs, source } = this.#options;
     if (clock.monotonicMs() < this.#snapshotRetryAtMs) return false;
     if (!snapshot || needsOldKey || !this.#isRestorable) return true;
+    const { retiredIndex } = source.read();
+    if (snapshot.index < retiredIndex && retiredIndex <= index) return true;
     if (costBytes >= Math.max(MIN_COST_BYTES, snapshot.dataBytes)) return true;
     // Not the current time: a snapshot causes a few entries itself, so an idle group would never rest.
     return timeMs - snapshot.timeMs >= snapshotIntervalMs;

@@ -280,6 +280,7 @@ function createSource(group: string, node: RaftNode, log: NodeLog, destination: 
       clusterId: members.clusterId,
       appliedIndex: node.containment.completeIndex,
       appliedTimeMs: replica.time,
+      retiredIndex: replica.upgrades.history.retiredIndex,
       disks: listDisks(node),
     }),
     getMainDisks() {

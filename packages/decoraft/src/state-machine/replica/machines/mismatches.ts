@@ -101,24 +101,25 @@ export function createMissingCodeError(table: ActivatedOperations, newest: Regis
   const data = { changed, unrunnable: table.name };
   const ownRelease = newest.table.code?.release ?? Infinity;
   if (version !== newest.version || ownRelease >= table.release) return createMismatch(table, problem, data);
+  const missing = `release ${table.release} of machine ${table.name}`;
   const message =
-    `the log contains release ${table.release} of machine ${table.name} ${problem}, and this build ends at release ` +
+    `the log contains ${missing} ${problem}, and this build ends at release ` +
     `${ownRelease}; to go back, run \`npx decoraft rollback --force\` while other nodes have the newer build, and ` +
     'then start this node again. If no majority is running, first start the build that the group last ran';
-  return new DecoraftError('SchemaMismatch', message, { data: { ...data, code: table.code?.id } });
+  return new DecoraftError('SchemaMismatch', message, { data: { ...data, missing, code: table.code?.id } });
 }
 
 /** Returns the error of a build that lacks a machine of its group. `data.unrunnable` names the machine. */
 export function createUnregisteredError({ name, names, release }: ActivatedOperations): DecoraftError {
   const was = JSON.stringify(names ?? name);
-  const found = `the log contains release ${release} of machine ${name}`;
-  const problem = `${found}, but this build does not register it`;
+  const missing = `release ${release} of machine ${name}`;
+  const problem = `the log contains ${missing}, but this build does not register it`;
   const remedies =
     `. If its name has changed, register it as \`renamed(machine, { was: ${was} })\`. ` +
     `To delete the machine with its data, run \`npx decoraft remove-machine ${name}\` while a majority ` +
     'runs such a build, and then start this node again';
   const message = `${problem}; start a build that does${name.startsWith('decoraft.') ? '' : remedies}`;
-  return new DecoraftError('SchemaMismatch', message, { data: { unrunnable: name } });
+  return new DecoraftError('SchemaMismatch', message, { data: { missing, unrunnable: name } });
 }
 
 export function createMismatch(

@@ -23,13 +23,23 @@ export interface DeployedRelease {
 export class ReleaseHistory {
   readonly section: Section = {
     name: 'releases',
-    save: () => (this.#releases.length > 0 ? { head: encodeReleases(this.#releases) } : undefined),
+    save: () => {
+      if (this.#releases.length === 0 && this.retiredIndex === 0) return undefined;
+      return { head: writeReleases(new ByteWriter().u53(this.retiredIndex), this.#releases).finish() };
+    },
     decode: (data) => {
-      const releases = data ? decodeReleases(data.head) : [];
-      return () => (this.#releases = releases);
+      const reader = data && new ByteReader(data.head);
+      const retiredIndex = reader?.u53() ?? 0;
+      const releases = reader ? readReleases(reader) : [];
+      return () => {
+        this.retiredIndex = retiredIndex;
+        this.#releases = releases;
+      };
     },
     convertForRestore: (head) => head,
   };
+  /** The last rollback or removal of a machine. The next build may lack the code of the entries before it. */
+  retiredIndex = 0;
   #releases: readonly DeployedRelease[] = [];
 
   /** The oldest first. Empty until the machine's second release. The last is active, unless it was rolled back. */
@@ -37,7 +47,9 @@ export class ReleaseHistory {
     return this.#releases.filter(({ table }) => table.activated.machine === machine);
   }
 
-  forget(machine: MachineId): void {
+  /** Must be called when the entry at `index` removes a machine. */
+  forget(machine: MachineId, index: number): void {
+    this.retiredIndex = index;
     this.#releases = this.#releases.filter(({ table }) => table.activated.machine !== machine);
   }
 
@@ -66,14 +78,13 @@ export function isWithdrawn(
   return withdrawn.some(({ id, release }) => id === code?.id && release === code.release);
 }
 
-function encodeReleases(releases: readonly DeployedRelease[]): Uint8Array {
-  const writer = new ByteWriter().u32(releases.length);
+function writeReleases(writer: ByteWriter, releases: readonly DeployedRelease[]): ByteWriter {
+  writer.u32(releases.length);
   for (const { table, timeMs } of releases) writeMachineDefinition(writer.f64(timeMs), table.activated);
-  return writer.finish();
+  return writer;
 }
 
-function decodeReleases(bytes: Uint8Array): readonly DeployedRelease[] {
-  const reader = new ByteReader(bytes);
+function readReleases(reader: ByteReader): readonly DeployedRelease[] {
   return readMany(reader, () => ({
     timeMs: reader.f64(),
     table: toActivatedOperations(readMachineDefinition(reader)),

@@ -106,6 +106,7 @@ export class Upgrades {
       effects.addNotices(subscriptions.endMismatched(before));
       const after = this.#machines.activations.of(before.activated.machine)!;
       if (!proposal.replaces) this.history.add(before, after, timeMs);
+      else if (after.release < before.release) this.history.retiredIndex = index;
     }
     features.settingsChanged();
   }
