@@ -79,15 +79,9 @@ it(
     expect(await sell('desk')).toBe(4);
     expect(nodes.get('c')?.output).toContain('copying the state of another member');
     expect(nodes.get('a')?.output).not.toContain('copying');
-    const verify = [
-      'node_modules/@decoraft/cli/dist/main.js',
-      'backups',
-      'backup',
-      '--verify',
-      '--app',
-      second,
-    ];
-    const { status, stderr } = spawnSync(process.execPath, verify, { cwd: project.root, encoding: 'utf8' });
+    const line = `restore backup --to restored --id a --address ${addresses[0]} --app`;
+    const restore = ['node_modules/@decoraft/cli/dist/main.js', ...line.split(' '), second];
+    const { status, stderr } = spawnSync(process.execPath, restore, { cwd: project.root, encoding: 'utf8' });
     expect(status, stderr).toBe(0);
     expect(await decoraft('remove-machine stalls --reuse')).toContain('starts without data');
   },
