@@ -1,8 +1,10 @@
 /**
- * `npm run drill:bad-release -- [--accounts 100000]`: three processes under load receive a release that
- * rounds wrongly for one account in 300, and split while it runs. Then the commands of
+ * `npm run drill:bad-release -- [--accounts 100000]`: three processes with a split group receive a release
+ * that rounds wrongly for one account in 300, under load. Then the commands of
  * `docs/operations/bad-release.md` run, word for word. No call may fail, and every balance must equal a
  * model.
+ *
+ * `--split-late` splits while the bad release runs. Each replay then repeats that split, which takes minutes.
  * `--timeout` is the time limit of a call, in seconds: raise it on a computer that has other work.
  */
 import { deepStrictEqual, match, ok } from 'node:assert';
@@ -23,7 +25,11 @@ const BUSY = 150;
 const CALLS_PER_PASS = 500;
 
 const { values } = parseArgs({
-  options: { accounts: { type: 'string', default: '100000' }, timeout: { type: 'string', default: '10' } },
+  options: {
+    accounts: { type: 'string', default: '100000' },
+    timeout: { type: 'string', default: '10' },
+    'split-late': { type: 'boolean' },
+  },
 });
 const accounts = Array.from({ length: Number(values.accounts) }, (_, at) => at);
 ok(accounts.length > BUSY, `--accounts must be above ${BUSY}`);
@@ -137,14 +143,20 @@ async function deploy(release: number): Promise<void> {
 }
 
 async function causeDamage(load: Load): Promise<void> {
+  if (!values['split-late']) await split();
   await forAllAccounts((account) => load.deposit(account));
   project.replace(SOURCE, FEES[0], FEES[1]);
   await shell('npx decoraft release');
   await deploy(2);
-  await Promise.all([admin.startSplit('accounts'), forAllAccounts((account) => load.deposit(account))]);
+  await Promise.all([values['split-late'] && split(), forAllAccounts((account) => load.deposit(account))]);
+  report('Every account has had a deposit under release 2.');
+}
+
+async function split(): Promise<void> {
+  await admin.startSplit('accounts');
   const isSplit = async () => (await admin.getPlacement()).groups.every(({ split }) => split?.isDone);
   await until('the split has finished', () => pause(500).then(isSplit), LIMIT_MS);
-  report('The group has split, and every account has had a deposit under release 2.');
+  report('The group has split.');
 }
 
 /** Reports the time from the start of the command line to a deposit that has run on release 1. */
