@@ -139,6 +139,7 @@ async function deploy(release: number): Promise<void> {
   }
   for (const node of nodes.values()) await node.whenReady();
   await until(`release ${release} is active`, () => runsRelease(admin, release));
+  await awaitRelease(release);
   report(`Release ${release} is active.`);
 }
 
@@ -161,15 +162,22 @@ async function split(): Promise<void> {
 
 /** Reports the time from the start of the command line to a deposit that has run on release 1. */
 async function measureRollback(load: Load): Promise<void> {
+  await awaitRelease(1);
+  await load.deposit(0);
+  const tookMs = Math.round(performance.now() - lastShellStartMs);
+  report(`All groups run release 1, ${tookMs} ms after the start of the command.`);
+}
+
+/** The parts of a split group switch after their root. */
+async function awaitRelease(release: number): Promise<void> {
   const groups = ['main', ...(await admin.getPlacement()).groups.map(({ name }) => name)];
   const awaitSwitch = async (group: string): Promise<void> => {
     const own = new ClusterAdmin({ addresses, group, secret });
-    await until(`${group} is rolled back`, () => runsRelease(own, 1)).finally(() => own.close());
+    await until(`${group} runs release ${release}`, () => runsRelease(own, release)).finally(() =>
+      own.close(),
+    );
   };
   await Promise.all(groups.map(awaitSwitch));
-  await load.deposit(0);
-  const tookMs = Math.round(performance.now() - lastShellStartMs);
-  report(`All ${groups.length} groups run release 1, ${tookMs} ms after the start of the command.`);
 }
 
 async function runsRelease(group: ClusterAdmin, release: number): Promise<boolean> {
