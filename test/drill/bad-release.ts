@@ -144,16 +144,19 @@ async function deploy(release: number): Promise<void> {
 }
 
 async function causeDamage(load: Load): Promise<void> {
-  if (!values['split-late']) await split();
+  if (!values['split-late']) await splitGroup();
   await forAllAccounts((account) => load.deposit(account));
   project.replace(SOURCE, FEES[0], FEES[1]);
   await shell('npx decoraft release');
   await deploy(2);
-  await Promise.all([values['split-late'] && split(), forAllAccounts((account) => load.deposit(account))]);
+  await Promise.all([
+    values['split-late'] && splitGroup(),
+    forAllAccounts((account) => load.deposit(account)),
+  ]);
   report('Every account has had a deposit under release 2.');
 }
 
-async function split(): Promise<void> {
+async function splitGroup(): Promise<void> {
   await admin.startSplit('accounts');
   const isSplit = async () => (await admin.getPlacement()).groups.every(({ split }) => split?.isDone);
   await until('the split has finished', () => pause(500).then(isSplit), LIMIT_MS);
