@@ -234,7 +234,7 @@ export class ConsoleService extends RpcService {
         running: activations.of(id)?.release,
         waiting: release,
         blockedBy: members.map(getNodeName),
-        rolledBackFrom: activations.of(id)?.activated.rollback?.withdrawn.at(-1)?.release,
+        rolledBackFrom: activations.of(id)?.rolledBackFrom,
       };
     });
     return {

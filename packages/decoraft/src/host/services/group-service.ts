@@ -223,11 +223,11 @@ export class GroupService implements Service {
       appliedIndex: node.replica.appliedIndex,
       lastIndex,
       members: listMembers(node.members, configuration),
-      machines: node.replica.machines.activations.listed.map(({ machine, name, rollback, version }) => ({
+      machines: node.replica.machines.activations.listed.map(({ machine, name, version }) => ({
         name,
         version,
         release: node.replica.machines.activations.of(machine)!.release,
-        rolledBackFrom: rollback?.withdrawn.at(-1)?.release,
+        rolledBackFrom: node.replica.machines.activations.of(machine)!.rolledBackFrom,
       })),
       removedMachines: node.replica.removals.all
         .filter(({ isReusable }) => !isReusable)

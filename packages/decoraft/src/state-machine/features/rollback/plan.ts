@@ -64,7 +64,7 @@ function selectMachines(all: readonly Machine[], { machines, to }: RollbackReque
     if (unknown === undefined) return all.filter(({ active }) => machines.includes(active.name));
     throw new DecoraftError('NotFound', `the group runs no machine ${unknown}; it has ${names.join(', ')}`);
   }
-  if (to === 'newest') return all.filter(({ active }) => active.activated.rollback?.withdrawn.length);
+  if (to === 'newest') return all.filter(({ active }) => active.rolledBackFrom);
   const lastMs = Math.max(...all.map(({ deployedAtMs }) => deployedAtMs));
   return all.filter(({ deployedAtMs, releases }) => releases.length > 0 && deployedAtMs === lastMs);
 }

@@ -147,7 +147,7 @@ export class CallChecker {
     const { keys } = machines.getInstances(machine);
     // The newest class may have wider roles only because it guards its keys, which the active class still decides.
     // After a rollback, the wider roles may be the very mistake.
-    if (!keys && !machines.activations.of(machine)?.activated.rollback?.withdrawn.length) return caller;
+    if (!keys && !machines.activations.of(machine)?.rolledBackFrom) return caller;
     const { active } = machines.find(machine)!;
     if (active !== own && active.roles.has(id)) checkAccess(active.roles.get(id), name, readArguments);
     if (!keys) return caller;

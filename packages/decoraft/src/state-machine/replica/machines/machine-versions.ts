@@ -21,6 +21,8 @@ export interface ActivatedOperations
   readonly behaviour: number;
   /** See `Code.release`. */
   readonly release: number;
+  /** The newest release, while an operator has rolled it back. */
+  readonly rolledBackFrom: number | undefined;
 }
 
 /** @throws DecoraftError `SchemaMismatch` if this build cannot read the table. */
@@ -32,6 +34,7 @@ export function toActivatedOperations(activated: MachineDefinition): ActivatedOp
     activated,
     behaviour,
     release: table.code?.release ?? 1,
+    rolledBackFrom: activated.rollback?.withdrawn.at(-1)?.release,
     name: activated.name,
     operations: indexOperations(table),
   };

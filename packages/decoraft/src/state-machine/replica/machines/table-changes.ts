@@ -47,7 +47,7 @@ export function describeUpgrade(
  */
 export function canWaitForUse(activated: ActivatedOperations, own: RegisteredMachine): boolean {
   // A correction must end a rollback, even if it has the code that already runs.
-  if (activated.activated.rollback?.withdrawn.length) return false;
+  if (activated.rolledBackFrom) return false;
   if (activated.fields?.join() !== own.table.fields?.join()) return false;
   const added = findChangedParts(own.table.code?.fingerprint, activated.code?.fingerprint);
   if (added.some((part) => part.startsWith(INDEX_PART))) return false;
