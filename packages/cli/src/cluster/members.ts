@@ -159,6 +159,22 @@ export async function waitFor(
   }
 }
 
+/** Like {@link waitFor}, until each member that follows a leader has a change, and a snapshot after it. */
+export async function waitUntilSaved(
+  admin: ClusterAdmin,
+  invocation: Invocation,
+  what: string,
+  hasChange: (info: GroupInfo) => boolean,
+): Promise<void> {
+  const isSaved = (info: GroupInfo): boolean => hasChange(info) && info.isSwitchSaved;
+  await waitFor(
+    admin,
+    invocation,
+    what,
+    (view, { nodes }) => isSaved(view) && nodes.every(({ info }) => !info?.leader || isSaved(info)),
+  );
+}
+
 type Status = ReturnType<typeof toStatus>;
 
 function toStatus({ nodes, view }: ClusterSurvey) {

@@ -4,7 +4,7 @@ import { getRootGroup, type GroupInfo, isChildGroup, type MachineContents } from
 import { UsageError } from '../command.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
 import { listGroups, qualify, useAdmin } from './groups.js';
-import { waitFor } from './members.js';
+import { waitUntilSaved } from './members.js';
 
 /** A group, or a part of a split group, that runs the machine or has removed it. */
 interface Holder extends MachineContents {
@@ -77,16 +77,10 @@ async function reuse(invocation: Invocation, name: string, holders: readonly Hol
 
 /** Waits until each running member has a snapshot after the removal, from which the next build starts. */
 async function awaitMembers(invocation: Invocation, name: string, holders: readonly Holder[]): Promise<void> {
-  const isSaved = (info: GroupInfo): boolean => hasRemoved(info, name) && info.isSwitchSaved;
   for (const { group } of holders) {
     const what = `the members of ${group} to save the removal; keep the build until then`;
     await useAdmin(invocation, group, (admin) =>
-      waitFor(
-        admin,
-        invocation,
-        what,
-        (view, { nodes }) => isSaved(view) && nodes.every(({ info }) => !info?.leader || isSaved(info)),
-      ),
+      waitUntilSaved(admin, invocation, what, (info) => hasRemoved(info, name)),
     );
   }
 }

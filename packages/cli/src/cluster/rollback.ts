@@ -10,7 +10,7 @@ import type { ClusterAdmin } from 'decoraft/server';
 import { EXIT, UsageError } from '../command.js';
 import { defineClusterCommand, type Invocation } from './cluster-command.js';
 import { listGroups, listRoots, qualify, visit } from './groups.js';
-import { waitFor } from './members.js';
+import { waitUntilSaved } from './members.js';
 
 /** The groups of a cluster switch at different moments of one rolling update. */
 const DEPLOYMENT_MS = 600_000;
@@ -106,15 +106,12 @@ async function awaitMembers(
   invocation: Invocation,
   steps: readonly GroupStep[],
 ): Promise<void> {
-  const isReady = ({ isSwitchSaved, machines }: GroupInfo): boolean =>
-    isSwitchSaved &&
+  const hasSwitched = ({ machines }: GroupInfo): boolean =>
     machines.every(({ name, release }) =>
       steps.every(({ machine, to }) => machine !== name || to === release),
     );
   const what = 'all members to save the switch, which the leader has made; see `decoraft status`';
-  await waitFor(admin, invocation, what, (_view, { nodes }) =>
-    nodes.every(({ info }) => !info?.leader || isReady(info)),
-  );
+  await waitUntilSaved(admin, invocation, what, hasSwitched);
 }
 
 function describeStep({ deployedAtMs, from, group, machine, notes, to }: GroupStep): readonly string[] {
