@@ -43,7 +43,7 @@ export class Purchase extends Workflow {
   /** @throws {SeatTaken | Declined} */
   // decoraft-allow deferred-command-public: users buy, and the hall gives away
   @workflow *run(event: string, seat: string, card: string): Steps<number> {
-    const hall = this.call(Hall, 'halls', event);
+    const hall = this.asSystem.call(Hall, 'halls', event);
     const total = yield* hall.reserve(seat);
     try {
       yield* this.service<Gateway>('gateway').charge(total, card);
@@ -74,7 +74,7 @@ export class Script extends Workflow {
     return results;
   }
 
-  @signal note(text: string): string {
+  @signal({ beforeStart: true }) note(text: string): string {
     if (text === '') throw new Error('the note is empty');
     return text;
   }
@@ -88,9 +88,9 @@ export class Script extends Workflow {
       case 'receive':
         return yield* this.receive(this.note, { timeoutMs: value });
       case 'print':
-        return (yield* this.call(Hall, 'halls', 'main').print(value)).length;
+        return (yield* this.asSystem.call(Hall, 'halls', 'main').print(value)).length;
       case 'sell':
-        return yield* this.call(Hall, 'halls', value).sell('A1');
+        return yield* this.asSystem.call(Hall, 'halls', value).sell('A1');
       case 'charge':
         return yield* this.service<Gateway>('gateway').charge(1, value);
       case 'chargeTwice':

@@ -6,13 +6,17 @@ import { TABLE } from './booking.table.js';
 
 export const Booking: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '87634db469aa',
+    id: 'b1cdfbdd536a',
     release: 1,
     fingerprint: {
+      'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
+      'command $stop': '33ea8a78f520',
       'command cancel': '33ea8a78f520',
+      'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
       'command start': '373958ea1966',
+      'command terminate': '33ea8a78f520',
       hooks: 'd08928d98354',
       'index $calls': '33602bca03ec',
       'index $running': '33602bca03ec',

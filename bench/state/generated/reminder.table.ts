@@ -6,15 +6,21 @@ export const TABLE = `
 machine Reminder
 cmd start(dueMs: number): void
 qry status(): RunStatus<void> | undefined
+qry args(): [number] | undefined
 cmd cancel(): boolean
+cmd terminate(): boolean
+cmd manage(action: "pause" | "resume" | "upgrade" | "restart" | "abort", options?: { step?: number;
+  isDryRun?: boolean; ignoresArguments?: boolean }): void
 cmd resolveStep(step: number, action: "retry" | "fail" | "complete" | "reject", outcome?: unknown): void
 qry byState($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
   min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
   number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
   limit: number }): { items: { entity: string; key: [RunState, number] }[]; next?: string;
   isIncomplete?: true }
-internal cmd $resume(uuid?: string, step?: number, kind?: "value" | "error" | "failure",
-  data?: Uint8Array): void
+internal cmd $resume(ticket?: { uuid: string; step?: number; child?: { parent: string; seed: string } },
+  kind?: "value" | "error" | "failure" | "refused" | "unusable", data?: Uint8Array): void
+internal cmd $advance(): void
+internal cmd $stop(parentUuid: string, how: "cancel" | "terminate"): void
 qry $calls($range: { prefix?: string | number | boolean | (string | number | boolean)[]; startsWith?: string;
   min?: string | number | boolean | (string | number | boolean)[]; max?: string | number | boolean | (string |
   number | boolean)[]; after?: string; through?: string; reverse?: boolean; allowIncomplete?: boolean;
@@ -26,8 +32,9 @@ qry $running($range: { prefix?: string | number | boolean | (string | number | b
   allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, string, number,
   number] }[]; next?: string; isIncomplete?: true }
 type RunError = { code: string; message: string; data?: unknown }
-type RunState = "running" | "completed" | "failed" | "cancelled"
+type RunState = "running" | "paused" | "completed" | "failed" | "cancelled" | "terminated"
 type RunStatus<void> = { state: "completed"; startedMs: number; endedMs: number; result: undefined } |
-  { state: "failed" | "cancelled"; startedMs: number; endedMs: number; error: RunError } | { state: "running";
-  startedMs: number; step: string }
+  { state: "failed" | "cancelled" | "terminated"; startedMs: number; endedMs: number; error: RunError } |
+  { state: "paused"; startedMs: number; reason: string } | { state: "running"; startedMs: number;
+  step: string }
 `;

@@ -1,5 +1,5 @@
 /** Reads a workflow as the machine that it is at run time: `run` becomes the command `start`. */
-import { RESUME } from 'decoraft/internal/protocol';
+import { ADVANCE, RESUME, STOP } from 'decoraft/internal/protocol';
 import { type ClassDeclaration, type ClassMemberTypes, Node, ts, type Type } from 'ts-morph';
 import type { DecoratorName, MemberModel, WorkflowModel } from '../model.js';
 import { type ClassChain, getMemberName, type PublicMember } from './class-chain.js';
@@ -8,10 +8,15 @@ import type { Locate } from './positions.js';
 /** The further operations of `Workflow`. Its declarations have their types, but not their decorators. */
 const INHERITED: ReadonlyMap<string, DecoratorName> = new Map([
   ['status', 'qry'],
+  ['args', 'qry'],
   ['cancel', 'cmd'],
+  ['terminate', 'cmd'],
+  ['manage', 'cmd'],
   ['resolveStep', 'cmd'],
   ['byState', 'index'],
   [RESUME, 'cmd'],
+  [ADVANCE, 'cmd'],
+  [STOP, 'cmd'],
   ['$calls', 'index'],
   ['$running', 'index'],
 ]);
@@ -48,6 +53,8 @@ const isRun = ({ decorators, node }: PublicMember): boolean =>
 
 const isSignal = ({ decorators }: PublicMember): boolean => decorators[0]?.alias === 'signal';
 
+const isQuery = ({ decorators }: PublicMember): boolean => decorators[0]?.name === 'qry';
+
 export function readWorkflowMembers(
   declaration: ClassDeclaration,
   own: readonly PublicMember[],
@@ -77,7 +84,7 @@ export function readWorkflowMembers(
     traits: traits.filter((trait) => trait !== 'generator'),
     result: { kind: 'keyword', name: 'void' },
   };
-  return [start, ...own.filter(isSignal).map(read), ...inherited];
+  return [start, ...own.filter((member) => isSignal(member) || isQuery(member)).map(read), ...inherited];
 }
 
 export function readWorkflow(
@@ -88,8 +95,10 @@ export function readWorkflow(
 ): WorkflowModel {
   const members = classes.flatMap((each) => each.getMembers());
   const foreign = new Set([
-    ...own.filter((member) => !isRun(member) && !isSignal(member)).map(({ node }) => node),
-    ...members.filter(isFieldOrReserved),
+    ...own
+      .filter((member) => !isRun(member) && !isSignal(member) && !isQuery(member))
+      .map(({ node }) => node),
+    ...members.filter(isReserved),
   ]);
   if (!own.some(isRun))
     return {
@@ -104,9 +113,9 @@ export function readWorkflow(
   };
 }
 
-function isFieldOrReserved(node: ClassMemberTypes): boolean {
+function isReserved(node: ClassMemberTypes): boolean {
   if (Node.isStaticable(node) && node.isStatic()) return false;
-  return Node.isPropertyDeclaration(node) || RESERVED.has(getMemberName(node));
+  return RESERVED.has(getMemberName(node));
 }
 
 /** Finds steps without `yield*`, which would silently do nothing. */
@@ -118,7 +127,9 @@ function findUnusedSteps(member: ClassMemberTypes): readonly Node[] {
 
 /** Also accepts a list of steps. */
 function isSteps(type: Type): boolean {
-  const [yielded] = (type.getArrayElementType() ?? type).getTypeArguments();
+  const item = type.getArrayElementType() ?? type;
+  if (item.getSymbol()?.getName() === 'CallStep') return true;
+  const [yielded] = item.getTypeArguments();
   return yielded?.getUnionTypes().some((option) => option.getSymbol()?.getName() === 'Fork') === true;
 }
 

@@ -6,15 +6,19 @@ import { TABLE } from './errand.table.js';
 
 export const Errand: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '4fb194625025',
+    id: 'e87c09dfa231',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
+      'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
+      'command $stop': '33ea8a78f520',
       'command cancel': '33ea8a78f520',
       'command finish': '6fcc36a4a9d7',
+      'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
       'command start': 'd39bd3c4365d',
+      'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',
       'index $running': '33602bca03ec',

@@ -24,7 +24,7 @@ export const Hall: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../shop.machine.ts': '901988ee',
+    '../shop.machine.ts': '44d72443',
   },
 });
 export type Hall = Source;

@@ -35,10 +35,19 @@ export class PurchaseClient extends WorkflowClient {
   }
 
   /**
-   * Makes the current or next `sleep`, `receive` or cancellable service call throw `Cancelled`, once. The workflow can
-   * then compensate. Other calls are never interrupted, so a run that reaches no such step ends as usual.
+   * Returns the arguments of the run, such as the amount that an approver decides on; `undefined` without a run.
+   * @see {@link Purchase.args}
+   */
+  args(): Promise<[event: string, seat: string, card: string] | undefined> {
+    return this.query('args', []);
+  }
+
+  /**
+   * Makes the current or next wait, child run, query or cancellable service call throw `Cancelled`, once. Unless the
+   * workflow catches that, its undos run. Other calls are never interrupted, so a run that reaches no such step ends
+   * as usual. A paused run reacts when it continues.
    *
-   * @returns Whether the run was running.
+   * @returns False if the run had ended, or has not started.
    * @see {@link Purchase.cancel}
    */
   cancel(): Promise<boolean> {
@@ -46,10 +55,47 @@ export class PurchaseClient extends WorkflowClient {
   }
 
   /**
-   * Lets an operator end or retry a pending step, such as a service call that keeps failing.
+   * Ends the run and its children at once. No `catch` and no undo runs, and calls in flight may still have their
+   * effects. The caller needs the secret, or the role `backend`.
+   *
+   * @returns False if the run had ended, or has not started.
+   * @see {@link Purchase.terminate}
+   */
+  terminate(): Promise<boolean> {
+    return this.command('terminate', []);
+  }
+
+  /**
+   * Lets an operator repair a run. `decoraft runs` and the console call this.
+   *
+   * - `pause` stops the code and the service calls. Replies and signals are still recorded.
+   * - `resume` continues, and tries the steps again that have paused the run.
+   * - `upgrade` moves the run to the active release, whose code must replay the journal. A run that a bug has paused
+   *   then continues.
+   * - `restart` does the same, but first discards `options.step` and all later steps, also in a run that has ended.
+   *   They run again with new idempotency keys, and their undos do not run.
+   * - `abort` abandons the code, and fails the run after its undos. During an undo, it skips that one.
+   *
+   * @param options `isDryRun` only checks the action. `ignoresArguments` accepts code that would have passed other
+   *   arguments to a recorded step.
+   * @throws DecoraftError `CommandRejected` with the code `run-not-started`, `run-ended`, `replay-failed`,
+   *   `no-such-step`, `cannot-restart` or `step-in-doubt`. The run is unchanged then.
+   * @see {@link Purchase.manage}
+   */
+  manage(
+    action: 'pause' | 'resume' | 'upgrade' | 'restart' | 'abort',
+    options?: { step?: number; isDryRun?: boolean; ignoresArguments?: boolean },
+  ): Promise<void> {
+    return this.command('manage', [action, options]);
+  }
+
+  /**
+   * Lets an operator end or retry a pending step, such as a service call that keeps failing. A run that this step
+   * has paused then continues.
    *
    * @param step The number of the step, from 0, as the console shows it.
-   * @param action `fail` makes a step of any kind throw `Indeterminate`. The other actions are only for a service call.
+   * @param action `fail` makes a step of any kind throw `Indeterminate`. The other actions are only for a service call,
+   *   or for a step that has paused the run.
    *   `retry` ends the pause before its next attempt. `complete` and `reject` record an outcome that you have looked up
    *   in the outside system.
    * @param outcome For `complete`, the result of the step, whose type is not checked. For `reject`, the `code` of the
@@ -66,9 +112,10 @@ export class PurchaseClient extends WorkflowClient {
   }
 
   /** The queries as live queries: the current value, then each change. */
-  get live(): LiveQueries<PurchaseClient, 'status'> {
+  get live(): LiveQueries<PurchaseClient, 'status' | 'args'> {
     return this.liveQueries({
       status: 'session',
+      args: 'session',
     });
   }
 }

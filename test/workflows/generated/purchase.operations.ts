@@ -6,14 +6,18 @@ import { TABLE } from './purchase.table.js';
 
 export const Purchase: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'a34e7a62c35a',
+    id: 'b91d8b5bbeb8',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',
+      'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
+      'command $stop': '33ea8a78f520',
       'command cancel': '33ea8a78f520',
+      'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
-      'command start': '1481fd22e8ac',
+      'command start': '4653b4c61249',
+      'command terminate': '33ea8a78f520',
       hooks: 'e4cf1f66329f',
       'index $calls': '33602bca03ec',
       'index $running': '33602bca03ec',
@@ -21,7 +25,7 @@ export const Purchase: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../shop.machine.ts': '901988ee',
+    '../shop.machine.ts': '44d72443',
   },
 });
 export type Purchase = Source;

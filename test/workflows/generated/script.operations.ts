@@ -6,15 +6,19 @@ import { TABLE } from './script.table.js';
 
 export const Script: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '57cc24eeb1ee',
+    id: 'd42a0fa0976e',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
+      'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
+      'command $stop': '33ea8a78f520',
       'command cancel': '33ea8a78f520',
+      'command manage': '33ea8a78f520',
       'command note': '3bb80e5299ab',
       'command resolveStep': '33ea8a78f520',
-      'command start': 'a1dc795fea0f',
+      'command start': '94a2ff01f9f0',
+      'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',
       'index $running': '33602bca03ec',
@@ -22,7 +26,7 @@ export const Script: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../shop.machine.ts': '901988ee',
+    '../shop.machine.ts': '44d72443',
   },
 });
 export type Script = Source;

@@ -6,14 +6,18 @@ import { TABLE } from './checkout.table.js';
 
 export const Checkout: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '62c23d016570',
+    id: '379ed9d09b25',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',
+      'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
+      'command $stop': '33ea8a78f520',
       'command cancel': '33ea8a78f520',
+      'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
       'command start': '0abc6262ac91',
+      'command terminate': '33ea8a78f520',
       hooks: 'e4cf1f66329f',
       'index $calls': '33602bca03ec',
       'index $running': '33602bca03ec',

@@ -1,5 +1,5 @@
 import { DecoraftError, getErrorMessage, hasCode } from '../base/index.js';
-import { fromRunError, type RunStatus } from '../protocol/index.js';
+import { type EndStatus, fromRunError, hasEnded, type RunStatus } from '../protocol/index.js';
 import type { Cluster } from './cluster.js';
 import type { CallOptions } from './connection/options.js';
 import type { MachineCall } from './connection/group-call.js';
@@ -7,7 +7,6 @@ import { describeCall, MachineClient } from './machine-client.js';
 
 type ResultOf<Status> = Status extends { readonly result: infer Result } ? Result : never;
 type RunResult<Client extends WorkflowClient> = ResultOf<Awaited<ReturnType<Client['status']>>>;
-type EndStatus = Exclude<RunStatus, { readonly state: 'running' }>;
 
 /** The base class of the generated clients of workflows. `entities(…).get(id)` returns the client of one run. */
 export abstract class WorkflowClient extends MachineClient {
@@ -21,7 +20,7 @@ export abstract class WorkflowClient extends MachineClient {
   };
 
   /**
-   * Waits for the end of the run, through lost connections and elections, and returns its result. Only the option
+   * Waits for the end of the run, through lost connections, elections and pauses, and returns its result. Only the option
    * `signal` limits the wait. Ending the wait does not end the run.
    *
    * @throws DecoraftError `CommandRejected` with the error of the workflow in `data`, or `Cancelled` after `cancel()`.
@@ -66,7 +65,7 @@ async function followRun(
 ): Promise<EndStatus | undefined> {
   try {
     const statuses = cluster.live(statusCall, options) as AsyncIterable<RunStatus | undefined>;
-    for await (const status of statuses) if (status?.state !== 'running') return status;
+    for await (const status of statuses) if (!status || hasEnded(status)) return status;
   } catch (thrown) {
     // These two errors only end the live query. If they were passed on, the caller could conclude that the run was
     // refused or cancelled, although it continues.

@@ -6,12 +6,9 @@ import { assertInvariant, keyToBytes } from '../base/index.js';
 import { type MachineId, type RunError, type RunState, type RunStatus, toJson } from '../protocol/index.js';
 import { decodeValue } from '../rpc/index.js';
 import {
-  CANCELLATION,
-  findStuckMs,
-  getDueMs,
+  getStuckMs,
   isPending,
   type Journal,
-  type PendingStep,
   type RegisteredMachine,
   type Replica,
   type Step,
@@ -48,9 +45,11 @@ const RUNS = 'runs';
 const TABS: Readonly<Record<Tab, string>> = {
   running: 'Running',
   stuck: 'Stuck',
+  paused: 'Paused',
   completed: 'Completed',
   failed: 'Failed',
   cancelled: 'Cancelled',
+  terminated: 'Terminated',
 };
 const TONES: Readonly<Record<string, DashboardTone>> = {
   completed: 'good',
@@ -222,6 +221,7 @@ function summarizeRun({ status, stuckMs }: Journal, nowMs: number) {
       durationMs: nowMs - startedMs,
       step: status.step,
     };
+  if (state === 'paused') return { state, startedMs, durationMs: nowMs - startedMs, error: status.reason };
   const outcome = state === 'completed' ? { result: status.result } : { error: formatError(status.error) };
   return { state, startedMs, durationMs: status.endedMs - startedMs, ...outcome };
 }
@@ -230,7 +230,7 @@ function summarizeRun({ status, stuckMs }: Journal, nowMs: number) {
 function showRun(id: string, journal: Journal, { after = '-1', limit, nowMs }: DashboardRequest): Page {
   const { args, order, principal, release, status, steps } = journal;
   const run = summarizeRun(journal, nowMs);
-  const isCancelled = order.includes(CANCELLATION);
+  const isCancelled = order.includes('cancel');
   const remaining = [...steps.entries()].filter(([number]) => number > Number(after));
   const rows = remaining.slice(0, limit).map(([number, step]) => ({
     key: `${number}`,
@@ -255,7 +255,7 @@ function showRun(id: string, journal: Journal, { after = '-1', limit, nowMs }: D
       { title: 'Started by', value: principal?.id },
       { title: 'Release', value: release },
       // The arguments are one line of JSON. The type `data` would indent them, and push the timeline off the screen.
-      { title: 'Arguments', value: toJson(decode(args)) },
+      { title: 'Arguments', value: toJson(args) },
       { ...RESULT, value: 'result' in status ? status.result : undefined },
       { ...ERROR, value: 'error' in status ? formatError(status.error) : undefined },
     ],
@@ -272,7 +272,7 @@ function createCancelAction(id: string): Action {
 /** Returns the values for the {@link STEP_COLUMNS}. */
 function summarizeStep(status: RunStatus, number: number, step: Step, nowMs: number) {
   // A run that has failed at its limits may leave steps pending. Their duration ends with the run.
-  const untilMs = status.state === 'running' ? nowMs : status.endedMs;
+  const untilMs = 'endedMs' in status ? status.endedMs : nowMs;
   const { failures, lastFailure } = getAttempts(step);
   const { error, result } = readOutcome(step);
   return {
@@ -292,7 +292,7 @@ function showStep(id: string, { status, steps }: Journal, number: number, nowMs:
   const { durationMs, failures, state } = summarizeStep(status, number, step, nowMs);
   const { error, result } = readOutcome(step);
   const call = isPending(step) && step.kind === 'service' ? step.call : undefined;
-  const dueMs = isPending(step) ? getDueMs(step) : Infinity;
+  const dueMs = isPending(step) ? (step.dueMs ?? Infinity) : Infinity;
   return {
     actions: listStepActions(id, status, number, step),
     facts: [
@@ -304,7 +304,7 @@ function showStep(id: string, { status, steps }: Journal, number: number, nowMs:
       { ...FAILURES, value: failures },
       { title: call ? 'Next attempt' : 'Due', type: 'time', value: dueMs === Infinity ? undefined : dueMs },
       { title: 'Last failure', type: 'error', value: getAttempts(step).lastFailure },
-      { title: 'Idempotency key', value: call?.idempotencyKey },
+      { title: 'Idempotency key', value: step.idempotencyKey },
       { title: 'Arguments', type: 'data', value: call && decode(call.args) },
       { ...RESULT, value: result },
       { ...ERROR, value: error },
@@ -324,13 +324,13 @@ function listStepActions(id: string, status: RunStatus, number: number, step: St
 }
 
 function getStepState(step: Step, nowMs: number): string {
-  if (!isPending(step)) return step.error === undefined ? 'completed' : 'failed';
+  if (!isPending(step)) return step.outcome?.kind === 'value' ? 'completed' : 'failed';
   if (isStuck(step, nowMs)) return 'stuck';
   return getAttempts(step).failures ? 'retrying' : 'pending';
 }
 
-function isStuck(step: PendingStep, nowMs: number): boolean {
-  return findStuckMs([step]) <= nowMs;
+function isStuck(step: Step, nowMs: number): boolean {
+  return getStuckMs(step) <= nowMs;
 }
 
 /** Returns the failed attempts of a service step. Steps of other kinds have none. */
@@ -340,9 +340,9 @@ function getAttempts(step: Step): { readonly failures?: number; readonly lastFai
 
 /** Returns the result of a step, or the text of its error. A pending step has neither. */
 function readOutcome(step: Step): { readonly result?: unknown; readonly error?: string } {
-  if (isPending(step)) return {};
-  if (step.error === undefined) return { result: decode(step.value) };
-  return { error: formatError(decode(step.error) as RunError) };
+  if (!step.outcome) return {};
+  if (step.outcome.kind === 'value') return { result: decode(step.outcome.data) };
+  return { error: formatError(decode(step.outcome.data) as RunError) };
 }
 
 function decode(encoded: string): unknown {

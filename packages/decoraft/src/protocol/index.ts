@@ -268,15 +268,21 @@ export type { RepairProposal, RepairResponse, RepairResult, RepairStatus, RowRep
 export * from './indexes.js';
 export * from './pages.js';
 export {
+  ADVANCE,
+  type EndStatus,
   fromRunError,
+  hasEnded,
   isEngineIndex,
   isRejected,
   isWorkflow,
   type Rejection,
   RESUME,
+  type RunAction,
+  type RunActionOptions,
   type RunError,
   type RunState,
   type RunStatus,
+  STOP,
 } from './workflows.js';
 export {
   type CallDecision,

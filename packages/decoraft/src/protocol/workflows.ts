@@ -5,7 +5,22 @@ import type { StableError } from './messages.js';
 /** The internal command of every workflow that receives the outcomes of its steps. */
 export const RESUME = '$resume';
 
-export type RunState = 'running' | 'completed' | 'failed' | 'cancelled';
+/** The internal command of every workflow that runs its code. */
+export const ADVANCE = '$advance';
+
+/** The internal command of every workflow with which a parent stops its child. */
+export const STOP = '$stop';
+
+export type RunState = 'running' | 'paused' | 'completed' | 'failed' | 'cancelled' | 'terminated';
+
+/** The arguments of `Workflow.manage`. */
+export type RunAction = 'pause' | 'resume' | 'upgrade' | 'restart' | 'abort';
+
+export interface RunActionOptions {
+  readonly step?: number | undefined;
+  readonly isDryRun?: boolean | undefined;
+  readonly ignoresArguments?: boolean | undefined;
+}
 
 /** The parts of the `DecoraftError` that has ended a run. */
 export interface RunError {
@@ -24,17 +39,29 @@ export type RunStatus<Result = unknown> =
       readonly step: string;
     }
   | {
+      /** The run has not ended, but waits for an operator, usually because of a bug. */
+      readonly state: 'paused';
+      readonly startedMs: number;
+      readonly reason: string;
+    }
+  | {
       readonly state: 'completed';
       readonly startedMs: number;
       readonly endedMs: number;
       readonly result: Result;
     }
   | {
-      readonly state: 'failed' | 'cancelled';
+      readonly state: 'failed' | 'cancelled' | 'terminated';
       readonly startedMs: number;
       readonly endedMs: number;
       readonly error: RunError;
     };
+
+export type EndStatus = Extract<RunStatus, { readonly endedMs: number }>;
+
+export function hasEnded(status: RunStatus): status is EndStatus {
+  return 'endedMs' in status;
+}
 
 /** An error of the class `Declared`, as a workflow or a client receives it. */
 export type Rejection<Declared> = DecoraftError & {

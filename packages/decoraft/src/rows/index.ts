@@ -25,6 +25,7 @@ export {
   decodeKey,
   encodeKey,
   type KeyKind,
+  hashString,
   type KeySpace,
   mayBeShortened,
   toRowRange,

@@ -178,7 +178,7 @@ function encodeStart(text: string): RowKey {
  * Returns 128 bits of SHA-256. Users choose these strings: with a weaker hash, one of them could construct a string
  * that an index takes for that of another user.
  */
-function hashString(text: string): string {
+export function hashString(text: string): string {
   // JSON keeps lone surrogates apart. UTF-8 would replace them all by U+FFFD.
   const digest = sha256(new TextEncoder().encode(JSON.stringify(text)));
   return bytesToHex(digest.subarray(0, 16));

@@ -6,14 +6,18 @@ import { TABLE } from './faulty-flow.table.js';
 
 export const FaultyFlow: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '192ecb6dee9e',
+    id: '59f3ddf9f5f6',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
+      'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
+      'command $stop': '33ea8a78f520',
       'command cancel': '33ea8a78f520',
+      'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
       'command start': '5871dabba0ef',
+      'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',
       'index $running': '33602bca03ec',

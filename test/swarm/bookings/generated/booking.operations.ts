@@ -6,15 +6,19 @@ import { TABLE } from './booking.table.js';
 
 export const Booking: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'b7d9eb678969',
+    id: '6786c80d5e72',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
+      'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
+      'command $stop': '33ea8a78f520',
       'command cancel': '33ea8a78f520',
+      'command manage': '33ea8a78f520',
       'command pay': '6fcc36a4a9d7',
       'command resolveStep': '33ea8a78f520',
       'command start': '7c1a8bde0330',
+      'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',
       'index $running': '33602bca03ec',

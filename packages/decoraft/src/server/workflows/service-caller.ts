@@ -18,7 +18,7 @@ import { encodeValue } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import { isFinalError } from '../../service/index.js';
 import {
-  asReadyStep,
+  findReadyCall,
   checkReplySize,
   getUser,
   type Replica,
@@ -58,6 +58,7 @@ interface Attempt {
   readonly runUuid: string;
   readonly stepNumber: number;
   readonly call: ServiceCall;
+  readonly idempotencyKey: string;
   /** The starter of the run. `undefined` without authentication. */
   readonly principal: Principal | undefined;
   /** The user whose share of the slots this attempt takes. `undefined` if the starter has no quotas. */
@@ -174,12 +175,21 @@ export class ServiceCaller {
     if (!journal?.readyCall) return;
     const user = getUser(journal.principal);
     for (const [stepNumber, step] of journal.steps.entries()) {
-      const call = asReadyStep(step)?.call;
-      if (!call || this.#inFlight.has(call.idempotencyKey)) continue;
+      const call = findReadyCall(step);
+      if (!call || this.#inFlight.has(`${journal.uuid} ${stepNumber}`)) continue;
       if (!this.#getSlots(call.service).checkRoomFor(user)) continue;
       // The service receives a copy of the principal, so that it cannot change the replicated state.
       const principal = journal.principal && copyPrincipal(journal.principal);
-      void this.#perform({ machine, runId, runUuid: journal.uuid, stepNumber, call, principal, user });
+      void this.#perform({
+        machine,
+        runId,
+        runUuid: journal.uuid,
+        stepNumber,
+        call,
+        idempotencyKey: step.idempotencyKey ?? '',
+        principal,
+        user,
+      });
     }
   }
 
@@ -195,12 +205,12 @@ export class ServiceCaller {
   async #perform(attempt: Attempt): Promise<void> {
     const { call, machine, runId, user } = attempt;
     const slots = this.#getSlots(call.service);
-    this.#inFlight.add(call.idempotencyKey);
+    this.#inFlight.add(`${attempt.runUuid} ${attempt.stepNumber}`);
     slots.take(user);
     const reply = await this.#call(attempt);
     await this.#logReply(attempt, reply);
     slots.release(user);
-    this.#inFlight.delete(call.idempotencyKey);
+    this.#inFlight.delete(`${attempt.runUuid} ${attempt.stepNumber}`);
     this.#needsScan ||= slots.isScanWorthwhile;
     // The run may have a ready step that was skipped while this attempt was in flight.
     this.noteChange(machine, runId);
@@ -220,13 +230,16 @@ export class ServiceCaller {
         this.#options.logger.log('warn', `an attempt of the step ${name} failed: ${reason}`, details);
       }
       // Shortening the message may have split a surrogate pair. A round trip through UTF-8 replaces the lone half.
-      return { kind: 'failure', data: encodeValue(Buffer.from(reason).toString()) };
+      return {
+        kind: 'failure',
+        data: encodeValue({ code: 'Unavailable', message: Buffer.from(reason).toString() }),
+      };
     }
   }
 
   /** Returns the service's result, or an error that ends the step. Rejects with an error that needs another attempt. */
-  async #callForOutcome({ call, principal = ANONYMOUS }: Attempt): Promise<StepReply> {
-    const { args, idempotencyKey, method, service, timeoutMs } = call;
+  async #callForOutcome({ call, idempotencyKey, principal = ANONYMOUS }: Attempt): Promise<StepReply> {
+    const { args, method, service, timeoutMs } = call;
     try {
       const data = await this.#options.server.callLocally({
         service,
@@ -290,7 +303,7 @@ export class ServiceCaller {
 function createProposal(attempt: Attempt, { data, kind }: StepReply): ServiceReplyProposal {
   const { machine, runId, runUuid, stepNumber } = attempt;
   // The first argument of any call of an entity is its key.
-  const args = encodeValue([runId, runUuid, stepNumber, kind, data]);
+  const args = encodeValue([runId, { uuid: runUuid, step: stepNumber }, kind, data]);
   return { kind: 'service-reply', call: { machine, operation: operationId(RESUME), args } };
 }
 

@@ -92,7 +92,9 @@ export interface RequestedTimer {
   /** The receiver of a message, see `StateMachine.send`. By default, the machine itself. */
   readonly to?: { readonly machine: string; readonly key: string | undefined; readonly firstName: string };
   /** The own command that receives the outcome of a message, after these arguments: see `Message.reply`. */
-  readonly reply?: Pick<RequestedTimer, 'args' | 'method'>;
+  readonly reply?: Pick<RequestedTimer, 'args' | 'method'> & { readonly isDeferred: boolean };
+  /** See `Message.isGuarded`. */
+  readonly isGuarded?: boolean;
   /** The principal whose accepted work this continues, in place of that of the running command. */
   readonly onBehalfOf?: LoggedPrincipal | undefined;
 }
@@ -171,8 +173,9 @@ export abstract class StateMachine {
    * - `everybody`: all users that the {@link roles} allow.
    *
    * The first two make `['*']` the default of {@link roles}. Other users receive `PermissionDenied` for commands,
-   * queries and events, and their open streams end with it. Timers, messages and the roles `admin` and `backend` are not
-   * checked. Like an edit of a command, a change takes effect when the group upgrades.
+   * queries and events, and their open streams end with it. The steps of a workflow are checked for its starter.
+   * Timers, messages and the roles `admin` and `backend` are not checked.
+   * Like an edit of a command, a change takes effect when the group upgrades.
    *
    * @example
    * ```ts

@@ -153,6 +153,12 @@ export interface Guard {
   admit(call: Omit<Call, 'args'>, caller: Principal, readArguments: () => readonly unknown[]): void;
   /** Checks the command of a client just before it runs. */
   checkCommand(instance: RegisteredMachine, name: string, caller: Principal): void;
+  /** Checks a call that the group makes for a user. No roles have been checked, and it may be internal. */
+  checkDelegated(
+    instance: RegisteredMachine,
+    method: Pick<Operation, 'kind' | 'name'>,
+    user: Principal,
+  ): void;
   /** Checks a subscription just before it begins. */
   checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void;
   /** Whether a change of the instance may end subscriptions. */

@@ -157,7 +157,10 @@ export class MachineTimerScheduler implements TimerScheduler {
       principal: position.principal,
       reply:
         request.reply &&
-        Object.assign(this.#createCall(this.#machine, this.#machine.key, request.reply), this.#address),
+        Object.assign(this.#createCall(this.#machine, this.#machine.key, request.reply), this.#address, {
+          isDeferred: request.reply.isDeferred,
+        }),
+      isGuarded: request.isGuarded,
     });
     const uncommitted = { count: this.#messages.length + 1, bytes: this.#messageBytes + message.args.length };
     const weight = this.#messageWeight + weighCall(message);

@@ -78,7 +78,8 @@ export function findSharedStack(thrown: unknown): string | undefined {
   return error && sharedStacks.get(error);
 }
 
-function findBug(thrown: unknown): Error | undefined {
+/** Returns the bug that `thrown` is or wraps. All replicas agree on whether there is one. */
+export function findBug(thrown: unknown): Error | undefined {
   try {
     let error = thrown;
     for (let left = MAX_CAUSES; left > 0 && error instanceof DecoraftError; left--) error = error.cause;

@@ -16,6 +16,7 @@ import {
 import { type Call, LIST_KEYS, type Operation, type SubscribeProposal } from '../../../protocol/index.js';
 import { getRoles } from '../../api/decorators.js';
 import { QueryCaller } from '../../api/query-context.js';
+import { AccessUndeclared } from '../../replica/calls/replies.js';
 import { CallFailed, describeRule } from '../../replica/calls/user-calls.js';
 import { parseEventPrefix } from '../../replica/events/event-keys.js';
 import type { Subscription } from '../../replica/events/topic.js';
@@ -68,6 +69,15 @@ export class EntityAccess implements Feature, Guard {
 
   checkCommand(entity: RegisteredMachine, name: string, caller: Principal): void {
     this.#check(entity, { kind: 'cmd', name }, caller);
+  }
+
+  checkDelegated(receiver: RegisteredMachine, method: Method, user: Principal): void {
+    if (getAccess(receiver.instance) || user.roles.some(isTrusted))
+      return this.#check(receiver, method, user);
+    throw new AccessUndeclared(
+      'PermissionDenied',
+      `${receiver.name} admits no users; declare \`access\` in its class, or create the step with this.asSystem`,
+    );
   }
 
   checkSubscriber(proposal: SubscribeProposal, key: string, caller: Principal): void {

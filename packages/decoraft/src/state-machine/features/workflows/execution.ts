@@ -1,277 +1,221 @@
 /**
- * Advances a run, within one command. A generator cannot be stored, so every command that affects a run starts the
- * workflow from its first line:
+ * Runs the code of a workflow as far as it can go, within one command:
  *
- * 1. The workflow receives the recorded outcomes of its steps, in their original order. That has no effects.
- * 2. Each step that the workflow then waits for begins, unless the journal has the step already.
- * 3. Each of these steps that needs no reply ends: a sleep that is due, or a wait whose signal has arrived. The
- *    workflow receives the outcome, and may request further steps, for which 2 and 3 repeat.
+ * 1. A `Playback` brings the code to the point that the journal records. That has no effects.
+ * 2. Each step that the code then waits for begins, unless the journal has the step already.
+ * 3. The code receives one outcome: a recorded reply, a signal, the end of a sleep, or a cancellation. It may
+ *    then request further steps, so 2 and 3 repeat.
  */
-import { assertInvariant, DecoraftError, type LoggedPrincipal, unreachable } from '../../../base/index.js';
-import { fromRunError, RESUME, type StableError } from '../../../protocol/index.js';
-import type { RunningCommand } from '../../replica/calls/running-command.js';
-import { JournalCodec } from './journal-codec.js';
+import { getErrorMessageWithoutCode, rethrowFault } from '../../../base/index.js';
+import type { StateMachine } from '../../api/machine.js';
+import { reportBug } from '../../state/bugs.js';
 import {
-  addPendingStep,
-  addRefusedStep,
-  CANCELLATION,
-  type Encoded,
-  type EndedStep,
+  AT_LIMIT,
   endStep,
-  getDueMs,
-  getEndedStep,
   getLimitUsage,
-  isPending,
-  type Journal,
-  MAX_BYTES,
-  MAX_STEPS,
-  type PendingCommandStep,
-  type PendingServiceStep,
-  type PendingStep,
+  getStep,
+  type Pause,
+  RUN_PART,
+  type RunEvent,
   type Step,
-  type StepHeader,
   type StepOutcome,
+  USAGE,
 } from './journal.js';
-import { type AwaitedStep, type Completion, Replay } from './replay.js';
-import {
-  type CommandRequest,
-  getStepName,
-  isCancellable,
-  type ServiceRequest,
-  type SignalRequest,
-} from './steps.js';
-import { createWorkflowInstance } from './workflow-instance.js';
+import { keepPlayback, MIN_KEPT_STEPS, Playback, takePlayback } from './playback.js';
+import type { AwaitedStep, Completion, Halt } from './replay.js';
+import { peekSignal, type SignalRecord, takeSignal } from './signals.js';
+import { Mistake } from './step-ledger.js';
+import { CANCELLED, type RunParts, StepStarter } from './step-starter.js';
+import { createWait, findTrigger, summarize, type Trigger, type Wait, type Waiting } from './waits.js';
+import { listUserFields } from './workflow-instance.js';
 
-const AT_LIMIT: StableError = {
-  code: 'InvalidArgument',
-  message: `a run may have ${MAX_STEPS} steps, with ${MAX_BYTES} bytes of values; continue in a new run`,
-};
-const CANCELLED: StableError = { code: 'Cancelled', message: 'the run was cancelled' };
-
-/** The result of a call of a `@signal` method, which the run keeps until the workflow receives it. */
-export interface KeptSignal {
-  readonly name: string;
-  readonly value: Encoded;
-}
-
-export interface ExecutionOptions {
-  readonly command: RunningCommand;
-  readonly journal: Journal;
-  /** The run's signals, the oldest first. The execution removes each signal that the workflow receives. */
-  readonly signals: KeptSignal[];
-  /**
-   * The principal whose accepted work the messages of command steps continue. `undefined` makes these messages new work
-   * of the running command's caller.
-   */
-  readonly onBehalfOf: LoggedPrincipal | undefined;
-}
-
-/** The point at which an execution has stopped. */
+/** The point at which an execution has stopped. A returned value is a copy that the workflow cannot reach. */
 export type Progress =
-  /** The workflow waits for these steps, the oldest first. */
-  | { readonly kind: 'waiting'; readonly steps: readonly [PendingStep, ...PendingStep[]] }
-  | { readonly kind: 'ended'; readonly completion: Completion };
+  | Waiting
+  | Completion
+  | Paused
+  | { readonly kind: 'continue'; readonly args: readonly unknown[] };
 
-/** One replay of a journal, and its continuation. Call {@link advance} once. */
+interface Paused {
+  readonly kind: 'paused';
+  readonly pause: Pause;
+}
+
+/** Call {@link advance} once. */
 export class Execution {
-  readonly #command: RunningCommand;
-  readonly #journal: Journal;
-  readonly #signals: KeptSignal[];
-  readonly #onBehalfOf: LoggedPrincipal | undefined;
-  readonly #codec: JournalCodec;
-  readonly #replay: Replay;
-  /** The log time of the running command. */
+  readonly #parts: RunParts;
+  readonly #entity: StateMachine;
+  readonly #signals: SignalRecord;
+  readonly #playback: Playback;
+  readonly #starter: StepStarter;
   readonly #nowMs: number;
-  /** The workflow's `context.time`: the end of the last step that it has received, or else the start of the run. */
-  #workflowTimeMs: number;
 
-  constructor({ command, journal, onBehalfOf, signals }: ExecutionOptions) {
-    this.#command = command;
-    this.#journal = journal;
+  /** @throws DecoraftError `SchemaMismatch` if this build lacks the code of the run. */
+  constructor(parts: RunParts, signals: SignalRecord) {
+    const { command, journal } = parts;
+    const { codec, pins } = command.group;
+    const { id, instance, key = '' } = command.run.machine;
+    this.#parts = parts;
+    this.#entity = instance;
     this.#signals = signals;
-    this.#onBehalfOf = onBehalfOf;
-    this.#codec = new JournalCodec(command);
     this.#nowMs = command.run.position.time;
-    this.#workflowTimeMs = journal.status.startedMs;
-    const instance = createWorkflowInstance(command, journal, () => this.#workflowTimeMs);
-    const args = this.#codec.decode(journal.args) as unknown[];
-    this.#replay = new Replay(instance.run(...args));
+    this.#playback =
+      takePlayback(instance, journal) ??
+      new Playback(journal, { type: pins.load(id, RUN_PART, journal), id: key, codec });
+    this.#starter = new StepStarter(parts, this.#playback);
   }
 
-  /**
-   * Runs the workflow as far as it can go without a reply, and adds its steps and their outcomes to the journal.
-   *
-   * @throws DecoraftError `Internal` if the workflow does not repeat the steps of its journal. A transient error, such
-   *   as that of a full mailbox, if a step cannot begin now.
-   */
+  /** @throws DecoraftError If the group has no room for a step. */
   advance(): Progress {
-    this.#replayJournal();
-    const [oldest, ...others] = this.#advanceAwaitedSteps();
-    const { completion } = this.#replay;
-    if (completion) return { kind: 'ended', completion };
-    if (this.#isAboveFinalLimit())
-      return { kind: 'ended', completion: { kind: 'threw', error: fromRunError(AT_LIMIT) } };
-    assertInvariant(oldest !== undefined, 'a workflow that has not ended waits for a step');
-    return { kind: 'waiting', steps: [oldest, ...others] };
-  }
-
-  /** Brings the workflow back to the point that the journal records. */
-  #replayJournal(): void {
-    for (const number of this.#journal.order) {
-      if (number === CANCELLATION) this.#replay.cancel();
-      else this.#deliver(number, getEndedStep(this.#journal, number));
-    }
-  }
-
-  /** Begins the new steps, and ends every step that can end now. Returns the steps that remain pending. */
-  #advanceAwaitedSteps(): readonly PendingStep[] {
-    const pending: PendingStep[] = [];
-    // Delivering an outcome may add steps to `awaited`. The iterator of a `Map` visits those steps too.
-    for (const [number, awaited] of this.#replay.awaited) {
-      if (this.#isAboveFinalLimit()) break;
-      const step = this.#advanceStep(number, awaited);
-      if (isPending(step)) pending.push(step);
-      else this.#deliver(number, step);
-    }
-    return pending;
-  }
-
-  /** Begins a step if it is new, and ends it if it needs no reply. Returns the step as the journal then has it. */
-  #advanceStep(number: number, awaited: AwaitedStep): Step {
-    const step = this.#journal.steps[number] ?? this.#begin(number, awaited);
-    if (!isPending(step)) return step;
-    const outcome = this.#poll(number, step, awaited);
-    return outcome ? endStep(this.#journal, number, outcome, this.#nowMs) : step;
-  }
-
-  /** Passes the outcome of a step to the workflow, which then runs until it waits again. */
-  #deliver(number: number, step: EndedStep): void {
-    const request = this.#replay.awaited.get(number)?.request;
-    if (!request || getStepName(request) !== step.name) throw createMismatchError(number, step);
-    this.#workflowTimeMs = step.endedMs;
-    this.#replay.complete(number, this.#codec.decodeOutcome(step));
-  }
-
-  /** Whether the journal has also used up the room for a compensation. See `getLimitUsage`. */
-  #isAboveFinalLimit(): boolean {
-    return getLimitUsage(this.#journal) > 2;
-  }
-
-  /** Adds a new step to the journal. A step that exceeds a limit, or has an invalid argument, ends with an error. */
-  #begin(number: number, awaited: AwaitedStep): Step {
-    const journal = this.#journal;
-    const { request } = awaited;
-    const header = { kind: request.kind, name: getStepName(request), startedMs: this.#nowMs };
-    const allowedUsage = journal.isAtLimit ? 2 : 1;
-    if (getLimitUsage(journal, 1) > allowedUsage) {
-      journal.isAtLimit = true;
-      return addRefusedStep(journal, header, this.#codec.encodeError(AT_LIMIT));
-    }
+    const { command, journal } = this.#parts;
+    const playback = this.#playback;
+    for (const number of journal.changed.splice(0)) playback.waits.delete(getStep(journal, number).path);
+    playback.catchUp(journal);
     try {
-      const step = this.#createPendingStep(number, header, awaited);
-      addPendingStep(journal, step);
-      return step;
+      let progress: Progress | undefined;
+      while (!progress) progress = this.#findEnd() ?? this.#takeTurn();
+      if (!playback.replay.isUndoing) this.#publishFields();
+      if (progress.kind === 'waiting' && journal.steps.length >= MIN_KEPT_STEPS) {
+        const { index, ordinal } = command.run.position;
+        journal.revision = `${journal.uuid} ${index} ${ordinal}`;
+        keepPlayback(this.#entity, playback, journal.revision);
+      }
+      return progress;
     } catch (thrown) {
-      // A transient error must not become the outcome of a step. It fails the whole command, which can be repeated.
-      if (!(thrown instanceof DecoraftError) || this.#command.isTransient(thrown)) throw thrown;
-      return addRefusedStep(journal, header, this.#codec.encodeThrown(thrown, header.name));
+      rethrowFault(thrown);
+      if (thrown instanceof Mistake) return { kind: 'paused', pause: { reason: describeBug(thrown) } };
+      throw thrown;
     }
   }
 
-  /**
-   * Returns the record of a new step. For a command step, also sends the message.
-   *
-   * @throws DecoraftError For an invalid key or argument, and for a transient condition.
-   */
-  #createPendingStep(number: number, header: StepHeader, { path, request }: AwaitedStep): PendingStep {
-    switch (request.kind) {
-      case 'command':
-        return this.#sendCommand(number, header, request);
-      case 'service':
-        return this.#createServiceStep(header, request, path);
-      case 'sleep':
-      case 'signal':
-        return { ...header, kind: request.kind, dueMs: this.#nowMs + Math.max(0, request.durationMs) };
-      default:
-        return unreachable(request);
+  #findEnd(): Progress | undefined {
+    const { mismatch, replay } = this.#playback;
+    const { end } = replay;
+    if (mismatch !== undefined)
+      throw new Mistake(
+        `${mismatch}; a workflow may only depend on its arguments, its steps and this.context`,
+      );
+    if (!end) return undefined;
+    if (end.kind === 'threw') return end;
+    if (end.kind === 'returned')
+      return { kind: 'returned', value: this.#copy(end.value, 'the result of run') };
+    if (end.kind === 'continue')
+      return { kind: 'continue', args: this.#parts.command.group.codec.decode(end.args) as unknown[] };
+    return { kind: 'paused', pause: this.#toPause(end) };
+  }
+
+  /** Begins the new steps, and acts on one trigger. Returns `undefined` if another turn must follow. */
+  #takeTurn(): Waiting | Paused | undefined {
+    const { replay } = this.#playback;
+    const waits: Wait[] = [];
+    for (const awaited of replay.awaited.values()) {
+      const known = this.#playback.waits.get(awaited.path);
+      if (!known && this.#mustAbort()) return this.#play('abort-at-limit');
+      const wait = known ?? this.#readStep(awaited);
+      if ('pause' in wait) return wait;
+      waits.push(wait);
+    }
+    if (this.#mustAbort()) return this.#play('abort-at-limit');
+    const trigger = findTrigger(waits, this.#nowMs, (name) => peekSignal(this.#signals, name));
+    return trigger ? this.#actOn(trigger) : summarize(waits);
+  }
+
+  #mustAbort(): boolean {
+    return !this.#playback.replay.isUndoing && getLimitUsage(this.#parts.journal) > USAGE.aborts;
+  }
+
+  /** Reads the state of a step that is new or has changed. Begins the step if it has had no effect yet. */
+  #readStep(awaited: AwaitedStep): Wait | Paused {
+    const { journal } = this.#parts;
+    const { numbers, waits } = this.#playback;
+    const number = numbers.get(awaited.path) ?? journal.steps.length;
+    const recorded = journal.steps[number];
+    let pause: Pause | undefined;
+    if (!recorded && getLimitUsage(journal) > USAGE.pauses) {
+      pause = { reason: `the undos do not fit the journal: ${AT_LIMIT.message}` };
+    } else if (!recorded || recorded.block === 'refused') {
+      pause = this.#starter.begin(number, awaited);
+    } else if (recorded.block) {
+      pause = describeDoubt(number, recorded.name);
+    }
+    if (pause) return { kind: 'paused', pause };
+    const wait = createWait(awaited, number, getStep(journal, number));
+    waits.set(awaited.path, wait);
+    return wait;
+  }
+
+  #actOn({ kind, wait: { awaited, number } }: Trigger): undefined {
+    const { journal, messages } = this.#parts;
+    const step = getStep(journal, number);
+    this.#playback.waits.delete(awaited.path);
+    if (kind === 'cancelled' && step.kind === 'child') {
+      // The step ends when the child has run its undos, and replies.
+      step.isStopping = true;
+      messages.stopChild(step, 'cancel');
+    } else if (kind === 'due' && step.call) {
+      // The backoff has ended, and the call goes to the end of its queue.
+      step.dueMs = undefined;
+      step.call.readyMs = this.#nowMs;
+    } else {
+      if (kind !== 'ended') endStep(journal, step, this.#createOutcome(kind, step), this.#nowMs);
+      this.#play(number);
     }
   }
 
-  /** Sends the message of a command step. The outcome of the command comes back as a call of `$resume`. */
-  #sendCommand(number: number, header: StepHeader, request: CommandRequest): PendingCommandStep {
-    const { args, firstName, key, method, target } = request;
-    this.#command.timers.schedule(this.#nowMs, {
-      delayMs: 0,
-      method,
-      args,
-      to: { machine: target, key, firstName },
-      reply: { method: RESUME, args: [this.#journal.uuid, number] },
-      onBehalfOf: this.#onBehalfOf,
-    });
-    return key === undefined ? { ...header, kind: 'command' } : { ...header, kind: 'command', key };
+  #createOutcome(trigger: Trigger['kind'], { dueMs = 0, kind, name, startedMs }: Step): StepOutcome {
+    const { codec } = this.#parts;
+    if (trigger === 'cancelled') return codec.toErrorOutcome(CANCELLED);
+    if (trigger === 'signal') return { kind: 'value', data: takeSignal(this.#signals, name) };
+    if (kind === 'sleep') return codec.toValueOutcome(undefined);
+    const message = `the signal ${name} did not arrive within ${dueMs - startedMs} ms`;
+    return codec.toErrorOutcome({ code: 'DeadlineExceeded', message });
   }
 
-  /** Returns the record of a service step. The leader makes the call later, because a command may do no I/O. */
-  #createServiceStep(header: StepHeader, request: ServiceRequest, path: string): PendingServiceStep {
-    const call = {
-      service: request.target,
-      method: request.method,
-      args: this.#codec.encode(request.args, `the arguments of ${header.name}`),
-      idempotencyKey: `${this.#journal.uuid}-${path}`,
-      readyMs: this.#nowMs,
-      ...request.options,
+  #play(event: RunEvent): undefined {
+    const { journal } = this.#parts;
+    journal.order.push(event);
+    this.#playback.catchUp(journal);
+  }
+
+  #toPause(halt: Halt): Pause {
+    const { codec, command } = this.#parts;
+    if (halt.kind === 'bug') {
+      reportBug(command.run.machine, 'run', halt.error);
+      return { reason: describeBug(halt.error) };
+    }
+    const { path, request } = halt.step;
+    const step = this.#playback.numbers.get(path);
+    if (halt.kind === 'in-doubt') return describeDoubt(step, request.name);
+    return {
+      reason: `the undo of ${request.name} has failed: ${codec.toRunError(halt.error).message}`,
+      step,
     };
-    return { ...header, kind: 'service', call };
   }
 
-  /**
-   * Applies a cancellation, the kept signals and the time to a pending step, in this order.
-   *
-   * @returns The outcome with which the step ends now, or `undefined` if the step remains pending.
-   */
-  #poll(number: number, step: PendingStep, { branch, request }: AwaitedStep): StepOutcome | undefined {
-    if (branch.hasPendingCancellation && isCancellable(request))
-      return { error: this.#codec.encodeError(CANCELLED) };
-    const isDue = getDueMs(step) <= this.#nowMs;
-    switch (request.kind) {
-      case 'sleep':
-        return isDue ? this.#codec.encodeResult(undefined) : undefined;
-      case 'signal':
-        return this.#takeSignal(request) ?? (isDue ? this.#createTimeout(request) : undefined);
-      case 'command':
-      case 'service':
-        if (isDue) this.#endBackoff(number, step);
-        return undefined;
-      default:
-        return unreachable(request);
-    }
+  /** Copies the workflow's fields to the entity, where queries, signals and the access rule read them. */
+  #publishFields(): void {
+    const fields = listUserFields(this.#playback.instance);
+    if (fields.length === 0) return;
+    // The entity has the current class, which may have dropped a field.
+    for (const [name, value] of this.#copy(fields, 'the fields of the workflow'))
+      if (Object.hasOwn(this.#entity, name)) Reflect.set(this.#entity, name, value);
   }
 
-  /** Removes the oldest kept signal with the requested name, if any, and returns its value as an outcome. */
-  #takeSignal(request: SignalRequest): StepOutcome | undefined {
-    const at = this.#signals.findIndex(({ name }) => name === request.name);
-    const [signal] = at < 0 ? [] : this.#signals.splice(at, 1);
-    return signal && { value: signal.value };
-  }
-
-  #createTimeout({ durationMs, name }: SignalRequest): StepOutcome {
-    const message = `the signal ${name} did not arrive within ${durationMs} ms`;
-    return { error: this.#codec.encodeError({ code: 'DeadlineExceeded', message }) };
-  }
-
-  /** Makes a service step ready for its next attempt. The step goes to the end of the queue of service calls. */
-  #endBackoff(number: number, step: PendingStep): void {
-    // Among calls, only a service step can be due. So the workflow now requests a call where it had requested a wait.
-    if (step.kind !== 'service') throw createMismatchError(number, step);
-    step.dueMs = undefined;
-    step.call.readyMs = this.#nowMs;
+  /** @throws Mistake If the value is too large, or is not data. */
+  #copy<Value>(value: Value, description: string): Value {
+    return this.#parts.command.group.codec.decode(this.#playback.steps.encode(value, description)) as Value;
   }
 }
 
-/**
- * Returns the error for a workflow that is not deterministic: a replay has requested other steps than the journal has.
- */
-function createMismatchError(number: number, step: Step): DecoraftError {
-  const problem = `step ${number} was ${step.name}, but the workflow does not repeat it`;
-  return new DecoraftError('Internal', `${problem}; use only its arguments, its steps and this.context`);
+/** The text of an error of the JavaScript engine differs between replicas, so the result only has its class. */
+export function describeBug(error: unknown): string {
+  if (error instanceof Mistake) return getErrorMessageWithoutCode(error);
+  return `the workflow has thrown a ${(error as Error).constructor.name}`;
+}
+
+export function describeDoubt(step: number | undefined, name: string): Pause {
+  return {
+    reason: `${name} may have had its effect, but has no outcome; an operator must resolve step ${step}`,
+    step,
+  };
 }

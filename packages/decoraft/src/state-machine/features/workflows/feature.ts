@@ -3,45 +3,44 @@
  *
  * A workflow is a generator method that calls machines and services in turn. One execution of it is a *run*, and each
  * call, sleep or wait for a signal is a *step*. A run must survive crashes, but a suspended generator cannot be stored.
- * So a run stores a *journal* of its steps and their outcomes. Whenever something happens to the run, the generator
- * starts again from its first line, receives the recorded outcomes, and continues to its next step. That is a *replay*.
+ * So a run stores a *journal* of its steps and their outcomes. The generator can start again from its first line at
+ * any time, receive the recorded outcomes, and continue to its next step. That is a *replay*.
  *
  * A run is an ordinary entity, and a replay is a part of an ordinary command. So snapshots, splits, restores, access
  * rules and quotas need no code here. The steps use existing parts too:
  *
  * - A command step is a message, whose reply calls the run's internal command `$resume`.
+ * - A child run is a message that calls `start`. The child sends the reply when it ends.
  * - A sleep, and the timeout of a wait for a signal, use a timer that calls `$resume`.
  * - A service step needs I/O, which a command may not do. So the run only appears in the index `$calls`, which serves
  *   as a queue on disk. The leader reads that index, calls the service (`server/workflows/`), and logs the outcome as a
- *   `service-reply` entry, which calls `$resume`.
+ *   `service-reply` entry, which calls `$resume`. A query step takes the same way.
  *
- * For example, a workflow reserves a seat and then charges a card:
+ * For example, a workflow charges a card and then sells a seat:
  *
- * 1. `start` creates the journal. The generator requests step 0, and the run sends the message `reserve`.
- * 2. The reply calls `$resume`, which records the outcome of step 0. A new generator requests step 0 again, and
- *    receives that outcome without a second message. It then requests step 1, and the run enters `$calls`.
- * 3. The leader charges the card, and `$resume` records the outcome of step 1. A third generator receives both outcomes
- *    and returns. The run stores the result, and sets the timer that will remove the entity.
+ * 1. `start` creates the journal. The generator requests step 0, and the run enters `$calls`.
+ * 2. The leader charges the card. `$resume` records the outcome of step 0, and sends the run the message `$advance`.
+ * 3. In `$advance`, a new generator requests step 0 again, and receives that outcome without a second call. It then
+ *    requests step 1, and the run sends the message `sell`. If the code has a bug here, the run pauses instead.
+ * 4. The reply calls `$resume`, and a third generator receives both outcomes and returns. The run stores the result,
+ *    and sets the timer that will remove the entity.
  *
  * Read the files in this order:
  *
- * 1. `workflow.ts`: the class that users extend. `steps.ts` has the requests that its step methods create.
- * 2. `journal.ts`: the stored state of a run, and its limits.
- * 3. `run.ts`: the commands of a run, which record replies, signals and cancellations. `run-timer.ts` is its timer.
- * 4. `execution.ts`: one replay, and the beginning and end of each kind of step. `workflow-instance.ts` creates the
- *    object on which the generator runs, and `journal-codec.ts` encodes its values and errors.
- * 5. `replay.ts`: drives the generators, including the branches of `all`.
- * 6. This file: connects workflows to the replica, and reads runs for the leader and the console.
+ * 1. `workflow.ts`: the class that users extend. `step-factory.ts` creates the requests that `steps.ts` declares, and
+ *    `step-ledger.ts` checks that each runs once.
+ * 2. `journal.ts`: the stored state of a run, and its limits. `journal-codec.ts` encodes its values and errors.
+ * 3. `run.ts`: the commands of a run, with `step-replies.ts`, `signals.ts`, `run-timer.ts` and `run-messages.ts`.
+ * 4. `execution.ts`: runs the code. `step-starter.ts` begins its steps, and `waits.ts` chooses the next one to end.
+ * 5. `playback.ts`: passes a journal to the object from `workflow-instance.ts`. `replay.ts` drives its generators,
+ *    including `all`, `race` and undos.
+ * 6. `intervention.ts` and `diagnosis.ts`: the tools of an operator.
+ * 7. This file: connects workflows to the replica, and reads runs for the leader and the console.
  *
  * The limits and error messages in this folder end up in the replicated state, so changing one needs a new
  * `SEMANTICS_VERSION`.
- *
- * Not implemented:
- *
- * - Waiting for another run. That run can send a signal instead.
- * - A race between calls, because the calls that lose would still have their effects.
  */
-import { assertInvariant, DecoraftError } from '../../../base/index.js';
+import { assertInvariant, DecoraftError, forbidContext } from '../../../base/index.js';
 import {
   type IndexPage,
   type IndexRange,
@@ -52,6 +51,7 @@ import {
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntryHandlers, Feature } from '../../replica/seams.js';
+import { diagnose, type Diagnosis } from './diagnosis.js';
 import { type Journal, RUN_PART } from './journal.js';
 import { getJournal, getWorkflowClass, Workflow } from './workflow.js';
 
@@ -123,6 +123,23 @@ export class Workflows implements Feature {
     if (!features.ownership.holds(id)) return undefined;
     const { instance } = machines.getInstances(machine).read(id);
     return instance instanceof Workflow ? getJournal(instance) : undefined;
+  }
+
+  /**
+   * Returns the line at which a run has paused; `undefined` unless it is paused. Replays the run on this node.
+   *
+   * @throws DecoraftError `ResourceExhausted` if the replay exceeds the limits of a call.
+   */
+  diagnose(machine: MachineId, id: string): Diagnosis | undefined {
+    const { calls, codec, machines, pins } = this.#core;
+    const journal = this.findJournal(machine, id);
+    if (!journal?.pause) return undefined;
+    const { active } = machines.find(machine)!;
+    const type = pins.load(machine, RUN_PART, journal);
+    const call = { machine: active, method: `a replay of ${active.name}`, key: id };
+    return calls.runLocal(call, () =>
+      forbidContext(call.method, () => diagnose(journal, { type, id, codec })),
+    );
   }
 
   /** Whether an operator has stopped the runs of a workflow. */

@@ -1,188 +1,234 @@
 /**
- * The journal of a run: its arguments, its steps and their outcomes. Together with the workflow's code, the journal
- * determines what the run does next. All times are log times.
+ * The journal of a run: its arguments, its steps and their outcomes. Together with the workflow's code, the
+ * journal determines what the run does next. All times are log times.
  *
  * The journal is replicated state. Its hash covers the names of the properties and their order.
  */
 import { assertInvariant, type LoggedPrincipal } from '../../../base/index.js';
-import type { RunStatus } from '../../../protocol/index.js';
+import type { RunStatus, StableError } from '../../../protocol/index.js';
 import type { CodePin } from '../../replica/calls/running-command.js';
 import type { ServiceStepOptions, StepRequest } from './steps.js';
 
-/** The entry of {@link Journal.order} that records a call of `cancel()`. No step has this number. */
-export const CANCELLATION = -1;
-
-/** The limit on the number of steps in a journal. See {@link getLimitUsage} for its effect. */
-export const MAX_STEPS = 1_000;
-
-/** The limit on {@link Journal.bytes}. See {@link getLimitUsage} for its effect. */
+/** The limits on the steps of a journal, and on {@link Journal.bytes}. See {@link USAGE} for their effects. */
+export const MAX_STEPS = 2_000;
 export const MAX_BYTES = 4 * 2 ** 20;
 
+/** The stages of a journal that keeps growing, in multiples of its limits: see {@link getLimitUsage}. */
+export const USAGE = {
+  /** One step throws. The workflow may catch that error, and run further steps. */
+  throws: 1,
+  /** The code is abandoned, and the undos run. */
+  aborts: 2,
+  /** The large results of calls that were still pending are not stored. */
+  dropsResults: 3,
+  /** Even an undo begins no further step. */
+  pauses: 4,
+} as const;
+
+export const AT_LIMIT: StableError = {
+  code: 'InvalidArgument',
+  message: `a run may have ${MAX_STEPS} steps, with ${MAX_BYTES} bytes of values; use continueAsNew or child runs`,
+};
+
+/** A step keeps arguments up to this size for operators. Larger ones would soon fill the journal. */
+export const SMALL_VALUE_BYTES = 4_096;
+
 /** A run counts as stuck when one of its steps has taken this much longer than expected. */
-const STUCK_AFTER_MS = 60_000;
+export const STUCK_AFTER_MS = 60_000;
+
+/** The name under which the query steps of all runs wait in the queue of service calls. */
+export const QUERY_SERVICE = 'decoraft.queries';
 
 /**
- * The part of a class's fingerprint that covers the `@workflow` method and all code that the method reaches. A run
- * stores the hash of this part at its start, and only replays on code with the same hash.
+ * The part of a class's fingerprint that covers the `@workflow` method and all code that the method reaches.
+ * A run stores the hash of this part, and only replays on code with the same hash.
  */
 export const RUN_PART = 'command start';
 
 /**
- * An encoded value, as a string with one character per byte. The journal keeps values encoded, so that a workflow which
- * changes a value cannot affect the next replay.
+ * An encoded value, as a string with one character per byte. The journal keeps values encoded, so that a
+ * workflow which changes a value cannot affect the next replay.
  */
 export type Encoded = string;
 
-/** The record of one run. The inherited fields name the code that the run began with. */
+/** An input of the workflow: the outcome of the step with this number, a cancellation, or an abort. */
+export type RunEvent = number | 'cancel' | 'abort' | 'abort-at-limit';
+
+/** The record of one run. The inherited fields name its code. */
 export interface Journal extends CodePin {
-  /** The list of arguments of `start`. */
-  readonly args: Encoded;
+  /** The arguments of `start`, or of the latest `continueAsNew`. */
+  readonly args: readonly unknown[];
   /** The caller of `start`, in whose name all steps run. `undefined` without authentication. */
   readonly principal: LoggedPrincipal | undefined;
-  /**
-   * Distinguishes this run from an expired run that had the same ID. Not a secret: services receive the UUID as a part
-   * of their idempotency keys.
-   */
+  /** Distinguishes this journal from an earlier one with the same run ID, whose replies may still arrive. */
   readonly uuid: string;
-  /** The seed of the workflow's random values. Unlike the UUID, the seed is never sent to a service. */
+  /** The secret from which the random values, the idempotency keys and the seeds of children follow. */
   readonly seed: Encoded;
+  readonly createdMs: number;
+  /** Set after `continueAsNew`: the number of earlier journals, and a hash of the arguments of `start`. */
+  readonly continued: { readonly count: number; readonly startHash: string } | undefined;
+  /** The step of another run that waits for the end of this one. */
+  parent: ParentStep | undefined;
   /** The steps in the order in which they began. The position of a step in this list is its number. */
   readonly steps: Step[];
-  /** The numbers of the steps in the order in which they ended, and any {@link CANCELLATION}. Replays follow it. */
-  readonly order: number[];
-  /** The total size of the outcomes of ended steps, and of the arguments of pending service steps. */
+  /** The inputs of the workflow, in the order in which each replay passes them on. */
+  order: RunEvent[];
+  /** The numbers of the steps that have changed since the code last ran. */
+  readonly changed: number[];
+  /** Identifies the command that has last run the code, if a node may keep that replay: see `playback.ts`. */
+  revision: string | undefined;
+  /** The total size of the stored arguments and outcomes of steps. */
   bytes: number;
-  /** Whether a step has thrown because the journal exceeded a limit. Later steps may begin, to compensate. */
+  /** Whether a step has thrown because the journal exceeded a limit. */
   isAtLimit: boolean;
   status: RunStatus;
-  /** The result of {@link findStuckMs}. Stored, because the index `$running` reads it after every command. */
+  pause: Pause | undefined;
+  /** The time from which the run counts as stuck. Stored, because the index `$running` reads it. */
   stuckMs: number;
-  /** The result of {@link findReadyCall}. Stored, because the index `$calls` reads it after every command. */
+  /** The place of the run in the queue of service calls, which is that of its first ready call. */
   readyCall: readonly [service: string, sinceMs: number] | undefined;
 }
 
-/** A step as the journal records it. `endedMs` tells whether it has ended, and `kind` what it does. */
-export type Step = PendingStep | EndedStep;
+/** The cause of the state `paused`. */
+export interface Pause {
+  /** The text for `status`. It must be equal on all replicas, so it quotes no error of the JavaScript engine. */
+  readonly reason: string;
+  /** The step that cannot continue, if there is one. */
+  readonly step?: number | undefined;
+  /** The time at which the run continues by itself, because the cause may be gone by then. */
+  readonly retryMs?: number | undefined;
+  readonly isByOperator?: true;
+}
 
-export type PendingStep = PendingCommandStep | PendingServiceStep | PendingWaitStep;
+/** Names a step in the call of `$resume` that carries its outcome. */
+export interface StepTicket {
+  /** See {@link Journal.uuid}. */
+  readonly uuid: string;
+  /** The number of the step; absent for the failure of `$advance`. */
+  readonly step?: number;
+  /** For the start of a child: the registered name of the parent's workflow, and the child's seed. */
+  readonly child?: { readonly parent: string; readonly seed: string };
+}
 
-/** The fields that a step of any kind has from its beginning. */
-export interface StepHeader {
+export interface ParentStep {
+  readonly machine: string;
+  readonly id: string;
+  readonly uuid: string;
+  readonly step: number | undefined;
+  /** Whether the parent has cancelled this run, and so expects the error `Cancelled`. */
+  hasCancelled: boolean;
+}
+
+/** A step as the journal records it. An optional field is absent unless it applies, to keep journals small. */
+export interface Step {
   readonly kind: StepRequest['kind'];
-  /** The name that operators see: `accounts.withdraw`, `sleep`, or the name of a signal. */
+  /** See `StepRequest.name`. */
   readonly name: string;
+  /** See `AwaitedStep.path`. A replay finds the step by this path. */
+  readonly path: string;
   readonly startedMs: number;
-}
-
-interface PendingHeader extends StepHeader {
-  readonly endedMs?: undefined;
-}
-
-/** A step that has sent a message to a machine, and waits for the reply. */
-export interface PendingCommandStep extends PendingHeader {
-  readonly kind: 'command';
-  /** The key of the receiver, if the receiver is an entity. Only shown to operators. */
-  readonly key?: string;
-}
-
-/** A step that waits until the leader has called a service, and has logged the outcome. */
-export interface PendingServiceStep extends PendingHeader, Attempts {
-  readonly kind: 'service';
-  readonly call: ServiceCall;
-  /** The end of the backoff after a failed attempt. `undefined` while the leader may call the service. */
+  /** The length of {@link Journal.order} when the step began. */
+  readonly after: number;
+  /** The key of the entity, or the ID of the child run. */
+  key?: string;
+  /** The list of arguments of a call, up to {@link SMALL_VALUE_BYTES}. */
+  args?: Encoded;
+  /** For a service or a child: equal in all attempts of this step, and different for any other request. */
+  idempotencyKey?: string;
+  hasUndo?: true;
+  /** The number of the step that this one takes back. */
+  undoes?: number | undefined;
+  /** Set for a service or a query, for as long as another attempt is possible. */
+  call?: ServiceCall | undefined;
+  /** The end of a sleep, the timeout of a wait for a signal, or the end of a call's backoff. */
   dueMs?: number | undefined;
-}
-
-/** A step of `sleep` or `receive`. */
-export interface PendingWaitStep extends PendingHeader {
-  readonly kind: 'sleep' | 'signal';
-  /** The end of the sleep, or the timeout of the wait for a signal. `Infinity` if the wait has no timeout. */
-  readonly dueMs: number;
-}
-
-/** A step with its outcome. The optional fields remain from the pending step, for operators. */
-export type EndedStep = StepHeader &
-  StepOutcome &
-  Readonly<Attempts> & { readonly endedMs: number; readonly key?: string };
-
-/** The result that a step returns to the workflow, or the `StableError` that it throws. */
-export type StepOutcome =
-  | { readonly value: Encoded; readonly error?: undefined }
-  | { readonly error: Encoded; readonly value?: undefined };
-
-/** The failed attempts of a service step. Both fields are absent until the first attempt fails. */
-interface Attempts {
+  /** The number of failed attempts. */
   failures?: number;
   /** The error message of the latest failed attempt. Operators see it, but the workflow never does. */
   lastFailure?: string;
+  /** Whether this run has cancelled the child. */
+  isStopping?: true;
+  /**
+   * Set while the step cannot succeed, which pauses the run.
+   *
+   * - `refused`: the step has had no effect. It begins again when the run resumes, possibly with other code.
+   * - `in-doubt`: it may have had its effect, but has no outcome. A service is called again with the same key.
+   */
+  block?: 'refused' | 'in-doubt' | undefined;
+  outcome?: StepOutcome | undefined;
+  endedMs?: number | undefined;
+  /** Set if an operator has started the run again from here or earlier. Replays ignore the step. */
+  isDiscarded?: true;
 }
 
-/** The data with which the leader makes an attempt of a service step. */
+/** The result that a step returns to the workflow, or the `StableError` that it throws. */
+export interface StepOutcome {
+  /** `unknown` is an error, after attempts that may have had their effect. */
+  readonly kind: 'value' | 'error' | 'unknown';
+  readonly data: Encoded;
+}
+
+/** The data with which the leader makes an attempt of a service step or a query step. */
 export interface ServiceCall extends Required<ServiceStepOptions> {
+  /** {@link QUERY_SERVICE} for a query. */
   readonly service: string;
   readonly method: string;
   readonly args: Encoded;
-  /** Equal in all attempts of this step, and different from the key of any other step. */
-  readonly idempotencyKey: string;
+  readonly query?: {
+    readonly machine: string;
+    readonly key: string | undefined;
+    readonly firstName: string;
+    /** Whether the receiver's `access` must admit the starter of the run. */
+    readonly isGuarded: boolean;
+  };
   /** The time at which the step began, or its latest backoff ended. The leader makes the oldest calls first. */
   readyMs: number;
 }
 
-export function isPending(step: Step): step is PendingStep {
-  return step.endedMs === undefined;
+export function isPending(step: Step): boolean {
+  return step.endedMs === undefined && !step.isDiscarded;
 }
 
-/** Returns the step if it is a service step that the leader should call now: pending, and not in a backoff. */
-export function asReadyStep(step: Step): PendingServiceStep | undefined {
-  return isPending(step) && step.kind === 'service' && step.dueMs === undefined ? step : undefined;
+/** Returns the call that the leader should make now for a step, if any. */
+export function findReadyCall(step: Step): ServiceCall | undefined {
+  return isPending(step) && step.dueMs === undefined && !step.block ? step.call : undefined;
 }
 
-/** Returns the time at which the run's timer must handle a step. `Infinity` if the step needs no timer. */
-export function getDueMs(step: PendingStep): number {
-  return step.kind === 'command' ? Infinity : (step.dueMs ?? Infinity);
+/** Returns the registered name of the machine or service that a step calls. */
+export function getTarget({ name }: Step): string {
+  return name.slice(0, name.lastIndexOf('.'));
 }
 
-/** Returns the step with a number from {@link Journal.order}. */
-export function getEndedStep(journal: Journal, number: number): EndedStep {
+export function getStep(journal: Journal, number: number): Step {
   const step = journal.steps[number];
-  assertInvariant(step?.endedMs !== undefined, 'the order of a journal only lists steps that have ended');
+  assertInvariant(step !== undefined, 'a journal never loses a step');
   return step;
 }
 
-/** Records a step that has just begun, under the next number. */
-export function addPendingStep(journal: Journal, step: PendingStep): void {
-  journal.steps.push(step);
-  if (step.kind === 'service') journal.bytes += step.call.args.length;
+/** Stores a step that has just begun: under the next number, or in place of a refused step. */
+export function putStep(journal: Journal, number: number, step: Step): void {
+  const refused = journal.steps[number];
+  journal.bytes += weighStep(step) - (refused ? weighStep(refused) : 0);
+  if (refused) journal.steps[number] = step;
+  else journal.steps.push(step);
 }
 
-/** Records a step that could not begin, under the next number. The step has had no effect, and throws `error`. */
-export function addRefusedStep(journal: Journal, header: StepHeader, error: Encoded): EndedStep {
-  const step = { ...header, error, endedMs: header.startedMs };
-  journal.order.push(journal.steps.length);
-  journal.steps.push(step);
-  journal.bytes += error.length;
-  return step;
+/** Records the outcome of a step. The workflow receives it later, when {@link Journal.order} lists it. */
+export function endStep(journal: Journal, step: Step, outcome: StepOutcome, endedMs: number): void {
+  const bytesBefore = weighStep(step);
+  step.outcome = outcome;
+  step.endedMs = endedMs;
+  if (step.block) step.block = undefined;
+  if (step.call && outcome.kind !== 'unknown') step.call = undefined;
+  journal.bytes += weighStep(step) - bytesBefore;
 }
 
-/** Records the outcome of a pending step. From now on, every replay passes this outcome to the workflow. */
-export function endStep(journal: Journal, number: number, outcome: StepOutcome, endedMs: number): EndedStep {
-  const step = journal.steps[number];
-  assertInvariant(step !== undefined && isPending(step), 'only a pending step can end');
-  // A service step drops its call, because the arguments may be large and no further attempt needs them.
-  const kept = step.kind === 'service' ? { ...step, call: undefined } : step;
-  const freedBytes = step.kind === 'service' ? step.call.args.length : 0;
-  const ended = { ...kept, ...outcome, endedMs };
-  journal.steps[number] = ended;
-  journal.order.push(number);
-  journal.bytes += (outcome.value ?? outcome.error).length - freedBytes;
-  return ended;
+function weighStep({ args, call, outcome }: Step): number {
+  return (call?.args ?? args ?? '').length + (outcome?.data.length ?? 0);
 }
 
 /**
- * Returns the size of a journal as a multiple of {@link MAX_STEPS} or of {@link MAX_BYTES}, whichever is greater.
- *
- * The first step that begins above 1 throws. The workflow may catch that error, and compensate with further steps.
- * Above 2, the run fails.
+ * Returns the size of a journal as a multiple of its limits.
  *
  * @param addedSteps The number of steps that the caller is about to add.
  */
@@ -190,23 +236,8 @@ export function getLimitUsage(journal: Journal, addedSteps = 0): number {
   return Math.max((journal.steps.length + addedSteps) / MAX_STEPS, journal.bytes / MAX_BYTES);
 }
 
-/** Returns the place of a run in the queue of service calls, which is that of its first call that is not in a backoff. */
-export function findReadyCall(pending: readonly PendingStep[]): Journal['readyCall'] {
-  for (const step of pending) {
-    const call = asReadyStep(step)?.call;
-    if (call) return [call.service, call.readyMs];
-  }
-  return undefined;
-}
-
-/** Returns the time from which a run counts as stuck if these steps are still pending. May be `Infinity`. */
-export function findStuckMs(pending: readonly PendingStep[]): number {
-  return Math.min(...pending.map(getExpectedEndMs)) + STUCK_AFTER_MS;
-}
-
-/** Returns the time by which a step ends if nothing fails. */
-function getExpectedEndMs(step: PendingStep): number {
-  if (step.kind === 'command') return step.startedMs;
-  if (step.kind === 'service') return step.startedMs + step.call.timeoutMs;
-  return step.dueMs;
+/** Returns the time from which a pending step counts as stuck. A child run reports its own problems. */
+export function getStuckMs({ call, dueMs = Infinity, kind, startedMs }: Step): number {
+  if (call) return startedMs + call.timeoutMs + STUCK_AFTER_MS;
+  return (kind === 'command' ? startedMs : dueMs) + STUCK_AFTER_MS;
 }

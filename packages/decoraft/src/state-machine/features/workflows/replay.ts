@@ -1,198 +1,337 @@
 /**
- * Drives the generators of one run. This file has no access to the journal, the time or the group: requests for steps
- * come out, and their outcomes go in.
+ * Drives the generators of one run. This file has no access to the journal, the time or the group: requests
+ * for steps come out, and their outcomes go in.
  *
- * A run begins with one branch, the generator of the `@workflow` method. `all` forks a branch: each of its parts
- * becomes a child branch, and the parent continues when the last child has ended.
+ * Each generator is a *branch*, and each branch belongs to a *scope*: a call of `all` or `race`, or the run
+ * itself. No work outlives its scope. A scope ends when its branches have ended, and the undos have run that
+ * are due: those of a run that has failed, or those of the losers of a race.
  */
-import { assertInvariant, DecoraftError, rethrowFault } from '../../../base/index.js';
-import { type Fork, isCancellable, isRequest, type StepRequest, type Steps } from './steps.js';
+import { hasCode, rethrowFault } from '../../../base/index.js';
+import { findBug } from '../../state/bugs.js';
+import type { StepLedger } from './step-ledger.js';
+import type { Continuation, Fork, Request, StepRequest, Steps, Winner } from './steps.js';
 
-/** The way in which a step, a branch or the whole workflow has ended, with values that the workflow's code can use. */
+/** The way in which a step or a branch has ended, with values that the workflow's code can use. */
 export type Completion =
   | { readonly kind: 'returned'; readonly value: unknown }
   | { readonly kind: 'threw'; readonly error: unknown };
+
+/** A reason why the code cannot continue without an operator. */
+export type Halt =
+  | { readonly kind: 'bug'; readonly error: unknown }
+  | { readonly kind: 'undo-failed'; readonly error: unknown; readonly step: AwaitedStep }
+  /** Undos are due, but this step may have had its effect, and no code has dealt with that. */
+  | { readonly kind: 'in-doubt'; readonly step: AwaitedStep };
 
 /** A step that a branch has requested. The branch is suspended until {@link Replay.complete} ends the step. */
 export interface AwaitedStep {
   readonly request: StepRequest;
   /**
-   * The place of the request in the workflow. For example, `2.0.1` is request 1 of branch 0 of the fork that was
-   * request 2 of the root. Unlike the number of a step, the path does not depend on the order in which replies arrive.
+   * The place of the request in the workflow. For example, `0.2.0.1` is request 1 of part 0 of the fork that
+   * was request 2 of the first branch. It does not depend on the order in which replies arrive.
    */
   readonly path: string;
   readonly branch: Branch;
 }
 
-/** One generator: that of the workflow, or that of one part of `all`. */
 interface Branch {
   readonly generator: Steps<unknown>;
-  /** The fork that has created this branch, and the position among its parts. `undefined` for the root. */
-  readonly origin: { readonly fork: RunningFork; readonly at: number } | undefined;
+  readonly scope: Scope;
+  /** The position among the parts of the scope; `undefined` for the first branch of an undo. */
+  readonly at: number | undefined;
+  /** The step that this branch takes back, if the branch is an undo or runs within one. */
+  readonly undoes: AwaitedStep | undefined;
   /** The start of the {@link AwaitedStep.path} of each request of this branch. */
-  readonly pathPrefix: string;
-  /** The number of steps and forks that the generator has yielded so far. */
+  readonly prefix: string;
   requestCount: number;
-  /** Whether the run was cancelled, and this branch has not yet received `Cancelled` from a step. */
-  hasPendingCancellation: boolean;
+  /** The scope that this branch waits for, if any. */
+  inner: Scope | undefined;
+  /**
+   * - `requested`: the current or the next cancellable step must throw `Cancelled`.
+   * - `received`: a step has thrown it. That happens once, so that a `catch` can wait for further steps.
+   * - `abandoned`: the code never continues. The run only waits for the outcome of the branch's step.
+   */
+  cancellation: 'none' | 'requested' | 'received' | 'abandoned';
 }
 
-/** A call of `all` that has not returned yet. */
-interface RunningFork {
-  readonly parent: Branch;
-  /** The completions of the children that have ended, by their positions. */
+interface Scope {
+  readonly fork: Fork;
+  /** `undefined` for the scope of the run, whose only part is the `@workflow` method. */
+  readonly parent: Branch | undefined;
+  readonly prefix: string;
+  readonly running: Set<Branch>;
+  startedCount: number;
+  /** The completions of the parts that have ended, by their positions. */
   readonly completions: Completion[];
-  /** The number of children that have not ended. */
-  runningCount: number;
-  /** False while the children run up to their first steps. True if the parent then had to wait for a child. */
-  isParentSuspended: boolean;
-  /** Whether a child has ended after it received `Cancelled`. */
+  /** The part that decides the outcome: the winner of a race, or else the first in the list that threw. */
+  decisiveAt: number | undefined;
+  /** Whether a part has received the parent's cancellation, so that the parent must not receive it again. */
   wasInterrupted: boolean;
 }
-
-/** The reason why a generator has stopped running. */
-type Suspension = { readonly kind: 'yielded'; readonly request: StepRequest | Fork } | Completion;
 
 /** Starts a new generator, which ignores the value of its first `next()`. */
 const START: Completion = { kind: 'returned', value: undefined };
 
-/**
- * One pass through the code of a workflow. The same calls of {@link complete} and {@link cancel}, in the same order,
- * always lead to the same steps with the same numbers.
- */
+/** One pass through the code of a workflow. The same calls, in the same order, lead to the same steps. */
 export class Replay {
-  readonly #awaited = new Map<number, AwaitedStep>();
-  #completion: Completion | undefined;
-  #nextStepNumber = 0;
-  #isRunCancelled = false;
+  /** The steps that the workflow waits for, by their paths, the oldest first. */
+  readonly awaited = new Map<string, AwaitedStep>();
+  /** Set when no code runs any more. Only {@link abort} can follow. */
+  end: Completion | Continuation | Halt | undefined;
+  readonly #ledger: StepLedger;
+  readonly #root: Scope;
+  /** The work that is due. A queue, because recursion would overflow the stack after many forks. */
+  readonly #tasks: (() => void)[] = [];
+  /** The undos that have not begun, in the order in which their steps have succeeded. */
+  readonly #undos: { readonly step: AwaitedStep; readonly create: () => Steps<unknown> }[] = [];
+  /** The steps whose outcome is unknown, by the error that each has thrown. */
+  readonly #unknownSteps = new Map<unknown, AwaitedStep>();
+  /** The first of these steps whose error no code can catch any more. */
+  #stepInDoubt: AwaitedStep | undefined;
 
   /** Runs the workflow until it waits for its first steps, or ends. */
-  constructor(generator: Steps<unknown>) {
-    const root = {
-      generator,
-      origin: undefined,
-      pathPrefix: '',
-      requestCount: 0,
-      hasPendingCancellation: false,
-    };
-    this.#resume(root, START);
+  constructor(run: () => Steps<unknown>, ledger: StepLedger) {
+    this.#ledger = ledger;
+    this.#root = createScope({ kind: 'all', parts: [delegate(run)], limit: 1 }, undefined, '');
+    this.#perform(() => this.#continueScope(this.#root));
   }
 
-  /** The steps that the workflow waits for, by their numbers, in ascending order. */
-  get awaited(): ReadonlyMap<number, AwaitedStep> {
-    return this.#awaited;
-  }
-
-  /** The result or the error of the workflow. `undefined` while the workflow waits for a step. */
-  get completion(): Completion | undefined {
-    return this.#completion;
-  }
-
-  /** Makes an awaited step return or throw, and runs the workflow until it waits again, or ends. */
-  complete(number: number, completion: Completion): void {
-    const step = this.#awaited.get(number);
-    assertInvariant(step !== undefined, 'only an awaited step can complete');
-    this.#awaited.delete(number);
-    // A branch receives `Cancelled` only once, so that its compensation can wait for further steps.
-    if (isCancellable(step.request)) step.branch.hasPendingCancellation = false;
-    this.#resume(step.branch, completion);
+  /** Whether the run has failed, and only waits for pending calls and for its undos. */
+  get isUndoing(): boolean {
+    return this.#root.decisiveAt !== undefined;
   }
 
   /**
-   * Marks every waiting branch as cancelled, but ends no step. The caller must complete the current or the next
-   * cancellable step of each marked branch with `Cancelled`.
+   * Makes an awaited step return or throw, and runs the workflow until it waits again, or ends.
+   *
+   * @param isUnknown Whether the step throws although it may have had its effect.
    */
-  cancel(): void {
-    this.#isRunCancelled = true;
-    for (const { branch } of this.#awaited.values()) branch.hasPendingCancellation = true;
+  complete(step: AwaitedStep, completion: Completion, isUnknown: boolean): void {
+    const { branch, path, request } = step;
+    const { undo } = request;
+    this.awaited.delete(path);
+    if (completion.kind === 'returned') {
+      if (undo) this.#undos.push({ step, create: () => undo(completion.value) });
+    } else if (isUnknown) {
+      this.#unknownSteps.set(completion.error, step);
+    } else if (branch.cancellation === 'requested' && hasCode(completion.error, 'Cancelled')) {
+      branch.cancellation = 'received';
+    }
+    if (branch.cancellation !== 'abandoned') return this.#perform(() => this.#resume(branch, completion));
+    this.#noteUncaught(completion);
+    this.#perform(() => this.#continueScope(this.#root));
   }
 
-  /** Passes `firstInput` to a branch, and runs the branch until it has to wait for a step or a fork, or ends. */
-  #resume(branch: Branch, firstInput: Completion): void {
-    // A fork without steps ends at once. Recursion in place of this loop would overflow the stack after many of them.
-    let input: Completion | undefined = firstInput;
-    while (input) {
-      const suspension = resumeGenerator(branch.generator, input);
-      if (suspension.kind !== 'yielded') return this.#endBranch(branch, suspension);
-      const { request } = suspension;
-      const path = `${branch.pathPrefix}${branch.requestCount}`;
-      branch.requestCount += 1;
-      if (request.kind !== 'fork') return this.#await({ request, path, branch });
-      input = this.#startFork(branch, request, path);
+  /** Requests the cancellation of all branches except undos. The caller must then interrupt their steps. */
+  cancel(): void {
+    cancelParts(this.#root);
+  }
+
+  /**
+   * Abandons the code that is running or has halted: the workflow, which then fails with `error`, or one undo.
+   * The remaining undos run when the steps that have begun have ended.
+   */
+  abort(error: unknown, hasBegun: (path: string) => boolean): void {
+    const root = this.#root;
+    for (const { branch, path } of this.awaited.values()) {
+      branch.cancellation = 'abandoned';
+      if (!hasBegun(path)) this.awaited.delete(path);
+    }
+    if (!this.isUndoing) root.completions[0] = { kind: 'threw', error };
+    root.decisiveAt = 0;
+    root.running.clear();
+    this.end = undefined;
+    this.#ledger.reset();
+    this.#perform(() => this.#continueScope(root));
+  }
+
+  #perform(first: () => void): void {
+    this.#tasks.push(first);
+    // The loop also visits the tasks that earlier tasks add.
+    for (const task of this.#tasks) if (!this.end) task();
+    this.#tasks.length = 0;
+  }
+
+  /** Runs the code of a branch up to its next request, or to its end. */
+  #resume(branch: Branch, input: Completion): void {
+    const next = this.#runCode(branch, input);
+    const bug = this.#ledger.mistake ?? (next.kind === 'threw' ? findBug(next.error) : undefined);
+    const path = `${branch.prefix}${branch.requestCount}`;
+    branch.requestCount += 1;
+    if (bug) {
+      this.end = { kind: 'bug', error: bug };
+    } else if (next.kind === 'continue') {
+      this.end = next;
+    } else if (next.kind === 'returned' || next.kind === 'threw') {
+      this.#endBranch(branch, next);
+    } else if ('parts' in next) {
+      branch.inner = createScope(next, branch, `${path}.`);
+      this.#continueScope(branch.inner);
+    } else {
+      this.awaited.set(path, { request: next, path, branch });
     }
   }
 
-  #await(step: AwaitedStep): void {
-    this.#awaited.set(this.#nextStepNumber, step);
-    this.#nextStepNumber += 1;
+  /** Returns an error of the user's code as a completion. Only throws a fault. */
+  #runCode(branch: Branch, input: Completion): Request | Completion {
+    const ledger: StepLedger = this.#ledger;
+    const { generator, scope, undoes } = branch;
+    ledger.branch = branch;
+    if (input.kind === 'threw') ledger.excuseBranch();
+    const next = attempt(() => {
+      const { done, value } =
+        input.kind === 'threw' ? generator.throw(input.error) : generator.next(input.value);
+      if (done) return { kind: 'returned', value };
+      if (!value || value !== ledger.yielded)
+        ledger.refuse('a workflow must run its steps with `yield*`, not with `yield`');
+      if (value.kind === 'continue' && (scope.parent || undoes))
+        ledger.refuse('continueAsNew cannot run within all, race or an undo');
+      if (undoes && 'undo' in value) ledger.refuse('a step of an undo cannot have an undo itself');
+      return value;
+    });
+    const isFailure = next.kind === 'threw' && !findBug(next.error);
+    const hasEnded = isFailure || next.kind === 'returned' || next.kind === 'continue';
+    if (!hasEnded || scope.parent) return next;
+    return attempt(() => {
+      ledger.assertAllUsed();
+      return next;
+    });
   }
 
-  /**
-   * Runs each part of a fork up to its first step.
-   *
-   * @returns The completion of the fork, if all parts have ended without a step. Otherwise `undefined`, and
-   *   `#endBranch` resumes the parent later.
-   */
-  #startFork(parent: Branch, { parts }: Fork, path: string): Completion | undefined {
-    const fork: RunningFork = {
-      parent,
-      completions: [],
-      runningCount: parts.length,
-      isParentSuspended: false,
-      wasInterrupted: false,
-    };
-    const children = parts.map((generator, at): Branch => ({
-      generator,
-      origin: { fork, at },
-      pathPrefix: `${path}.${at}.`,
-      requestCount: 0,
-      hasPendingCancellation: parent.hasPendingCancellation,
-    }));
-    for (const child of children) this.#resume(child, START);
-    fork.isParentSuspended = fork.runningCount > 0;
-    return fork.isParentSuspended ? undefined : joinCompletions(fork.completions);
-  }
-
-  /** Passes the completion of a branch to its fork. The completion of the root is that of the workflow. */
   #endBranch(branch: Branch, completion: Completion): void {
-    if (!branch.origin) {
-      this.#completion = completion;
+    const { at, scope, undoes } = branch;
+    scope.running.delete(branch);
+    if (at !== undefined) recordPart(branch, at, completion);
+    else if (undoes && completion.kind === 'threw')
+      this.end = { kind: 'undo-failed', error: completion.error, step: undoes };
+    if (!this.end) this.#continueScope(scope);
+  }
+
+  /** Starts the next parts or the next undo of a scope. Ends the scope if it has neither. */
+  #continueScope(scope: Scope): void {
+    const { completions, decisiveAt, parent, running } = scope;
+    if (decisiveAt === undefined) this.#startParts(scope);
+    // After `abort`, steps are pending although their branches are gone.
+    if (running.size > 0 || (!parent && this.awaited.size > 0)) return;
+    completions.forEach((completion, at) => {
+      if (!parent || at !== decisiveAt) this.#noteUncaught(completion);
+    });
+    if (this.#startUndo(scope)) return;
+    if (!parent) {
+      this.end = completions[0];
       return;
     }
-    const { at, fork } = branch.origin;
-    fork.completions[at] = completion;
-    fork.runningCount -= 1;
-    // The parent inherits a cancellation only if no child has received it. Otherwise the parent would receive
-    // `Cancelled` twice: from the fork, and then from the first wait of its compensation.
-    fork.wasInterrupted ||= this.#isRunCancelled && !branch.hasPendingCancellation;
-    fork.parent.hasPendingCancellation = branch.hasPendingCancellation && !fork.wasInterrupted;
-    if (fork.runningCount === 0 && fork.isParentSuspended)
-      this.#resume(fork.parent, joinCompletions(fork.completions));
+    parent.inner = undefined;
+    if (scope.wasInterrupted) parent.cancellation = 'received';
+    this.#tasks.push(() => this.#resume(parent, getOutcome(scope)));
+  }
+
+  #startParts(scope: Scope): void {
+    const { fork, parent, running, startedCount } = scope;
+    for (const part of fork.parts.slice(startedCount, startedCount + fork.limit - running.size)) {
+      const at = scope.startedCount++;
+      const prefix = `${scope.prefix}${at}.`;
+      const cancellation = parent?.cancellation === 'requested' ? 'requested' : 'none';
+      this.#startBranch(() => part, { scope, at, undoes: parent?.undoes, prefix, cancellation });
+    }
+  }
+
+  /** Starts the latest undo that is due at the end of a scope. Returns false if there is none. */
+  #startUndo(scope: Scope): boolean {
+    const { decisiveAt, fork, parent, prefix } = scope;
+    if (decisiveAt === undefined || (parent && fork.kind === 'all')) return false;
+    const hasLost = ({ path }: AwaitedStep): boolean =>
+      path.startsWith(prefix) && !path.startsWith(`${prefix}${decisiveAt}.`);
+    const undo = this.#undos.findLast(({ step }) => !parent || hasLost(step));
+    if (!undo) return false;
+    if (this.#stepInDoubt) {
+      this.end = { kind: 'in-doubt', step: this.#stepInDoubt };
+      return true;
+    }
+    this.#undos.splice(this.#undos.lastIndexOf(undo), 1);
+    const { create, step: undoes } = undo;
+    this.#startBranch(create, {
+      scope,
+      at: undefined,
+      undoes,
+      prefix: `${undoes.path}.undo.`,
+      cancellation: 'none',
+    });
+    return true;
+  }
+
+  #startBranch(
+    create: () => Steps<unknown>,
+    place: Omit<Branch, 'generator' | 'inner' | 'requestCount'>,
+  ): void {
+    const branch: Branch = { generator: delegate(create), inner: undefined, requestCount: 0, ...place };
+    branch.scope.running.add(branch);
+    this.#tasks.push(() => this.#resume(branch, START));
+  }
+
+  #noteUncaught(completion: Completion): void {
+    if (completion.kind === 'threw') this.#stepInDoubt ??= this.#unknownSteps.get(completion.error);
   }
 }
 
-/** Returns the completion of `all`: the error of the first part that threw, or else the list of all results. */
-function joinCompletions(completions: readonly Completion[]): Completion {
-  const values: unknown[] = [];
-  for (const completion of completions) {
-    if (completion.kind === 'threw') return completion;
-    values.push(completion.value);
-  }
-  return { kind: 'returned', value: values };
+/** Delays a call of the user's code until its branch runs, so that an error of the call ends that branch. */
+function* delegate(create: () => Steps<unknown>): Steps<unknown> {
+  return yield* create();
 }
 
-/** Runs the user's code up to its next `yield`. Returns an error of that code as a completion. Only throws a fault. */
-function resumeGenerator(generator: Steps<unknown>, input: Completion): Suspension {
+function attempt(code: () => Request | Completion): Request | Completion {
   try {
-    const next = input.kind === 'threw' ? generator.throw(input.error) : generator.next(input.value);
-    if (next.done) return { kind: 'returned', value: next.value };
-    if (isRequest(next.value)) return { kind: 'yielded', request: next.value };
-    throw new DecoraftError(
-      'InvalidArgument',
-      'a workflow must run its steps with `yield*`, not with `yield`',
-    );
+    return code();
   } catch (error) {
     rethrowFault(error);
     return { kind: 'threw', error };
   }
+}
+
+function createScope(fork: Fork, parent: Branch | undefined, prefix: string): Scope {
+  return {
+    fork,
+    parent,
+    prefix,
+    running: new Set(),
+    startedCount: 0,
+    completions: [],
+    decisiveAt: undefined,
+    wasInterrupted: false,
+  };
+}
+
+function recordPart({ cancellation, scope }: Branch, at: number, completion: Completion): void {
+  scope.completions[at] = completion;
+  if (scope.fork.kind === 'race') {
+    // The race discards the `Cancelled` of a loser, so it does not count for the parent.
+    if (scope.decisiveAt !== undefined) return;
+    scope.decisiveAt = at;
+    cancelParts(scope);
+  } else if (completion.kind === 'threw') {
+    scope.decisiveAt = Math.min(at, scope.decisiveAt ?? at);
+  }
+  scope.wasInterrupted ||= cancellation === 'received';
+}
+
+/** Requests the cancellation of the running parts of a scope, and of all parts within them. */
+function cancelParts(outermost: Scope): void {
+  const scopes = [outermost];
+  for (const scope of scopes) {
+    scope.wasInterrupted = false;
+    for (const branch of scope.running) {
+      if (branch.at === undefined) continue;
+      branch.cancellation = 'requested';
+      if (branch.inner) scopes.push(branch.inner);
+    }
+  }
+}
+
+/** Returns the completion of a call of `all` or `race` whose parts have ended. */
+function getOutcome({ completions, decisiveAt: at, fork }: Scope): Completion {
+  const decisive = at === undefined ? undefined : completions[at];
+  if (decisive?.kind === 'threw') return decisive;
+  const values = completions.map((each) => (each.kind === 'returned' ? each.value : undefined));
+  if (fork.kind === 'all' || at === undefined) return { kind: 'returned', value: values };
+  return { kind: 'returned', value: { at, value: values[at] } satisfies Winner };
 }

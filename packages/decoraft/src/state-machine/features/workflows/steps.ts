@@ -1,18 +1,39 @@
 /**
  * The requests that the generator of a workflow yields, and the types that users see of them.
  *
- * `this.sleep(…)` and the other step methods do nothing by themselves. Each returns a small generator, which yields one
- * request when `yield*` runs it. `Replay` receives the request, and later resumes the generator with the outcome.
+ * `this.sleep(…)` and the other step methods do nothing by themselves. Each returns an object that yields one
+ * request when `yield*` runs it. `Replay` receives the request, and later resumes the code with the outcome.
+ *
+ * The code generator finds the calls of a workflow by the names `CommandStep`, `QueryStep` and `ServiceStep`,
+ * and its steps by the name `Fork`. So these types must keep their names.
  */
-import { DecoraftError, is, parseOptions } from '../../../base/index.js';
+import { is, parseOptions } from '../../../base/index.js';
 import type { StateMachine } from '../../api/machine.js';
 
-/** A part of a workflow. It does nothing until `yield*` runs it, which returns its result or throws its error. */
-export type Steps<Result> = Generator<StepRequest | Fork, Result, unknown>;
+/** A part of a workflow. It does nothing until `yield*` runs it, which returns its result or throws. */
+export type Steps<Result> = Generator<StepRequest | Fork | Continuation, Result, unknown>;
+
+export type StepResult<Part> = Part extends Steps<infer Result> ? Result : never;
+
+/** A call of a machine, a service or a child run. */
+export interface CallStep<Result> extends Steps<Result> {
+  /**
+   * Registers the steps that take this call back, as soon as the call has succeeded. If the run then fails
+   * or is cancelled, its undos run one after the other, the latest first (Garcia-Molina and Salem, "Sagas").
+   * They also run for a part of `race` that has lost. `cancel()` does not interrupt an undo, and an undo that
+   * throws pauses the run.
+   *
+   * @example
+   * ```ts
+   * yield* bank.charge(cents).withUndo((receipt) => bank.refund(receipt));
+   * ```
+   */
+  withUndo(undo: (result: Result) => Steps<unknown>): Steps<Result>;
+}
 
 /** Options of `sleep` and `receive`. */
 export interface WaitOptions {
-  /** Whether `cancel()` interrupts the wait. True by default. Pass false for a wait that is part of a compensation. */
+  /** Whether `cancel()` interrupts the wait. True by default. */
   readonly isCancellable?: boolean;
 }
 
@@ -20,69 +41,115 @@ export interface WaitOptions {
 export interface ServiceStepOptions {
   /** The time limit of one attempt. The service's `context.signal` aborts after it. 30,000 by default. */
   readonly timeoutMs?: number;
-  /** The longest pause after the first failed attempt. The pause doubles with each further failure. 200 by default. */
+  /** The longest pause after the first failed attempt. It doubles with each further one. 200 by default. */
   readonly backoffMs?: number;
   /** The longest pause between any two attempts. 60,000 by default. */
   readonly maxBackoffMs?: number;
   /**
-   * The number of failed attempts after which the step throws `Indeterminate`. Any of these attempts may have had its
-   * effect. No limit by default.
+   * The number of failed attempts after which the step throws `Indeterminate`. Any of these attempts may have
+   * had its effect, so a step with an undo pauses the run instead. No limit by default.
    */
   readonly maxAttempts?: number;
-  /** Whether `cancel()` interrupts the step, although an attempt may have had its effect. False by default. */
+  /** Whether `cancel()` and `race` interrupt the step, although it may have had its effect. False by default. */
   readonly isCancellable?: boolean;
 }
 
-/**
- * One command of a machine as a step. The code generator looks for the name `CommandStep` to find the commands that a
- * workflow calls, so this type must keep its name.
- */
-export type CommandStep<Machine, Name extends keyof Machine> = (
-  ...args: Machine[Name] extends (...args: infer Args) => unknown ? Args : never
-) => Steps<Machine[Name] extends (...args: never[]) => infer Result ? Result : never>;
+type ArgumentsOf<Method> = Method extends (...args: infer Args) => unknown ? Args : never;
+type ResultOf<Method> = Method extends (...args: never[]) => infer Result ? Result : never;
 
 type MethodNames<Type> = {
   [Name in keyof Type]: Type[Name] extends (...args: never[]) => unknown ? Name : never;
 }[keyof Type];
 
-/** The commands of a machine as steps. */
-export type MachineSteps<Machine> = {
-  readonly [Name in Exclude<MethodNames<Machine>, keyof StateMachine | undefined>]: CommandStep<
-    Machine,
-    Name
-  >;
-};
+type OwnMethodNames<Machine> = Exclude<MethodNames<Machine>, keyof StateMachine | undefined>;
 
-/** One method of a service as a step. Like {@link CommandStep}, this type must keep its name. */
+/** One command of a machine as a step. */
+export type CommandStep<Machine, Name extends keyof Machine, Result = ResultOf<Machine[Name]>> = (
+  ...args: ArgumentsOf<Machine[Name]>
+) => CallStep<Result>;
+
+/** One query of a machine as a step. */
+export type QueryStep<Machine, Name extends keyof Machine> = (
+  ...args: ArgumentsOf<Machine[Name]>
+) => Steps<ResultOf<Machine[Name]>>;
+
+/** One method of a service as a step. */
 export type ServiceStep<Service, Name extends keyof Service> = (
-  ...args: Service[Name] extends (...args: infer Args) => unknown ? Args : never
-) => Steps<Service[Name] extends (...args: never[]) => infer Result ? Awaited<Result> : never>;
+  ...args: ArgumentsOf<Service[Name]>
+) => CallStep<Awaited<ResultOf<Service[Name]>>>;
 
-/** The methods of a service as steps. A workflow cannot call a method that returns a stream. */
-export type ServiceSteps<Service> = {
-  readonly [Name in MethodNames<Service>]: Service[Name] extends (...args: never[]) => infer Result
-    ? Awaited<Result> extends AsyncIterable<unknown>
-      ? never
-      : ServiceStep<Service, Name>
-    : never;
+export type CommandSteps<Machine> = {
+  readonly [Name in OwnMethodNames<Machine>]: CommandStep<Machine, Name>;
 };
+
+export type QuerySteps<Machine> = { readonly [Name in OwnMethodNames<Machine>]: QueryStep<Machine, Name> };
+
+/** A workflow cannot call a method that returns a stream. */
+export type ServiceSteps<Service> = {
+  readonly [Name in MethodNames<Service>]: Awaited<ResultOf<Service[Name]>> extends AsyncIterable<unknown>
+    ? never
+    : ServiceStep<Service, Name>;
+};
+
+/** The members of `Workflow` that a parent or a replay uses. Importing that class would create a cycle. */
+export interface Runnable extends StateMachine {
+  start(...args: never[]): void;
+  run(...args: never[]): Steps<unknown>;
+}
+
+export interface ChildSteps<Child extends Runnable> {
+  /** Starts the child run, and returns its result. */
+  readonly run: CommandStep<Child, 'start', StepResult<ResultOf<Child['run']>>>;
+}
+
+export type ClassOf<Instance> = abstract new (...args: never[]) => Instance;
+
+/** The steps that address a machine. `Workflow` documents the methods with the same names. */
+export interface MachineSteps {
+  call<Machine extends StateMachine>(
+    type: ClassOf<Machine>,
+    machine: string,
+    key?: string,
+  ): CommandSteps<Machine>;
+  query<Machine extends StateMachine>(
+    type: ClassOf<Machine>,
+    machine: string,
+    key?: string,
+  ): QuerySteps<Machine>;
+  child<Child extends Runnable>(type: ClassOf<Child>, machine: string, id?: string): ChildSteps<Child>;
+}
 
 /** The description of a step that a workflow needs to run next. */
-export type StepRequest = CommandRequest | ServiceRequest | SleepRequest | SignalRequest;
+export type StepRequest = MachineRequest | ServiceRequest | WaitRequest;
 
-interface CallRequest {
+export type Undo = (result: unknown) => Steps<unknown>;
+
+interface RequestHeader {
+  /** The name that operators see: `accounts.withdraw`, `sleep`, or the first name of a `@signal` method. */
+  readonly name: string;
+  /** Whether a cancellation ends the step at once. A child run is not ended, but is cancelled in turn. */
+  readonly isCancellable: boolean;
+  undo?: Undo;
+  /** Has the stack of the line that has created the step. Only set while a node explains a pause. */
+  site?: Error;
+}
+
+interface CallRequest extends RequestHeader {
   /** The registered name of the machine or service. */
   readonly target: string;
   readonly method: string;
-  readonly args: readonly unknown[];
+  /** The encoded list of arguments, as they were when the code created the step. */
+  readonly args: Uint8Array;
 }
 
-export interface CommandRequest extends CallRequest {
-  readonly kind: 'command';
-  /** The key of the receiver, if the receiver is an entity. */
+export interface MachineRequest extends CallRequest {
+  readonly kind: 'command' | 'query' | 'child';
+  /** `undefined` for a single machine, and for a child whose ID the engine chooses. */
   readonly key: string | undefined;
-  /** The first name of the command (its option `was`). A renamed command keeps the operation ID of that name. */
+  /** The first name of the method (its option `was`). A renamed method keeps the ID of that name. */
   readonly firstName: string;
+  /** Whether the step skips the receiver's `access`. */
+  readonly isForSystem: boolean;
 }
 
 export interface ServiceRequest extends CallRequest {
@@ -90,37 +157,37 @@ export interface ServiceRequest extends CallRequest {
   readonly options: Required<ServiceStepOptions>;
 }
 
-export interface SleepRequest {
-  readonly kind: 'sleep';
+export interface WaitRequest extends RequestHeader {
+  readonly kind: 'sleep' | 'signal';
+  /** The length of the sleep, or the timeout of the wait for a signal. May be negative or infinite. */
   readonly durationMs: number;
-  readonly options: WaitOptions;
 }
 
-export interface SignalRequest {
-  readonly kind: 'signal';
-  /** The first name of the `@signal` method (its option `was`), so that stored runs still match it after a rename. */
-  readonly name: string;
-  /** The timeout of the wait, or `Infinity`. */
-  readonly durationMs: number;
-  readonly options: WaitOptions;
-}
-
-/** The request to run several parts of a workflow at once. A fork is not a step, and the journal does not record it. */
+/** The request to run several parts of a workflow at once. The journal only records the steps of the parts. */
 export interface Fork {
-  readonly kind: 'fork';
+  /** `all` returns the list of results. `race` returns a {@link Winner}. */
+  readonly kind: 'all' | 'race';
   readonly parts: readonly Steps<unknown>[];
+  /** The most parts that run at once. */
+  readonly limit: number;
 }
 
-const REQUEST_KINDS: Readonly<Record<(StepRequest | Fork)['kind'], true>> = {
-  command: true,
-  service: true,
-  sleep: true,
-  signal: true,
-  fork: true,
-};
+export interface Winner {
+  /** The position among the parts of the race. */
+  readonly at: number;
+  readonly value: unknown;
+}
+
+/** The request to start the workflow again with an empty journal. */
+export interface Continuation {
+  readonly kind: 'continue';
+  readonly args: Uint8Array;
+}
+
+export type Request = StepRequest | Fork | Continuation;
 
 /** These defaults are stored in journals, so changing one needs a new `SEMANTICS_VERSION`. */
-const SERVICE_DEFAULTS: Required<ServiceStepOptions> = {
+export const SERVICE_DEFAULTS: Required<ServiceStepOptions> = {
   timeoutMs: 30_000,
   backoffMs: 200,
   maxBackoffMs: 60_000,
@@ -147,70 +214,4 @@ export function parseServiceOptions(options: ServiceStepOptions | undefined): Re
   const parsed = parseOptions('service', SERVICE_OPTIONS, options);
   const defined = Object.entries(parsed).filter(([, value]) => value !== undefined);
   return { ...SERVICE_DEFAULTS, ...Object.fromEntries(defined) };
-}
-
-/**
- * Returns the duration of a wait, which may be negative or infinite.
- *
- * @param name Names the duration in the message of the error.
- * @throws DecoraftError `InvalidArgument` if the duration is not a number.
- */
-export function checkDuration(durationMs: number, name: string): number {
-  if (typeof durationMs === 'number' && !Number.isNaN(durationMs)) return durationMs;
-  throw new DecoraftError('InvalidArgument', `${name} must be a number of milliseconds, got ${durationMs}`);
-}
-
-/** Returns a generator that yields one request, and returns its result. A second `yield*` on the generator throws. */
-export function toSteps<Result>(request: StepRequest | Fork): Steps<Result> {
-  const generator = yieldRequest<Result>(request);
-  let isUsed = false;
-  // `yield*` calls this method. On a finished generator it would return `undefined`, which looks like a success.
-  generator[Symbol.iterator] = () => {
-    if (isUsed)
-      throw new DecoraftError(
-        'InvalidArgument',
-        'a step runs only once; to repeat it, call its method again',
-      );
-    isUsed = true;
-    return generator;
-  };
-  return generator;
-}
-
-function* yieldRequest<Result>(request: StepRequest | Fork): Steps<Result> {
-  return (yield request) as Result;
-}
-
-/** Returns a stand-in for a machine or a service. Calling any method of the stand-in returns a step for that call. */
-export function createStub(toRequest: (method: string, args: readonly unknown[]) => StepRequest): object {
-  return new Proxy(
-    {},
-    {
-      get(_target, method) {
-        return (...args: unknown[]) => toSteps(toRequest(String(method), args));
-      },
-    },
-  );
-}
-
-/**
- * Whether a value that a workflow has yielded is a request. A plain `yield` in place of `yield*` yields a generator.
- */
-export function isRequest(yielded: unknown): yielded is StepRequest | Fork {
-  const { kind } = Object(yielded);
-  return typeof kind === 'string' && Object.hasOwn(REQUEST_KINDS, kind);
-}
-
-/** Returns the name under which the journal records a step. Each replay must request a step with the same name. */
-export function getStepName(request: StepRequest): string {
-  if (request.kind === 'sleep') return 'sleep';
-  if (request.kind === 'signal') return request.name;
-  return `${request.target}.${request.method}`;
-}
-
-/**
- * Whether `cancel()` interrupts a step. A command step is never interrupted, because its message cannot be recalled.
- */
-export function isCancellable(request: StepRequest): boolean {
-  return request.kind !== 'command' && request.options.isCancellable !== false;
 }

@@ -1,53 +1,108 @@
 /**
- * Creates the object on which the `@workflow` method runs. That object is not the entity of the run, for two reasons.
- * It has the class of the release that the run began with, while the entity has the current class. And it has no
+ * Creates the object on which the `@workflow` method runs. That object is not the entity of the run, for two
+ * reasons. It has the class of the run's release, while the entity has the current class. And it has no
  * access to the running command, so the workflow cannot cause an effect that each replay would repeat.
  */
-import { ANONYMOUS, assertInvariant, copyPrincipal, DecoraftError, keyToBytes } from '../../../base/index.js';
-import { type CommandContext, setKey, setRunning, type StateMachine } from '../../api/machine.js';
+import { ANONYMOUS, copyPrincipal, DecoraftError, keyToBytes } from '../../../base/index.js';
+import {
+  type CommandContext,
+  getRunning,
+  type Running,
+  setKey,
+  setRunning,
+  StateMachine,
+} from '../../api/machine.js';
 import { createRandom } from '../../replica/calls/random.js';
-import type { RunningCommand } from '../../replica/calls/running-command.js';
-import { type Journal, RUN_PART } from './journal.js';
-import type { Steps } from './steps.js';
+import type { MachineClass } from '../../replica/machines/definition.js';
+import type { Journal } from './journal.js';
+import type { StepFactory } from './step-factory.js';
+import type { Runnable, Steps } from './steps.js';
 
-/** The members of `Workflow` that a replay uses. Importing that class here would create a cycle. */
-type WorkflowInstance = StateMachine & { run(...args: readonly unknown[]): Steps<unknown> };
+type Helper = (this: StateMachine, ...args: unknown[]) => Steps<unknown>;
 
-/**
- * Returns a new instance for one replay. Its `this.context` has the same values in every replay.
- *
- * @param getTimeMs Returns the current value of `this.context.time`.
- * @throws DecoraftError `SchemaMismatch` if this build lacks the code of the run.
- */
-export function createWorkflowInstance(
-  command: RunningCommand,
-  journal: Journal,
-  getTimeMs: () => number,
-): WorkflowInstance {
-  const { id, key } = command.run.machine;
-  assertInvariant(key !== undefined, 'a run is an entity');
-  const PinnedClass = command.group.pins.load(id, RUN_PART, journal) as new () => WorkflowInstance;
-  const instance = new PinnedClass();
-  const principal = copyPrincipal(journal.principal ?? ANONYMOUS);
-  const { random, randomUUID } = createRandom(keyToBytes(journal.seed), 0, 0);
-  setKey(instance, key);
-  // The getter `Workflow.startedBy` reads the journal, which this instance does not have.
-  Object.defineProperty(instance, 'startedBy', { value: journal.principal?.id });
-  setRunning(instance, {
-    get context(): CommandContext {
-      // The position in the log differs from replay to replay, so the workflow only sees zeros.
-      const time = getTimeMs();
-      return { index: 0, ordinal: 0, term: 0, time, session: undefined, principal, random, randomUUID };
-    },
-    timers: { schedule: refuseEffect, cancel: refuseEffect },
-    destroy: refuseEffect,
-  });
-  return instance;
+/** Takes the place of the running command. Its `context` has the same values in every replay. */
+export class WorkflowContext implements Running {
+  readonly steps: StepFactory;
+  /** The end of the last step that the workflow has received, or else the start of its journal. */
+  timeMs: number;
+  readonly #constants: Pick<CommandContext, 'principal' | 'random' | 'randomUUID'>;
+
+  constructor(steps: StepFactory, { createdMs, principal = ANONYMOUS, seed }: Journal) {
+    this.steps = steps;
+    this.timeMs = createdMs;
+    this.#constants = { principal: copyPrincipal(principal), ...createRandom(keyToBytes(seed), 0, 0) };
+  }
+
+  get context(): CommandContext {
+    // The position in the log differs from replay to replay, so the workflow only sees zeros.
+    return { index: 0, ordinal: 0, term: 0, time: this.timeMs, session: undefined, ...this.#constants };
+  }
+
+  get timers(): never {
+    return this.refuseEffect();
+  }
+
+  destroy(): never {
+    return this.refuseEffect();
+  }
+
+  refuseEffect(): never {
+    return this.steps.ledger.refuse(
+      'a workflow only acts through steps; use yield* with this.call(…) or this.sleep(…), and throw to end it',
+    );
+  }
 }
 
-function refuseEffect(): never {
+export function createWorkflowInstance(
+  type: MachineClass,
+  id: string,
+  journal: Journal,
+  context: WorkflowContext,
+): Runnable {
+  const instance = new (type as new () => Runnable)();
+  setKey(instance, id);
+  setRunning(instance, context);
+  // The getter `Workflow.startedBy` reads the journal, which this instance does not have.
+  Object.defineProperty(instance, 'startedBy', { value: journal.principal?.id });
+  return Object.defineProperties(instance, getTrackedHelpers(type));
+}
+
+/** @throws DecoraftError `InvalidArgument` unless the code of a run is using this instance. */
+export function getStepFactory(instance: StateMachine): StepFactory {
+  const running = getRunning(instance, 'call');
+  if (running instanceof WorkflowContext) return running.steps;
   throw new DecoraftError(
     'InvalidArgument',
-    'a workflow only acts through steps; use yield* with this.call(…) or this.sleep(…)',
+    'a signal cannot have steps; return a value for `run` to act on',
   );
+}
+
+/** Returns the fields that the user's class declares. Names of the engine begin with `$`. */
+export function listUserFields(instance: StateMachine): [name: string, value: unknown][] {
+  return Object.entries(instance).filter(([name]) => !name.startsWith('$'));
+}
+
+const helpersByClass = new WeakMap<MachineClass, PropertyDescriptorMap>();
+
+/** Returns replacements for the generator methods of a class, whose generators must run exactly once. */
+function getTrackedHelpers(type: MachineClass): PropertyDescriptorMap {
+  const known = helpersByClass.get(type);
+  if (known) return known;
+  const helpers: PropertyDescriptorMap = {};
+  const seen = new Set(['run']);
+  for (let owner = type.prototype; owner instanceof StateMachine; owner = Object.getPrototypeOf(owner)) {
+    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(owner as object))) {
+      const isGenerator = Object(value)[Symbol.toStringTag] === 'GeneratorFunction';
+      if (isGenerator && !seen.has(name)) helpers[name] = { value: trackHelper(value) };
+      seen.add(name);
+    }
+  }
+  helpersByClass.set(type, helpers);
+  return helpers;
+}
+
+function trackHelper(helper: Helper): Helper {
+  return function (...args) {
+    return getStepFactory(this).track(helper.apply(this, args));
+  };
 }

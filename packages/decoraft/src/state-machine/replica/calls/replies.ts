@@ -1,10 +1,11 @@
 /** Outcomes that become part of the replicated state, and so must be small and equal on all replicas. */
-import { DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
+import { DecoraftError, getErrorMessageWithoutCode, hasCode } from '../../../base/index.js';
 import type { StableError } from '../../../protocol/index.js';
 import { MAX_REPLY_BYTES } from '../messages/delivery.js';
+import { ShortageError } from '../shortage.js';
 import type { CommandMethod } from './operation.js';
 import type { CommandGroup } from './running-command.js';
-import { isEngineError } from '../../state/bugs.js';
+import { findBug, isEngineError } from '../../state/bugs.js';
 
 /** @throws DecoraftError `InvalidArgument` above {@link MAX_REPLY_BYTES}. */
 export function checkReplySize(bytes: Uint8Array, what: string): Uint8Array {
@@ -21,7 +22,16 @@ export function limitResult(method: CommandMethod): CommandMethod {
   return { machine, name, observer, read, where, run, inspect, verify };
 }
 
-/** Encodes an error as a `StableError`. Only the text of the user's own error is kept; others go to the log. */
+/** The refusal of a guarded message by a class that admits no user at all. Its sender has made a mistake. */
+export class AccessUndeclared extends DecoraftError {}
+
+/** Whether a command has failed because its code, or its access rule, has decided so. */
+export function isDeliberate(thrown: unknown): boolean {
+  if (thrown instanceof AccessUndeclared) return false;
+  return hasCode(thrown, 'CommandRejected', 'PermissionDenied') && !findBug(thrown);
+}
+
+/** Encodes an error as a `StableError`. A text that may differ between replicas only goes to the log. */
 export function encodeStableError(
   { codec, effects }: Pick<CommandGroup, 'codec' | 'effects'>,
   thrown: unknown,
@@ -29,12 +39,15 @@ export function encodeStableError(
 ): Uint8Array {
   const { cause, code, data } = DecoraftError.from(thrown);
   // Such texts differ between versions of Node.js, and quote variables that a bundler may rename.
-  const isFromEngine = isEngineError(cause);
+  const isFromEngine = isEngineError(cause) && findBug(cause) !== undefined;
+  const hasStableText =
+    hasCode(thrown, 'CommandRejected', 'PermissionDenied', 'ResourceExhausted') ||
+    thrown instanceof ShortageError;
   let reason = isFromEngine
     ? `${where}: ${cause.name}: ${cause.message}`
     : getErrorMessageWithoutCode(thrown);
   try {
-    if (code === 'CommandRejected' && !isFromEngine)
+    if (hasStableText && !isFromEngine)
       return checkReplySize(codec.encode({ code, message: reason, data } satisfies StableError), 'its error');
   } catch (refusal) {
     reason = `${where}: ${getErrorMessageWithoutCode(refusal)}`;

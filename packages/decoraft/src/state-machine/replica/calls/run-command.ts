@@ -196,6 +196,7 @@ export class CommandRunner {
     const { codec, dispatcher, listeners } = this.#options;
     const cause = message.timer === undefined ? 'message' : 'timer';
     const position = this.nextPosition(undefined, message.principal, cause);
+    position.message = message;
     let bound: BoundOperation | undefined;
     let hasStarted = false;
     try {
@@ -330,6 +331,8 @@ export class CommandRunner {
     if (machine.key === undefined) listeners.beforeChange?.(machine.id, undefined);
     else if (position.principal && position.cause === 'client')
       features.guard?.checkCommand(machine, method.name, position.principal);
+    if (position.principal && position.message?.isGuarded)
+      guard?.checkDelegated(machine, { kind: 'cmd', name: method.name }, position.principal);
     const call = describeCommand(method, machine.key, args, position);
     const execution = calls.runLogged(call, () => this.#change(method, args, position));
     if (machine.key !== undefined && guard?.hasSubscribersToCheck(machine)) {

@@ -3,7 +3,7 @@ import type { MachineId, SessionId } from '../../../protocol/index.js';
 import type { CommandContext, Running, TimerScheduler, ValueCodec } from '../../api/machine.js';
 import type { ApplyEffects } from '../entry-result.js';
 import type { MachineClass } from '../machines/definition.js';
-import type { CommandCause } from '../messages/delivery.js';
+import type { CommandCause, Message } from '../messages/delivery.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from '../tables/open-tables.js';
 import { createRandom } from './random.js';
@@ -27,6 +27,8 @@ export interface CommandPosition {
   transientError: DecoraftError | undefined;
   /** Set if the group has no room for the messages or timers of the command. */
   shortage?: Shortage;
+  /** Set if the command runs for a message or a timer. */
+  message?: Partial<Message>;
 }
 
 /** The machine, timers, tables and position that a command runs with. */

@@ -19,11 +19,21 @@ export interface NewMessage extends Call, Address {
   readonly principal: LoggedPrincipal | undefined;
   /**
    * The call that receives the outcome of this message, if the sender needs it. The call gets two more arguments:
-   * `'value'` and the encoded result, or `'error'` and an encoded `StableError`. The sender handles that error, so a
-   * message with a reply leaves no dead letter.
+   * a {@link ReplyKind}, and the encoded result or `StableError`. The sender handles that error, so a message with a
+   * reply leaves no dead letter.
    */
-  readonly reply: (Call & Address) | undefined;
+  readonly reply: Reply | undefined;
+  /** Whether the receiver's `access` must admit the principal. */
+  readonly isGuarded?: boolean | undefined;
 }
+
+export interface Reply extends Call, Address {
+  /** Whether the group only sends an error. After a success, the receiver may send a result itself, at any time. */
+  readonly isDeferred: boolean;
+}
+
+/** `error` is a deliberate rejection. `refused` is any other failure, such as a bug or an exceeded limit. */
+export type ReplyKind = 'value' | 'error' | 'refused';
 
 /** The largest encoded result or error that a reply can carry. A change needs a new `SEMANTICS_VERSION`. */
 export const MAX_REPLY_BYTES = 256 * 1_024;

@@ -51,7 +51,8 @@ export function writeMessage(writer: ByteWriter, message: Message): ByteWriter {
   const { chain, hops, principal, reply, sender, timeMs, timer } = message;
   writeCall(writer, message);
   writer.u8(reply ? 1 : 0);
-  if (reply) writeCall(writer, reply);
+  if (reply) writeCall(writer, reply).u8(reply.isDeferred ? 1 : 0);
+  writer.u8(message.isGuarded ? 1 : 0);
   writer.text(sender).f64(timeMs);
   // No timer has the ID 0, so that number stands for a message.
   writer.u53(timer ?? 0);
@@ -64,7 +65,8 @@ export function writeMessage(writer: ByteWriter, message: Message): ByteWriter {
 /** Reads a message. Its arguments are copies, so the message does not keep the reader's buffer in memory. */
 export function readMessage(reader: ByteReader): Message {
   return Object.assign(readCall(reader), {
-    reply: reader.u8() === 1 ? readCall(reader) : undefined,
+    reply: reader.u8() === 1 ? { ...readCall(reader), isDeferred: reader.u8() === 1 } : undefined,
+    isGuarded: reader.u8() === 1,
     sender: reader.text(),
     timeMs: reader.f64(),
     timer: (reader.u53() as TimerId) || undefined,

@@ -40,10 +40,10 @@ import type {
   ResolveMessagesProposal,
   TimerId,
 } from '../../../protocol/index.js';
-import { encodeStableError } from '../calls/replies.js';
+import { encodeStableError, isDeliberate } from '../calls/replies.js';
 import { getFirstName } from '../machines/machine-versions.js';
 import type { PausableWork } from '../pausable.js';
-import type { Need, Shortage } from '../shortage.js';
+import { type Need, type Shortage, ShortageError } from '../shortage.js';
 import type { Section } from '../snapshot/sections.js';
 import type { Timer } from '../timers.js';
 import { Capacity, MAX_ERROR_LENGTH } from './capacity.js';
@@ -56,6 +56,7 @@ import type {
   DeliveryOutcome,
   Message,
   NewMessage,
+  ReplyKind,
 } from './delivery.js';
 import type { Mailbox } from './mailboxes.js';
 import { getKind, type Letter } from './message.js';
@@ -156,7 +157,7 @@ export class Messages implements Delivery {
     const sender = this.#formatAddress(from);
     // Only a message continues a chain. Each message of a client or timer begins its own.
     const previous = cause?.timer === undefined ? cause : undefined;
-    for (const { args, key, machine, operation, principal, reply } of messages) {
+    for (const { args, isGuarded, key, machine, operation, principal, reply } of messages) {
       // The arguments are copied, because they are views that would keep the encoder's whole buffer in memory.
       this.post({
         machine,
@@ -170,6 +171,7 @@ export class Messages implements Delivery {
         hops: previous ? previous.hops + 1 : 0,
         principal,
         reply: reply && { ...reply, args: new Uint8Array(reply.args) },
+        isGuarded,
       });
     }
   }
@@ -377,16 +379,17 @@ export class Messages implements Delivery {
     const outcome = this.#deliver(message);
 
     if (outcome.kind === 'succeeded') {
-      this.#reply(message, 'value', outcome.result);
+      if (!message.reply?.isDeferred) this.#reply(message, 'value', outcome.result);
       return undefined;
     }
     if (outcome.kind === 'transient' || (outcome.kind === 'no-room' && !outcome.shortage.isTooLarge))
       return outcome;
-    // An exceeded limit is not sent as a reply, because the command itself has not failed. It may be the step that
-    // undoes an earlier one, such as a refund, so it stays where an operator can retry it.
-    if (outcome.kind === 'failed' && message.reply) {
-      const error = encodeStableError(this.#core, outcome.thrown, formatCommand(this.#core, message));
-      this.#reply(message, 'error', error);
+    const awaitsQuotas =
+      outcome.kind === 'no-room' && outcome.shortage.need.kind === 'quota' && this.#mayHaveOldQuotas(message);
+    if (message.reply && !awaitsQuotas) {
+      const thrown = outcome.kind === 'failed' ? outcome.thrown : new ShortageError(outcome.shortage);
+      const error = encodeStableError(this.#core, thrown, formatCommand(this.#core, message));
+      this.#reply(message, isDeliberate(thrown) ? 'error' : 'refused', error);
       return undefined;
     }
     return hasRoom ? outcome : waitForDeadLetter(maxFraction);
@@ -406,7 +409,7 @@ export class Messages implements Delivery {
    * Sends the outcome of a message to its sender, if that has requested a reply. The limits are not checked, because
    * the reply takes the place of the message.
    */
-  #reply(message: Message, kind: 'value' | 'error', outcome: Uint8Array): void {
+  #reply(message: Message, kind: ReplyKind, outcome: Uint8Array): void {
     if (!message.reply) return;
     const { codec } = this.#core;
     const { key, machine, operation } = message.reply;

@@ -1,0 +1,97 @@
+/** The messages that a run sends: to the receivers of its steps, to itself, its children and its parent. */
+import { hasCode, keyToBytes, type LoggedPrincipal } from '../../../base/index.js';
+import { ADVANCE, RESUME, STOP } from '../../../protocol/index.js';
+import type { RequestedTimer } from '../../api/machine.js';
+import type { RunningCommand } from '../../replica/calls/running-command.js';
+import {
+  getTarget,
+  type Journal,
+  type ParentStep,
+  type Step,
+  type StepOutcome,
+  type StepTicket,
+} from './journal.js';
+import type { MachineRequest } from './steps.js';
+
+/** An instance belongs to one command, and must not outlive it. */
+export class RunMessages {
+  readonly #command: RunningCommand;
+  readonly #journal: Journal;
+  readonly #onBehalfOf: LoggedPrincipal | undefined;
+
+  /** @param onBehalfOf The owner of the messages. `undefined` makes them new work of the command's caller. */
+  constructor(command: RunningCommand, journal: Journal, onBehalfOf: LoggedPrincipal | undefined) {
+    this.#command = command;
+    this.#journal = journal;
+    this.#onBehalfOf = onBehalfOf;
+  }
+
+  /** Whether a step needs the consent of its receiver's `access`. Without authentication, none does. */
+  isGuarded({ isForSystem }: MachineRequest): boolean {
+    return !isForSystem && this.#journal.principal !== undefined;
+  }
+
+  /**
+   * Sends the command of a step, or the start of a child. The outcome comes back as a call of `$resume`.
+   *
+   * @param childSeed Set for a child, which replies when its run has ended.
+   * @throws DecoraftError For an unknown machine or command, and for an invalid key or argument.
+   */
+  sendStep(step: number, request: MachineRequest, key: string | undefined, childSeed?: string): void {
+    const { group, run } = this.#command;
+    const { args, firstName, method, target } = request;
+    const child = childSeed === undefined ? undefined : { parent: run.machine.name, seed: childSeed };
+    const ticket: StepTicket = { uuid: this.#journal.uuid, step, ...(child && { child }) };
+    this.#send({
+      method,
+      args: group.codec.decode(args) as unknown[],
+      to: { machine: target, key, firstName },
+      reply: { method: RESUME, args: [ticket], isDeferred: child !== undefined },
+      isGuarded: this.isGuarded(request),
+    });
+  }
+
+  /** Makes the code run in a command of its own. If that command fails, its error comes back to `$resume`. */
+  sendAdvance(): void {
+    const { key, name } = this.#command.run.machine;
+    const ticket: StepTicket = { uuid: this.#journal.uuid };
+    this.#send({
+      method: ADVANCE,
+      args: [],
+      to: { machine: name, key, firstName: ADVANCE },
+      reply: { method: RESUME, args: [ticket], isDeferred: true },
+    });
+  }
+
+  stopChild(step: Step, how: 'cancel' | 'terminate'): void {
+    this.#sendToRelative(getTarget(step), step.key, STOP, [this.#journal.uuid, how]);
+  }
+
+  replyToParent({ id, machine, step, uuid }: ParentStep, { data, kind }: StepOutcome): void {
+    this.#sendToRelative(machine, id, RESUME, [{ uuid, step }, kind, keyToBytes(data)]);
+  }
+
+  #sendToRelative(machine: string, key: string | undefined, method: string, args: readonly unknown[]): void {
+    try {
+      this.#send({ method, args, to: { machine, key, firstName: method } });
+    } catch (thrown) {
+      // An operator may have removed the other workflow. That must not keep this run from ending.
+      if (!hasCode(thrown, 'NotFound') || this.#command.isTransient(thrown)) throw thrown;
+    }
+  }
+
+  #send(message: Omit<RequestedTimer, 'delayMs'>): void {
+    const { run, timers } = this.#command;
+    timers.schedule(run.position.time, { delayMs: 0, onBehalfOf: this.#onBehalfOf, ...message });
+  }
+}
+
+/** Returns the parent that has sent the running `start`, with the seed that it has chosen for the child. */
+export function readParent({ group, run }: RunningCommand): Pick<Journal, 'parent' | 'seed'> | undefined {
+  const reply = run.position.message?.reply;
+  if (!reply) return undefined;
+  const [id, { child, step, uuid }] = group.codec.decode(reply.args) as [string, StepTicket];
+  return (
+    child && { parent: { machine: child.parent, id, uuid, step, hasCancelled: false }, seed: child.seed }
+  );
+}

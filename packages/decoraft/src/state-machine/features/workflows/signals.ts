@@ -1,0 +1,49 @@
+/** The signals that a run keeps until its workflow receives them. */
+import { createRejection } from './journal-codec.js';
+import { type Encoded, MAX_BYTES, MAX_STEPS } from './journal.js';
+
+/** The result of a call of a `@signal` method. */
+export interface KeptSignal {
+  readonly value: Encoded;
+  readonly timeMs: number;
+  /** Numbers the signals of all names in the order of their arrival. */
+  readonly sequence: number;
+}
+
+/** The fields of a run's entity that store its signals. */
+export interface SignalRecord {
+  /** One queue for each name, so that a flood of one signal cannot keep out another that the run waits for. */
+  queues: { readonly name: string; readonly signals: KeptSignal[]; bytes: number }[];
+  signalCount: number;
+}
+
+/** Refuses a signal only if one journal could not receive it after those that its queue has already. */
+export function keepSignal(record: SignalRecord, name: string, value: Encoded, timeMs: number): void {
+  const queue = findQueue(record, name);
+  const signal = { value, timeMs, sequence: record.signalCount };
+  record.signalCount += 1;
+  if (!queue) return void record.queues.push({ name, signals: [signal], bytes: value.length });
+  if (queue.signals.length >= MAX_STEPS || queue.bytes + value.length > MAX_BYTES)
+    throw createRejection(
+      'too-many-signals',
+      `the run has not received ${queue.signals.length} earlier signals ${name}; retry later`,
+    );
+  queue.signals.push(signal);
+  queue.bytes += value.length;
+}
+
+export function peekSignal(record: SignalRecord, name: string): KeptSignal | undefined {
+  return findQueue(record, name)?.signals[0];
+}
+
+/** Removes the signal that {@link peekSignal} has returned, and returns its value. */
+export function takeSignal(record: SignalRecord, name: string): Encoded {
+  const queue = findQueue(record, name)!;
+  const { value } = queue.signals.shift()!;
+  queue.bytes -= value.length;
+  return value;
+}
+
+function findQueue({ queues }: SignalRecord, name: string) {
+  return queues.find((queue) => queue.name === name);
+}
