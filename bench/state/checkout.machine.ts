@@ -36,3 +36,16 @@ export class Reminder extends Workflow {
     yield* this.service<Till>('till').charge(1);
   }
 }
+
+export type Shape = 'in turn' | 'all' | 'children';
+
+export class Bulk extends Workflow {
+  @workflow *run(shape: Shape, count: number): Steps<void> {
+    const venue = this.call(Venue, 'venues', 'main');
+    const steps = Array.from({ length: count }, () =>
+      shape === 'children' ? this.child(Bulk, 'bulks').run('all', 0) : venue.sell(1),
+    );
+    if (shape === 'in turn') for (const step of steps) yield* step;
+    else yield* this.all(steps);
+  }
+}

@@ -156,14 +156,18 @@ export class Errand extends Workflow {
     yield* this.all([
       courier.carry(this.context.randomUUID()),
       this.sleep(5),
-      this.call(Purse, 'purses', this.key).add(0),
+      this.asSystem
+        .call(Purse, 'purses', this.key)
+        .add(0)
+        .withUndo(() => this.sleep(0)),
+      this.race([this.sleep(1), this.sleep(1e6)]),
     ]);
     const note = yield* this.receive(this.finish);
-    yield* this.call(Purse, 'purses', '0').add(note === 'wrong' ? -1e9 : 0);
+    yield* this.asSystem.call(Purse, 'purses', '0').add(note === 'wrong' ? -1e9 : 0);
     return note;
   }
 
-  @signal finish(note: string): string {
+  @signal({ beforeStart: true }) finish(note: string): string {
     return note;
   }
 }

@@ -95,7 +95,7 @@ it('a failed step does not succeed at a second yield*', async () => {
   const { run, test } = createTest(Retrying);
   run.start();
   await test.$advanceAsync();
-  expect(run.status()).toMatchObject({ error: { message: expect.stringContaining('only once') } });
+  expect(run.status()).toMatchObject({ reason: expect.stringContaining('only once') });
 });
 
 it('the method run can read startedBy', () => {
@@ -114,7 +114,7 @@ it('the method run can read startedBy', () => {
 
 it('a signal that calls super arrives once', () => {
   class Loud extends Script {
-    @signal override note(text: string): string {
+    @signal({ beforeStart: true }) override note(text: string): string {
       return `${super.note(text)}!`;
     }
   }

@@ -159,8 +159,8 @@ describe('signals', () => {
 
   it('are limited, and expire without a run', () => {
     const { run, test } = createShop();
-    for (let count = 0; count < 100; count++) run.note('early');
-    expect(() => run.note('early')).toThrow('100 earlier signals');
+    for (let count = 0; count < 16; count++) run.note('x'.repeat(250_000));
+    expect(() => run.note('x'.repeat(250_000))).toThrow('16 earlier signals');
     test.$advance(Script.retentionMs);
     expect(test.keys()).toEqual([]);
   });
@@ -286,7 +286,7 @@ describe('a run', () => {
 
   it('can compensate at its limit of steps, but not continue forever', async () => {
     const endless: Instruction = ['try', [['loop', Infinity]]];
-    expect((await start(['loop', 1_000])).run.status()).toMatchObject(completed(1_000));
+    expect((await start(['loop', 2_000])).run.status()).toMatchObject(completed(2_000));
     expect((await start(endless, ['print', 1])).run.status()).toMatchObject(completed('InvalidArgument', 1));
     expect((await start(endless, endless, endless)).run.status()).toMatchObject({ state: 'failed' });
   });
@@ -299,10 +299,11 @@ describe('a run', () => {
       ['try', [['print', -1]]],
       ['crash'],
     );
+    for (const step of [0, 2]) run.resolveStep(step, 'fail');
     expect(hall.get('printer')).toBeUndefined();
     expect(run.status()).toMatchObject({
-      error: { message: expect.stringContaining('has failed with SyntaxError;') },
+      reason: 'the workflow has thrown a SyntaxError',
     });
-    expect(stderr.mock.calls.join()).toMatch(/above the limit[^]*key of an entity[^]*Invalid count[^]*JSON/);
+    expect(stderr.mock.calls.join()).toMatch(/above the limit[^]*Invalid count[^]*JSON/);
   });
 });

@@ -24,7 +24,7 @@ export const Booking: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../checkout.machine.ts': '18696a19',
+    '../checkout.machine.ts': '1d01a184',
   },
 });
 export type Booking = Source;

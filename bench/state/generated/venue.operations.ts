@@ -21,7 +21,7 @@ export const Venue: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../checkout.machine.ts': '18696a19',
+    '../checkout.machine.ts': '1d01a184',
   },
 });
 export type Venue = Source;

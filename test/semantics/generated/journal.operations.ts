@@ -34,7 +34,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': 'cd20cc9e',
+    '../recorded.machine.ts': '373f82e2',
   },
 });
 export type Journal = Source;

@@ -28,7 +28,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': 'cd20cc9e',
+    '../recorded.machine.ts': '373f82e2',
   },
 });
 export type Purse = Source;
