@@ -12,13 +12,15 @@ import { Bulk, Venue } from './generated/operations.js';
 const TOTAL_STEPS = 4_000;
 const RUNS_AT_ONCE = 4;
 
+process.env['NODE_ENV'] ??= 'production';
+process.env['DECORAFT_TEST_UNRELEASED'] = 'true';
 const dataDir = mkdtempSync(join(tmpdir(), 'decoraft-steps-'));
 const node = await startNode({
   id: 'a',
   peers: { a: '127.0.0.1:2199' },
   dataDir,
   machines: { bulks: entities(Bulk), venues: entities(Venue) },
-  verifyDeterminism: false,
+  insecure: true,
 });
 const cluster = await connect([node.address]);
 const bulks = BulkClient.entities(cluster, 'bulks');
