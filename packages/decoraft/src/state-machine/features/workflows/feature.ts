@@ -133,8 +133,8 @@ export class Workflows implements Feature {
   diagnose(machine: MachineId, id: string): Diagnosis | undefined {
     const { calls, codec, machines, pins } = this.#core;
     const journal = this.findJournal(machine, id);
-    if (!journal?.pause) return undefined;
-    const { active } = machines.find(machine)!;
+    const active = machines.find(machine)?.active;
+    if (!journal?.pause || !active) return undefined;
     const type = pins.load(machine, RUN_PART, journal);
     const call = { machine: active, method: `a replay of ${active.name}`, key: id };
     return calls.runLocal(call, () =>

@@ -247,7 +247,7 @@ export class Run {
   #continueAsNew(previous: Journal, args: readonly unknown[]): void {
     const { parent, principal, status } = previous;
     const continued = { count: (previous.continued?.count ?? 0) + 1, startHash: getStartHash(previous) };
-    // The seed is not drawn anew, so that a restored run repeats its calls with their idempotency keys.
+    // The seed follows from the previous one, so that a restored run repeats its calls with their idempotency keys.
     const seed = hashString(`${previous.seed} continued`);
     const journal = this.#createJournal({ args, principal, seed, parent, continued }, status.startedMs);
     if (previous.order.includes('cancel')) journal.order.push('cancel');

@@ -1,4 +1,5 @@
 /** The signals that a run keeps until its workflow receives them. */
+import { assertInvariant } from '../../../base/index.js';
 import { createRejection } from './journal-codec.js';
 import { type Encoded, MAX_BYTES, MAX_STEPS } from './journal.js';
 
@@ -38,8 +39,9 @@ export function peekSignal(record: SignalRecord, name: string): KeptSignal | und
 
 /** Removes the signal that {@link peekSignal} has returned, and returns its value. */
 export function takeSignal(record: SignalRecord, name: string): Encoded {
-  const queue = findQueue(record, name)!;
-  const { value } = queue.signals.shift()!;
+  const queue = findQueue(record, name);
+  const value = queue?.signals.shift()?.value;
+  assertInvariant(queue !== undefined && value !== undefined, 'only a kept signal can be taken');
   queue.bytes -= value.length;
   return value;
 }

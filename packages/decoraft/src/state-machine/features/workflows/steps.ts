@@ -130,7 +130,7 @@ interface RequestHeader {
   /** Whether a cancellation ends the step at once. A child run is not ended, but is cancelled in turn. */
   readonly isCancellable: boolean;
   undo?: Undo;
-  /** Has the stack of the line that has created the step. Only set while a node explains a pause. */
+  /** Its stack shows the line that has created the step. Only set while a node explains a pause. */
   site?: Error;
 }
 
