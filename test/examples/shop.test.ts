@@ -11,7 +11,9 @@ import {
   Payments,
   Show,
 } from '../../examples/shop/src/generated/operations.js';
+import { FakeProvider } from '../../examples/shop/src/payment-server.js';
 
+const OPERATOR = { id: 'root', roles: ['admin'] };
 const ADA = { id: 'ada', roles: [] };
 const EVE = { id: 'eve', roles: [] };
 const SEATS = ['A1', 'G2'];
@@ -57,8 +59,8 @@ describe('a checkout', () => {
     expect(() => show.hold('A1')).toThrow('A1 is taken');
   });
 
-  it('keeps its seats and its idempotency key until the provider responds', async () => {
-    const { buy, checkouts, provider, show } = createShop(503);
+  it.each([409, 429, 500])('keeps its seats and its idempotency key after the status %i', async (status) => {
+    const { buy, checkouts, provider, show } = createShop(status);
     await buy('1');
     checkouts.get('1').cancel();
     expect(() => show.release('A1')).toThrow('in progress');
@@ -73,7 +75,6 @@ describe('a checkout', () => {
   it('does not extend a hold with declined cards', async () => {
     const { buy, checkouts, listOrders, provider, show } = createShop(402);
     expect(await buy('1')).toMatchObject(failed('declined'));
-    expect(await buy('2', SEATS, 'x'.repeat(65))).toMatchObject(failed('invalid'));
     provider.status = 503;
     await buy('3', ['A1']);
     await checkouts.$advanceAsync(HOLD_MS);
@@ -81,16 +82,49 @@ describe('a checkout', () => {
     provider.status = 402;
     await checkouts.$advanceAsync(60_000);
     expect(show.seats()).toEqual({ held: [], sold: [] });
-    expect(listOrders().map(({ status }) => status)).toEqual(['declined', 'declined', 'declined']);
+    expect(listOrders().map(({ status }) => status)).toEqual(['declined', 'declined']);
   });
 
-  it('keeps the seats of a charge whose outcome is unknown', async () => {
+  it('keeps the seats of a charge whose outcome is unknown, until an operator records it', async () => {
     const { buy, checkouts, listOrders, show } = createShop(503);
     await buy('1');
-    checkouts.$principal = { id: 'root', roles: ['admin'] };
-    checkouts.get('1').resolveStep(2, 'fail');
     await checkouts.$advanceAsync(HOLD_MS);
     expect([show.seats().held, listOrders()]).toMatchObject([SEATS, [{ status: 'pending' }]]);
+    checkouts.$principal = OPERATOR;
+    checkouts.get('1').resolveStep(2, 'reject', 'declined');
+    await checkouts.$advanceAsync();
+    expect([show.seats().held, listOrders()]).toMatchObject([[], [{ status: 'declined' }]]);
+  });
+
+  it('charges once at a provider that throttles, and then fails after the charge', async () => {
+    const { buy, checkouts, fake, provider, show } = createShop();
+    await buy('1', SEATS, 'tok_flaky');
+    await checkouts.$advanceAsync(1_000);
+    expect([provider.responses, fake.charges.length, show.seats().sold]).toEqual([[429, 500, 204], 1, SEATS]);
+  });
+
+  it('refunds the charge if the sale fails', async () => {
+    const { buy, checkouts, fake, listOrders, provider, show } = createShop(503);
+    await buy('1');
+    checkouts.$principal = OPERATOR;
+    show.unlock(['A1']);
+    await checkouts.$advanceAsync(HOLD_MS);
+    provider.status = undefined;
+    await checkouts.$advanceAsync(60_000);
+    expect(checkouts.get('1').status()).toMatchObject(failed('A1 has ended'));
+    expect([provider.responses.slice(-2), fake.charges]).toEqual([[204, 204], []]);
+    expect([show.seats(), listOrders()]).toMatchObject([{ held: [], sold: [] }, [{ status: 'declined' }]]);
+  });
+
+  it('leaves its seats to the operator who terminates it', async () => {
+    const { buy, checkouts, show } = createShop(503);
+    await buy('1');
+    checkouts.$principal = OPERATOR;
+    checkouts.get('1').terminate();
+    await checkouts.$advanceAsync(HOLD_MS);
+    expect(show.seats().held).toEqual(SEATS);
+    show.unlock(SEATS);
+    expect(show.seats().held).toEqual([]);
   });
 
   it.each([[[]], [['A1', 'A1']], [['A1', 'B1']]])('of the seats %j changes nothing', async (seats) => {
@@ -101,6 +135,46 @@ describe('a checkout', () => {
   });
 });
 
+describe('a hostile buyer', () => {
+  it.each([
+    ['that the provider declines', 'tok_declined', [402]],
+    ['that the provider cannot read', 'invented', [400]],
+    ['that fits into the start, but not into a step', 'x'.repeat(256 * 1024 - 30), []],
+  ])('cannot keep seats with a card %s', async (_, card, responses) => {
+    const { buy, checkouts, provider, show } = createShop();
+    expect(await buy('1', SEATS, card)).toMatchObject(failed('card'));
+    await checkouts.$advanceAsync(HOLD_MS);
+    expect([provider.responses, show.seats()]).toEqual([responses, { held: [], sold: [] }]);
+  });
+
+  it('cannot skip the charge or the undos', async () => {
+    const { buy, checkouts, show } = createShop(503);
+    await buy('1');
+    const run = checkouts.get('1');
+    expect(() => run.resolveStep(2, 'complete')).toThrow(DENIED);
+    expect(() => run.manage('pause')).toThrow(DENIED);
+    expect(() => run.terminate()).toThrow(DENIED);
+    expect(() => show.unlock(SEATS)).toThrow(DENIED);
+  });
+
+  it('cannot pause a run with an invented show', async () => {
+    const { checkouts } = createShop();
+    for (const show of ['other', '', 'x'.repeat(5_000)]) {
+      const run = checkouts.get(`${show.length}`);
+      run.start(show, SEATS, 'tok_visa');
+      await checkouts.$advanceAsync();
+      expect(run.status()).toMatchObject({ state: 'failed' });
+    }
+  });
+});
+
+it('the fake provider reports a conflict while a charge with the same key is in flight', async () => {
+  const fake = new FakeProvider();
+  const charge = { order: '1', cents: 1, card: 'tok_slow' };
+  void fake.charge('key', charge);
+  expect(await fake.charge('key', charge)).toBe(409);
+});
+
 describe('another user', () => {
   it('cannot hold, release or buy a held seat', async () => {
     const { buy, checkouts, show } = createShop();
@@ -108,8 +182,7 @@ describe('another user', () => {
     expect(() => show.hold('A1')).toThrow('A1 is taken');
     expect(() => show.release('A1')).toThrow('do not hold');
     expect(await buy('1')).toMatchObject(failed('do not hold'));
-    for (const command of [show.lock, show.unlock, show.sell])
-      expect(() => command(SEATS)).toThrow('internal');
+    for (const command of [show.lock, show.sell]) expect(() => command(SEATS)).toThrow('internal');
   });
 
   it('cannot read a cart, a checkout or an order', async () => {
@@ -117,7 +190,7 @@ describe('another user', () => {
     const listPaid = () => checkouts.$receivers.orders.byStatus({ prefix: ['paid'], limit: 9 }).items;
     await buy('1');
     checkouts.$principal = EVE;
-    for (const read of [cart.list, checkouts.get('1').status, listOrders, listPaid])
+    for (const read of [cart.list, checkouts.get('1').status, checkouts.get('1').args, listOrders, listPaid])
       expect(read).toThrow(DENIED);
     checkouts.$principal = { id: 'sam', roles: ['staff'] };
     expect(listPaid()).toMatchObject([{ value: { buyer: 'ada' } }]);
@@ -151,12 +224,18 @@ it('a lobby is removed when its last visitor leaves, unless it has messages', ()
   expect([lobbies.keys(), lobbies.get('quorum').online()]).toEqual([['quorum'], []]);
 });
 
-/** Ada holds `SEATS`. The provider responds with `status`, and records the requests by idempotency key. */
-function createShop(status = 204) {
-  const provider = { status, requests: new Map<string | undefined, unknown>() };
-  vi.stubGlobal('fetch', async (_url: string, request: { headers: Record<string, string>; body: string }) => {
-    provider.requests.set(request.headers['idempotency-key'], JSON.parse(request.body));
-    return new Response(null, { status: provider.status });
+/** Ada holds `SEATS`. While `provider.status` is set, it replaces the responses of the fake provider. */
+function createShop(status?: number) {
+  const fake = new FakeProvider();
+  const provider = { status, requests: new Map<string, unknown>(), responses: [] as number[] };
+  vi.stubGlobal('fetch', async (url: string, request: { headers: Record<string, string>; body: string }) => {
+    const key = request.headers['idempotency-key']!;
+    const body = JSON.parse(request.body);
+    provider.requests.set(key, body);
+    const response =
+      provider.status ?? (url.endsWith('/refunds') ? fake.refund(body.order) : await fake.charge(key, body));
+    provider.responses.push(response);
+    return new Response(null, { status: response });
   });
   const checkouts = testMachine(entities(Checkout), {
     principal: ADA,
@@ -172,7 +251,7 @@ function createShop(status = 204) {
     await checkouts.$advanceAsync();
     return checkouts.get(id).status();
   };
-  return { buy, cart: carts.get('ada'), checkouts, listOrders, provider, show };
+  return { buy, cart: carts.get('ada'), checkouts, fake, listOrders, provider, show };
 }
 
 function failed(message: string) {

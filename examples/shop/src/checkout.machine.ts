@@ -1,4 +1,4 @@
-import { isRejected, type Steps, Workflow, workflow } from 'decoraft';
+import { type Steps, Workflow, workflow } from 'decoraft';
 import { Order } from './order.machine.js';
 import type { Payments } from './payments.service.js';
 import { Show } from './show.machine.js';
@@ -7,19 +7,17 @@ export class Checkout extends Workflow {
   static override readonly access = Workflow.starterOnly;
 
   @workflow *run(showId: string, seats: string[], card: string): Steps<string> {
+    if (!/^\w{1,64}$/.test(card)) throw new Error('This card is invalid.');
     const orderId = this.context.randomUUID();
     const show = this.call(Show, 'shows', showId);
-    const order = this.call(Order, 'orders', orderId);
-    const cents = yield* show.lock(seats);
-    yield* order.open(showId, seats, cents);
-    try {
-      yield* this.service<Payments>('payments').charge(orderId, cents, card);
-    } catch (error) {
-      // After any other error, the card may have been charged.
-      if (isRejected(error, 'declined')) yield* this.all([show.unlock(seats), order.mark('declined')]);
-      throw error;
-    }
-    yield* this.all([show.sell(seats), order.mark('paid')]);
+    // Orders are closed to users. This key is safe, because the buyer cannot choose it.
+    const order = this.asSystem.call(Order, 'orders', orderId);
+    const payments = this.service<Payments>('payments');
+    const cents = yield* show.lock(seats).withUndo(() => show.unlock(seats));
+    yield* order.open(showId, seats, cents).withUndo(() => order.mark('declined'));
+    yield* payments.charge(orderId, cents, card).withUndo(() => payments.refund(orderId));
+    yield* order.mark('paid');
+    yield* show.sell(seats);
     return orderId;
   }
 }

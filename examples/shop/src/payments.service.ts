@@ -12,15 +12,23 @@ export class Payments extends RpcService {
 
   /** @throws {Declined} */
   @rpc async charge(order: string, cents: number, card: string): Promise<void> {
-    // A request that the provider can never accept would keep its seats locked.
-    if (!/^\w{1,64}$/.test(card)) throw new Declined('This card is invalid.');
-    const response = await fetch(`${this.url}/charges`, {
+    const { ok, status } = await this.post('charges', { order, cents, card });
+    if (status === 400) throw new Declined('This card is invalid.');
+    if (status === 402) throw new Declined('Your card was declined.');
+    if (!ok) throw new Error(`the provider has responded to a charge with ${status}`);
+  }
+
+  @rpc async refund(order: string): Promise<void> {
+    const { ok, status } = await this.post('refunds', { order });
+    if (!ok) throw new Error(`the provider has responded to a refund with ${status}`);
+  }
+
+  private post(path: string, body: object): Promise<Response> {
+    return fetch(`${this.url}/${path}`, {
       method: 'POST',
       headers: { 'content-type': 'application/json', 'idempotency-key': this.context.idempotencyKey! },
-      body: JSON.stringify({ order, cents, card }),
+      body: JSON.stringify(body),
       signal: this.context.signal,
     });
-    if (response.status === 402) throw new Declined('Your card was declined.');
-    if (!response.ok) throw new Error(`the payment provider has responded with ${response.status}`);
   }
 }

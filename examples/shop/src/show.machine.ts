@@ -57,16 +57,22 @@ export class Show extends StateMachine {
     return cents;
   }
 
-  /** The holds keep their deadlines, so a declined card cannot extend them. */
-  @cmd({ internal: true }) unlock(seats: string[]): void {
+  /**
+   * The holds keep their deadlines, so a declined card cannot extend them. No user may call this, but an
+   * operator can free the seats of a terminated checkout.
+   */
+  @cmd({ roles: [] }) unlock(seats: string[]): void {
     for (const seat of seats) {
-      this.holds.get(seat)!.isLocked = false;
+      const hold = this.holds.get(seat);
+      if (hold) hold.isLocked = false;
       this.expire(seat);
     }
   }
 
   @cmd({ internal: true }) sell(seats: string[]): void {
     for (const seat of seats) {
+      if (this.holds.get(seat)?.buyer !== this.context.principal.id)
+        throw new Error(`Your hold of ${seat} has ended.`);
       this.endHold(seat);
       this.sold.add(seat);
     }

@@ -18,6 +18,11 @@ export class PaymentsClient extends ServiceClient {
   charge(order: string, cents: number, card: string): Promise<void> {
     return this.unary('charge', [order, cents, card]);
   }
+
+  /** @see {@link Payments.refund} */
+  refund(order: string): Promise<void> {
+    return this.unary('refund', [order]);
+  }
 }
 
 /** Errors that methods declare with `@throws`. */

@@ -5,4 +5,5 @@
 export const TABLE = `
 service Payments
 rpc charge(order: string, cents: number, card: string): void
+rpc refund(order: string): void
 `;

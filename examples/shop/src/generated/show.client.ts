@@ -26,6 +26,15 @@ export class ShowClient extends MachineClient {
     return this.command('release', [seat]);
   }
 
+  /**
+   * The holds keep their deadlines, so a declined card cannot extend them. No user may call this, but an
+   * operator can free the seats of a terminated checkout.
+   * @see {@link Show.unlock}
+   */
+  unlock(seats: string[]): Promise<void> {
+    return this.command('unlock', [seats]);
+  }
+
   /** The queries as live queries: the current value, then each change. */
   get live(): LiveQueries<ShowClient, 'seats'> {
     return this.liveQueries({

@@ -15,7 +15,7 @@ export const Show: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '13f891aa6d3d',
+    id: '929771c86b82',
     release: 1,
     fingerprint: {
       access: 'a0299de8af90',
@@ -23,8 +23,8 @@ export const Show: typeof Source = defineOperations(Source, TABLE, {
       'command hold': 'e59e72872d43',
       'command lock': 'e10c10d0c7c2',
       'command release': '136f2463115d',
-      'command sell': '60fdb3645cb6',
-      'command unlock': '44cb008493c3',
+      'command sell': '884c013e26c3',
+      'command unlock': '469e493e4ec2',
       'field holds': '8dd1c3c9f35b',
       'field sold': '1820c4e8f66d',
       hooks: 'ae5b485aebb2',
@@ -32,7 +32,7 @@ export const Show: typeof Source = defineOperations(Source, TABLE, {
   },
   sources: {
     '../catalog.ts': 'fd1f7adc',
-    '../show.machine.ts': '7ce7d658',
+    '../show.machine.ts': 'e3b22e7a',
   },
 });
 export type Show = Source;

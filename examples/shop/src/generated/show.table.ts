@@ -9,6 +9,6 @@ cmd hold(seat: string): void
 cmd release(seat: string): void
 internal cmd expire(seat: string): void
 internal cmd lock(seats: string[]): number
-internal cmd unlock(seats: string[]): void
+cmd unlock(seats: string[]): void
 internal cmd sell(seats: string[]): void
 `;

@@ -7,13 +7,14 @@ import { useCheckout } from './use-checkout.js';
 
 export function Cart({ shop }: { shop: Shop }) {
   const all = useLive(shop.cart.list).value ?? [];
-  const { error, isPaying, paid, pay } = useCheckout(shop);
+  const { error, isPaused, isPaying, paid, pay } = useCheckout(shop);
   const [card, setCard] = useState('tok_visa');
   const lastHeldMs = Math.max(...all.map(({ expiresMs }) => expiresMs - HOLD_MS));
   return (
     <section className="panel cart">
       <h2>Your cart</h2>
-      {isPaying && <output data-state="pending">Confirming your payment…</output>}
+      {isPaused && <output data-state="pending">Your order is delayed. Please do not pay again.</output>}
+      {isPaying && !isPaused && <output data-state="pending">Confirming your payment…</output>}
       {paid && paid.endedMs >= lastHeldMs && (
         <output data-state="paid">
           Order <a href="#orders">{formatOrderId(paid.result)}</a> is paid. Enjoy the show!
@@ -42,6 +43,7 @@ export function Cart({ shop }: { shop: Shop }) {
             >
               <option value="tok_visa">Visa ···· 4242</option>
               <option value="tok_slow">Visa ···· 0077 (slow bank)</option>
+              <option value="tok_flaky">Visa ···· 0119 (unreliable bank)</option>
               <option value="tok_declined">Visa ···· 0002 (declined)</option>
             </select>
             <button className="primary" onClick={() => void pay(show, seats, card)}>

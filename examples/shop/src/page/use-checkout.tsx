@@ -13,10 +13,12 @@ export function useCheckout({ checkouts }: Shop) {
     setId(next);
     return checkouts.get(next).run(show, seats, card);
   });
+  const isPaused = status?.state === 'paused';
   return {
+    isPaused,
     pay: pay.run,
-    isPaying: status ? status.state === 'running' : pay.isPending,
+    isPaying: status ? status.state === 'running' || isPaused : pay.isPending,
     paid: status?.state === 'completed' ? status : undefined,
-    error: status ? status.state === 'failed' && fromRunError(status.error) : pay.error,
+    error: status ? 'error' in status && fromRunError(status.error) : pay.error,
   };
 }
