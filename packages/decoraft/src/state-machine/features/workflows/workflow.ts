@@ -173,7 +173,7 @@ export abstract class Workflow extends StateMachine {
   private readonly $run = createRunRecord();
 
   /** The workflow: a generator with the decorator `@workflow`. */
-  abstract run(...args: never[]): Steps<unknown>;
+  abstract run(...args: unknown[]): Steps<unknown>;
 
   /** The ID of the principal that has called `start`. `undefined` before the start, or without authentication. */
   get startedBy(): string | undefined {
