@@ -26,6 +26,7 @@ import {
   type StepReply,
 } from '../../state-machine/index.js';
 import { CallSlots } from './call-slots.js';
+import { ReplyPacer } from './reply-pacer.js';
 
 /** The limit on the attempts that a group has in flight for one service. The service may have a lower limit. */
 const MAX_CALLS = 256;
@@ -74,6 +75,7 @@ interface Attempt {
 export class ServiceCaller {
   readonly #options: ServiceCallerOptions;
   readonly #stopped = new AbortController();
+  readonly #pacer: ReplyPacer;
   readonly #slotsByService = new Map<string, CallSlots>();
   /** The idempotency keys of the attempts whose outcomes have not been applied yet. */
   readonly #inFlight = new Set<string>();
@@ -85,6 +87,7 @@ export class ServiceCaller {
 
   constructor(options: ServiceCallerOptions) {
     this.#options = options;
+    this.#pacer = new ReplyPacer(options.clock, this.#stopped.signal);
     for (const machine of options.workflows.machines) this.#changedRuns.set(machine, new Set());
   }
 
@@ -267,10 +270,7 @@ export class ServiceCaller {
     const { principal, runId } = attempt;
     const { signal } = this.#stopped;
     const proposal = createProposal(attempt, reply);
-    // A reply does not wait in a mailbox, where the work of a user is paced. So it waits here if the user has exceeded
-    // its quota of work. It waits only once, because a busy user may exceed that quota all the time.
-    const delayMs = principal && server.getAccount(principal)?.getDelayMs();
-    if (delayMs) await this.#pause(attempt, delayMs);
+    const slots = this.#getSlots(attempt.call.service);
     while (!signal.aborted) {
       const resumed = this.#whenResumed(attempt.machine);
       if (resumed) {
@@ -280,7 +280,9 @@ export class ServiceCaller {
         continue;
       }
       try {
-        return await propose(proposal, principal);
+        // A reply does not wait in a mailbox, where the other work of a user is paced.
+        const account = principal && server.getAccount(principal);
+        return await this.#pacer.run(account, slots, () => propose(proposal, principal));
       } catch (thrown) {
         if (signal.aborted) return;
         // A split has moved the run to another group, whose leader will call the service again.
