@@ -26,6 +26,7 @@ const FIRST_PAGES = [
   'shop',
   'model-your-data',
   'workflows',
+  'compose-workflows',
   'indexes',
   'collections',
   'clients',

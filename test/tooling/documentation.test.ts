@@ -29,6 +29,15 @@ describe('the documentation', () => {
     expect(unguarded).toEqual([]);
   });
 
+  it('names a test for each feature that it compares with Temporal', () => {
+    const [features = ''] = PAGES.get('docs/coming-from/temporal.md')!.split('## Missing');
+    const untested = features.match(/^\| (?!Feature|-).*/gm)!.filter((row) => {
+      const [, path, title = ''] = /\[Test\]\(\.\.\/\.\.\/(.+?)\): “(.+)”/.exec(row) ?? [];
+      return !path || !readFileSync(inRepository(path), 'utf8').includes(title);
+    });
+    expect(untested).toEqual([]);
+  });
+
   it('links only to existing files and headings', () => {
     const broken = documentedLinks().filter(({ anchor, path }) => {
       if (!existsSync(inRepository(path))) return true;
@@ -80,6 +89,14 @@ describe('the documentation', () => {
 
   it.each([...savedFiles('docs/guide/shop.md')])('shows the current shop example: %s', (path, text) => {
     expect(text).toBe(readFileSync(inRepository(`examples/shop/${path}`), 'utf8'));
+  });
+
+  it('shows current excerpts', () => {
+    const text = [...PAGES.values()].join('');
+    const excerpts = [...text.matchAll(/<!-- excerpt: (\S+) -->\n+```ts\n([\s\S]*?)```/g)];
+    expect(excerpts).not.toEqual([]);
+    for (const [, path = '', excerpt] of excerpts)
+      expect(readFileSync(inRepository(path), 'utf8').replaceAll(/^ {2}/gm, '')).toContain(excerpt);
   });
 
   it.each([
