@@ -1,0 +1,265 @@
+/** Readers copy samples. So each sample that has users is attacked here, as its page prints it. */
+import { Locks, ReplicatedMap } from '@decoraft/collections';
+import { Lock, ReplicatedMapClient } from '@decoraft/collections/client';
+import { entities } from 'decoraft/server';
+import { testMachine } from 'decoraft/testing';
+import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { runInNewContext, runInThisContext } from 'node:vm';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { PATIENT, SecureCluster } from '../security/secure-cluster.js';
+import { documentedFiles } from '../support/documentation.js';
+import { compileSamples, listSamples } from './printed-samples.js';
+
+// oxlint-disable-next-line typescript/no-explicit-any -- The classes only exist while the test runs.
+type Printed = any;
+
+const DENIED = 'PermissionDenied';
+const PACKED = '../tooling/packed.process.test.ts';
+const SAMPLES = new Map(listSamples());
+const EXPENSE = 'guide/workflows.md: Budget, Expense';
+
+/** The samples that another file attacks, with the title of that test. */
+const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
+  'concepts/security.md: secure.ts': [PACKED, 'a token grants its roles'],
+  'guide/model-your-data.md: Sales, Cart': [PACKED, 'keeps two users and a stranger apart'],
+  'guide/compose-workflows.md: examples/agent/src/agent.machine.ts': ['agent.test.ts', 'a hostile user'],
+  'guide/shop.md: Show': ['shop.test.ts', 'cannot hold, release or buy a held seat'],
+  'guide/shop.md: Cart': ['shop.test.ts', 'cannot read a cart'],
+  'guide/shop.md: Order': ['shop.test.ts', 'cannot replace an order'],
+  'guide/shop.md: Declined, Payments': ['shop.test.ts', 'cannot keep seats with a card'],
+  'guide/shop.md: Checkout': ['shop.test.ts', 'cannot skip the charge'],
+  'guide/shop.md: Lobby': ['shop.test.ts', 'takes authors from tokens'],
+};
+
+/** These only sign in the users of an attacked sample, and have no rule themselves. */
+const CALLERS = [
+  'guide/shop.md: vite.config.ts',
+  'guide/workflows.md: expenses.ts',
+  'guide/workflows.md: expense-test.ts',
+];
+
+const attacked = new Set<string>();
+let folder: string;
+let printed: Printed;
+
+beforeAll(async () => {
+  folder = mkdtempSync(join(tmpdir(), 'decoraft-samples-'));
+  const files = new Map([['bank.service.ts', documentedFiles().get('bank.service.ts')!]]);
+  for (const name of attacked) {
+    const code = SAMPLES.get(name) ?? '';
+    const imports = code.includes('import ') ? '' : "import { cmd, StateMachine } from 'decoraft';\n";
+    if (code.includes('export class')) files.set(`sample-${files.size}.machine.ts`, imports + code);
+  }
+  await compileSamples(folder, files);
+  printed = await import(join(folder, 'dist/generated/operations.js'));
+});
+
+afterAll(() => rmSync(folder, { recursive: true, force: true }));
+
+it('each printed sample that has users has a test with a hostile user', () => {
+  const covered = [...attacked, ...Object.keys(ATTACKED_ELSEWHERE), ...CALLERS];
+  const names = listSamples().map(([name]) => name);
+  expect(names.toSorted(), 'add an attack() for a new sample').toEqual(covered.toSorted());
+  for (const [path, title] of Object.values(ATTACKED_ELSEWHERE))
+    expect(readFileSync(new URL(path, import.meta.url), 'utf8')).toContain(title);
+});
+
+attack(EXPENSE, 'a user cannot spend the budget of another team, even with an approval', async () => {
+  const { budget, claim, payments } = openExpenses();
+  expect(await claim(user('eve', 'member-legal'), 900)).toMatchObject({
+    state: 'failed',
+    error: { message: expect.stringContaining('eve') },
+  });
+  expect(await claim(user('ada', 'member-sales'), 100)).toMatchObject({ state: 'completed' });
+  expect([budget.left(), payments]).toEqual([900, [['ada', 100]]]);
+});
+
+attack(EXPENSE, 'only another manager of the team approves, and only the amount that it has seen', () => {
+  const { expenses } = openExpenses();
+  const run = expenses.get('1');
+  expect(() => run.approve(900)).toThrow('after its start');
+  expenses.$principal = user('eve', 'member-sales', 'manager-sales');
+  run.start('sales', 900);
+  expect(() => run.approve(900)).toThrow('your own');
+  expenses.$principal = user('mallory', 'member-sales', 'manager-legal');
+  for (const call of [() => run.approve(900), run.args, run.cancel]) expect(call).toThrow(DENIED);
+  expenses.$principal = user('grace', 'manager-sales');
+  expect(run.args()).toEqual(['sales', 900]);
+  expect(() => run.approve(9)).toThrow('another amount');
+});
+
+attack(EXPENSE, 'a member cannot change the budget without a payment', async () => {
+  const { budget, claim, expenses } = openExpenses();
+  const eve = user('eve', 'member-sales');
+  for (const cents of [-1, 0.5, 1_001]) expect(await claim(eve, cents)).toMatchObject({ state: 'failed' });
+  expect(await claim(user('closed', 'member-sales'), 1)).toMatchObject({ state: 'failed' });
+  expenses.$principal = eve;
+  expect(() => budget.add(1)).toThrow(DENIED);
+  expect(() => budget.take(1)).toThrow('internal');
+  expect(budget.left()).toBe(1_000);
+});
+
+attack('concepts/security.md: Posts', 'only an editor publishes, and not the post of another', () => {
+  const posts = open(new printed.Posts(), user('ada', 'editor'));
+  posts.publish('hello');
+  posts.$principal = user('eve');
+  expect(() => posts.publish('spam')).toThrow(DENIED);
+  posts.$principal = user('eve', 'editor');
+  expect(() => posts.publish('hello')).toThrow('another author');
+});
+
+attack('concepts/security.md: Wallet, Team', 'a user cannot take or create coins', () => {
+  const wallets: Printed = testMachine(entities(printed.Wallet), { name: 'wallets', principal: user('eve') });
+  const own = wallets.get('eve');
+  expect(() => wallets.get('ada').tip('eve')).toThrow(DENIED);
+  expect(() => own.credit(1)).toThrow('internal');
+  own.tip('eve');
+  for (let count = 0; count < 10; count++) own.tip('ada');
+  expect(() => own.tip('eve')).toThrow('no coins');
+});
+
+attack('concepts/security.md: Wallet, Team', 'a stranger cannot join or read a team', () => {
+  const teams = open(entities(printed.Team));
+  teams.get('eve').invite('ada');
+  expect(() => teams.get('ada').invite('eve')).toThrow(DENIED);
+  expect(teams.get('ada').others).toThrow(DENIED);
+});
+
+attack('guide/getting-started.md: Counter', 'a user cannot change, read or follow it', () => {
+  const counter = open(new printed.Counter());
+  for (const call of [() => counter.add(1), counter.current, counter.onChanged]) expect(call).toThrow(DENIED);
+});
+
+attack('guide/timers.md: Leases', 'a user cannot take or end a lease', () => {
+  const leases = open(new printed.Leases());
+  expect(() => leases.acquire('printer', 'eve', 1)).toThrow(DENIED);
+  for (const call of [leases.holderOf, leases.onExpired]) expect(() => call('printer')).toThrow(DENIED);
+  expect(() => leases.renew('printer', 1, 0)).toThrow(DENIED);
+  expect(() => leases.release('printer', 1)).toThrow(DENIED);
+  expect(() => leases.expire('printer')).toThrow('internal');
+});
+
+attack('guide/indexes.md: Order', 'a user lists only its own orders, and changes none', () => {
+  const orders = open(entities(printed.Order), user('root', 'admin'));
+  for (const customer of ['eve', 'evelyn']) orders.get(customer).place(customer, 100);
+  orders.$principal = user('eve');
+  expect(orders.byCustomer({ prefix: ['eve'], limit: 9 }).items).toMatchObject([{ entity: 'eve' }]);
+  expect(() => orders.byCustomer({ prefix: ['evelyn'], limit: 9 })).toThrow(DENIED);
+  for (const list of [orders.byCustomer, orders.byStatus]) expect(() => list({ limit: 9 })).toThrow(DENIED);
+  expect(() => orders.get('eve').mark('paid')).toThrow(DENIED);
+  expect(() => orders.get('eve').place('eve', 1)).toThrow(DENIED);
+});
+
+attack('reference/problems/state.md: Account', 'a user cannot credit itself, or repeat its bonus', () => {
+  const accounts = open(entities(printed.Account));
+  const own = accounts.get('eve');
+  own.open();
+  expect(own.open).toThrow('already open');
+  expect(() => own.credit(5)).toThrow('internal');
+  expect(accounts.get('ada').open).toThrow(DENIED);
+});
+
+attack('stacks/nextjs.md: Visits', 'a user only reads its own count', () => {
+  const visits = open(entities(printed.Visits));
+  expect(visits.get('eve').current()).toBe(0);
+  expect(() => visits.get('eve').add(1)).toThrow(DENIED);
+  expect(visits.get('ada').current).toThrow(DENIED);
+});
+
+attack(
+  'stacks/nextjs.md: app/api/token/route.ts',
+  'a token needs a login, and has no roles',
+  async (code) => {
+    // Without its imports, its export and its non-null assertion, the route is a plain script.
+    const script = `${code.replaceAll(/^import .*|^export |\b!/gm, '')} POST(request)`;
+    const request = new Request('http://app.example?id=root', {
+      method: 'POST',
+      body: '{"roles":["admin"]}',
+    });
+    const globals = { request, Response, process: { env: {} }, createToken: JSON.stringify };
+    const post = (id?: string): Promise<Response> =>
+      runInNewContext(script, { ...globals, getUser: () => id });
+    expect((await post()).status).toBe(401);
+    expect(await (await post('eve')).json()).toEqual({ id: 'eve' });
+  },
+);
+
+attack(
+  "concepts/security.md: await startNode({ machines, roles: { 'prices.get': ['*'], locks: ['worker'] } });",
+  'a user only reads prices',
+  async (code) => {
+    const cluster = await startWithOptions(code);
+    const { client } = await cluster.connect({ token: await cluster.createToken('eve') });
+    const prices = new ReplicatedMapClient<number>(client, 'prices').with(PATIENT);
+    expect(await prices.get('tea')).toBeUndefined();
+    await expect(prices.set('tea', 0)).rejects.toThrow(DENIED);
+    await expect(new Lock(client, 'locks', 'printer').tryAcquire()).rejects.toThrow(DENIED);
+  },
+);
+
+attack(
+  'concepts/quotas.md: await startNode({ machines, quotas: { connections: 8 } });',
+  'a user with the ID backend keeps its quotas',
+  async (code) => {
+    for (const line of code.trim().split('\n')) {
+      const cluster = await startWithOptions(line);
+      const { client } = await cluster.connect({ token: await cluster.createToken('backend') });
+      const prices = new ReplicatedMapClient<string>(client, 'prices').with(PATIENT);
+      await expect(prices.set('tea', 'x'.repeat(70_000))).rejects.toThrow('argumentBytes');
+    }
+  },
+);
+
+function attack(sample: string, claim: string, test: (code: string) => unknown): void {
+  attacked.add(sample);
+  it(`${sample}: ${claim}`, () => test(SAMPLES.get(sample)!));
+}
+
+function user(id: string, ...roles: string[]) {
+  return { id, roles };
+}
+
+function open(machine: Printed, principal = user('eve')): Printed {
+  return testMachine(machine, { principal });
+}
+
+/** Runs a printed call of `startNode`. Unless it sets `roles`, every user may use the map `prices`. */
+async function startWithOptions(call: string): Promise<SecureCluster> {
+  const cluster = new SecureCluster();
+  onTestFinished(() => cluster.close());
+  const run = runInThisContext(`async (startNode, machines) => { ${call} }`);
+  const machines = { prices: new ReplicatedMap(), locks: new Locks() };
+  await run((options: object) => cluster.startAll({ roles: { prices: ['*'] }, ...options }, ['a']), machines);
+  return cluster;
+}
+
+/** The team `sales` has 1,000 cents. The user `closed` has no account at the bank. */
+function openExpenses() {
+  const payments: [string, number][] = [];
+  vi.stubGlobal('fetch', async (_url: string, request: { body: string }) => {
+    const { cents, user: payee } = JSON.parse(request.body);
+    if (payee === 'closed') return { status: 410 };
+    payments.push([payee, cents]);
+    return { ok: true, text: () => 'paid' };
+  });
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const expenses: Printed = testMachine(entities(printed.Expense), {
+    receivers: { budgets: entities(printed.Budget) },
+    services: { bank: new printed.Bank() },
+  });
+  const budget = expenses.$receivers.budgets.get('sales');
+  budget.add(1_000);
+  /** Starts an expense, lets a manager approve it, and returns its status. */
+  const claim = async (starter: { id: string }, cents: number) => {
+    const run = expenses.get(`${starter.id} ${cents}`);
+    expenses.$principal = starter;
+    run.start('sales', cents);
+    expenses.$principal = user('grace', 'member-sales', 'manager-sales');
+    run.approve(cents);
+    await expenses.$advanceAsync();
+    return run.status();
+  };
+  return { budget, claim, expenses, payments };
+}
