@@ -1,5 +1,5 @@
 import type { Workflow } from 'decoraft';
-import { entities } from 'decoraft/server';
+import { createSecret, createToken, entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -10,14 +10,14 @@ import { fileURLToPath } from 'node:url';
 import { expect, expectTypeOf, it, onTestFinished } from 'vitest';
 import { AgentClient } from '../../examples/agent/src/generated/agent.client.js';
 import { Agent, Reader, Tools } from '../../examples/agent/src/generated/operations.js';
-import { PATIENT, SecureCluster } from '../security/secure-cluster.js';
 import { freePeers } from '../support/node-process.js';
 import { useProductionMode } from '../support/production.js';
+import { VirtualCluster } from '../support/virtual-cluster.js';
 
 const EXAMPLE = fileURLToPath(new URL('../../examples/agent/', import.meta.url));
 const HOUR_MS = 3_600_000;
 const DENIED = 'PermissionDenied';
-/** A user gets a tenth of a node's time, so its 1,000 children take minutes on a busy computer. */
+/** A development node reads 1,000 tickets for minutes on a busy computer. */
 const SLOW_POLL = { interval: 1_000, timeout: 800_000 };
 
 it('the agent has at most 150 lines', () => {
@@ -151,16 +151,19 @@ async function startAgent(overrides: Partial<Tools> = {}) {
   return { agent, agents, listReaders, published };
 }
 
+/** Work takes no virtual time, so `workMs` hardly applies here. `workflows/pacing.test.ts` covers it. */
 async function readAsUser(count: number): Promise<void> {
   useProductionMode();
-  const cluster = new SecureCluster();
+  const cluster = new VirtualCluster();
   onTestFinished(() => cluster.close());
   const machines = { agents: entities(Agent), readers: entities(Reader) };
   const tools = Object.assign(new Tools(), { listTickets: async () => [...Array(count).keys()] });
-  await cluster.startAll({ machines, services: { tools } }, ['a']);
-  const { client } = await cluster.connect({ token: await cluster.createToken('ada') });
-  const agent = AgentClient.entities(client, 'agents').get('ada').with(PATIENT);
-  await agent.start('refunds');
-  const notes = [`${count / 8} of ${count} tickets`];
-  await expect.poll(() => agent.progress(), SLOW_POLL).toMatchObject({ notes });
+  const secret = createSecret();
+  await cluster.startNode('a', { peers: { a: cluster.address('a') }, secret, machines, services: { tools } });
+  const client = await cluster.connect({ token: await createToken({ secret, id: 'ada' }) });
+  const agent = AgentClient.entities(client, 'agents').get('ada');
+  await cluster.during(agent.start('refunds'));
+  const readNotes = async () => (await cluster.during(agent.progress())).notes;
+  for (let second = 0; second < 300 && (await readNotes()).length === 0; second++) await cluster.pass(1_000);
+  expect(await readNotes()).toEqual([`${count / 8} of ${count} tickets`]);
 }
