@@ -129,7 +129,9 @@ it('a paused workflow calls no service, also on the next leader, and a call in f
   await cluster.pass(1_000);
   const { appliedIndex } = replica;
   await cluster.pass(5_000, 50);
-  expect([replica.appliedIndex, replica.messages.status.pending]).toEqual([appliedIndex, 0]);
+  // The outcome is recorded, so it survives this leader. The message that continues the run waits.
+  expect([replica.appliedIndex, replica.messages.status.pending]).toEqual([appliedIndex, 1]);
+  await cluster.leadBy('c');
   await setPaused(cluster, 'main', false);
   expect(await cluster.during(Promise.all(results))).toEqual([40, 40]);
   expect(gateway.attempts.map(({ card }) => card)).toEqual(['silent', 'silent']);

@@ -170,11 +170,4 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     find: 'before.filter(isOutdated)',
     replace: '[]',
   },
-  {
-    name: 'due work: a paused run takes the outcome of a call',
-    test: 'test/operator/pauses.test.ts',
-    file: `${MACHINE}/features/workflows/feature.ts`,
-    find: 'if (this.isPaused(call.machine))',
-    replace: 'if (false)',
-  },
 ];

@@ -48,6 +48,7 @@ export {
 export { rpc, RpcService } from '../service/index.js';
 export {
   type AccessRule,
+  type CallStep,
   cmd,
   type CommandContext,
   type CommandOptions,

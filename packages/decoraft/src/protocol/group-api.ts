@@ -119,6 +119,8 @@ export const GROUP_METHOD = {
   children: 'children',
   /** Unary, between the leaders of two groups: a `deliver` proposal. Returns a `Receipt`. */
   deliver: 'deliver',
+  /** Unary, between the leaders of two groups: the `StepQuery` of a run. Returns a `StepReply`. */
+  queryStep: 'query-step',
   /** Unary, to the leader: adds a server. Returns the new members. */
   join: 'join',
   /** Unary, to the leader: lets a learner become a voter when it has caught up. */

@@ -11,4 +11,4 @@
  * 4. `client.ts`: clients of the built-in services, also for browsers.
  */
 export { defineService, rpc, type RpcOptions, RpcService } from './rpc-service.js';
-export { isFinalError } from './methods.js';
+export { checkResult, findFinalError } from './methods.js';

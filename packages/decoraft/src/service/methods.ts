@@ -27,24 +27,47 @@ import type { RpcService } from './rpc-service.js';
  */
 function decodeArguments(procedure: Procedure, payload: Uint8Array): readonly unknown[] {
   const { input, method, table, where } = procedure;
-  const args = readCall({ operation: method, types: table.types, where }, payload, { decode: decodeValue });
+  let args: readonly unknown[];
+  try {
+    args = readCall({ operation: method, types: table.types, where }, payload, { decode: decodeValue });
+  } catch (thrown) {
+    throw markFinal('invalid-arguments', thrown as DecoraftError);
+  }
   const all = insertStream(method, args, undefined);
   try {
     return input ? parseInput(input.values, all, where) : all;
   } catch (thrown) {
-    throw markFinal(thrown as DecoraftError);
+    throw markFinal('rejected', thrown as DecoraftError);
   }
 }
 
-const finalErrors = new WeakSet<object>();
+/** An error that a repetition of the call cannot avoid. */
+interface FinalError {
+  /** `rejected`: the method has declared the error, or its `input` schema has refused the arguments. */
+  readonly kind: 'rejected' | 'invalid-arguments' | 'invalid-result';
+  readonly error: DecoraftError;
+}
 
-function markFinal(error: DecoraftError): DecoraftError {
-  finalErrors.add(error);
+const finalErrors = new WeakMap<object, FinalError>();
+
+function markFinal(kind: FinalError['kind'], error: DecoraftError): DecoraftError {
+  finalErrors.set(error, { kind, error });
   return error;
 }
 
-/** Whether a method has declared an error, or its schema has refused the arguments. Its own calls may throw the same codes. */
-export const isFinalError = (thrown: unknown): thrown is DecoraftError => finalErrors.has(thrown as object);
+/** Recognises an error by its identity, because the calls within a method may throw the same codes. */
+export function findFinalError(thrown: unknown): FinalError | undefined {
+  return finalErrors.get(thrown as object);
+}
+
+/** @throws DecoraftError `InvalidArgument` unless the encoded result has the declared type. */
+export function checkResult({ description }: Method, result: Uint8Array): void {
+  const value = decodeValue(result);
+  // A service that was written without `@rpc` declares no types.
+  const { method, table } = (description ?? {}) as Partial<ProcedureDescription>;
+  if (!method || !table || method.result.kind === 'void') return;
+  checkValue(method.result, table.types, value, `the result of ${table.service}.${method.name}`);
+}
 
 /** Pads omitted optional arguments before the stream. */
 function insertStream<Item>({ source }: ServiceMethod, args: readonly Item[], stream: Item): readonly Item[] {
@@ -106,11 +129,8 @@ function encodeResult({ where }: Pick<Procedure, 'where'>, value: unknown): Uint
   try {
     return encodeValue(value);
   } catch (cause) {
-    throw new DecoraftError(
-      'Internal',
-      `${where} returned a value that cannot be encoded: ${getErrorMessage(cause)}`,
-      { cause },
-    );
+    const message = `${where} returned a value that cannot be encoded: ${getErrorMessage(cause)}`;
+    throw markFinal('invalid-result', new DecoraftError('Internal', message, { cause }));
   }
 }
 
@@ -211,6 +231,7 @@ function rethrow({ codes, where }: Procedure, thrown: unknown): never {
   if (!codes.includes(code)) throw thrown;
   const details = { message, code, ...(data !== undefined && { data }) };
   throw markFinal(
+    'rejected',
     new DecoraftError('CommandRejected', `${where}: ${message}`, { cause: thrown, data: details }),
   );
 }

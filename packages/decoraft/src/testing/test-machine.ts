@@ -84,8 +84,8 @@ export interface TestMachineControls {
    */
   $advance(durationMs: number): void;
   /**
-   * Like {@link $advance}, and also performs the service steps of workflows, with their timeouts and retries. The time
-   * does not wait for real timers or I/O in a service.
+   * Like {@link $advance}, and also performs the service and query steps of workflows, with their timeouts
+   * and retries. The time does not wait for real timers or I/O in a service.
    */
   $advanceAsync(durationMs?: number): Promise<void>;
   /** Opens another session, to assign to {@link $session}. Sessions never time out here. */

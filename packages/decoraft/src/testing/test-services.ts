@@ -1,4 +1,4 @@
-import { afterEventLoopTurn, type Clock, DecoraftError, hasCode, type Principal } from '../base/index.js';
+import { afterEventLoopTurn, type Clock, DecoraftError, type Principal } from '../base/index.js';
 import type { Proposal } from '../protocol/index.js';
 import type { Service } from '../rpc/index.js';
 import { RpcServer } from '../rpc/server/index.js';
@@ -12,7 +12,7 @@ interface TestGroup {
   readonly apply: (proposal: Proposal, principal: Principal | undefined) => unknown;
 }
 
-/** Performs the service steps of a `testMachine` with the code of a leader, on the time of the test. */
+/** Performs the service and query steps of a `testMachine` with the code of a leader, on the test's time. */
 export class TestServices {
   readonly caller: ServiceCaller;
   readonly #timers = new Map<() => void, number>();
@@ -39,7 +39,8 @@ export class TestServices {
       workflows,
       server,
       clock,
-      logger: { log: (_level, message, details) => this.#report(message, details?.['err']) },
+      logger: { log: (_level, message) => this.#report(message) },
+      query: (query) => Promise.resolve().then(() => workflows.query(query)),
       propose: (...entry) =>
         Promise.resolve()
           .then(() => void apply(...entry))
@@ -53,7 +54,7 @@ export class TestServices {
     return Math.min(...this.#timers.values());
   }
 
-  /** Resolves when all attempts have ended, or wait for more than promises. Rejects for a missing service. */
+  /** Resolves when all attempts have ended, or wait for more than promises. */
   async settle(): Promise<void> {
     for (const [callback, dueMs] of this.#timers)
       if (dueMs <= this.#getTimeMs() && this.#timers.delete(callback)) callback();
@@ -66,10 +67,9 @@ export class TestServices {
     } while (this.#hasWork);
   }
 
-  /** Prints each reason for a retry once. */
-  #report(message: string, error: unknown): void {
-    if (hasCode(error, 'Unimplemented')) this.#fail(error);
-    else if (!this.#reported.has(message)) stderrLogger().log('warn', message);
+  /** Prints each reason for a retry or a pause once. */
+  #report(message: string): void {
+    if (!this.#reported.has(message)) stderrLogger().log('warn', message);
     this.#reported.add(message);
   }
 

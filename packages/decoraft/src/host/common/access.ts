@@ -54,6 +54,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   checkMembership: 'node',
   noSpace: 'node',
   deliver: 'node',
+  queryStep: 'node',
 };
 
 const ACCESS_BY_NAME: ReadonlyMap<string, Access> = new Map(

@@ -27,7 +27,7 @@ import { Gate, type Visitor } from '../security/gate.js';
 import { type Account, Accounts } from '../security/quotas.js';
 import { ServerSecurity } from '../security/server-security.js';
 import type { CertificateLifetime } from '../security/server-tls.js';
-import type { Service } from '../service.js';
+import type { Method, Service } from '../service.js';
 import { webSocketDialer } from '../websocket-dialer.js';
 import { ServerConnection } from './connection.js';
 import type { ServerScope } from './dispatcher.js';
@@ -345,6 +345,11 @@ export class RpcServer {
   /** @internal */
   callLocally(call: LocalCall): Promise<Uint8Array> {
     return callLocally(this.#scope, call);
+  }
+
+  /** @internal */
+  findUnaryMethod(service: string, method: string): Method | undefined {
+    return this.#registry.findUnaryMethod(service, method);
   }
 
   /** @internal */

@@ -254,6 +254,11 @@ export class ServiceRegistry {
     );
   }
 
+  findUnaryMethod(service: string, name: string): Method | undefined {
+    const method = this.#find(service)?.methods.get(methodId(name))?.method;
+    return method?.kind === 'unary' ? method : undefined;
+  }
+
   /** See {@link ServiceLimits.maxConcurrentCalls}. */
   getMaxConcurrentCalls(name: string): number {
     return this.#find(name)?.limits?.maxConcurrentCalls ?? Infinity;

@@ -51,6 +51,7 @@ import {
 } from '../../state-machine/index.js';
 import { BackupService } from '../backup/backup.js';
 import { GroupBackup } from '../backup/continuous-backup.js';
+import { QueryRouter } from '../workflows/query-router.js';
 import { ServiceCallDuty } from '../workflows/service-call-duty.js';
 import { GroupLifecycle, type LifecycleSteps } from './group-lifecycle.js';
 import { GroupStatus } from './group-status.js';
@@ -79,6 +80,7 @@ export interface AssembledGroup {
   readonly lifecycle: GroupLifecycle;
   readonly status: GroupStatus;
   readonly duties: Duties;
+  readonly queryRouter: QueryRouter;
   /** Listeners for events in this process. */
   readonly observers: LocalEventObservers;
   /** Encodes the whole state at once. */
@@ -108,7 +110,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   const { channels: links, clock, logger, soon } = ports;
   const { openSandbox = clock === systemClock ? openProcessSandbox : openUntimedSandbox } = options;
   const meters = new GroupMeters(clock, logger);
-  const serviceCalls = new ServiceCallDuty(server, ports);
+  const serviceCalls = new ServiceCallDuty(server, ports, (query) => queryRouter.run(query));
   const state = createState(options, ports, meters, serviceCalls);
   const { history, replica } = state;
   const duties = new Duties();
@@ -161,6 +163,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
     assertRunnable: (definition) => replica.upgrades.assertRunnable(definition),
   };
   const lifecycle = new GroupLifecycle({ ...options, ...common, links, steps });
+  const queryRouter: QueryRouter = new QueryRouter(lifecycle, server);
   const rpc = new GroupService({
     ...common,
     host: lifecycle,
@@ -180,11 +183,13 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
 
   // From now on, callers receive the reason why the node is not ready instead of an unknown service.
   const { wrap = (method: Method) => method } = options.placed ?? {};
-  const methods = [...rpc.methods, ...new BackupService(status).methods].map(addAccess).map(wrap);
+  const methods = [...rpc.methods, queryRouter.method, ...new BackupService(status).methods]
+    .map(addAccess)
+    .map(wrap);
   server.register(groupServiceName(group), { methods, ignoresContext: true });
   // `IS_LEADER` in the handlers of other services refers to the default group.
   if (group === DEFAULT_GROUP) server.wrapHandlers((handle) => IS_LEADER.run(isLeader(), handle));
-  return { lifecycle, status, duties, observers, getStateHash: () => state.group.stateHash };
+  return { lifecycle, status, duties, queryRouter, observers, getStateHash: () => state.group.stateHash };
 }
 
 function createPorts(options: GroupOptions, service: number): HostPorts & { channels: GroupPeerLinks } {

@@ -30,6 +30,7 @@ import {
   type StateMachine,
 } from '../../state-machine/index.js';
 import type { NodeLog } from '../../storage/index.js';
+import type { Neighbours } from '../workflows/query-router.js';
 import { type AssembledGroup, assembleGroup } from './assemble-group.js';
 import { ClusterBootstrap } from './cluster-bootstrap.js';
 import { type GroupLifecycle, isClosed } from './group-lifecycle.js';
@@ -172,6 +173,11 @@ export class RaftService extends RaftEventEmitter {
     return this.#lifecycle.start({ address, peers }, (log) =>
       isEmptyLog(log) ? enter(log) : createStartupContext(),
     );
+  }
+
+  /** @internal Lets query steps reach the other parts of a split group. */
+  setNeighbours(neighbours: Neighbours): void {
+    this.#assembled.queryRouter.neighbours = neighbours;
   }
 
   /** @internal The duty stays until the group is closed. */

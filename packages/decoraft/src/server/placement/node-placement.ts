@@ -312,7 +312,9 @@ export class NodePlacement implements PlacementHost {
       if (!courier) {
         courier = new Courier(group, this.#view);
         this.#couriers.set(group, courier);
-        this.#options.groups.all.get(group.group)!.addDuty(courier);
+        const raft = this.#options.groups.all.get(group.group)!;
+        raft.addDuty(courier);
+        raft.setNeighbours(this.#view);
       }
       courier.followTable();
     }

@@ -7,8 +7,8 @@
  *
  * 1. It finds a step that is ready, and calls the service on this node.
  * 2. It appends the outcome to the log, as a `service-reply` entry.
- * 3. Every replica applies that entry, which continues the run. After a failed attempt, the run sets a backoff, and the
- *    step becomes ready again later.
+ * 3. Every replica applies that entry, which records the outcome. After a failed attempt, the run sets a
+ *    backoff, and the step becomes ready again later.
  *
  * Nothing in this folder is stored. A new leader finds every step without a logged outcome, and calls its service again
  * with the same idempotency key. That is why a service step runs at least once, and not exactly once.
@@ -17,7 +17,10 @@
  *
  * 1. This file: starts and stops the work when the leader changes.
  * 2. `service-caller.ts`: finds the ready steps, makes the attempts and logs their outcomes. `testMachine` uses it too.
- * 3. `call-slots.ts`: limits the attempts in flight, for each service and each user.
+ * 3. `service-attempt.ts` and `failed-attempt.ts`: decide whether an outcome ends the step, repeats it or
+ *    pauses the run.
+ * 4. `query-router.ts`: performs query steps, which wait in the same queue.
+ * 5. `call-slots.ts`: limits the attempts in flight, for each service and each user.
  */
 import {
   DecoraftError,
@@ -30,7 +33,7 @@ import {
 import type { Duty, HostPorts, RaftNode } from '../../host/index.js';
 import { encodeProposal, type MachineId, type Proposal } from '../../protocol/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
-import { ServiceCaller } from './service-caller.js';
+import { ServiceCaller, type ServiceCallerOptions } from './service-caller.js';
 
 /** The pause after a new leader has failed to confirm that its state is current. */
 const CATCH_UP_RETRY_MS = 100;
@@ -40,10 +43,12 @@ export class ServiceCallDuty implements Duty {
   readonly #server: RpcServer;
   readonly #ports: HostPorts;
   readonly #logger: Logger;
+  readonly #query: ServiceCallerOptions['query'];
   /** The caller of the current term. `undefined` while this node does not lead. */
   #caller: ServiceCaller | undefined;
 
-  constructor(server: RpcServer, ports: HostPorts) {
+  constructor(server: RpcServer, ports: HostPorts, query: ServiceCallerOptions['query']) {
+    this.#query = query;
     this.#server = server;
     this.#ports = ports;
     this.#logger = new ThrottledLogger(ports.logger, ports.clock);
@@ -81,6 +86,7 @@ export class ServiceCallDuty implements Duty {
       server: this.#server,
       clock,
       logger: this.#logger,
+      query: this.#query,
       propose: (proposal, principal) => this.#propose(node, proposal, principal),
       onWork() {
         // A command may be running now, and `dispatch` must not read the replica before that command has ended.

@@ -2,11 +2,8 @@ import {
   ANONYMOUS,
   type Clock,
   copyPrincipal,
-  createDeferred,
   DecoraftError,
-  type Deferred,
   getErrorMessage,
-  getErrorMessageWithoutCode,
   hasCode,
   keyToBytes,
   type Logger,
@@ -16,42 +13,43 @@ import {
 import { type MachineId, operationId, RESUME, type ServiceReplyProposal } from '../../protocol/index.js';
 import { encodeValue } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
-import { isFinalError } from '../../service/index.js';
 import {
   findReadyCall,
-  checkReplySize,
   getUser,
   type Replica,
   type ServiceCall,
+  type StepQuery,
   type StepReply,
 } from '../../state-machine/index.js';
 import { CallSlots } from './call-slots.js';
 import { ReplyPacer } from './reply-pacer.js';
+import { reportFailedAttempt } from './failed-attempt.js';
+import { attemptServiceCall, type LocalServices } from './service-attempt.js';
 
 /** The limit on the attempts that a group has in flight for one service. The service may have a lower limit. */
 const MAX_CALLS = 256;
 
 /** The pause before the outcome of an attempt is proposed again, after its entry has failed. */
 const REPLY_RETRY_MS = 1_000;
-/** The same pause after the workflow has run out of time, memory or stack. Each such attempt pauses the group. */
-const FAULT_RETRY_MS = 600_000;
-
-/** The limit on the characters of an error message that the journal stores for a failed attempt. */
-const MAX_REASON_LENGTH = 500;
 
 export interface ServiceCallerOptions {
   readonly workflows: Replica['workflows'];
-  readonly server: Pick<RpcServer, 'callLocally' | 'getAccount' | 'getMaxConcurrentCalls'>;
+  readonly server: LocalServices & Pick<RpcServer, 'getAccount' | 'getMaxConcurrentCalls'>;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Runs a query step where its receiver is. Rejects like `Workflows.query`. */
+  readonly query: (query: StepQuery) => Promise<StepReply>;
   /** Appends an entry to the log. Resolves when the entry has been applied, and rejects if applying it has failed. */
   readonly propose: (proposal: ServiceReplyProposal, principal: Principal | undefined) => Promise<void>;
   /** Reports work. The owner must call `dispatch` later, and not from this callback: a command may be running. */
   readonly onWork: () => void;
 }
 
-/** One attempt of a service step. */
+/** One attempt of a service step or a query step. */
 interface Attempt {
+  /** Equal for all attempts of one step, and different for any other step. */
+  readonly stepId: string;
+  readonly stepName: string;
   readonly machine: MachineId;
   /** The key of the run's entity. */
   readonly runId: string;
@@ -59,6 +57,7 @@ interface Attempt {
   readonly runUuid: string;
   readonly stepNumber: number;
   readonly call: ServiceCall;
+  /** Empty for a query. */
   readonly idempotencyKey: string;
   /** The starter of the run. `undefined` without authentication. */
   readonly principal: Principal | undefined;
@@ -67,7 +66,8 @@ interface Attempt {
 }
 
 /**
- * Performs the service steps of a group's workflows, for one term of its leader. It finds ready steps in two ways:
+ * Performs the service steps and query steps of a group's workflows, for one term of its leader. It
+ * finds ready steps in two ways:
  *
  * - It visits each run that a command has changed. That is the usual way, and reads no index.
  * - It scans the queue of service calls: at the start of the term, and when calls have had to wait for a slot.
@@ -77,12 +77,12 @@ export class ServiceCaller {
   readonly #stopped = new AbortController();
   readonly #pacer: ReplyPacer;
   readonly #slotsByService = new Map<string, CallSlots>();
-  /** The idempotency keys of the attempts whose outcomes have not been applied yet. */
+  /** The `stepId` of each attempt whose outcome has not been applied yet. */
   readonly #inFlight = new Set<string>();
   /** For each workflow, the IDs of the runs to visit in the next dispatch. A scan follows the order of this map. */
   readonly #changedRuns = new Map<MachineId, Set<string>>();
-  /** The paused workflows for which work has been left. Each promise resolves when its pause has ended. */
-  readonly #paused = new Map<MachineId, Deferred<void>>();
+  /** The paused workflows for which work has been left. The end of such a pause causes a scan. */
+  readonly #paused = new Set<MachineId>();
   #needsScan = true;
 
   constructor(options: ServiceCallerOptions) {
@@ -126,25 +126,20 @@ export class ServiceCaller {
     this.#stopped.abort(
       new DecoraftError('Cancelled', 'this node no longer leads; the next leader repeats the step'),
     );
-    for (const resumed of this.#paused.values()) resumed.resolve();
   }
 
-  /**
-   * Returns the end of a workflow's pause, which causes a scan; `undefined` if the workflow is not paused.
-   */
-  #whenResumed(machine: MachineId): Promise<void> | undefined {
-    if (!this.#options.workflows.isPaused(machine)) return undefined;
-    const resumed = this.#paused.get(machine) ?? createDeferred<void>();
-    this.#paused.set(machine, resumed);
-    return resumed.promise;
+  /** Returns whether a workflow is paused, and records that for {@link #noteResumed}. */
+  #checkPaused(machine: MachineId): boolean {
+    const isPaused = this.#options.workflows.isPaused(machine);
+    if (isPaused) this.#paused.add(machine);
+    return isPaused;
   }
 
   #noteResumed(): void {
-    for (const [machine, resumed] of this.#paused) {
+    for (const machine of this.#paused) {
       if (this.#options.workflows.isPaused(machine)) continue;
       this.#paused.delete(machine);
       this.#needsScan = true;
-      resumed.resolve();
     }
   }
 
@@ -152,7 +147,7 @@ export class ServiceCaller {
   #scan(): void {
     for (const slots of this.#slotsByService.values()) slots.beginScan();
     for (const machine of this.#changedRuns.keys()) {
-      if (this.#whenResumed(machine)) continue;
+      if (this.#checkPaused(machine)) continue;
       for (const service of this.#options.workflows.listQueuedServices(machine))
         this.#scanService(machine, service);
     }
@@ -173,17 +168,20 @@ export class ServiceCaller {
 
   /** Begins an attempt for each ready step of one run, unless the step is in flight already or finds no slot. */
   #visit(machine: MachineId, runId: string): void {
-    if (this.#whenResumed(machine)) return;
+    if (this.#checkPaused(machine)) return;
     const journal = this.#options.workflows.findJournal(machine, runId);
     if (!journal?.readyCall) return;
     const user = getUser(journal.principal);
     for (const [stepNumber, step] of journal.steps.entries()) {
       const call = findReadyCall(step);
-      if (!call || this.#inFlight.has(`${journal.uuid} ${stepNumber}`)) continue;
-      if (!this.#getSlots(call.service).checkRoomFor(user)) continue;
+      if (!call) continue;
+      const stepId = `${journal.uuid} ${stepNumber}`;
+      if (this.#inFlight.has(stepId) || !this.#getSlots(call.service).checkRoomFor(user)) continue;
       // The service receives a copy of the principal, so that it cannot change the replicated state.
       const principal = journal.principal && copyPrincipal(journal.principal);
       void this.#perform({
+        stepId,
+        stepName: step.name,
         machine,
         runId,
         runUuid: journal.uuid,
@@ -206,64 +204,43 @@ export class ServiceCaller {
 
   /** Calls the service and logs the outcome, while the attempt holds a slot. Never rejects. */
   async #perform(attempt: Attempt): Promise<void> {
-    const { call, machine, runId, user } = attempt;
+    const { call, machine, runId, stepId, user } = attempt;
     const slots = this.#getSlots(call.service);
-    this.#inFlight.add(`${attempt.runUuid} ${attempt.stepNumber}`);
+    this.#inFlight.add(stepId);
     slots.take(user);
-    const reply = await this.#call(attempt);
-    await this.#logReply(attempt, reply);
+    const reply = await this.#call(attempt).catch((thrown: unknown) => this.#reportFailure(attempt, thrown));
+    if (reply) await this.#logReply(attempt, reply);
     slots.release(user);
-    this.#inFlight.delete(`${attempt.runUuid} ${attempt.stepNumber}`);
+    this.#inFlight.delete(stepId);
     this.#needsScan ||= slots.isScanWorthwhile;
     // The run may have a ready step that was skipped while this attempt was in flight.
     this.noteChange(machine, runId);
   }
 
-  /** Calls the service once, and returns the reply for the run. Never rejects: an error becomes a reply too. */
-  async #call(attempt: Attempt): Promise<StepReply> {
-    const name = `${attempt.call.service}.${attempt.call.method}`;
-    try {
-      const reply = await this.#callForOutcome(attempt);
-      checkReplySize(reply.data, `the outcome of ${name}`);
-      return reply;
-    } catch (thrown) {
-      const reason = getErrorMessage(thrown).slice(0, MAX_REASON_LENGTH);
-      if (!this.#stopped.signal.aborted) {
-        const details = { run: attempt.runId, err: thrown };
-        this.#options.logger.log('warn', `an attempt of the step ${name} failed: ${reason}`, details);
-      }
-      // Shortening the message may have split a surrogate pair. A round trip through UTF-8 replaces the lone half.
-      return {
-        kind: 'failure',
-        data: encodeValue({ code: 'Unavailable', message: Buffer.from(reason).toString() }),
-      };
-    }
+  #call({ call, idempotencyKey, principal }: Attempt): Promise<StepReply> {
+    const { method, query, service, timeoutMs } = call;
+    const args = keyToBytes(call.args);
+    if (query) return this.#options.query({ ...query, args, principal });
+    return attemptServiceCall(this.#options.server, {
+      service,
+      method,
+      payload: args,
+      principal: principal ?? ANONYMOUS,
+      idempotencyKey,
+      timeoutMs,
+      signal: this.#stopped.signal,
+    });
   }
 
-  /** Returns the service's result, or an error that ends the step. Rejects with an error that needs another attempt. */
-  async #callForOutcome({ call, idempotencyKey, principal = ANONYMOUS }: Attempt): Promise<StepReply> {
-    const { args, method, service, timeoutMs } = call;
-    try {
-      const data = await this.#options.server.callLocally({
-        service,
-        method,
-        payload: keyToBytes(args),
-        principal,
-        idempotencyKey,
-        timeoutMs,
-        signal: this.#stopped.signal,
-      });
-      return { kind: 'value', data };
-    } catch (thrown) {
-      if (!isFinalError(thrown)) throw thrown;
-      const error = { code: thrown.code, message: getErrorMessageWithoutCode(thrown), data: thrown.data };
-      return { kind: 'error', data: encodeValue(error) };
-    }
+  /** Returns no reply after {@link stop}, which makes all attempts fail. */
+  #reportFailure({ runId, stepName }: Attempt, thrown: unknown): StepReply | undefined {
+    if (this.#stopped.signal.aborted) return undefined;
+    return reportFailedAttempt(this.#options.logger, thrown, { run: runId, step: stepName });
   }
 
   /**
-   * Proposes the reply until the run has accepted it, or this node no longer leads. The entry fails while a limit keeps
-   * the run from beginning its next step. Then only the entry is repeated, and the service is not called again.
+   * Proposes the reply until the run has recorded it, or this node no longer leads. The entry fails while the
+   * group has no room. Then only the entry is repeated, and the service is not called again.
    */
   async #logReply(attempt: Attempt, reply: StepReply): Promise<void> {
     const { logger, propose, server } = this.#options;
@@ -272,13 +249,6 @@ export class ServiceCaller {
     const proposal = createProposal(attempt, reply);
     const slots = this.#getSlots(attempt.call.service);
     while (!signal.aborted) {
-      const resumed = this.#whenResumed(attempt.machine);
-      if (resumed) {
-        // The call was in flight when the pause began. Its outcome waits here, so the service is not called
-        // again.
-        await this.#getSlots(attempt.call.service).freeDuring(resumed);
-        continue;
-      }
       try {
         // A reply does not wait in a mailbox, where the other work of a user is paced.
         const account = principal && server.getAccount(principal);
@@ -287,9 +257,9 @@ export class ServiceCaller {
         if (signal.aborted) return;
         // A split has moved the run to another group, whose leader will call the service again.
         if (hasCode(thrown, 'Moved')) return;
-        const message = `a run cannot continue after a service step; retrying: ${getErrorMessage(thrown)}`;
+        const message = `a run cannot record the outcome of a step; retrying: ${getErrorMessage(thrown)}`;
         if (!hasCode(thrown, 'NotLeader')) logger.log('warn', message, { run: runId });
-        await this.#pause(attempt, hasCode(thrown, 'ResourceExhausted') ? FAULT_RETRY_MS : REPLY_RETRY_MS);
+        await this.#pause(attempt, REPLY_RETRY_MS);
       }
     }
   }

@@ -36,6 +36,7 @@
  *    including `all`, `race` and undos.
  * 6. `intervention.ts` and `diagnosis.ts`: the tools of an operator.
  * 7. This file: connects workflows to the replica, and reads runs for the leader and the console.
+ *    `step-query.ts` runs the query of a step for the leader.
  *
  * The limits and error messages in this folder end up in the replicated state, so changing one needs a new
  * `SEMANTICS_VERSION`.
@@ -53,6 +54,8 @@ import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntryHandlers, Feature } from '../../replica/seams.js';
 import { diagnose, type Diagnosis } from './diagnosis.js';
 import { type Journal, RUN_PART } from './journal.js';
+import { runStepQuery, type StepQuery } from './step-query.js';
+import type { StepReply } from './step-replies.js';
 import { getJournal, getWorkflowClass, Workflow } from './workflow.js';
 
 /** The names of the indexes that `Workflow` declares. */
@@ -142,6 +145,15 @@ export class Workflows implements Feature {
     );
   }
 
+  /**
+   * Runs the query of a step on this replica, which must hold the receiver.
+   *
+   * @throws HopelessStep If no attempt can succeed. Any other error needs another attempt.
+   */
+  query(query: StepQuery): StepReply {
+    return runStepQuery(this.#core, query);
+  }
+
   /** Whether an operator has stopped the runs of a workflow. */
   isPaused(machine: MachineId): boolean {
     return this.#core.features.pausedMachines.has(machine);
@@ -187,12 +199,10 @@ export class Workflows implements Feature {
    * as a message: while that message waited in a mailbox, the leader would find the step ready and call the service
    * again.
    *
-   * @throws DecoraftError If the run could not continue. The leader then proposes the same outcome again.
+   * @throws DecoraftError If the run could not record it. The leader then proposes the same outcome again.
    */
   #applyServiceReply({ call }: ServiceReplyProposal): void {
     const { commands, machines, principal } = this.#core;
-    if (this.isPaused(call.machine))
-      throw new DecoraftError('Unavailable', 'an operator has paused the workflow');
     // An operator has removed the workflow during the call.
     if (!machines.activations.of(call.machine)) return;
     const outcome = commands.deliver({ principal, ...call });

@@ -67,6 +67,27 @@ export class QueryRunner {
     );
   }
 
+  /**
+   * Runs a `@qry` method for accepted work of a principal. As for a message, the method may be internal, and
+   * neither roles nor `input` schemas apply. Throws like {@link run}.
+   *
+   * @param caller `isGuarded` is whether the receiver's `access` must admit the principal.
+   */
+  runDelegated(
+    bound: BoundOperation,
+    args: Uint8Array,
+    caller: { readonly principal: Principal | undefined; readonly isGuarded: boolean },
+  ): Uint8Array {
+    const { calls, features } = this.#options;
+    const { isGuarded, principal } = caller;
+    const { instances, operation } = bound;
+    const key = instances.keys && String(bound.readNew(args)[0]);
+    return calls.runLocal(describeCommand(bound, key, args, { principal }), () => {
+      if (isGuarded && principal) features.guard?.checkDelegated(instances.read(key), operation, principal);
+      return this.#runMethod(bound, bound.readNew(args), principal);
+    });
+  }
+
   #runMethod(bound: BoundOperation, args: readonly unknown[], principal: Principal | undefined): Uint8Array {
     const { instances, observer, operation } = bound;
     const machine = instances.read(args[0]);

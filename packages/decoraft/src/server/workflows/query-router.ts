@@ -1,0 +1,94 @@
+import { createRefusal, type Logger, ThrottledLogger } from '../../base/index.js';
+import { getLeaderNode, type GroupHost } from '../../host/index.js';
+import { GROUP_METHOD, isChildGroup } from '../../protocol/index.js';
+import { type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
+import type { RpcServer } from '../../rpc/server/index.js';
+import type { StepQuery, StepReply } from '../../state-machine/index.js';
+import { reportFailedAttempt } from './failed-attempt.js';
+
+const FORWARD_TIMEOUT_MS = 5_000;
+
+/** The time for which a new leader treats queries as repeated. It covers a forwarded query and its retry. */
+const SUSPECT_MS = 2 * FORWARD_TIMEOUT_MS;
+
+/** Reaches the other parts of a split group. */
+export interface Neighbours {
+  /** May repeat the call until the timeout. */
+  callLeader(group: string, method: string, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
+}
+
+/**
+ * Takes a query step to the leader of the group that holds its receiver, and runs it there. In a split group,
+ * the query passes from neighbour to neighbour, as a message does.
+ */
+export class QueryRouter {
+  /** Set by the placement of the node, without which no group can split. */
+  neighbours: Neighbours | undefined;
+  readonly method: Method = {
+    kind: 'unary',
+    name: GROUP_METHOD.queryStep,
+    handle: async (payload, call) =>
+      encodeValue(await this.#receive(decodeValue(payload) as StepQuery, call)),
+  };
+  readonly #host: GroupHost;
+  readonly #server: Pick<RpcServer, 'getAccount'>;
+  readonly #logger: Logger;
+  #firstQueryOfTerm = { term: 0, atMs: 0 };
+
+  constructor(host: GroupHost, server: Pick<RpcServer, 'getAccount'>) {
+    this.#host = host;
+    this.#server = server;
+    this.#logger = new ThrottledLogger(host.ports.logger, host.ports.clock);
+  }
+
+  /**
+   * Rejects like `Workflows.query`. The run's own group needs no round of heartbeats: a state that has the
+   * step also has the effects of the earlier steps.
+   */
+  async run(query: StepQuery): Promise<StepReply> {
+    const account = query.principal && this.#server.getAccount(query.principal);
+    const whenReady = () => getLeaderNode(this.#host).snapshots.whenRestored() ?? account?.whenReady();
+    // Always waits once, because the caller may be in the middle of a scan.
+    do await whenReady();
+    while (whenReady());
+    const { containment, replica, state } = getLeaderNode(this.#host);
+    // Until its first snapshot, a new replica of a part looks like a whole group without entities.
+    if (!replica.split.isChild && isChildGroup(this.#host.group))
+      throw createRefusal('Unavailable', `the group ${this.#host.group} has not received its keys yet`);
+    replica.split.assertReady();
+    const neighbour = replica.split.findRoute(query.key);
+    if (neighbour !== undefined) return this.#forward(neighbour, query);
+    const read = (): StepReply => replica.workflows.query(query);
+    const work = this.#mayBeRepeated(state.term) ? () => containment.runRetry(read) : read;
+    return account ? account.measure(work) : work();
+  }
+
+  /** A query may have ended the process of the previous leader, and no journal shows that attempt. */
+  #mayBeRepeated(term: number): boolean {
+    const nowMs = this.#host.ports.clock.monotonicMs();
+    if (this.#firstQueryOfTerm.term !== term) this.#firstQueryOfTerm = { term, atMs: nowMs };
+    return nowMs < this.#firstQueryOfTerm.atMs + SUSPECT_MS;
+  }
+
+  async #forward(group: string, query: StepQuery): Promise<StepReply> {
+    if (!this.neighbours) throw createRefusal('Unavailable', `this node cannot reach the group ${group} yet`);
+    const request = encodeValue(query);
+    const response = await this.neighbours.callLeader(
+      group,
+      GROUP_METHOD.queryStep,
+      request,
+      FORWARD_TIMEOUT_MS,
+    );
+    return decodeValue(response) as StepReply;
+  }
+
+  async #receive(query: StepQuery, call: CallContext): Promise<StepReply> {
+    // A deposed leader, or a new one, may not have applied the earlier steps of the run.
+    await getLeaderNode(this.#host).reads.linearize('round', call);
+    try {
+      return await this.run(query);
+    } catch (thrown) {
+      return reportFailedAttempt(this.#logger, thrown, { step: `${query.machine}.${query.firstName}` });
+    }
+  }
+}

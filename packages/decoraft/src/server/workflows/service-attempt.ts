@@ -1,0 +1,49 @@
+/** Calls a service for a step, and sorts each outcome into a kind of `StepReply`. */
+import { getErrorMessageWithoutCode } from '../../base/index.js';
+import { encodeValue } from '../../rpc/index.js';
+import type { RpcServer } from '../../rpc/server/index.js';
+import { checkResult, findFinalError } from '../../service/index.js';
+import { encodeReply, HopelessStep, type StepReply } from '../../state-machine/index.js';
+
+export type LocalServices = Pick<RpcServer, 'callLocally' | 'findUnaryMethod'>;
+
+/**
+ * Returns the service's result, or an error that the step throws.
+ *
+ * @throws HopelessStep If no attempt can succeed. Any other error needs another attempt.
+ */
+export async function attemptServiceCall(
+  server: LocalServices,
+  call: Parameters<LocalServices['callLocally']>[0],
+): Promise<StepReply> {
+  const method = server.findUnaryMethod(call.service, call.method);
+  if (!method)
+    throw new HopelessStep(
+      'refused',
+      'the leader has no such service or method; correct the name, or add it to the option services of all nodes',
+    );
+  let data: Uint8Array;
+  try {
+    data = await server.callLocally(call);
+  } catch (thrown) {
+    return toErrorReply(thrown);
+  }
+  const reply = encodeReply('value', 'unusable', () => data);
+  try {
+    checkResult(method, data);
+  } catch (cause) {
+    throw new HopelessStep('unusable', 'its result does not have the declared type', cause);
+  }
+  return reply;
+}
+
+function toErrorReply(thrown: unknown): StepReply {
+  const final = findFinalError(thrown);
+  if (!final) throw thrown;
+  const { error, kind } = final;
+  if (kind === 'invalid-arguments')
+    throw new HopelessStep('refused', 'an argument is NaN, or does not have the declared type', error);
+  if (kind === 'invalid-result') throw new HopelessStep('unusable', 'its result is not plain data', error);
+  const message = getErrorMessageWithoutCode(error);
+  return encodeReply('error', 'unusable', () => encodeValue({ code: error.code, message, data: error.data }));
+}
