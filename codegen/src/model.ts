@@ -66,7 +66,7 @@ export interface MachineModel extends DecoratedClass {
 export interface WorkflowModel {
   /** Mistakes in the class. */
   readonly faults: readonly {
-    readonly kind: 'no-run' | 'member' | 'not-run';
+    readonly kind: 'no-run' | 'member' | 'reserved' | 'not-run' | 'run-twice';
     readonly member: string;
     readonly position: Position;
   }[];
@@ -111,7 +111,10 @@ export interface CodeModel {
   readonly indexed: Readonly<Record<string, readonly string[]>>;
   /** A hash that also covers code without an effect on the state: queries, roles, schemas and dashboards. */
   readonly queries: string;
-  /** The commands of its timers and messages, as `Class.firstName`; `Class.*` if the name is computed. */
+  /**
+   * The commands of its timers, messages and steps, as `Class.firstName`; `Class.*` if the name is computed.
+   * Other steps have a suffix: `Class.firstName.query`, `Class.start.child` and `Class.start.continue`.
+   */
   readonly defers: readonly string[];
   /** Empty unless it is a workflow. May contain duplicates. */
   readonly serviceUses: readonly ServiceUse[];
@@ -392,6 +395,18 @@ export const isIndexMember = ({ decorators }: MemberModel): boolean => decorator
 export function isInternal({ decorators }: MemberModel): boolean {
   const internal = decorators[0]?.internal;
   return internal?.kind === 'given' && internal.value;
+}
+
+/** An item of {@link CodeModel.defers}. */
+export interface DeferredCall {
+  readonly receiver: string;
+  readonly method: string;
+  readonly kind: 'command' | 'query' | 'child' | 'continue';
+}
+
+export function parseDeferredCall(text: string): DeferredCall {
+  const [receiver = '', method = '', kind = 'command'] = text.split('.');
+  return { receiver, method, kind: kind as DeferredCall['kind'] };
 }
 
 export const isWorkflowModel = (model: ClassModel): boolean =>

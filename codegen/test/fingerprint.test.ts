@@ -61,6 +61,22 @@ test('the code of a run includes the constructor of its workflow', () => {
   expect(findChangedParts(before, after)).toContain('command start');
 });
 
+test('the code of a run includes all fields, but neither queries nor the receivers of its steps', () => {
+  const source = `import { Workflow, workflow } from 'decoraft';
+    interface MachineSteps { call(type: unknown): void }
+    class Other { read() { return 'theirs' } }
+    export class M extends Workflow {
+      declare asSystem: MachineSteps;
+      unused = 'initial';
+      @qry show() { return 'shown' }
+      @workflow *run() { this.query(Other); this.child(Other); this.asSystem.call(Other) }
+    }`;
+  const edits = ['unused', 'initial', 'shown', 'theirs'].map((word) => source.replace(word, 'edited'));
+  const [before, ...edited] = readFingerprints([source, ...edits]);
+  const changes = edited.map((after) => findChangedParts(before, after).includes('command start'));
+  expect(changes).toEqual([true, true, false, false]);
+});
+
 const SYNTAX = `
   enum E { A, B = 'b' }
   namespace N { export const x = 1; }

@@ -17,11 +17,15 @@ export function checkPurity({ impurities, name = '', workflow }: MachineModel): 
 }
 
 /** Reports code that only works in a command. */
-export function checkEffects({ effects, name = '' }: MachineModel): readonly Finding[] {
+export function checkEffects({ effects, members, name = '' }: MachineModel): readonly Finding[] {
   return effects.map((effect) => {
     const { entry, kind, position, text } = effect;
     const place = { position, subject: `${name}.${entry.name}` };
     const detail = `${EFFECT_MESSAGES[kind]}: \`${text}\`${describePath(name, effect)}`;
+    if (members.some((member) => member.name === entry.name && member.decorators[0]?.alias === 'signal')) {
+      const remedy = 'Return the value, and let `run` store it after `yield* this.receive(…)`.';
+      return { code: 'workflow-form', ...place, message: `is a signal but ${detail}`, remedy };
+    }
     if (entry.role === 'query' && kind !== 'reads-context') {
       const remedy = 'A query runs on a single node. Make it a @cmd, or change a copy.';
       return { code: 'query-changes-state', ...place, message: `is a query but ${detail}`, remedy };

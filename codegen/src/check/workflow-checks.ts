@@ -1,4 +1,10 @@
-import { type ClassModel, getFirstName, type MachineModel, type WorkflowModel } from '../model.js';
+import {
+  type ClassModel,
+  getFirstName,
+  type MachineModel,
+  parseDeferredCall,
+  type WorkflowModel,
+} from '../model.js';
 import type { Finding } from '../problem.js';
 
 const FAULTS: Readonly<
@@ -13,9 +19,19 @@ const FAULTS: Readonly<
   member: {
     code: 'workflow-form',
     message:
-      'is a field, an operation or a reserved name, but a workflow has only `run`, signals and helper methods',
+      'is not allowed in a workflow, which has only `run`, signals, queries, plain fields and helper methods',
     remedy:
-      'Keep values in local variables, and shared state in a machine. Use @signal for input, and other names for helpers.',
+      'Use @signal for input, and @qry for progress. Keep tables, events and indexes in a machine, and use a getter for a derived value.',
+  },
+  reserved: {
+    code: 'workflow-form',
+    message: 'has a name that belongs to `Workflow` or its client, as all names that begin with `$` do',
+    remedy: 'Rename it.',
+  },
+  'run-twice': {
+    code: 'step-not-run',
+    message: 'may use the same step or generator twice, but only the first use runs it',
+    remedy: 'Keep the result of the first `yield*` in a variable, or call the function again.',
   },
   'not-run': {
     code: 'step-not-run',
@@ -33,7 +49,19 @@ export function checkWorkflows(classes: readonly ClassModel[]): readonly Finding
       subject: `${machine.name}.${member}`,
       position,
     }));
-    return [...faults, ...checkCalls(machine, machines)];
+    return [...faults, ...checkFields(machine), ...checkCalls(machine, machines)];
+  });
+}
+
+/** A run computes its fields in each replay, and copies them to its entity under their names. */
+function checkFields({ evolution, name, state }: MachineModel): readonly Finding[] {
+  return state.fields.flatMap((field): Finding[] => {
+    const place = { subject: `${name}.${field.name}`, position: field.position };
+    if (field.isTable || field.isDerived) return [{ ...FAULTS.member, ...place }];
+    if (!Object.values(evolution.renamed).includes(field.name)) return [];
+    const message = 'is renamed, but earlier runs would keep writing to the old name';
+    const remedy = 'Remove @field, and list the old name in `static override readonly dropped`.';
+    return [{ code: 'workflow-form', ...place, message, remedy }];
   });
 }
 
@@ -51,26 +79,26 @@ function checkAliases({ members, name }: MachineModel): readonly Finding[] {
   );
 }
 
-/** The compiler cannot tell a command from another method, and the step would wait for a release that has it. */
+/** The compiler cannot tell commands, queries and other methods apart, and the step would pause its run. */
 function checkCalls(
   { code, name, position }: MachineModel,
   machines: readonly MachineModel[],
 ): readonly Finding[] {
-  const isMistake = (call: string): boolean => {
-    const [receiver, method] = call.split('.');
+  return code.defers.map(parseDeferredCall).flatMap(({ kind, method, receiver }): Finding[] => {
     const members = machines.filter((each) => each.name === receiver).flatMap((each) => each.members);
-    return (
-      members.length > 0 &&
-      method !== '*' &&
-      !members.some((each) => getFirstName(each) === method && each.decorators[0]?.name === 'cmd')
-    );
-  };
-  return code.defers.filter(isMistake).map((call) => ({
-    code: 'step-not-a-command',
-    position,
-    subject: `${name}.run`,
-    message: `calls ${call}, which is not a @cmd`,
-    remedy:
-      'To read a machine, return the value from a `@cmd({ internal: true })`. For another workflow, call its `start`.',
-  }));
+    const found = members
+      .filter((each) => getFirstName(each) === method)
+      .map((each) => each.decorators[0]?.name);
+    const expected = kind === 'query' ? 'qry' : 'cmd';
+    if (members.length === 0 || method === '*' || found.includes(expected)) return [];
+    const message = `calls ${receiver}.${method}, which is not a @${expected}`;
+    const remedy = adviseStep(receiver, found[0]);
+    return [{ code: 'step-not-a-command', position, subject: `${name}.run`, message, remedy }];
+  });
+}
+
+function adviseStep(receiver: string, decorator: string | undefined): string {
+  if (decorator === 'qry') return `It is a @qry, so write \`this.query(${receiver}, …)\`.`;
+  if (decorator === 'cmd') return `It is a @cmd, so write \`this.call(${receiver}, …)\`.`;
+  return 'Use `this.call` for a @cmd, `this.query` for a @qry, and `this.child` for the `run` of a workflow.';
 }

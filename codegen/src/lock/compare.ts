@@ -3,6 +3,7 @@ import {
   describeDifference,
   findArgumentDifferences,
   findResultDifferences,
+  isWorkflow,
   schemaText,
 } from 'decoraft/internal/protocol';
 import { existsSync, readFileSync } from 'node:fs';
@@ -158,6 +159,8 @@ function compareOperations(before: LockedClass, now: LockedClass): readonly Chan
   const renamed = new Set<LockedOperation>();
   const kept = before.operations.flatMap((was): readonly Change[] => {
     const is = now.operations.find(({ id }) => id === was.id);
+    // The result of `args` repeats the parameters of `start`, whose changes have their own rules.
+    if (is?.name === 'args' && isWorkflow(now)) return [];
     if (is) return compareOperation(now.name, withTypes(was, before), withTypes(is, now));
     const successor = findSuccessor(was, before.operations.filter(isGone), added, { before, now });
     if (successor) renamed.add(successor);

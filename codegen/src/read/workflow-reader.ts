@@ -1,9 +1,10 @@
 /** Reads a workflow as the machine that it is at run time: `run` becomes the command `start`. */
 import { ADVANCE, RESUME, STOP } from 'decoraft/internal/protocol';
-import { type ClassDeclaration, type ClassMemberTypes, Node, ts, type Type } from 'ts-morph';
+import { type ClassDeclaration, type ClassMemberTypes, Node } from 'ts-morph';
 import type { DecoratorName, MemberModel, WorkflowModel } from '../model.js';
 import { type ClassChain, getMemberName, type PublicMember } from './class-chain.js';
 import type { Locate } from './positions.js';
+import { findRepeatedSteps, findUnusedSteps } from './step-uses.js';
 
 /** The further operations of `Workflow`. Its declarations have their types, but not their decorators. */
 const INHERITED: ReadonlyMap<string, DecoratorName> = new Map([
@@ -31,15 +32,6 @@ const RESERVED = new Set([
   'restored',
   'sessionEnded',
   'snapshot',
-]);
-
-const DEAD_ENDS = new Set([
-  ts.SyntaxKind.ExpressionStatement,
-  ts.SyntaxKind.VoidExpression,
-  ts.SyntaxKind.IfStatement,
-  ts.SyntaxKind.WhileStatement,
-  ts.SyntaxKind.PrefixUnaryExpression,
-  ts.SyntaxKind.TemplateSpan,
 ]);
 
 const NOT_GIVEN = { kind: 'not-given' } as const;
@@ -94,12 +86,12 @@ export function readWorkflow(
   locate: Locate,
 ): WorkflowModel {
   const members = classes.flatMap((each) => each.getMembers());
-  const foreign = new Set([
-    ...own
-      .filter((member) => !isRun(member) && !isSignal(member) && !isQuery(member))
-      .map(({ node }) => node),
-    ...members.filter(isReserved),
-  ]);
+  const foreign = new Set<Node>(
+    own.filter((member) => !isRun(member) && !isSignal(member) && !isQuery(member)).map(({ node }) => node),
+  );
+  const base = declaration.getType().getProperty(RESUME)?.getValueDeclaration()?.getParent()?.getType();
+  const isReserved = (name: string): boolean =>
+    name.startsWith('$') || RESERVED.has(name) || (name !== 'run' && base?.getProperty(name) !== undefined);
   if (!own.some(isRun))
     return {
       faults: [{ kind: 'no-run', member: 'run', position: locate(declaration.getNameNode() ?? declaration) }],
@@ -108,49 +100,22 @@ export function readWorkflow(
     faults: members.flatMap((node): WorkflowModel['faults'] => {
       const member = getMemberName(node);
       if (foreign.has(node)) return [{ kind: 'member', member, position: locate(node) }];
-      return findUnusedSteps(node).map((step) => ({ kind: 'not-run', member, position: locate(step) }));
+      const reserved = listInstanceNames(node).find(isReserved);
+      if (reserved) return [{ kind: 'reserved', member: reserved, position: locate(node) }];
+      return [
+        ...findUnusedSteps(node).map(
+          (step) => ({ kind: 'not-run', member, position: locate(step) }) as const,
+        ),
+        ...findRepeatedSteps(node).map(
+          (step) => ({ kind: 'run-twice', member, position: locate(step) }) as const,
+        ),
+      ];
     }),
   };
 }
 
-function isReserved(node: ClassMemberTypes): boolean {
-  if (Node.isStaticable(node) && node.isStatic()) return false;
-  return RESERVED.has(getMemberName(node));
-}
-
-/** Finds steps without `yield*`, which would silently do nothing. */
-function findUnusedSteps(member: ClassMemberTypes): readonly Node[] {
-  return member
-    .getDescendantsOfKind(ts.SyntaxKind.CallExpression)
-    .filter((call) => isSteps(call.getType()) && !mayRun(call, member));
-}
-
-/** Also accepts a list of steps. */
-function isSteps(type: Type): boolean {
-  const item = type.getArrayElementType() ?? type;
-  if (item.getSymbol()?.getName() === 'CallStep') return true;
-  const [yielded] = item.getTypeArguments();
-  return yielded?.getUnionTypes().some((option) => option.getSymbol()?.getName() === 'Fork') === true;
-}
-
-/** Whether steps may reach a `yield*`: they are neither dropped, nor taken for their result. */
-function mayRun(node: Node, member: Node): boolean {
-  const parent = node.getParentOrThrow();
-  if (Node.isVariableDeclaration(parent) && Node.isIdentifier(parent.getNameNode())) {
-    const uses = member
-      .getDescendantsOfKind(ts.SyntaxKind.Identifier)
-      .filter((each) => each.getText() === parent.getName() && each.getPos() >= parent.getEnd());
-    return uses.some((use) => mayRun(use, member));
-  }
-  if (Node.isArrowFunction(parent))
-    return !parent
-      .getParentIfKind(ts.SyntaxKind.CallExpression)
-      ?.getExpression()
-      .getText()
-      .endsWith('.forEach');
-  if (Node.isConditionalExpression(parent)) return node !== parent.getCondition() && mayRun(parent, member);
-  if (Node.isParenthesizedExpression(parent)) return mayRun(parent, member);
-  if (!Node.isBinaryExpression(parent)) return !DEAD_ENDS.has(parent.getKind());
-  const operator = parent.getOperatorToken().getText();
-  return operator === '=' || (['&&', '||', '??'].includes(operator) && mayRun(parent, member));
+function listInstanceNames(node: ClassMemberTypes): readonly string[] {
+  if (Node.isConstructorDeclaration(node))
+    return node.getParameters().flatMap((each) => (each.isParameterProperty() ? each.getName() : []));
+  return Node.isStaticable(node) && node.isStatic() ? [] : [getMemberName(node)];
 }

@@ -1,6 +1,7 @@
 import { isWorkflow } from 'decoraft/internal/protocol';
 import { IDENTIFIER } from 'decoraft/internal/base';
 import { hasOwnSnapshot, type LockedMachine } from '../lock/lock.js';
+import { parseDeferredCall } from '../model.js';
 import type { Finding } from '../problem.js';
 import { findRenumbered } from './enums.js';
 import {
@@ -9,6 +10,7 @@ import {
   findEventLosses,
   findResultLosses,
   findStateLosses,
+  type IsCalled,
   type Loss,
 } from './losses.js';
 import { checkMigrations, describeMigrate, RESET } from './migration-checks.js';
@@ -49,22 +51,31 @@ export function findLosses(
   senders: readonly LockedMachine[],
 ): readonly Loss[] {
   const own = new Set([older, build, ...build.releases].map(({ name }) => name));
-  const isCalledBy = (callers: readonly LockedMachine[]) => {
-    const commands = new Set(
-      callers
-        .flatMap(({ code }) => code.defers.map((call) => call.split('.') as [string, string]))
-        // A receiver without a name in the lock may be a base class.
-        .filter(([receiver]) => own.has(receiver) || !senders.some(({ name }) => name === receiver))
-        .map(([, command]) => command),
-    );
-    return (name: string) => commands.has(name) || commands.has('*');
+  const isCalledBy = (callers: readonly LockedMachine[]): IsCalled => {
+    const calls = callers
+      .flatMap(({ code }) => code.defers.map(parseDeferredCall))
+      // A receiver without a name in the lock may be a base class.
+      .filter(({ receiver }) => own.has(receiver) || !senders.some(({ name }) => name === receiver));
+    return (operation, ...kinds) =>
+      calls
+        .filter(({ kind }) => kinds.includes(kind) && operation.kind === (kind === 'query' ? 'qry' : 'cmd'))
+        .some(({ method }) => method === '*' || method === (operation.names[0] ?? operation.name));
   };
   return [
-    ...findUnmigrated(older, build),
+    ...(isWorkflow(older) ? findRunFieldLosses(older, build) : findUnmigrated(older, build)),
     ...findCallLosses(older, build, isCalledBy(senders)),
     ...findResultLosses(older, build, isCalledBy(senders.filter(isWorkflow))),
     ...findEventLosses(older, build),
   ];
+}
+
+/** Old runs keep writing their fields. So even a name that was dropped cannot return with another type. */
+function findRunFieldLosses(older: LockedMachine, build: Build): readonly Loss[] {
+  const changed = findStateLosses(older, build).filter(({ code }) => code === 'field-changed');
+  const others = findUnmigrated(older, build).filter(
+    ({ name }) => !changed.some((loss) => loss.name === name),
+  );
+  return [...changed, ...others];
 }
 
 function findUnmigrated(older: LockedMachine, build: Build): readonly Loss[] {
@@ -114,6 +125,7 @@ function describeLoss(
     member === name
       ? `If it was renamed, write \`@field({ was: '${name}' })\` before the new field. To discard the data, write \`static override readonly dropped = ['${name}'];\`. To move it, read it here:${describeMigrate(build, types)}`
       : `Move or remove that property, as in \`({ ${name.split('.').at(-1)}: _, ...rest }) => rest\`:${convert}`;
+  const isStep = isWorkflow(build) || findOlderKind(member, build) === 'qry';
   const texts: Record<Loss['code'], Pick<Finding, 'message' | 'remedy'>> = {
     'field-changed': {
       message: `the stored data of ${origin} does not fit the new type: ${detail}`,
@@ -124,14 +136,14 @@ function describeLoss(
       remedy: drop,
     },
     'deferred-command-changed': {
-      message: `pending timers or messages may call it as ${origin} declares it, but ${detail}`,
-      remedy: adviseInternal('cmd'),
+      message: `${isStep ? 'runs of a workflow' : 'pending timers or messages'} may call it as ${origin} declares it, but ${detail}`,
+      remedy: adviseInternal(findOlderKind(member, build)),
     },
     'awaited-result-changed': {
       message: `runs of a workflow may rely on its result as ${origin} declares it, but ${detail}`,
       remedy:
         member === 'status'
-          ? 'Make the result of `run` accept the old values too, or write a new workflow.'
+          ? 'Make the result of `run` accept the old values too, or write a new workflow. The result of a child cannot change at all.'
           : 'Keep it as it was, and give the new one another name.',
     },
     'event-changed': {
@@ -140,5 +152,21 @@ function describeLoss(
     },
   };
   const keep = `A migration cannot change the keys of a table, or read its rows. Keep the table until commands have moved them. To discard them, write \`static override readonly dropped = ['${name}'];\`. If it was renamed, write \`@field({ was: '${name}' })\` before the new field.`;
-  return { ...place, ...texts[code], ...(table === 'whole' && { remedy: keep }) };
+  const special = table === 'whole' ? keep : findWorkflowRemedy(code, member, build);
+  return { ...place, ...texts[code], remedy: special ?? texts[code].remedy };
+}
+
+function findOlderKind(member: string, { draft, releases }: Build): string {
+  const operations = [draft, ...releases].flatMap((older) => older?.operations ?? []);
+  return operations.find(({ name }) => name === member)?.kind ?? 'cmd';
+}
+
+/** A workflow has no `migrate()`, and only one `run`. */
+function findWorkflowRemedy(code: Loss['code'], member: string, build: Build): string | undefined {
+  if (!isWorkflow(build)) return undefined;
+  if (code === 'field-changed' || code === 'field-dropped')
+    return `Earlier runs still write this field with its old type. Give a changed field a new name, and discard the old one with \`static override readonly dropped = ['${member}'];\`.`;
+  if (code === 'deferred-command-changed' && member === 'start')
+    return 'Make `run` accept the old arguments too, or write a new workflow.';
+  return undefined;
 }

@@ -22,6 +22,7 @@ import {
   withOpaqueTypes,
 } from '../lock/lock.js';
 import { toStateTypes } from '../lock/state-types.js';
+import type { DeferredCall } from '../model.js';
 
 export interface Loss {
   readonly code:
@@ -36,6 +37,9 @@ export interface Loss {
   /** Set if the older field is a table: whether only its values are affected, which `migrateRows` can convert. */
   readonly table?: 'values' | 'whole';
 }
+
+/** Whether some code may call an operation later, in one of these ways. */
+export type IsCalled = (operation: LockedOperation, ...kinds: readonly DeferredCall['kind'][]) => boolean;
 
 type FieldChanges = Pick<Migration, 'dropped' | 'renamed'>;
 
@@ -149,14 +153,10 @@ function flatten(schemas: readonly Schema[], { types }: LockedClass): readonly S
   return [...all];
 }
 
-/** Returns the pending timers and messages that `now` would refuse, or misread. */
-export function findCallLosses(
-  older: LockedClass,
-  now: LockedClass,
-  isDeferred: (firstName: string) => boolean,
-): readonly Loss[] {
+/** Returns the pending timers, messages and steps that `now` would refuse, or misread. */
+export function findCallLosses(older: LockedClass, now: LockedClass, isCalled: IsCalled): readonly Loss[] {
   return older.operations
-    .filter(({ kind, name, names }) => kind === 'cmd' && isDeferred(names[0] ?? name))
+    .filter((was) => isCalled(was, 'command', 'query', 'child', 'continue'))
     .flatMap((was) => {
       const detail = findCallChange(was, older, now);
       return detail === undefined ? [] : [{ code: 'deferred-command-changed', name: was.name, detail }];
@@ -164,15 +164,11 @@ export function findCallLosses(
 }
 
 /** Returns the results of `now` that the runs of older workflows would misread, and the reverse. */
-export function findResultLosses(
-  older: LockedClass,
-  now: LockedClass,
-  isAwaited: (firstName: string) => boolean,
-): readonly Loss[] {
+export function findResultLosses(older: LockedClass, now: LockedClass, isCalled: IsCalled): readonly Loss[] {
   return older.operations.flatMap((was): Loss[] => {
     const own = findOperation(was, now);
     // The commands of a workflow are its signals, which its runs wait for.
-    const isNeeded = was.kind === 'cmd' && (isWorkflow(older) || isAwaited(was.names[0] ?? was.name));
+    const isNeeded = (was.kind === 'cmd' && isWorkflow(older)) || isCalled(was, 'command', 'query');
     const loss = { code: 'awaited-result-changed', name: was.name } as const;
     if (!own) return isNeeded && isWorkflow(older) ? [{ ...loss, detail: 'it no longer exists' }] : [];
     const before = { operation: was, types: older.types };
@@ -180,9 +176,13 @@ export function findResultLosses(
     const reportFirst = ([difference]: ReturnType<typeof findResultDifferences>): Loss[] =>
       difference ? [{ ...loss, detail: describeDifference(difference) }] : [];
     // New clients read the results of old runs, and old runs read the results of new commands.
-    if (isWorkflow(older) && was.name === 'status') return reportFirst(findResultDifferences(before, after));
-    if (!isNeeded || was.result.kind === 'void') return [];
-    return reportFirst(findResultDifferences(after, before, { older: 'now', newer: 'before' }));
+    const isStatus = isWorkflow(older) && was.name === 'status';
+    const forClients = isStatus ? findResultDifferences(before, after) : [];
+    // The type of `status` contains the result of `run`, which a parent reads.
+    const isReadByParent = isStatus && older.operations.some((each) => isCalled(each, 'child'));
+    const isRead = (isNeeded || isReadByParent) && was.result.kind !== 'void';
+    const forRuns = isRead ? findResultDifferences(after, before, { older: 'now', newer: 'before' }) : [];
+    return reportFirst([...forClients, ...forRuns]);
   });
 }
 

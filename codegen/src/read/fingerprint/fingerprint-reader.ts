@@ -141,7 +141,7 @@ function listParts(
     ...(access.length > 0 ? [['access', graph.close(...access)] as const] : []),
     ...commands.map(
       (command) =>
-        [`command ${getFirstName(command)}`, graph.close(findCommand(command, members, setup))] as const,
+        [`command ${getFirstName(command)}`, closeCommand(command, members, graph, setup)] as const,
     ),
     ...operations
       .filter(isIndexMember)
@@ -153,13 +153,17 @@ function listParts(
 }
 
 /** A run finds its class by this part alone, so that of a workflow includes the code that sets the class up. */
-function findCommand(
+function closeCommand(
   { decorators, name }: MemberModel,
   members: Members,
+  graph: Graph,
   setup: readonly ts.Node[],
-): readonly ts.Node[] {
-  if (decorators[0]?.alias !== 'workflow') return members.find(name);
-  return [...members.find('run'), ...members.find('retentionMs'), ...setup];
+): Closure {
+  if (decorators[0]?.alias !== 'workflow') return graph.close(members.find(name));
+  const fields = members.all.filter((node) => ts.isPropertyDeclaration(node) && !isStatic(node));
+  const closure = graph.close([...members.find('run'), ...members.find('retentionMs'), ...setup, ...fields]);
+  // A run copies all fields to its entity by name, also those that `run` never uses. Units omit their names.
+  return fields.length === 0 ? closure : { ...closure, hash: digest(closure.hash, fields.map(getName)) };
 }
 
 /** A node builds an index again when its part changes. */

@@ -1,3 +1,4 @@
+import { RESUME } from 'decoraft/internal/protocol';
 import { ts } from 'ts-morph';
 import { digest } from '../../digest.js';
 import type { ServiceUse } from '../../model.js';
@@ -7,6 +8,9 @@ import { getName, isStatic, type Members } from './members.js';
 import type { OpaqueModule, OpaqueModules } from './modules.js';
 import { readServiceMethods, readServiceNames } from './service-uses.js';
 import { findTopLevel, getLabel, getPropertyName, isIgnored, unwrap } from './syntax.js';
+
+/** The methods of a workflow whose first argument is the class of a receiver. */
+const MACHINE_STEPS = new Set(['call', 'query', 'child']);
 
 export interface UnitContext {
   readonly bindings: Bindings;
@@ -263,24 +267,40 @@ export class Unit implements Route {
     return true;
   }
 
-  /** Writes `this.call(Receiver, …)` without the code of the receiver, and notes the command that a step calls. */
+  /** Writes `this.call(Receiver, …)`, `query` or `child`, also of `asSystem`, without the receiver's code. */
   #writeStep(call: ts.CallExpression): boolean {
     const { bindings, members } = this.#context;
     if (!members.isWorkflow) return false;
-    const { aliasSymbol, aliasTypeArguments: [receiver, command] = [] } = bindings.checker.getTypeAtLocation(
-      call.expression,
-    );
-    if (aliasSymbol?.name === 'CommandStep' && receiver) {
-      const name = command?.isStringLiteral()
-        ? (findFirstName(receiver, command.value) ?? command.value)
-        : '*';
-      this.defers.push(`${receiver.getSymbol()?.name ?? ''}.${name}`);
-      this.#tokens.push(`step ${name}`);
-    }
-    if (!this.#isOwnCall(call, 'call')) return false;
-    this.#tokens.push(`call ${call.arguments.length}`);
-    call.arguments.slice(1).forEach(this.#write);
+    const callee = call.expression;
+    const address = call.arguments.slice(1);
+    this.#noteStep(callee);
+    if (!ts.isPropertyAccessExpression(callee)) return false;
+    const name = callee.name.text;
+    if (name === 'continueAsNew') this.defers.push(`${members.className}.start.continue`);
+    if (!MACHINE_STEPS.has(name) || call.arguments.some(ts.isSpreadElement)) return false;
+    const isForSystem =
+      bindings.checker.getTypeAtLocation(callee.expression).getSymbol()?.name === 'MachineSteps';
+    if (!isForSystem && !this.#isOwnCall(call, name)) return false;
+    if (isForSystem) this.#write(callee.expression);
+    this.#tokens.push(`${name} ${call.arguments.length}`);
+    address.forEach(this.#write);
     return true;
+  }
+
+  /** Notes the operation that a step calls. Its type shows that, however the step was passed around. */
+  #noteStep(callee: ts.Expression): void {
+    const { aliasSymbol, aliasTypeArguments = [] } = this.#context.bindings.checker.getTypeAtLocation(callee);
+    const [receiver, method] = aliasTypeArguments;
+    const isQuery = aliasSymbol?.name === 'QueryStep';
+    if (!receiver || (!isQuery && aliasSymbol?.name !== 'CommandStep')) return;
+    const name = method?.isStringLiteral() ? (findFirstName(receiver, method.value) ?? method.value) : '*';
+    const call = `${receiver.getSymbol()?.name ?? ''}.${name}`;
+    // The method `run` of a child has the type of the command `start`.
+    const isChild =
+      name === 'start' && !!receiver.getProperty(RESUME) && !callee.getText().endsWith('.start');
+    if (isQuery) this.defers.push(`${call}.query`);
+    else this.defers.push(isChild ? `${call}.child` : call);
+    this.#tokens.push(`step ${name}`);
   }
 
   #isOwnCall(node: ts.Node, name: string): node is ts.CallExpression {

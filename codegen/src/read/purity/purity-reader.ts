@@ -155,7 +155,16 @@ export class PurityReader {
     const inSetUp = search(entries.filter(isSetUp), ({ node }) => isInCallback(node)).filter(
       ({ kind, node }) => (kind === 'reads-context' || kind === 'schedules') && !isInCallback(node),
     );
-    return [...inQueries, ...inSetUp].map(({ kind, node, visited }) => ({
+    const signals = new Set(
+      publicMembers.flatMap(({ decorators, node }) =>
+        decorators[0]?.alias === 'signal' ? getMemberName(node) : [],
+      ),
+    );
+    const inSignals = search(
+      entries.filter(({ model }) => signals.has(model.name)),
+      () => false,
+    ).filter(({ kind }) => kind === 'assigns' || kind === 'mutates');
+    return [...inQueries, ...inSetUp, ...inSignals].map(({ kind, node, visited }) => ({
       kind,
       ...this.#describe(node, visited),
     }));
