@@ -75,7 +75,9 @@ describe.each(['development', 'production'])('in %s, a node', (mode) => {
 
   it('logs the line of a bug in a workflow', async () => {
     const { cluster, flow, lines } = await startNode(mode);
-    await expect(cluster.during(flow.run())).rejects.toThrow('TypeError');
+    await cluster.during(flow.start());
+    await cluster.pass(500);
+    expect(await cluster.during(flow.status())).toMatchObject({ state: 'paused' });
     expect(lines).toEqual(['flows.run has a bug']);
   });
 });

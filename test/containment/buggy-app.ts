@@ -115,9 +115,10 @@ export class Till extends StateMachine {
 }
 
 export class Order extends Workflow {
-  @workflow *run(bug: string) {
+  @workflow *run(bug: string, place?: string) {
     yield* this.sleep(10);
-    return misbehave(bug);
+    if (place === 'query') yield* this.query(Cart, 'carts', this.key).read(bug);
+    else misbehave(bug);
   }
 }`;
 
@@ -194,7 +195,8 @@ export interface AppClient {
   getLazily(bug: string): Promise<unknown>;
   throwLazily(bug: string): Promise<unknown>;
   work(rounds: number): Promise<number>;
-  start(bug: string): Promise<unknown>;
+  start(bug: string, place?: string): Promise<unknown>;
+  status(): Promise<{ reason?: string } | undefined>;
   read(bug: string): Promise<boolean>;
   count(): Promise<number>;
   onAdded(): AsyncIterable<string>;

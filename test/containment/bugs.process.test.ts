@@ -23,12 +23,7 @@ const PLACES = {
   'command of a single machine': (bug, { user }) => getError(app.single(user, 'Till').add(bug)),
   timer: (bug, { cart, key }) => cart.byTimer(bug).then(() => getDeadLetter(key)),
   message: (bug, { cart, key }) => cart.byMessage(bug).then(() => getDeadLetter(key)),
-  workflow: (bug, { key }) =>
-    app
-      .entities(backend, 'Order')
-      .get(key)
-      .start(bug)
-      .then(() => getDeadLetter(key)),
+  workflow: (bug, { key }) => getPauseReason(key, bug, 'run'),
   index: (bug, { cart }) => getError(cart.arm('index', bug)),
   'index of a table': (bug, { cart }) => getError(cart.addRow(bug)),
   'access rule of a command': (bug, { cart }) =>
@@ -51,6 +46,7 @@ const PLACES = {
   },
   query: (bug, { cart }) => getError(cart.read(bug)),
   'live query': (bug, { cart }) => getError(getFirst(cart.live.read(bug))),
+  'query step': (bug, { key }) => getPauseReason(key, bug, 'query'),
 } satisfies Record<string, Trigger>;
 
 type Place = keyof typeof PLACES;
@@ -169,6 +165,15 @@ async function getError(call: Promise<unknown>): Promise<string> {
   const error = hasLostAttempt ? (thrown as Error).cause : thrown;
   expect(String(error)).toContain('ResourceExhausted');
   return String(error);
+}
+
+async function getPauseReason(key: string, bug: Bug, place: 'query' | 'run'): Promise<string> {
+  const order = app.entities(backend, 'Order').get(key);
+  await order.start(bug, place);
+  return until(
+    `the run ${key} has paused`,
+    async () => (await order.status().catch(() => undefined))?.reason,
+  );
 }
 
 function getDeadLetter(key: string): Promise<string> {

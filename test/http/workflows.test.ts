@@ -89,6 +89,22 @@ it('a request counts towards the quotas until it disconnects, and the run contin
   expect(await staying).toEqual(['hello']);
 });
 
+it('only an operator pauses and terminates a run, and a request waits through the pause', async () => {
+  const { ada, signIn } = await start();
+  const admin = await signIn('root', 'admin');
+  await ada('scripts/1/start', WAIT);
+  expect(await ada('scripts/1/args')).toEqual(WAIT.instructions);
+  expect(await ada('scripts/1/manage', { action: 'pause' })).toMatchObject({ status: 403 });
+  expect(await ada('scripts/1/terminate', {})).toMatchObject({ status: 403 });
+  expect(await admin('scripts/1/$advance', {})).toMatchObject({ status: 404 });
+  await admin('scripts/1/manage', { action: 'pause' });
+  const waiting = ada('scripts/1/result');
+  expect(await ada('scripts/1/status')).toMatchObject({ state: 'paused', reason: expect.any(String) });
+  expect(await admin('scripts/1/terminate', {})).toBe(true);
+  expect(await waiting).toMatchObject({ status: 499, code: 'Cancelled' });
+  expect(await ada('scripts/1/status')).toMatchObject({ state: 'terminated' });
+});
+
 it('a node that stops ends the wait', async () => {
   const { ada, node } = await start();
   const waiting = ada('scripts/1/run', WAIT);
@@ -102,7 +118,9 @@ it('the document has both with the type of the result, and no member with $', as
   const { paths } = (await admin('openapi.json')) as { paths: object };
   const base = '/api/purchases/{entity}/';
   expect(Object.keys(paths).filter((path) => path.startsWith(base))).toEqual(
-    ['start', 'status', 'cancel', 'resolveStep', 'run', 'result'].map((name) => base + name),
+    ['start', 'status', 'args', 'cancel', 'terminate', 'manage', 'resolveStep', 'run', 'result'].map(
+      (name) => base + name,
+    ),
   );
   const content = { 'application/json': { schema: { type: 'number' } } };
   expect(paths).toHaveProperty([`${base}run`, 'post', 'responses', 200, 'content'], content);
