@@ -12,6 +12,8 @@ import type { Run } from './run.js';
 
 type Resolution = 'retry' | 'fail' | 'complete' | 'reject';
 
+const PAUSED_BY_OPERATOR = 'an operator has paused the run';
+
 export class Intervention {
   readonly #run: Run;
   readonly #journal: Journal;
@@ -74,18 +76,19 @@ export class Intervention {
 
   /** A run that is paused already keeps its reason. */
   #pause(): void {
-    const { reason = 'an operator has paused the run', step } = this.#journal.pause ?? {};
+    const { reason = PAUSED_BY_OPERATOR, step } = this.#journal.pause ?? {};
     this.#run.pause(this.#journal, { reason, step, isByOperator: true });
   }
 
   #abort(): void {
-    const { order, steps } = this.#journal;
+    const { order, pause, steps } = this.#journal;
     const number = steps.findIndex((step) => step.block === 'in-doubt' && isPending(step));
     if (number >= 0)
       throw createRejection(
         'step-in-doubt',
         `step ${number} may have had its effect; resolve it before the undos`,
       );
+    if (pause && pause.reason !== PAUSED_BY_OPERATOR) order.push('skip-undo');
     order.push('abort');
   }
 

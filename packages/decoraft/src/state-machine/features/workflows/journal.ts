@@ -51,8 +51,11 @@ export const RUN_PART = 'command start';
  */
 export type Encoded = string;
 
-/** An input of the workflow: the outcome of the step with this number, a cancellation, or an abort. */
-export type RunEvent = number | 'cancel' | 'abort' | 'abort-at-limit';
+/**
+ * An input of the workflow: the outcome of the step with this number, a cancellation, or an abort. `skip-undo`
+ * precedes the abort of a run that has paused by itself.
+ */
+export type RunEvent = number | 'cancel' | 'abort' | 'abort-at-limit' | 'skip-undo';
 
 /** The record of one run. The inherited fields name its code. */
 export interface Journal extends CodePin {

@@ -101,6 +101,7 @@ export class Playback {
   #play(journal: Journal, event: RunEvent): void {
     if (typeof event === 'number') return this.#deliver(event, getStep(journal, event));
     if (event === 'cancel') return this.replay.cancel();
+    if (event === 'skip-undo') return this.replay.skipBlockedUndo();
     const error =
       event === 'abort'
         ? createRejection('run-aborted', 'an operator has aborted the run')

@@ -36,7 +36,8 @@ export interface AwaitedStep {
 
 interface Branch {
   readonly generator: Steps<unknown>;
-  readonly scope: Scope;
+  /** Only changes for an undo that outlives the abort of its race. */
+  scope: Scope;
   /** The position among the parts of the scope; `undefined` for the first branch of an undo. */
   readonly at: number | undefined;
   /** The step that this branch takes back, if the branch is an undo or runs within one. */
@@ -84,6 +85,8 @@ export class Replay {
   readonly #tasks: (() => void)[] = [];
   /** The undos that have not begun, in the order in which their steps have succeeded. */
   readonly #undos: { readonly step: AwaitedStep; readonly create: () => Steps<unknown> }[] = [];
+  /** The first branch of each undo that has begun and can continue, by the step that it takes back. */
+  readonly #runningUndos = new Map<AwaitedStep, Branch>();
   /** The steps whose outcome is unknown, by the error that each has thrown. */
   readonly #unknownSteps = new Map<unknown, AwaitedStep>();
   /** The first of these steps whose error no code can catch any more. */
@@ -128,21 +131,35 @@ export class Replay {
   }
 
   /**
-   * Abandons the code that is running or has halted: the workflow, which then fails with `error`, or one undo.
-   * The remaining undos run when the steps that have begun have ended.
+   * Abandons the workflow, which then fails with `error`, and an undo that has halted. Running undos continue.
+   * The remaining ones follow when the steps that have begun have ended.
    */
   abort(error: unknown, hasBegun: (path: string) => boolean): void {
     const root = this.#root;
     for (const { branch, path } of this.awaited.values()) {
+      if (branch.undoes && this.#runningUndos.has(branch.undoes)) continue;
       branch.cancellation = 'abandoned';
       if (!hasBegun(path)) this.awaited.delete(path);
     }
     if (!this.isUndoing) root.completions[0] = { kind: 'threw', error };
     root.decisiveAt = 0;
     root.running.clear();
+    for (const undo of this.#runningUndos.values()) {
+      undo.scope = root;
+      root.running.add(undo);
+    }
     this.end = undefined;
     this.#ledger.reset();
     this.#perform(() => this.#continueScope(root));
+  }
+
+  /**
+   * Lets the next {@link abort} abandon the running undo, if no other code can be the cause of a pause. Such an
+   * undo has not halted, but waits for a step that cannot begin.
+   */
+  skipBlockedUndo(): void {
+    const onlyUndosWait = [...this.awaited.values()].every(({ branch }) => branch.undoes);
+    if (this.isUndoing && onlyUndosWait && !this.end) this.#runningUndos.clear();
   }
 
   #perform(first: () => void): void {
@@ -159,6 +176,7 @@ export class Replay {
     const path = `${branch.prefix}${branch.requestCount}`;
     branch.requestCount += 1;
     if (bug) {
+      if (branch.undoes) this.#runningUndos.delete(branch.undoes);
       this.end = { kind: 'bug', error: bug };
     } else if (next.kind === 'continue') {
       this.end = next;
@@ -201,6 +219,7 @@ export class Replay {
   #endBranch(branch: Branch, completion: Completion): void {
     const { at, scope, undoes } = branch;
     scope.running.delete(branch);
+    if (undoes && at === undefined) this.#runningUndos.delete(undoes);
     if (at !== undefined) recordPart(branch, at, completion);
     else if (undoes && completion.kind === 'threw')
       this.end = { kind: 'undo-failed', error: completion.error, step: undoes };
@@ -266,6 +285,7 @@ export class Replay {
   ): void {
     const branch: Branch = { generator: delegate(create), inner: undefined, requestCount: 0, ...place };
     branch.scope.running.add(branch);
+    if (branch.undoes && branch.at === undefined) this.#runningUndos.set(branch.undoes, branch);
     this.#tasks.push(() => this.#resume(branch, START));
   }
 

@@ -1,0 +1,45 @@
+import { expect, it } from 'vitest';
+import type { Move } from './hostile.machine.js';
+import { PlotGroup } from './plot-group.js';
+
+const FOREVER: Move = ['sleep', Infinity];
+
+const nest = (kind: Extract<Move, readonly [string, object]>[0], ...moves: readonly Move[]): Move => [
+  kind,
+  moves,
+];
+
+function start(...moves: readonly Move[]): PlotGroup {
+  const group = new PlotGroup();
+  group.call('root', 'start', ...moves);
+  group.pass(0);
+  return group;
+}
+
+it.each<[string, Move]>([
+  ['a failed run', nest('sequence', ['write', 'a'], ['throw'])],
+  ['a race', nest('race', ['write', 'a'], ['sleep', 0])],
+  [
+    'a race next to a bug',
+    nest('all', nest('race', ['write', 'a'], ['sleep', 0]), nest('sequence', ['sleep', 5], ['bug'])),
+  ],
+])('an abort does not drop the running undo of %s', (_name, move) => {
+  const group = start(move);
+  group.pass(5);
+  group.call('root', 'manage', 'abort');
+  group.call('root', 'manage', 'abort');
+  group.pass(100);
+  expect([group.getJournal().status.state, group.lines]).toEqual(['failed', ['a', 'undo a']]);
+});
+
+it.each(['badUndo', 'buggyUndo'] as const)(
+  'two aborts only skip the undo that has paused the run: %s',
+  (kind) => {
+    const group = start(['write', 'a'], [kind, 'b'], ['throw']);
+    expect(group.getJournal().status.state).toBe('paused');
+    group.call('root', 'manage', 'abort');
+    group.call('root', 'manage', 'abort');
+    group.pass(100);
+    expect([group.getJournal().status.state, group.lines]).toEqual(['failed', ['a', 'b', 'undo a']]);
+  },
+);
