@@ -43,3 +43,9 @@ it.each(['badUndo', 'buggyUndo'] as const)(
     expect([group.getJournal().status.state, group.lines]).toEqual(['failed', ['a', 'b', 'undo a']]);
   },
 );
+
+it('a cancellation survives when all throws the error of another part', () => {
+  const group = start(nest('catchFailure', nest('all', ['throw'], FOREVER)), FOREVER);
+  group.call('root', 'cancel');
+  expect(group.getJournal().status.state).toBe('cancelled');
+});

@@ -241,7 +241,7 @@ export class Replay {
       return;
     }
     parent.inner = undefined;
-    if (scope.wasInterrupted) parent.cancellation = 'received';
+    if (scope.wasInterrupted && !hidesCancellation(scope)) parent.cancellation = 'received';
     this.#tasks.push(() => this.#resume(parent, getOutcome(scope)));
   }
 
@@ -345,6 +345,16 @@ function cancelParts(outermost: Scope): void {
       if (branch.inner) scopes.push(branch.inner);
     }
   }
+}
+
+/** Whether `all` throws another error in place of the `Cancelled` of a part, so that no code has seen that. */
+function hidesCancellation({ completions, decisiveAt, fork }: Scope): boolean {
+  if (fork.kind !== 'all' || decisiveAt === undefined) return false;
+  return !isCancellation(completions[decisiveAt]) && completions.some(isCancellation);
+}
+
+function isCancellation(completion: Completion | undefined): boolean {
+  return completion?.kind === 'threw' && hasCode(completion.error, 'Cancelled');
 }
 
 /** Returns the completion of a call of `all` or `race` whose parts have ended. */
