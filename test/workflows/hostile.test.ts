@@ -49,3 +49,11 @@ it('a cancellation survives when all throws the error of another part', () => {
   group.call('root', 'cancel');
   expect(group.getJournal().status.state).toBe('cancelled');
 });
+
+it('a parent cancels a child that has caught the cancellation of another caller', () => {
+  const group = start(nest('child', nest('catchAll', FOREVER), FOREVER));
+  group.call(group.getJournal().steps[0]!.key!, 'cancel');
+  group.call('root', 'cancel');
+  group.pass(0);
+  expect(group.getJournal().status.state).toBe('cancelled');
+});

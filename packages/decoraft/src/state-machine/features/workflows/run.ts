@@ -140,10 +140,13 @@ export class Run {
 
   /** Stops a child for its parent. The ID may belong to another run, if the start of the child was refused. */
   stop(parentUuid: string, how: 'cancel' | 'terminate'): void {
-    const parent = this.#findOpenJournal()?.parent;
-    if (parent?.uuid !== parentUuid) return;
-    parent.hasCancelled = true;
-    this[how]();
+    const journal = this.#findOpenJournal();
+    if (journal?.parent?.uuid !== parentUuid) return;
+    journal.parent.hasCancelled = true;
+    if (how === 'terminate') return void this.terminate();
+    // A parent cancels only once. That must also reach a child which has caught another caller's cancellation.
+    journal.order.push('cancel');
+    this.#requestAdvance(journal);
   }
 
   /** Stops the code and the service calls of a run. Replies and signals are still recorded. */
