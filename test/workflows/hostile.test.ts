@@ -57,3 +57,11 @@ it('a parent cancels a child that has caught the cancellation of another caller'
   group.pass(0);
   expect(group.getJournal().status.state).toBe('cancelled');
 });
+
+it('a restart keeps the cancellation of a paused run', () => {
+  const group = start(FOREVER);
+  group.call('root', 'manage', 'pause');
+  group.call('root', 'cancel');
+  group.call('root', 'manage', 'restart', { step: 0 });
+  expect(group.getJournal().status.state).toBe('cancelled');
+});

@@ -125,9 +125,12 @@ export class Intervention {
         refuseRestart(number, step, `has undone step ${undoes}, so start from there or earlier`);
       step.isDiscarded = true;
     }
+    // The caller of `cancel`, such as a parent, still waits for an open run to stop.
+    const keepsCancellation = !hasEnded(journal.status) && journal.order.includes('cancel', start.after);
     journal.order = journal.order.filter((event, at) =>
       typeof event === 'number' ? event < first : at < start.after,
     );
+    if (keepsCancellation) journal.order.push('cancel');
   }
 
   #moveToActiveCode({ ignoresArguments = false }: RunActionOptions): void {
