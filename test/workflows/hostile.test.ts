@@ -65,3 +65,12 @@ it('a restart keeps the cancellation of a paused run', () => {
   group.call('root', 'manage', 'restart', { step: 0 });
   expect(group.getJournal().status.state).toBe('cancelled');
 });
+
+it("the undos of a parent wait for an operator if its child's charge has no outcome", () => {
+  const group = start(['write', 'seat'], nest('child', ['chargeOnce', 'visa']));
+  group.reply(group.getJournal().steps[1]!.key!, 0, 'failure');
+  group.pass(100);
+  expect([group.getJournal().status.state, group.lines]).toEqual(['paused', ['seat']]);
+  group.call('root', 'resolveStep', 1, 'complete');
+  expect(group.getJournal().status.state).toBe('completed');
+});

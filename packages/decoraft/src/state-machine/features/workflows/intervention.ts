@@ -49,7 +49,8 @@ export class Intervention {
     if (!step || !(isPending(step) || wasUnknown))
       throw createRejection('no-such-step', `the run has no pending step ${number}`);
     const canRetry = step.call !== undefined || step.block === 'refused';
-    const isPossible = action === 'fail' || canRetry || (action !== 'retry' && step.block !== undefined);
+    const isInDoubt = wasUnknown || step.block !== undefined;
+    const isPossible = action === 'fail' || canRetry || (action !== 'retry' && isInDoubt);
     if (!isPossible)
       throw createRejection('wrong-action', `${step.name} is not a service call; it can only fail`);
 

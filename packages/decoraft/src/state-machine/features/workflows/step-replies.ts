@@ -46,11 +46,17 @@ export function recordReply(
   { data, kind }: StepReply,
 ): Pause | undefined {
   const { command, journal } = parts;
-  const readMessage = (): string => (command.group.codec.decode(data) as StableError).message;
+  const readError = (): StableError => command.group.codec.decode(data) as StableError;
+  const readMessage = (): string => readError().message;
   if (number === undefined) return { reason: `the workflow cannot continue: ${readMessage()}` };
   const step = journal.steps[number];
   if (!step || !isPending(step)) return undefined;
   journal.changed.push(number);
+  if (kind === 'error' && step.kind === 'child' && isIndeterminate(readError())) {
+    // The child has left a call without an outcome, so the undos of its parent must wait too.
+    if (step.hasUndo) return block(number, step);
+    return recordOutcome(parts, number, step, { kind: 'unknown', data: bytesToKey(data) });
+  }
   if (kind === 'value' || kind === 'error')
     return recordOutcome(parts, number, step, { kind, data: bytesToKey(data) });
   // Two leaders may report a failure for the same attempt. The second report finds the step in its backoff.
@@ -61,6 +67,10 @@ export function recordReply(
   if (kind === 'failure') return recordFailure(parts, number, step);
   step.block = kind === 'unusable' || hadAttempts ? 'in-doubt' : 'refused';
   return { reason: `${step.name} cannot succeed: ${step.lastFailure}`, step: number };
+}
+
+function isIndeterminate({ data }: StableError): boolean {
+  return Object(data).code === 'Indeterminate';
 }
 
 function recordOutcome(parts: Parts, number: number, step: Step, outcome: StepOutcome): Pause | undefined {
