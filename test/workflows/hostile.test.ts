@@ -74,3 +74,9 @@ it("the undos of a parent wait for an operator if its child's charge has no outc
   group.call('root', 'resolveStep', 1, 'complete');
   expect(group.getJournal().status.state).toBe('completed');
 });
+
+it('a run cannot wait for itself', () => {
+  expect(start(['becomeOwnChild']).getJournal().status).toMatchObject({
+    error: { data: { code: 'run-exists' } },
+  });
+});

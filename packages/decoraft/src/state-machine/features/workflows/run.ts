@@ -260,6 +260,8 @@ export class Run {
   /** Accepts a `start` that repeats the first one. A parent then waits for the existing run. */
   #repeatStart(journal: Journal, args: readonly unknown[], parent: Journal['parent']): void {
     const { status } = journal;
+    if (parent?.uuid === journal.uuid)
+      throw createRejection('run-exists', 'a run cannot be its own child; choose another ID, or omit it');
     const hasSameArguments = getStartHash(journal) === hashString(canonicalKey(args));
     const hasSameCaller = journal.principal?.id === this.command.run.position.principal?.id;
     const hasOtherParent = parent && journal.parent && !hasEnded(status);
