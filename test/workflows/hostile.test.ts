@@ -1,3 +1,5 @@
+import type { StoredQuotas } from 'decoraft/internal/base';
+import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { expect, it } from 'vitest';
 import type { Move } from './hostile.machine.js';
 import { PlotGroup } from './plot-group.js';
@@ -13,6 +15,12 @@ function start(...moves: readonly Move[]): PlotGroup {
   const group = new PlotGroup();
   group.call('root', 'start', ...moves);
   group.pass(0);
+  return group;
+}
+
+function startAsUser(quotas: Partial<StoredQuotas>, ...moves: readonly Move[]): PlotGroup {
+  const group = new PlotGroup({ id: 'eve', roles: [], quotas: { ...DEFAULT_QUOTAS, ...quotas } });
+  group.call('root', 'start', ...moves);
   return group;
 }
 
@@ -79,4 +87,25 @@ it('a run cannot wait for itself', () => {
   expect(start(['becomeOwnChild']).getJournal().status).toMatchObject({
     error: { data: { code: 'run-exists' } },
   });
+});
+
+it.each(['entities', 'timers'])(
+  'runs that hold all %s of their user say so, and can be cancelled',
+  (quota) => {
+    const group = startAsUser({ [quota]: 1 }, ['write', 'a'], nest('child', nest('child', FOREVER)));
+    group.pass(10_000);
+    const { pause, steps } = group.getJournal(group.getJournal().steps[1]!.key);
+    expect(pause?.reason).toContain(`quota of 1 ${quota}`);
+    expect(steps[0]?.failures).toBeLessThan(10);
+    group.call('root', 'cancel');
+    group.pass(61_000);
+    expect([group.getJournal().status.state, group.lines]).toEqual(['cancelled', ['a', 'undo a']]);
+  },
+);
+
+it('children that exceed a quota together all run once', () => {
+  const children = ['a', 'b', 'c'].map((name) => nest('child', ['write', name], ['sleep', 500]));
+  const group = startAsUser({ timers: 1 }, nest('all', ...children));
+  group.pass(60_000);
+  expect([group.getJournal().status.state, group.lines]).toEqual(['completed', ['a', 'b', 'c']]);
 });

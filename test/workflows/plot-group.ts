@@ -37,8 +37,8 @@ export class PlotGroup {
 
   constructor(user?: LoggedPrincipal) {
     this.#user = user;
-    this.append(this.replica.upgrades.createFirstProposal());
-    this.append({ kind: 'open-session', timeoutMs: 5_000 }, user);
+    this.#append(this.replica.upgrades.createFirstProposal());
+    this.#append({ kind: 'open-session', timeoutMs: 5_000 }, user);
     this.#session = this.replica.appliedIndex as SessionId;
   }
 
@@ -61,7 +61,7 @@ export class PlotGroup {
   call(id: string, method: string, ...args: readonly unknown[]): Outcome {
     const origin = { session: this.#session, sequence: this.#sequence + 1, acknowledged: this.#sequence };
     this.#sequence += 1;
-    return this.append(
+    return this.#append(
       { kind: 'command', origin, calls: [createCall(method, [id, ...args], PLOTS)] },
       this.#user,
     );
@@ -71,19 +71,27 @@ export class PlotGroup {
   reply(id: string, step: number, kind: StepReply['kind']): void {
     const data = encodeValue({ code: 'CommandRejected', message: kind });
     const args = [id, { uuid: this.getJournal(id).uuid, step }, kind, data];
-    this.append({ kind: 'service-reply', call: createCall(RESUME, args, PLOTS) }, this.#user);
+    this.#append({ kind: 'service-reply', call: createCall(RESUME, args, PLOTS) }, this.#user);
   }
 
   pass(durationMs: number): void {
     const untilMs = this.#timeMs + durationMs;
+    this.#grantTurns();
     while (this.replica.nextDueMs <= untilMs) {
       this.#timeMs = Math.max(this.#timeMs, this.replica.nextDueMs);
-      this.append({ kind: 'advance-time' });
+      this.#append({ kind: 'advance-time' });
+      this.#grantTurns();
     }
     this.#timeMs = untilMs;
   }
 
-  append(proposal: Proposal, principal?: LoggedPrincipal): Outcome {
+  /** Lets the user's deferred work continue, as the leader would. */
+  #grantTurns(): void {
+    const { active } = this.replica.quotas;
+    while (active.size > 0) this.#append({ kind: 'user-turns', users: [...active.keys()] }, this.#user);
+  }
+
+  #append(proposal: Proposal, principal?: LoggedPrincipal): Outcome {
     const data = encodeTimestampedProposal(this.#timeMs, encodeProposal(proposal), principal);
     const entry = { index: this.replica.appliedIndex + 1, term: 1, data };
     this.#forgetful.restore(this.#forgetful.snapshot());

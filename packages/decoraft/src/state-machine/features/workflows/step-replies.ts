@@ -16,6 +16,7 @@ import {
   USAGE,
 } from './journal.js';
 import type { RunParts } from './step-starter.js';
+import { SERVICE_DEFAULTS } from './steps.js';
 
 /** A backoff doubles at most this often, because `1 << 31` is negative. */
 const MAX_DOUBLINGS = 30;
@@ -64,6 +65,7 @@ export function recordReply(
   const hadAttempts = step.kind === 'service' && step.failures !== undefined;
   step.failures = (step.failures ?? 0) + 1;
   step.lastFailure = readMessage();
+  if (kind === 'failure' && step.kind === 'child') return postponeChild(parts, number, step);
   if (kind === 'failure') return recordFailure(parts, number, step);
   step.block = kind === 'unusable' || hadAttempts ? 'in-doubt' : 'refused';
   return { reason: `${step.name} cannot succeed: ${step.lastFailure}`, step: number };
@@ -96,6 +98,18 @@ function recordFailure({ codec, command, journal }: Parts, number: number, step:
   return undefined;
 }
 
+/** Pauses a run whose child does not fit its user's quotas. Other runs may end, so it tries again by itself. */
+function postponeChild({ command }: Parts, number: number, step: Step): Pause {
+  const { failures = 1, lastFailure, name } = step;
+  const delayMs = drawBackoffMs(SERVICE_DEFAULTS, failures, command.context.random());
+  step.block = 'refused';
+  return {
+    reason: `${name} cannot start yet: ${lastFailure}`,
+    step: number,
+    retryMs: command.run.position.time + delayMs,
+  };
+}
+
 function block(number: number, step: Step): Pause {
   step.block = 'in-doubt';
   return describeDoubt(number, step.name);
@@ -107,7 +121,11 @@ function block(number: number, step: Step): Pause {
  *
  * @param random A number from 0 to 1.
  */
-function drawBackoffMs({ backoffMs, maxBackoffMs }: ServiceCall, failures: number, random: number): number {
+function drawBackoffMs(
+  { backoffMs, maxBackoffMs }: Pick<ServiceCall, 'backoffMs' | 'maxBackoffMs'>,
+  failures: number,
+  random: number,
+): number {
   const doublings = Math.min(failures - 1, MAX_DOUBLINGS);
   const longestMs = Math.min(maxBackoffMs, backoffMs * (1 << doublings));
   return (longestMs * (1 + random)) / 2;

@@ -131,6 +131,9 @@ export class StepStarter {
       const query = { machine: target, key, firstName, isGuarded: messages.isGuarded(request) };
       step.call = { service: QUERY_SERVICE, query, ...this.#describeCall(request), ...SERVICE_DEFAULTS };
     } else {
+      // The backoff of a child that has not fitted a quota keeps growing.
+      const failures = journal.steps[number]?.failures;
+      if (failures) step.failures = failures;
       // After a restore, the same child gets the same ID and seed, and so repeats its calls with their keys.
       step.idempotencyKey = this.#takeKey(request);
       step.key = key ?? step.idempotencyKey;

@@ -349,6 +349,8 @@ export abstract class Workflow extends StateMachine {
    * its result or throws its error. The child has its own journal, and is cancelled or terminated with its parent. If
    * another caller stops it, the step throws `CommandRejected` with the code `child-stopped`.
    *
+   * While the starter's quotas have no room for the child, the run is paused, and tries again at least once a minute.
+   *
    * @param id By default, an ID that no user can guess.
    */
   protected child<Child extends Runnable>(

@@ -32,8 +32,11 @@ export interface Reply extends Call, Address {
   readonly isDeferred: boolean;
 }
 
-/** `error` is a deliberate rejection. `refused` is any other failure, such as a bug or an exceeded limit. */
-export type ReplyKind = 'value' | 'error' | 'refused';
+/**
+ * `error` is a deliberate rejection. `failure` is a full quota, so the sender may try again later. `refused` is any
+ * other failure, such as a bug or an exceeded limit.
+ */
+export type ReplyKind = 'value' | 'error' | 'failure' | 'refused';
 
 /** The largest encoded result or error that a reply can carry. A change needs a new `SEMANTICS_VERSION`. */
 export const MAX_REPLY_BYTES = 256 * 1_024;

@@ -382,17 +382,19 @@ export class Messages implements Delivery {
       if (!message.reply?.isDeferred) this.#reply(message, 'value', outcome.result);
       return undefined;
     }
-    if (outcome.kind === 'transient' || (outcome.kind === 'no-room' && !outcome.shortage.isTooLarge))
-      return outcome;
+    if (outcome.kind === 'transient') return outcome;
+    const fitsLater = outcome.kind === 'no-room' && !outcome.shortage.isTooLarge;
+    if (fitsLater && !risksDeadlock(message, outcome.shortage.need)) return outcome;
     const awaitsQuotas =
       outcome.kind === 'no-room' && outcome.shortage.need.kind === 'quota' && this.#mayHaveOldQuotas(message);
     if (message.reply && !awaitsQuotas) {
       const thrown = outcome.kind === 'failed' ? outcome.thrown : new ShortageError(outcome.shortage);
       const error = encodeStableError(this.#core, thrown, formatCommand(this.#core, message));
-      this.#reply(message, isDeliberate(thrown) ? 'error' : 'refused', error);
+      if (fitsLater) this.#reply(message, 'failure', error);
+      else this.#reply(message, isDeliberate(thrown) ? 'error' : 'refused', error);
       return undefined;
     }
-    return hasRoom ? outcome : waitForDeadLetter(maxFraction);
+    return hasRoom || fitsLater ? outcome : waitForDeadLetter(maxFraction);
   }
 
   #deliver(message: Message): DeliveryOutcome {
@@ -566,4 +568,13 @@ function waitForDeadLetter(maxFraction: number): DeliveryFailure {
     message: NO_ROOM,
   };
   return { kind: 'no-room', error: { code: 'Overloaded', message: NO_ROOM }, shortage };
+}
+
+/**
+ * Whether a wait could be a deadlock. A sender that awaits the deferred reply of another instance keeps its own
+ * share of the user's quotas until then, and its later messages would queue after the waiting one.
+ */
+function risksDeadlock({ key, machine, reply }: Message, need: Need): boolean {
+  if (!reply?.isDeferred || (reply.machine === machine && reply.key === key)) return false;
+  return need.kind === 'quota' && need.holding !== 'messages';
 }
