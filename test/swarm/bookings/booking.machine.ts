@@ -60,18 +60,18 @@ export class Booking extends Workflow {
     }
   }
 
-  @signal pay(card: string): string {
+  @signal({ beforeStart: true }) pay(card: string): string {
     return card;
   }
 
   protected *hold(venue: string, seat: number): Steps<number> {
-    const price = yield* this.call(Venue, 'venues', venue).reserve(this.key, seat);
+    const price = yield* this.asSystem.call(Venue, 'venues', venue).reserve(this.key, seat);
     yield* this.sleep(PAUSE_MS);
     return price;
   }
 
   protected *settle(venue: string, seat: number, action: 'release' | 'sell'): Steps<void> {
-    if (action === 'sell') yield* this.call(Venue, 'venues', venue).sell(this.key, seat);
-    else yield* this.call(Venue, 'venues', venue).release(this.key, seat);
+    if (action === 'sell') yield* this.asSystem.call(Venue, 'venues', venue).sell(this.key, seat);
+    else yield* this.asSystem.call(Venue, 'venues', venue).release(this.key, seat);
   }
 }

@@ -5,13 +5,13 @@ import { Booking, Venue } from './generated/operations.js';
 /** The second release, with another first and last step in each venue. */
 export class PoliteBooking extends Booking {
   protected override *hold(venue: string, seat: number): Steps<number> {
-    yield* this.call(Venue, 'venues', venue).record(this.key, 'greet');
+    yield* this.asSystem.call(Venue, 'venues', venue).record(this.key, 'greet');
     return yield* super.hold(venue, seat);
   }
 
   protected override *settle(venue: string, seat: number, action: 'release' | 'sell'): Steps<void> {
     yield* super.settle(venue, seat, action);
-    yield* this.call(Venue, 'venues', venue).record(this.key, 'thank');
+    yield* this.asSystem.call(Venue, 'venues', venue).record(this.key, 'thank');
   }
 }
 

@@ -30,7 +30,8 @@ export interface Order extends Plan {
   release?: number;
 }
 
-const getCode = ({ code, data }: { code: string; data?: unknown }): string => Object(data).code ?? code;
+export const getCode = ({ code, data }: { code: string; data?: unknown }): string =>
+  Object(data).code ?? code;
 
 export class Sales {
   readonly orders: Order[] = [];
@@ -114,7 +115,7 @@ export class Sales {
   /** Returns the answer of the run; `undefined` if it has not started. */
   #checkStatus(order: Order, status: RunStatus | undefined): string | undefined {
     const finding = JSON.stringify({ ...order, status });
-    check(status?.state !== 'running', 'runs-end', finding);
+    check(status?.state !== 'running' && status?.state !== 'paused', 'runs-end', finding);
     if (status?.state === 'completed')
       check(status.endedMs >= status.startedMs + PAUSE_MS, 'sleeps-last', finding);
     const answer = status && (status.state === 'completed' ? 'paid' : getCode(status.error));
@@ -138,14 +139,14 @@ function checkSteps(order: Order, answer: string | undefined, steps: readonly st
   );
 }
 
-function countSold({ seats }: VenueState): number {
+export function countSold({ seats }: VenueState): number {
   for (const [seat, { booking, isSold }] of seats)
     check(isSold, 'holds-end', `${booking} still holds seat ${seat}`);
   return seats.size;
 }
 
 /** Reads a few at a time, to stay below the smallest limit of pending reads. */
-async function readAll<Key, Value>(
+export async function readAll<Key, Value>(
   keys: readonly Key[],
   read: (key: Key) => Promise<Value>,
 ): Promise<Map<Key, Value>> {
