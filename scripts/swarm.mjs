@@ -50,6 +50,7 @@ async function main({ focus, minutes, seed, trace, workers }) {
     overlaps,
     focus,
     trace,
+    counts: {},
     moves: 0,
     splits: 0,
     nextSeed: seed,
@@ -63,6 +64,8 @@ async function main({ focus, minutes, seed, trace, workers }) {
     console.log('');
     for (const line of summarize(totals, performance.now() - startedMs)) console.log(line);
     console.log(`placement           ${state.moves} moves, ${state.splits} splits`);
+    for (const name of Object.keys(state.counts).toSorted())
+      console.log(`${name.padEnd(19)} ${state.counts[name]}`);
     if (state.crashes > 0) console.log(`crashed workers     ${state.crashes}`);
   };
   for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, () => interrupt(state));
@@ -114,9 +117,11 @@ async function runSeeds(state) {
       const seed = state.nextSeed++;
       const { focus, trace } = state;
       const name = `npm run swarm -- --seed ${seed}${focus && ` --focus '${focus}'`}`;
-      const { pairs, report, violation } = await runInWorker(child, name, { seed, focus, trace });
+      const { counts, pairs, report, violation } = await runInWorker(child, name, { seed, focus, trace });
       state.totals.add(report, violation !== undefined);
       state.overlaps.add(pairs);
+      for (const [situation, count] of Object.entries(counts))
+        state.counts[situation] = (state.counts[situation] ?? 0) + count;
       state.moves += report.moves;
       state.splits += report.splits;
       if (violation)

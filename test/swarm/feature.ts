@@ -34,6 +34,8 @@ export interface Run {
   readonly has: (feature: string) => boolean;
   /** Records that the feature has really had an effect at this time, by default now. */
   readonly note: (atMs?: number) => void;
+  /** Counts a situation that the feature must reach. Audits repeat, so each subject counts only once. */
+  readonly count: (situation: string, subject: string) => void;
   /** Ends the run with a violation, from code whose caller would catch it. */
   readonly fail: (thrown: unknown) => void;
 }

@@ -57,6 +57,20 @@ test.each(seeds(1))('a call with faults on some nodes has one outcome: seed %i',
   expectNoViolation(seed, 'containment heavyShare=0.8 outageShare=0.5 durationMs=3000', 'transfer snapshot'),
 );
 
+test.each(seeds(1))('workflows and sagas keep their books: seed %i', (seed) =>
+  expectNoViolation(seed, 'workflows sagas durationMs=2000', 'transfer snapshot'),
+);
+
+test('the books of sagas balance through bugs, repairs, limits and expiry', { tags: 'long' }, async () => {
+  const focus = `sagas overrun runExpiry upgrades history=1 upgradeAtMs=3000 restartShare=1
+    nodes=3 clients=5 thinkMs=40 durationMs=3500 snapshotEntries=200 transfer`;
+  const { counts, violation } = await new Swarm(1, focus).run();
+  expect(violation).toBeUndefined();
+  const situations =
+    'paid child race undo continue-as-new bug upgrade pause resume abort cancel limit expiry';
+  expect(situations.split(' ').filter((name) => !counts[`sagas.${name}`])).toEqual([]);
+});
+
 test('pauses during a split lose no timer or message', { tags: 'long' }, async () => {
   const focus = 'pauses timers messages splits placed transfer snapshot clients=3 thinkMs=40 durationMs=4000';
   const { pairs, violation } = await new Swarm(1, focus).run();

@@ -57,6 +57,8 @@ export interface SeedResult {
   readonly report: SimulationReport;
   /** The features that have overlapped. */
   readonly pairs: readonly string[];
+  /** How often each situation has occurred, such as `sagas.undo`. */
+  readonly counts: Readonly<Record<string, number>>;
   readonly violation: { readonly broken: string; readonly message: string } | undefined;
 }
 
@@ -68,6 +70,7 @@ export class Swarm {
   readonly #options: TunedSimulationOptions;
   readonly #extension: Extension;
   readonly #activity = new Activity();
+  readonly #subjectsBySituation = new Map<string, Set<string>>();
   readonly #fresh: FreshReplicas;
   readonly #mode: string;
   /** Set before the first event. */
@@ -90,6 +93,7 @@ export class Swarm {
         has,
         fail: isChecked ? this.#fail : fail,
         note,
+        count: (situation, subject) => this.#count(`${feature.name}.${situation}`, subject),
         random: draws.fork(`steps of ${feature.name}`),
       });
       return withOwnHistory(feature.name, isChecked ? part : withoutChecks(part));
@@ -137,7 +141,13 @@ export class Swarm {
     } finally {
       process.env = env;
     }
-    return { report, violation, pairs: this.#activity.pairs };
+    const counts = Array.from(this.#subjectsBySituation, ([situation, { size }]) => [situation, size]);
+    return { report, violation, pairs: this.#activity.pairs, counts: Object.fromEntries(counts) };
+  }
+
+  #count(situation: string, subject: string): void {
+    const subjects = this.#subjectsBySituation.get(situation) ?? new Set();
+    this.#subjectsBySituation.set(situation, subjects.add(subject));
   }
 
   get #nowMs(): number {

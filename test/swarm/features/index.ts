@@ -26,6 +26,7 @@ import { queues } from './queues.js';
 import { quotas } from './quotas.js';
 import { rollbacks } from './rollbacks.js';
 import { repairs } from './repairs.js';
+import { sagas } from './sagas.js';
 import { semaphores } from './semaphores.js';
 import { sessions } from './sessions.js';
 import { singleMachine } from './single-machine.js';
@@ -58,6 +59,7 @@ export const FEATURES: readonly Feature[] = [
   liveQueries,
   indexes,
   workflows,
+  sagas,
   sessions,
   idempotencyKeys,
   oddValues,

@@ -2,6 +2,7 @@ import { machineId } from 'decoraft/internal/protocol';
 import type { Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
 import { Inverted } from '../../indexes/scores.js';
+import { CorrectedTour } from '../bookings/corrected-tour.js';
 import { PoliteBooking } from '../bookings/polite-booking.js';
 import { maybeUpgradeNode, upgradeAllNodes } from '../deployments.js';
 import { call, check, type Feature, listReplicas, sum } from '../feature.js';
@@ -36,6 +37,7 @@ export const upgrades: Feature = {
         ...changes,
         ...(has('indexes') && { scores: () => entities(Inverted) }),
         ...(has('workflows') && { bookings: () => entities(PoliteBooking) }),
+        ...(has('sagas') && { tours: () => entities(CorrectedTour) }),
       };
     };
     return {

@@ -2,4 +2,6 @@
 /* eslint-disable */
 export * from './booking.operations.js';
 export * from './cashier.operations.js';
+export * from './leg.operations.js';
+export * from './tour.operations.js';
 export * from './venue.operations.js';
