@@ -6,7 +6,7 @@ import { TABLE } from './booking.table.js';
 
 export const Booking: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '6786c80d5e72',
+    id: 'cacca39f70d8',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -17,7 +17,7 @@ export const Booking: typeof Source = defineOperations(Source, TABLE, {
       'command manage': '33ea8a78f520',
       'command pay': '6fcc36a4a9d7',
       'command resolveStep': '33ea8a78f520',
-      'command start': '7c1a8bde0330',
+      'command start': '2319a0a442ba',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',
@@ -26,7 +26,7 @@ export const Booking: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../booking.machine.ts': '2ec7d9f1',
+    '../booking.machine.ts': 'e66a44d2',
   },
 });
 export type Booking = Source;

@@ -26,7 +26,7 @@ export const Venue: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../booking.machine.ts': '2ec7d9f1',
+    '../booking.machine.ts': 'e66a44d2',
   },
 });
 export type Venue = Source;
