@@ -55,7 +55,7 @@ export class Clients {
 }
 
 /** Ignores the errors that faults may cause. */
-async function excuse(work: () => unknown): Promise<void> {
+export async function excuse(work: () => unknown): Promise<void> {
   try {
     await work();
   } catch (thrown) {

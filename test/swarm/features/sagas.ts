@@ -4,6 +4,7 @@ import { entities } from 'decoraft/server';
 import { Agency } from '../bookings/agency.js';
 import { Cashier, Leg, Tour, Venue } from '../bookings/generated/operations.js';
 import { RETENTION_MS } from '../bookings/tour.machine.js';
+import { excuse } from '../clients.js';
 import { Caller, check, type Feature } from '../feature.js';
 
 const USER_LIFE_MS = 300;
@@ -34,7 +35,10 @@ export const sagas: Feature = {
           if (has('quotas') && random() < 0.5) {
             // The run and its children continue under the quotas of a user who has left.
             const token = JSON.stringify({ id: trip.id, roles: [] });
-            const user = spawn((own) => agency.start(own, trip), { token, sessionTimeoutMs: 5_000 });
+            const user = spawn((own) => excuse(() => agency.start(own, trip)), {
+              token,
+              sessionTimeoutMs: 5_000,
+            });
             await sleep(USER_LIFE_MS);
             user.kill();
           } else {

@@ -4,6 +4,7 @@ import { entities } from 'decoraft/server';
 import { BookingClient } from '../bookings/generated/booking.client.js';
 import { Booking, Cashier, Venue } from '../bookings/generated/operations.js';
 import { type Order, type Plan, Sales } from '../bookings/sales.js';
+import { excuse } from '../clients.js';
 import type { Feature } from '../feature.js';
 
 const USER_LIFE_MS = 500;
@@ -38,7 +39,10 @@ export const workflows: Feature = {
             if (!has('quotas') || random() < 0.5) return buy(client, order);
             // The run continues under the quotas of a user who has left.
             const token = JSON.stringify({ id: order.id, roles: [] });
-            const user = spawn((buyer) => buy(buyer, order), { token, sessionTimeoutMs: 5_000 });
+            const user = spawn((buyer) => excuse(() => buy(buyer, order)), {
+              token,
+              sessionTimeoutMs: 5_000,
+            });
             await sleep(USER_LIFE_MS);
             user.kill();
           },
