@@ -51,10 +51,10 @@ export async function startDashboards(machines: () => Readonly<Record<string, St
       } while (after !== undefined);
       return rows;
     },
-    async act(machine: string, path: readonly string[], name: string) {
+    async act(machine: string, path: readonly string[], name: string, ...texts: string[]) {
       const action = (await page(machine, path)).actions.find((each) => each.name === name);
       if (!action) throw new Error(`${path.join('/')} has no action ${name}`);
-      return world.during(runAction(cluster, action, 60_000));
+      return world.during(runAction(cluster, action, 60_000, texts));
     },
   };
 }

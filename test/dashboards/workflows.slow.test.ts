@@ -1,15 +1,16 @@
 import type { PageRecord } from 'decoraft/internal/dashboard';
 import { entities } from 'decoraft/server';
 import { expect, it, vi } from 'vitest';
-import { WorkflowDashboard } from '../../packages/decoraft/dist/dashboard/workflow-dashboard.js';
+import { WorkflowDashboard } from '../../packages/decoraft/dist/dashboard/workflows/workflow-dashboard.js';
 import { collect } from '../split/support.js';
-import { Gateway, Script } from '../workflows/generated/operations.js';
+import { Gateway, Hall, Script } from '../workflows/generated/operations.js';
 import { ScriptClient } from '../workflows/generated/script.client.js';
+import { Family } from './family.js';
 import { startDashboards } from './support.js';
 
-async function start() {
+async function start(type = Script) {
   const gateway = new Gateway();
-  const dashboards = await startDashboards(() => ({ scripts: entities(Script) }));
+  const dashboards = await startDashboards(() => ({ scripts: entities(type), halls: entities(Hall) }));
   dashboards.world.assembled('a').server.register('gateway', gateway);
   return { ...dashboards, gateway, scripts: ScriptClient.entities(dashboards.cluster, 'scripts') };
 }
@@ -88,6 +89,59 @@ it('a stuck run is a problem until an operator retries or fails its step', async
     { state: 'completed', result: '"1 from down"' },
   ]);
 });
+
+it('a paused run is a problem with its line of source, until an operator aborts it', async () => {
+  const { act, allRows, metrics, page, problems, scripts, world } = await start(Family);
+  await world.during(scripts.get('1').start(['crash']));
+  await world.pass(5_000);
+  expect(await problems()).toEqual(['bad 1: Paused on release 1: the workflow has thrown a TypeError']);
+  expect((await metrics())['decoraft_workflow_paused_runs{group="main",machine="scripts"}']).toBe(1);
+  const replays = vi.spyOn(world.node('a').replica.workflows, 'diagnose');
+  expect(getFacts(await page('scripts', ['runs', '1']))['Source']).toMatch(
+    /^TypeError: .*'length'.*\nat .*readReceipt .*family.ts:\d+/,
+  );
+  await act('scripts', ['runs', '1'], 'abort');
+  expect(replays).toHaveBeenCalledOnce();
+  await world.pass(5_000);
+  expect(await problems()).toEqual([]);
+  expect(await allRows('scripts', ['runs', '1'])).toMatchObject([
+    { title: '0. halls.reserve', args: '["A1"]', undo: 'has one' },
+    { title: '1. halls.release', state: 'completed', undo: 'of step 0' },
+  ]);
+});
+
+it('an operator enters a result, restarts from a step, and sends a signal', async () => {
+  const { act, allRows, scripts, world } = await start();
+  await world.during(scripts.get('1').start(['charge', 'down'], ['receive', 1e9]));
+  await expect(act('scripts', ['runs', '1', '0'], 'complete')).rejects.toThrow('needs arguments');
+  await act('scripts', ['runs', '1', '0'], 'complete', '{"id":7}');
+  await act('scripts', ['runs', '1', '1'], 'restart');
+  expect(await allRows('scripts', ['runs', '1'])).toMatchObject([
+    { state: 'completed' },
+    { state: 'discarded' },
+    { state: 'pending', dueMs: expect.any(Number) },
+  ]);
+  await act('scripts', ['runs', '1'], 'signal-note', '42');
+  expect(await world.during(scripts.get('1').result())).toEqual([{ id: 7 }, '42']);
+});
+
+it(
+  'lists 1,000 children with their own states, and links them to their parent',
+  { tags: 'long' },
+  async () => {
+    const { act, allRows, page, scripts, world } = await start(Family);
+    await world.during(scripts.get('p').start(['loop', 1_000], ['sleep', 1e9]));
+    await world.pass(5_000);
+    await act('scripts', ['runs', 'p.999'], 'pause');
+    const children = await allRows('scripts', ['runs', 'p', 'children']);
+    expect(children.slice(998)).toMatchObject([{ state: 'running' }, { id: 'p.999', state: 'paused' }]);
+    const { facts } = await page('scripts', ['runs', 'p.7']);
+    expect(facts.find(({ title }) => title === 'Parent')?.link).toEqual({
+      machine: 'scripts',
+      path: ['runs', 'p'],
+    });
+  },
+);
 
 it('counts up to 1,000 stuck runs, and reads only those that it shows', { tags: 'long' }, async () => {
   const { scripts, world } = await start();

@@ -22,7 +22,7 @@ import { BoxClient } from '../messages/generated/box.client.js';
 import { Box } from '../messages/generated/operations.js';
 import { blockGroup, breakCounter } from '../operations/faulty-counter.js';
 import { PAGES } from '../support/documentation.js';
-import { Script } from '../workflows/generated/operations.js';
+import { Gateway, Script } from '../workflows/generated/operations.js';
 import { ScriptClient } from '../workflows/generated/script.client.js';
 import { IDS, type MonitoredCluster, startMonitored } from './monitored-cluster.js';
 import { createDirectory, parseMetrics, runPromtool } from './promtool.js';
@@ -409,16 +409,19 @@ it('a paused machine fires only its own alert', async (context) => {
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftMachinePaused']);
 });
 
-it('a run whose service is missing fires its alert', async (context) => {
+it('a stuck run and a paused run fire their alerts', async (context) => {
   const world = await startMonitored({ tickMs: 1_000 }, { machines: () => ({ scripts: entities(Script) }) });
   const { cluster } = world;
-  await cluster.during(
-    ScriptClient.entities(await cluster.connect(), 'scripts')
-      .get('1')
-      .start(['charge', 'visa']),
-  );
+  for (const id of IDS) cluster.assembled(id).server.register('gateway', new Gateway());
+  const scripts = ScriptClient.entities(await cluster.connect(), 'scripts');
+  await cluster.during(scripts.get('1').start(['charge', 'down']));
+  await cluster.during(scripts.get('2').start(['sleep', 1e9]));
+  await cluster.during(scripts.get('2').manage('pause'));
   await cluster.pass(120_000);
-  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftWorkflowStuck']);
+  (await new Recording().scrape(world)).expectAlerts(context, [
+    'DecoraftWorkflowPaused',
+    'DecoraftWorkflowStuck',
+  ]);
 });
 
 it('a dashboard that throws fires its alert', async (context) => {

@@ -25,7 +25,8 @@ import { Tab } from '../operator/generated/operations.js';
 import { TabClient } from '../operator/generated/tab.client.js';
 import { SecureCluster } from '../security/secure-cluster.js';
 import { MOVES } from '../split/support.js';
-import { Script } from '../workflows/generated/operations.js';
+import { Family } from '../dashboards/family.js';
+import { Hall, Script } from '../workflows/generated/operations.js';
 import { ScriptClient } from '../workflows/generated/script.client.js';
 import { chromiumFor, Page } from './chromium.js';
 import { closeAll, later } from '../support/later.js';
@@ -252,6 +253,34 @@ describe('the console in Chromium', () => {
     expect(page.console).toEqual([]);
   });
 
+  it('leads from a paused child to its parent, sends a signal, and aborts all paused runs', async (context) => {
+    const chromium = chromiumFor(context);
+    const { address } = await start({ machines: { scripts: entities(Family), halls: entities(Hall) } });
+    const scripts = ScriptClient.entities(later(await connect([address])), 'scripts', PATIENT);
+    await scripts.get('order').start(['loop', 2], ['crash']);
+    const page = later(await Page.open(chromium, `http://${address}/console`));
+    const { click, fill, follow, see } = operate(page);
+    await follow('order.1');
+    await see(/State paused .* Source TypeError/);
+    await follow('scripts order');
+    await follow('Children');
+    await see(/order.0 .* paused .* order.1 .* paused/);
+    await click('.heading button:last-child');
+    await fill('dialog input', 'hello');
+    await click('dialog footer button:last-child');
+    await see(/^(?!.*in your name)/);
+    await follow('Script');
+    await see('Change runs');
+    await click('.heading button');
+    await fill('dialog select', 'abort');
+    await fill('dialog label:last-of-type input', 'TypeError');
+    await click('dialog .toolbar button');
+    await see('abort: possible for 2 runs');
+    await click('dialog .toolbar .primary');
+    await expect(scripts.get('order').result()).rejects.toThrow('abort');
+    expect(page.console).toEqual([]);
+  });
+
   it('draws the parallel steps of a run, and cancels it', async (context) => {
     const chromium = chromiumFor(context);
     const { address } = await start({ machines: { scripts: entities(Script) } });
@@ -276,7 +305,7 @@ describe('the console in Chromium', () => {
       `[...document.querySelectorAll('.timeline div div')].map((bar) => bar.offsetLeft)`,
     )) as number[];
     expect([second! > first!, third]).toEqual([true, second]);
-    await click('.heading button');
+    await click('.heading button.bad');
     await click('dialog footer button:last-child');
     await see('State cancelled');
     await press('4');

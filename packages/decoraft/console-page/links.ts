@@ -1,5 +1,5 @@
 /** The fragment of the URL names the view: `#log/main`, `#dashboard/main/queues/mail/failed`. */
-import type { DashboardRecord } from '../src/dashboard/index.js';
+import type { DashboardLink, DashboardRecord } from '../src/dashboard/index.js';
 import { DEFAULT_GROUP } from '../src/protocol/index.js';
 
 export const DASHBOARD_VIEW = 'dashboard';
@@ -10,6 +10,11 @@ export function toLink(view: string, ...parts: readonly string[]): string {
 
 export function toDashboardLink({ group, machine }: DashboardRecord, path: readonly string[] = []): string {
   return toLink(DASHBOARD_VIEW, group, machine, ...path);
+}
+
+/** @param currentGroup The group of the page that has the link. */
+export function resolveLink({ group, machine, path }: DashboardLink, currentGroup: string): string {
+  return toLink(DASHBOARD_VIEW, group ?? currentGroup, machine, ...path);
 }
 
 export function parseLink(hash: string) {

@@ -255,6 +255,15 @@ groups:
           summary: 'The timers, messages and runs of {{ $labels.machine }} in group {{ $labels.group }} are paused.'
           description: 'An operator or a restore has paused them. Run `decoraft resume` with the name of the machine when its code and data are right.'
 
+      - alert: DecoraftWorkflowPaused
+        expr: max without (instance, pod) ((decoraft_workflow_paused_runs > 0) and on (job, instance, group) decoraft_is_leader == 1)
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Workflow {{ $labels.machine }} has {{ $value }} paused runs.'
+          description: 'Run `decoraft runs list MACHINE --state paused` to see the reasons. After a bug, deploy the correction, and move the runs to it with `decoraft runs upgrade`.'
+
       - alert: DecoraftWorkflowStuck
         expr: max without (instance, pod) ((decoraft_workflow_stuck_runs > 0) and on (job, instance, group) decoraft_is_leader == 1)
         for: 5m

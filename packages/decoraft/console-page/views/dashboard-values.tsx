@@ -9,6 +9,7 @@ import {
   formatRelativeTime,
 } from '../../src/dashboard/index.js';
 import { Badge, formatNumber, formatShortTime, formatTime } from '../components.js';
+import { resolveLink } from '../links.js';
 
 /** Longer texts get a line of their own. */
 const MAX_TILE_LENGTH = 24;
@@ -47,7 +48,15 @@ function isLong({ type, value }: FactRecord): boolean {
   return type === 'error' || type === 'data' || (typeof value === 'string' && value.length > MAX_TILE_LENGTH);
 }
 
-export function Facts({ facts, nowMs }: { facts: readonly FactRecord[]; nowMs: number }) {
+export function Facts({
+  facts,
+  group,
+  nowMs,
+}: {
+  facts: readonly FactRecord[];
+  group: string;
+  nowMs: number;
+}) {
   const tiles = facts.filter((fact) => !isLong(fact));
   return (
     <>
@@ -57,18 +66,22 @@ export function Facts({ facts, nowMs }: { facts: readonly FactRecord[]; nowMs: n
             <div>
               <dt>{fact.title}</dt>
               <dd>
-                <Value field={fact} value={fact.value} nowMs={nowMs} />
+                {fact.link ? (
+                  <a href={resolveLink(fact.link, group)}>{fact.value}</a>
+                ) : (
+                  <Value field={fact} value={fact.value} nowMs={nowMs} />
+                )}
                 {fact.type === 'time' && <small class="muted">{formatShortTime(Number(fact.value))}</small>}
               </dd>
             </div>
           ))}
         </dl>
       )}
-      {facts.filter(isLong).map(({ title, type, value }) => (
+      {facts.filter(isLong).map(({ link, title, type, value }) => (
         <section class="card panel">
           <h2>{title}</h2>
           <pre class={type === 'error' ? 'bad' : ''} tabIndex={0}>
-            {value}
+            {link ? <a href={resolveLink(link, group)}>{value}</a> : value}
           </pre>
         </section>
       ))}

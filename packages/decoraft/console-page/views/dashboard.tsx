@@ -13,10 +13,11 @@ import {
 import { Badge, type Column, Dialog, formatNumber, Placeholder, Table } from '../components.js';
 import { CHANGE_TIMEOUT_MS, type ViewProps } from '../connection.js';
 import { type Loaded, settle, usePoll } from '../hooks.js';
-import { toDashboardLink } from '../links.js';
+import { resolveLink, toDashboardLink } from '../links.js';
 import { Chart, Facts, Timeline, Value } from './dashboard-values.js';
 import { EditButton } from './edit.js';
 import { listProblems, Problems } from './overview.js';
+import { ChangeRunsButton } from './runs.js';
 
 interface Props extends ViewProps {
   readonly dashboard: DashboardRecord;
@@ -39,11 +40,12 @@ const CLASSES: Readonly<Record<NonNullable<DashboardField['type']>, string>> = {
 /** Renders the buttons of actions, runs them, and reports their outcome. */
 function useActions({ cluster }: Props) {
   const [confirming, setConfirming] = useState<ActionRecord | undefined>(undefined);
+  const [texts, setTexts] = useState<readonly string[]>([]);
   const [isPending, setPending] = useState(false);
   const [report, setReport] = useState<{ text: string; hasFailed?: true } | undefined>(undefined);
   const [doneCount, setDoneCount] = useState(0);
   const run = async (action: ActionRecord): Promise<void> => {
-    const result = await runAction(cluster, action, CHANGE_TIMEOUT_MS);
+    const result = await runAction(cluster, action, CHANGE_TIMEOUT_MS, texts);
     setDoneCount((count) => count + 1);
     const done = {
       text: `${action.title}: ${result === 0 || result === false ? 'nothing to change' : 'done'}`,
@@ -53,7 +55,8 @@ function useActions({ cluster }: Props) {
   };
   const start = async (action: ActionRecord): Promise<void> => {
     if (isPending) return;
-    if (action.warning) return setConfirming(action);
+    setTexts(action.prompts?.labels.map(() => '') ?? []);
+    if (action.warning || action.prompts) return setConfirming(action);
     setPending(true);
     const { error } = await settle(run(action));
     setPending(false);
@@ -69,7 +72,7 @@ function useActions({ cluster }: Props) {
         onClick={() => void start(action)}
       >
         {action.title}
-        {action.warning && '…'}
+        {(action.warning || action.prompts) && '…'}
       </button>
     ));
   const feedback = (
@@ -82,6 +85,15 @@ function useActions({ cluster }: Props) {
           action={[confirming.title, () => run(confirming)]}
         >
           <p>{confirming.warning}</p>
+          {confirming.prompts?.labels.map((label, at) => (
+            <label>
+              {label}
+              <input
+                value={texts[at]}
+                onInput={(event) => setTexts(texts.with(at, event.currentTarget.value))}
+              />
+            </label>
+          ))}
         </Dialog>
       )}
       {report && (
@@ -107,14 +119,15 @@ function getColumns(
     const render = ({ values }: RowRecord) => <Value field={field} value={values[field.key]} nowMs={nowMs} />;
     const classes = CLASSES[field.type ?? 'text'];
     if (at > 0) return [field.title, classes, render];
-    const renderName = (row: RowRecord) =>
-      row.path ? (
-        <a class="row" href={toDashboardLink(dashboard, row.path)}>
+    const renderName = (row: RowRecord) => {
+      const link = row.link ?? (row.path && { machine: dashboard.machine, path: row.path });
+      if (!link) return render(row);
+      return (
+        <a class="row" href={resolveLink(link, dashboard.group)}>
           {render(row)}
         </a>
-      ) : (
-        render(row)
       );
+    };
     return [field.title, `${classes} lead name`, renderName];
   });
   if (rows.every(({ actions }) => actions.length === 0)) return shown;
@@ -159,6 +172,9 @@ export function Dashboard(props: Props) {
         {page && !isLoading && (
           <div class="toolbar">
             {renderButtons(page.actions)}
+            {dashboard.hasRuns && path.length < 2 && (
+              <ChangeRunsButton cluster={props.cluster} machine={dashboard.machine} />
+            )}
             {dashboard.machine === DATA_BROWSER.machine && <EditButton key={link} {...props} />}
           </div>
         )}
@@ -177,7 +193,7 @@ export function Dashboard(props: Props) {
       )}
       {page && (
         <section inert={isLoading}>
-          <Facts facts={page.facts} nowMs={page.nowMs} />
+          <Facts facts={page.facts} group={dashboard.group} nowMs={page.nowMs} />
           {page.chart && <Chart chart={page.chart} />}
           {page.timeline.length > 0 && <Timeline bars={page.timeline} />}
           {page.tabs.length > 0 && (

@@ -1,6 +1,6 @@
 import { DecoraftError } from '../base/index.js';
 import type { StateMachine } from '../state-machine/index.js';
-import type { DashboardBar, DashboardChart, DashboardField, DashboardTab } from './records.js';
+import type { DashboardBar, DashboardChart, DashboardField, DashboardLink, DashboardTab } from './records.js';
 
 type Method = (...args: never[]) => unknown;
 
@@ -33,6 +33,8 @@ export interface DashboardAction<Machine> {
   readonly warning?: string;
   /** Repeats the command until it returns 0, for work in parts. The arguments must make that happen. */
   readonly repeats?: boolean;
+  /** The labels of further arguments, after those in `command`, that the operator enters in the console. */
+  readonly prompts?: readonly string[];
 }
 
 /** A row of a table. */
@@ -43,6 +45,8 @@ export interface DashboardRow<Machine> {
   readonly values: Readonly<Record<string, unknown>>;
   /** The page that the row opens. */
   readonly path?: readonly string[];
+  /** Instead of `path`: a page of another machine or group. */
+  readonly link?: DashboardLink;
   readonly actions?: readonly DashboardAction<Machine>[];
 }
 
@@ -50,7 +54,7 @@ export interface DashboardRow<Machine> {
 export interface DashboardPage<Machine> {
   readonly actions?: readonly DashboardAction<Machine>[];
   /** Single values. A fact without a value is omitted. */
-  readonly facts?: readonly (DashboardField & { readonly value: unknown })[];
+  readonly facts?: readonly (DashboardField & { readonly value: unknown; readonly link?: DashboardLink })[];
   readonly chart?: DashboardChart;
   /** Up to 50 bars, one below the other. Only the console shows them. */
   readonly timeline?: readonly DashboardBar[];
@@ -110,7 +114,8 @@ export interface DashboardMetric {
 
 /**
  * Describes a machine for operators. A node calls the functions outside of commands, so they need not be
- * deterministic. A page has 5 s, and a survey 30 s. An error becomes a problem on the overview, or the error of the page.
+ * deterministic. A page has 5 s, and a survey 30 s. An error becomes a problem on the overview, or the error
+ * of the page.
  */
 export interface Dashboard<Machine> {
   /** The entry in the console's menu, such as `Queues`. */
@@ -133,8 +138,8 @@ export interface Dashboard<Machine> {
   /** Yields all subjects, for the overview and for metrics. `nowMs` is the current log time. */
   survey?(machine: DashboardQueries<Machine>, nowMs: number): AsyncIterable<DashboardSubject>;
   /**
-   * Returns `undefined` for an unknown path, or throws a `DecoraftError` with the code `NotFound`. A dashboard
-   * without `page` and `survey` is not in the console's menu.
+   * Returns `undefined` for an unknown path, or throws a `DecoraftError` with the code `NotFound`. A
+   * dashboard without `page` and `survey` is not in the console's menu.
    */
   page?(
     machine: DashboardQueries<Machine>,

@@ -2,6 +2,7 @@ import { DecoraftError } from '../base/index.js';
 import { rpc, RpcService } from '../service/index.js';
 import { type DashboardGroup, listDashboards, openDataBrowser } from './machine-dashboard.js';
 import type { DashboardRecord, PageRecord, PageSelection } from './records.js';
+import { WorkflowDashboard } from './workflows/workflow-dashboard.js';
 
 /** Serves the dashboards of this node's machines. Changes nothing: callers run the commands of actions. */
 export class Dashboards extends RpcService {
@@ -27,7 +28,8 @@ export class Dashboards extends RpcService {
         const { figures, problemCounts, problems } = await dashboard.survey();
         const problemCount = problemCounts.bad + problemCounts.warn;
         const machine = dashboard.name;
-        return { group: group.group, machine, title, description, figures, problems, problemCount };
+        const record = { group: group.group, machine, title, description, figures, problems, problemCount };
+        return dashboard.definition instanceof WorkflowDashboard ? { ...record, hasRuns: true } : record;
       }),
     );
     return Promise.all(records);

@@ -51,7 +51,7 @@ export function createDataBrowser({ machines, split }: Replica): Dashboard<AnyMa
 }
 
 /** Returns the page of an entity that another part of a split group holds. */
-export function redirectToPart(split: Replica['split'], key: string): Page | undefined {
+function redirectToPart(split: Replica['split'], key: string): Page | undefined {
   const other = split.findHolder(key);
   if (!other) return undefined;
   return { facts: [{ title: 'Not in this group', value: `Continue in the group ${other}` }] };

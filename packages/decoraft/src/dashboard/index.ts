@@ -6,7 +6,7 @@
  *
  * - `dashboard.ts`: the definition that users write. `records.ts`: the data that a node sends.
  * - `machine-dashboard.ts` runs a definition. `pages.ts` and `survey.ts` bound its results.
- * - `data-browser.ts`: a dashboard that shows the fields of all machines. `workflow-dashboard.ts`: that of
+ * - `data-browser.ts`: a dashboard that shows the fields of all machines. `workflows/`: that of
  *   every workflow.
  * - `dashboards.service.ts` serves them. `presentation.ts` is shared by the console and the command line.
  *
@@ -27,3 +27,15 @@ export {
 export { DashboardsClient } from './generated/dashboards.client.js';
 export { formatDuration, formatRelativeTime, runAction } from './presentation.js';
 export * from './records.js';
+export {
+  type ChangeReport,
+  CONSEQUENCES,
+  describeReport,
+  type FoundRun,
+  getRunReason,
+  isSignal,
+  RUN_STATES,
+  type RunChange,
+  RunControl,
+  type RunFilter,
+} from './workflows/run-control.js';

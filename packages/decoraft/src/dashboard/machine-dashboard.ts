@@ -8,7 +8,7 @@ import { createDataBrowser } from './data-browser.js';
 import { type DashboardOwner, MAX_ROWS, shorten, toPageRecord } from './pages.js';
 import { DATA_BROWSER, type PageRecord, type PageSelection } from './records.js';
 import { Survey } from './survey.js';
-import { WorkflowDashboard } from './workflow-dashboard.js';
+import { WorkflowDashboard } from './workflows/workflow-dashboard.js';
 
 const PAGE_TIMEOUT_MS = 5_000;
 const CATCH_UP_TIMEOUT_MS = 750;
@@ -61,6 +61,7 @@ export function openDataBrowser(group: DashboardGroup): MachineDashboard {
     id: machineId(DATA_BROWSER.machine),
     name: DATA_BROWSER.machine,
     operations: new Map(),
+    types: {},
     version: 1,
   };
   return new MachineDashboard(group, owner, createDataBrowser(group.replica));

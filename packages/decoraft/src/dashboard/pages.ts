@@ -4,6 +4,7 @@ import { type SessionId, takesEntityKey, toJson } from '../protocol/index.js';
 import { encodeValue } from '../rpc/index.js';
 import type { RegisteredMachine, Replica } from '../state-machine/index.js';
 import type { AnyMachine, DashboardAction, DashboardPage } from './dashboard.js';
+import type { PromptSignature } from './presentation.js';
 import type { ActionRecord, Cell, DashboardField, PageRecord, RowRecord, TableRecord } from './records.js';
 
 export const MAX_ROWS = 50;
@@ -15,7 +16,7 @@ const MAX_FACT_LENGTH = 10_000;
 type Page = DashboardPage<AnyMachine>;
 
 /** The machine whose queries and commands a dashboard calls. */
-export type DashboardOwner = Pick<RegisteredMachine, 'id' | 'name' | 'operations' | 'version'>;
+export type DashboardOwner = Pick<RegisteredMachine, 'id' | 'name' | 'operations' | 'types' | 'version'>;
 
 interface Source {
   readonly machine: DashboardOwner;
@@ -42,7 +43,7 @@ function toTableRecord(table: NonNullable<Page['table']>, source: Source): Table
   const columns = Object.entries(table.columns).map(([key, field]) => ({ ...field, key }));
   const rows: RowRecord[] = [];
   let bytes = 0;
-  for (const { actions = [], key, path, values } of table.rows.slice(0, MAX_ROWS)) {
+  for (const { actions = [], key, link, path, values } of table.rows.slice(0, MAX_ROWS)) {
     const cells = columns.map((column) => [
       column.key,
       toCell(source, column, values[column.key], MAX_CELL_LENGTH),
@@ -50,6 +51,7 @@ function toTableRecord(table: NonNullable<Page['table']>, source: Source): Table
     const row: RowRecord = {
       key,
       path,
+      ...(link && { link }),
       values: Object.fromEntries(cells) as RowRecord['values'],
       actions: actions.map((action) => toActionRecord(action, source)),
     };
@@ -62,7 +64,7 @@ function toTableRecord(table: NonNullable<Page['table']>, source: Source): Table
 }
 
 function toActionRecord(action: DashboardAction<AnyMachine>, { machine }: Source): ActionRecord {
-  const { command, name, repeats = false, title, warning } = action;
+  const { command, name, prompts = [], repeats = false, title, warning } = action;
   const [method, ...args] = command;
   const operation = [...machine.operations.values()].find(
     (each) => each.name === method && each.kind === 'cmd',
@@ -73,7 +75,16 @@ function toActionRecord(action: DashboardAction<AnyMachine>, { machine }: Source
   }
   const key = takesEntityKey(operation) ? (args[0] as string) : undefined;
   const call = { machine: machine.name, operation: operation.id, name: method, args: encodeValue(args), key };
-  return { name, title, warning: warning && shorten(warning, MAX_FACT_LENGTH), repeats, call };
+  const record = { name, title, warning: warning && shorten(warning, MAX_FACT_LENGTH), repeats, call };
+  if (prompts.length === 0) return record;
+  const parameters = prompts.map((label, at) => {
+    const parameter = operation.parameters[args.length + at] ?? operation.rest;
+    if (parameter) return parameter;
+    const message = `${machine.name}.${method} has no parameter for the prompt '${label}'; correct the dashboard`;
+    throw new DecoraftError('InvalidArgument', message);
+  });
+  const signature: PromptSignature = { parameters, types: machine.types };
+  return { ...record, prompts: { labels: prompts, signature: encodeValue(signature) } };
 }
 
 function toCell(

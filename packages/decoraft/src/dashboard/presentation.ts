@@ -1,5 +1,7 @@
 /** The parts that the console and the command line share. */
+import { DecoraftError } from '../base/index.js';
 import type { Cluster } from '../client/index.js';
+import { type Operation, type OperationTable, parseValue } from '../protocol/index.js';
 import { decodeValue } from '../rpc/index.js';
 import type { ActionRecord } from './records.js';
 
@@ -22,13 +24,36 @@ export function formatRelativeTime(timeMs: number, nowMs: number): string {
   return timeMs < nowMs ? `${formatDuration(nowMs - timeMs)} ago` : `in ${formatDuration(timeMs - nowMs)}`;
 }
 
+/** The types of the arguments that an operator enters for an action. */
+export type PromptSignature = Pick<Operation, 'parameters'> & Pick<OperationTable, 'types'>;
+
+function parseEntered({ name, prompts }: ActionRecord, texts: readonly string[]): readonly unknown[] {
+  if (!prompts) return [];
+  if (texts.length !== prompts.labels.length)
+    throw new DecoraftError(
+      'InvalidArgument',
+      `the action ${name} needs arguments; use the console or \`decoraft call\``,
+    );
+  const { parameters, types } = decodeValue(prompts.signature) as PromptSignature;
+  return parameters.map(({ optional, schema }, at) =>
+    optional && texts[at] === '' ? undefined : parseValue(texts[at]!, schema, types),
+  );
+}
+
 /**
  * Runs the command of an action in the caller's own session.
  *
+ * @param texts The operator's input for each prompt of the action.
  * @returns The result of the command; for an action that repeats, the sum of its results.
  */
-export async function runAction(cluster: Cluster, action: ActionRecord, timeoutMs: number): Promise<unknown> {
-  const call = { ...action.call, args: decodeValue(action.call.args) as readonly unknown[] };
+export async function runAction(
+  cluster: Cluster,
+  action: ActionRecord,
+  timeoutMs: number,
+  texts: readonly string[] = [],
+): Promise<unknown> {
+  const fixed = decodeValue(action.call.args) as readonly unknown[];
+  const call = { ...action.call, args: [...fixed, ...parseEntered(action, texts)] };
   if (!action.repeats) return cluster.command(call, { timeoutMs });
   let sum = 0;
   for (;;) {

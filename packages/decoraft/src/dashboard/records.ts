@@ -51,11 +51,21 @@ export interface DashboardTab {
   readonly tone?: DashboardTone | undefined;
 }
 
+/** A link to a page of any dashboard. */
+export interface DashboardLink {
+  /** The group of the current page by default. */
+  readonly group?: string | undefined;
+  /** The registered name of the machine. */
+  readonly machine: string;
+  readonly path: readonly string[];
+}
+
 /** A number for counts, times and durations; otherwise a text of limited length. */
 export type Cell = string | number | undefined;
 
 export interface FactRecord extends DashboardField {
   readonly value: Cell;
+  readonly link?: DashboardLink;
 }
 
 export interface ProblemRecord {
@@ -77,6 +87,8 @@ export interface DashboardRecord {
   readonly problems: readonly ProblemRecord[];
   /** Includes the problems that are not listed. */
   readonly problemCount: number;
+  /** True for a workflow. */
+  readonly hasRuns?: boolean;
 }
 
 /** The data browser, which every group has in addition to the listed dashboards. */
@@ -94,6 +106,8 @@ export interface ActionRecord {
   readonly title: string;
   readonly warning: string | undefined;
   readonly repeats: boolean;
+  /** The arguments that the operator enters. `signature` is their `PromptSignature` as MessagePack. */
+  readonly prompts?: { readonly labels: readonly string[]; readonly signature: Uint8Array };
   /** A `MachineCall`, with its arguments as MessagePack. */
   readonly call: {
     readonly machine: string;
@@ -108,6 +122,7 @@ export interface RowRecord {
   readonly key: string;
   readonly values: Readonly<Record<string, Cell>>;
   readonly path: readonly string[] | undefined;
+  readonly link?: DashboardLink;
   readonly actions: readonly ActionRecord[];
 }
 

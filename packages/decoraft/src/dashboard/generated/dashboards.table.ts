@@ -7,26 +7,28 @@ service Dashboards
 rpc list(): DashboardRecord[]
 rpc page(group: string, machine: string, selection: PageSelection): PageRecord
 type ActionRecord = { name: string; title: string; warning: string | undefined; repeats: boolean;
-  call: { machine: string; operation: number; name: string; args: Uint8Array; key: string | undefined } }
+  prompts?: { labels: string[]; signature: Uint8Array }; call: { machine: string; operation: number;
+  name: string; args: Uint8Array; key: string | undefined } }
 type Cell = string | number | undefined
 type DashboardBar = { title: string; offsetMs: number; durationMs: number; tone?: DashboardTone | undefined }
 type DashboardChart = { title: string; startMs: number; stepMs: number; series: { title: string;
   tone: DashboardTone; values: number[] }[] }
+type DashboardLink = { group?: string | undefined; machine: string; path: string[] }
 type DashboardRecord = { group: string; machine: string; title: string; description: string;
-  figures: FactRecord[]; problems: ProblemRecord[]; problemCount: number }
+  figures: FactRecord[]; problems: ProblemRecord[]; problemCount: number; hasRuns?: boolean }
 type DashboardTab = { title: string; path: string[]; isCurrent: boolean; count?: number;
   tone?: DashboardTone | undefined }
 type DashboardTone = "good" | "warn" | "bad"
 type FactRecord = { title: string; type?: "text" | "state" | "count" | "time" | "date" | "duration" |
   "error" | "data" | "session"; tone?: DashboardTone | undefined; tones?: Record<string, DashboardTone>;
-  value: Cell }
+  value: Cell; link?: DashboardLink }
 type PageRecord = { nowMs: number; isStale: boolean; actions: ActionRecord[]; facts: FactRecord[];
   chart: DashboardChart | undefined; timeline: DashboardBar[]; tabs: DashboardTab[]; table: TableRecord |
   undefined }
 type PageSelection = { path: string[]; after?: string | undefined; search?: string | undefined }
 type ProblemRecord = { tone: "bad" | "warn"; subject: string; message: string; path: string[] }
 type RowRecord = { key: string; values: Record<string, Cell>; path: string[] | undefined;
-  actions: ActionRecord[] }
+  link?: DashboardLink; actions: ActionRecord[] }
 type TableRecord = { columns: { title: string; type?: "text" | "state" | "count" | "time" | "date" |
   "duration" | "error" | "data" | "session"; tone?: DashboardTone | undefined; tones?: Record<string,
   DashboardTone>; key: string }[]; rows: RowRecord[]; next: string | undefined; isSearchable: boolean;

@@ -56,6 +56,7 @@ import { diagnose, type Diagnosis } from './diagnosis.js';
 import { type Journal, RUN_PART } from './journal.js';
 import { runStepQuery, type StepQuery } from './step-query.js';
 import type { StepReply } from './step-replies.js';
+import { listUserFields } from './workflow-instance.js';
 import { getJournal, getWorkflowClass, Workflow } from './workflow.js';
 
 /** The names of the indexes that `Workflow` declares. */
@@ -152,6 +153,11 @@ export class Workflows implements Feature {
    */
   query(query: StepQuery): StepReply {
     return runStepQuery(this.#core, query);
+  }
+
+  /** Returns the user's fields of a run that {@link findJournal} has found. They are not copies. */
+  listFields(machine: MachineId, id: string): readonly [name: string, value: unknown][] {
+    return listUserFields(this.#core.machines.getInstances(machine).read(id).instance);
   }
 
   /** Whether an operator has stopped the runs of a workflow. */
