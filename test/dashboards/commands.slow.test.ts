@@ -1,16 +1,20 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { CronJobs, Locks, Queues } from '@decoraft/collections';
 import { Lock, Queue } from '@decoraft/collections/client';
 import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { createSecret, createToken, entities, type NodeOptions, startNode } from 'decoraft/server';
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { run } from '../../packages/cli/src/run.js';
 import { CronJobsClient } from '../../packages/collections/src/cron/generated/cron-jobs.client.js';
 import { closeAll, later } from '../support/later.js';
 import { freePeers } from '../support/node-process.js';
 import { MOVES, STAYS } from '../split/support.js';
-import { Script } from '../workflows/generated/operations.js';
+import { Hall, Script } from '../workflows/generated/operations.js';
 import { ScriptClient } from '../workflows/generated/script.client.js';
+import { CorrectedFamily, Family } from './family.js';
 import { Orders } from './generated/operations.js';
 import { OrdersClient } from './generated/orders.client.js';
 import { failItem, runJob, SCHEDULE } from './support.js';
@@ -160,6 +164,7 @@ it('shows and changes the runs of a workflow in the parts of a split group', asy
   for (const id of [STAYS, MOVES]) await scripts.get(id).start(['sleep', 1e9]);
   expect((await decoraft('get scripts')).match(/(?<=scripts\.)[$\w]+/g)).toEqual([
     'status',
+    'args',
     'byState',
     '$keys',
   ]);
@@ -173,4 +178,48 @@ it('shows and changes the runs of a workflow in the parts of a split group', asy
   expect(await decoraft(`${parent} runs ${MOVES}`)).toContain('Continue in the group shop--2');
   expect(await decoraft(`${child} runs ${MOVES} 0 --action fail`)).toMatch(/^0: .*done/);
   expect(await decoraft(`${child} runs ${MOVES}`)).toMatch(/0\. sleep +failed/);
+
+  await expect(scripts.get(MOVES).result()).rejects.toThrow('an operator');
+  vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'ada', roles: ['admin'] }));
+  vi.stubEnv('DECORAFT_SECRET', undefined);
+  expect(await decoraft(`runs restart scripts ${MOVES} --step 0 --force`)).toMatch(/^0: .*done/);
+  expect(await decoraft(`runs show scripts ${MOVES}`)).toMatch(/0\. sleep +discarded/);
+  expect(await decoraft(`runs signal scripts ${MOVES} note hello`)).toMatch(/^0: .*sent note/);
+  expect(await decoraft(`runs resolve scripts ${STAYS} --step 0 fail`)).toContain('Add --force');
+  expect(await decoraft(`runs pause scripts ${STAYS}`)).toMatch(/^0: .*done/);
+  expect(await decoraft(`runs resolve scripts ${STAYS} --step 0 fail --force`)).toMatch(/^0: .*done/);
+  expect(await decoraft('runs terminate scripts --force')).toMatch(/^2: .*needs the ID/);
+  expect(await decoraft('runs abort scripts --state open --force')).toMatch(/^1: .*by the reason/);
+  expect(await decoraft('runs terminate scripts --state open')).toMatch(/possible for 2 runs.*No undo/s);
+  expect(await decoraft('runs terminate scripts --release 1 --force')).toContain('done for 2 runs');
+  expect(await readJson(`runs list scripts --state terminated --prefix ${MOVES}`)).toMatchObject({
+    runs: [{ id: MOVES }],
+  });
+});
+
+it('moves the runs of a bad release to its correction, and names those that do not replay', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'decoraft-runs-'));
+  onTestFinished(() => rmSync(dataDir, { recursive: true }));
+  const peers = await freePeers(['a']);
+  const deploy = (type: typeof Family) =>
+    start({ dataDir, peers, machines: { scripts: entities(type), halls: entities(Hall) } });
+  const patient = { timeout: 30_000 };
+  const scripts = ScriptClient.entities(await deploy(Family), 'scripts', { timeoutMs: 60_000 });
+  const ids = ['odd', 'order-0', 'order-1'];
+  await Promise.all(ids.map((id) => scripts.get(id).start(['crash'])));
+  await scripts.get('waits').start(['sleep', 1e9]);
+  await expect
+    .poll(() => decoraft('runs upgrade scripts --reason TypeError'), patient)
+    .toMatch(/^1: .*for 0 runs, refused by 3 runs/);
+  await closeAll();
+
+  const corrected = ScriptClient.entities(await deploy(CorrectedFamily), 'scripts', { timeoutMs: 60_000 });
+  const upgrade = 'runs upgrade scripts --release 1';
+  await expect
+    .poll(() => decoraft(upgrade), patient)
+    .toMatch(/^1: .*possible for 3 runs.*does not replay.*\n  odd\nNothing was changed/s);
+  expect(await decoraft(`${upgrade} --force`)).toMatch(/^1: .*done for 3 runs, refused by 1 run/);
+  expect(await corrected.get('order-0').result()).toEqual([0]);
+  expect(await decoraft(`${upgrade} --ignore-arguments --force`)).toMatch(/^0: .*done for 1 run,/);
+  expect(await decoraft('runs list scripts --release 1')).toBe('0: No open run matches.');
 });

@@ -123,6 +123,10 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'List dead letters and waiting messages; retry or discard them.',
     load: async () => (await import('./cluster/messages.js')).messagesCommand,
   },
+  runs: {
+    summary: 'List, show and repair the runs of a workflow.',
+    load: async () => (await import('./cluster/runs.js')).runsCommand,
+  },
   pause: {
     summary: 'Stop the timers, messages and runs of a machine.',
     load: async () => (await import('./cluster/pauses.js')).pauseCommand,

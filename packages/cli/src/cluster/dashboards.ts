@@ -209,7 +209,11 @@ function formatProblems({ problemCount, problems }: DashboardRecord): readonly s
 }
 
 /** @param dashboard Adds its problems, because their rows may be on any page. */
-function printPage({ report }: Invocation, page: PageRecord, dashboard: DashboardRecord | undefined): void {
+export function printPage(
+  { report }: Invocation,
+  page: PageRecord,
+  dashboard: DashboardRecord | undefined,
+): void {
   const { actions, chart, facts, isStale, nowMs, table, tabs } = page;
   const pairs = [
     ...facts.map((fact) => [fact.title, formatFact(fact, nowMs)] as const),

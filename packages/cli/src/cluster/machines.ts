@@ -118,7 +118,7 @@ function withCall(
   });
 }
 
-async function readChoices(
+export async function readChoices(
   cluster: Cluster,
   { group, options, timeoutMs }: Invocation,
 ): Promise<readonly Choice[]> {

@@ -134,6 +134,7 @@ function listConsequences({ active, hasRuns }: Machine, target: ActivatedOperati
   if (hasRuns)
     notes.push(
       `Runs that began on release ${active.release} continue with its code, and need a build that has it`,
+      `To move them back too: decoraft runs upgrade ${active.name} --release ${active.release}`,
     );
   return notes;
 }
