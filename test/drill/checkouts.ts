@@ -1,9 +1,11 @@
 /**
- * `npm run drill:checkouts -- [--checkouts 10000]`: three processes with default limits run at least that many
- * workflows against a faulty payment server, through leader kills, a split, and a release with other steps.
+ * `npm run drill:checkouts -- [--checkouts 10000] [--buyers 200]`: three processes with default limits run at
+ * least that many workflows against a faulty payment server, through leader kills, a split, and a release with
+ * other steps. A further release has a bug after the charge: its correction and one command must complete all
+ * runs.
  * The workflow, the buyers and most checks are those of the swarm: see `../swarm/bookings/sales.ts`.
  */
-import { deepStrictEqual, ok } from 'node:assert';
+import { deepStrictEqual, match, ok } from 'node:assert';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { appendFileSync, readFileSync } from 'node:fs';
@@ -21,8 +23,9 @@ import { BookingClient } from '../swarm/bookings/generated/booking.client.js';
 import { type Order, type Plan, Sales } from '../swarm/bookings/sales.js';
 
 const LIMIT_MS = 180_000;
-const [BUYERS, VENUES] = [200, 400];
+const VENUES = 400;
 const MACHINE = 'booking.machine.ts';
+const BAD_RELEASE = 3;
 
 const PAY: Plan = { calls: ['start', 'think', 'pay'], answers: ['paid'], timeoutMs: Infinity };
 const PLANS: readonly Plan[] = [
@@ -32,7 +35,11 @@ const PLANS: readonly Plan[] = [
   { calls: ['start'], answers: ['DeadlineExceeded'], timeoutMs: 500 },
 ];
 
-const { values } = parseArgs({ options: { checkouts: { type: 'string', default: '10000' } } });
+const { values } = parseArgs({
+  options: { checkouts: { type: 'string', default: '10000' }, buyers: { type: 'string', default: '200' } },
+});
+/** The checkouts in flight. A slow computer needs fewer. */
+const BUYERS = Number(values.buyers);
 const secret = randomBytes(32).toString('base64url');
 Object.assign(process.env, { NODE_ENV: 'production', DECORAFT_SECRET: secret });
 const read = (file: string): string => readFileSync(new URL(file, import.meta.url), 'utf8');
@@ -56,15 +63,26 @@ const payments = createServer((request, response) => {
 });
 await once(payments.listen(0, '127.0.0.1'), 'listening');
 
-/** Returns the programs of both releases. The second has another first and last step in each venue. */
-async function buildReleases(): Promise<readonly [string, string]> {
-  const record = "yield* this.call(Venue, 'venues', venue).record";
-  await project.decoraft('release');
-  const first = await project.bundle('node.ts', 'first');
+/**
+ * Returns the programs of four releases. The second has another first and last step in each venue. The third
+ * throws a `TypeError` between the charge and the sale, and the fourth corrects that.
+ */
+async function buildReleases(): Promise<readonly string[]> {
+  const builds: string[] = [];
+  const release = async (): Promise<void> => {
+    await project.decoraft('release');
+    builds.push(await project.bundle('node.ts', `build-${builds.length + 1}`));
+  };
+  const record = "yield* this.asSystem.call(Venue, 'venues', venue).record";
+  await release();
   project.replace(MACHINE, 'const price =', `${record}(this.key, 'greet'); $&`);
   project.replace(MACHINE, '.release(this.key, seat);', `$& ${record}(this.key, 'thank');`);
-  console.log(await project.decoraft('release'));
-  return [first, await project.bundle('node.ts', 'second')];
+  await release();
+  project.replace(MACHINE, '.sell(this.key, seat)', ".sell(this.key.split('/')[1]!.trim(), seat)");
+  await release();
+  project.replace(MACHINE, "split('/')[1]", "split('/')[0]");
+  await release();
+  return builds;
 }
 
 function start(id: string, build: string): Promise<void> {
@@ -113,16 +131,43 @@ async function split(): Promise<void> {
   );
 }
 
-async function deploy(build: string): Promise<void> {
+async function deploy(builds: readonly string[], number: number): Promise<void> {
   for (const node of nodes.values()) {
     node.assertRunning();
     await stop(node, 'SIGTERM');
-    await start(node.id, build);
+    await start(node.id, builds[number - 1]!);
   }
   for (const group of [main, ...parts])
     await poll('the group has switched', async () =>
-      (await group.survey()).view.machines.some(({ name, release }) => name === 'bookings' && release === 2),
+      (await group.survey()).view.machines.some(
+        ({ name, release }) => name === 'bookings' && release === number,
+      ),
     );
+}
+
+function runs(line: string): Promise<string> {
+  return project.decoraft(`runs ${line} --addresses ${addresses.join()}`);
+}
+
+/** Deploys the bug and its correction, and follows `docs/operations/runs.md`. */
+async function repairBadRelease(client: Cluster, builds: readonly string[]): Promise<void> {
+  await deploy(builds, BAD_RELEASE);
+  const repair = async (): Promise<void> => {
+    const victim = await poll(
+      'a run has paused',
+      async () => /^(b\d+) +paused/m.exec(await runs('list bookings --reason TypeError'))?.[1],
+    );
+    const shown = await runs(`show bookings ${victim}`);
+    console.log(shown);
+    match(shown, /TypeError: .*'trim'.*booking\.machine\.ts:\d+.*cashier\.charge +completed/s);
+    await killLeaders(parts[0]!);
+    await deploy(builds, BAD_RELEASE + 1);
+    console.log(await runs(`upgrade bookings --release ${BAD_RELEASE} --force`));
+  };
+  const repaired = repair();
+  // These buyers start on the bad release, and would only reach its bug after the repair.
+  const late = Array.from({ length: BUYERS }, () => buy(client, sales.draw([PAY]), () => repaired));
+  await Promise.all([repaired, ...late]);
 }
 
 async function buy(client: Cluster, order: Order, think: () => Promise<unknown>): Promise<void> {
@@ -130,12 +175,12 @@ async function buy(client: Cluster, order: Order, think: () => Promise<unknown>)
   await sales.buy(BookingClient.entities(client, 'bookings', options).get(order.id), order, think);
 }
 
-/** Makes a quarter of the checkouts, and more until `work` has ended. Returns their orders. */
+/** Makes a fifth of the checkouts, and more until `work` has ended. Returns their orders. */
 async function runStage(stage: string, client: Cluster, work: () => Promise<void>): Promise<Order[]> {
   const [{ orders }, ended] = [sales, new AbortController()];
   const first = orders.length;
   const keepBuying = async (): Promise<void> => {
-    while (orders.length - first < Number(values.checkouts) / 4 || !ended.signal.aborted)
+    while (orders.length - first < Number(values.checkouts) / 5 || !ended.signal.aborted)
       await buy(client, sales.draw(PLANS), () => pause(Math.random() * 200));
   };
   await Promise.all([
@@ -169,8 +214,8 @@ function countBy(orders: readonly Order[], field: 'answer' | 'release'): Record<
 }
 
 async function drill(): Promise<void> {
-  const [first, second] = await buildReleases();
-  await Promise.all(ids.map((id) => start(id, first)));
+  const builds = await buildReleases();
+  await Promise.all(ids.map((id) => start(id, builds[0]!)));
   await using client = await connect(addresses, { secret, sessionTimeoutMs: 60_000 });
   const before = await runStage('three leader kills', client, () => killLeaders(main, main, main));
 
@@ -178,12 +223,13 @@ async function drill(): Promise<void> {
   const slow = Array.from({ length: BUYERS }, () => sales.draw([PAY]));
   const switched = runStage('split, one kill', client, split).then((orders) => {
     before.push(...slow, ...orders);
-    return runStage('deployment', client, () => deploy(second));
+    return runStage('deployment', client, () => deploy(builds, 2));
   });
   const [after] = await Promise.all([
     switched.then(() => runStage('a kill in each part', client, () => killLeaders(main, ...parts))),
     ...slow.map((order) => buy(client, order, () => switched)),
   ]);
+  await runStage('a bug, and its repair', client, () => repairBadRelease(client, builds));
 
   const money = await sales.audit(client);
   const spanning = slow.filter(({ answer }) => answer === 'paid').length;
