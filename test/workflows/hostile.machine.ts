@@ -27,7 +27,6 @@ export class Plot extends Workflow {
   /** Brings the order in which the code has run into the state. */
   trail = '';
 
-  // decoraft-allow deferred-command-public: a plot is also its own child
   @workflow *run(...moves: Move[]): Steps<void> {
     for (const move of moves) yield* this.make(move);
   }

@@ -6,7 +6,7 @@ import { TABLE } from './bulk.table.js';
 
 export const Bulk: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'e593db6b2443',
+    id: '3dc896ad9bdb',
     release: 1,
     fingerprint: {
       'command $advance': '33ea8a78f520',
@@ -15,7 +15,7 @@ export const Bulk: typeof Source = defineOperations(Source, TABLE, {
       'command cancel': '33ea8a78f520',
       'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
-      'command start': '39884fec8f72',
+      'command start': '7a5d197cc119',
       'command terminate': '33ea8a78f520',
       hooks: 'd08928d98354',
       'index $calls': '33602bca03ec',

@@ -79,7 +79,7 @@ export class ErrandClient extends WorkflowClient {
    *   then continues.
    * - `restart` does the same, but first discards `options.step` and all later steps, also in a run that has ended.
    *   They run again with new idempotency keys, and their undos do not run.
-   * - `abort` abandons the code, and fails the run after its undos. During an undo, it skips that one.
+   * - `abort` abandons the code, and fails the run after its undos. It skips an undo that has paused a failing run.
    *
    * @param options `isDryRun` only checks the action. `ignoresArguments` accepts code that would have passed other
    *   arguments to a recorded step.

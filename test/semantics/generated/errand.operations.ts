@@ -6,7 +6,7 @@ import { TABLE } from './errand.table.js';
 
 export const Errand: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '859bb256b1db',
+    id: '2218490631d6',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -17,7 +17,7 @@ export const Errand: typeof Source = defineOperations(Source, TABLE, {
       'command finish': '6fcc36a4a9d7',
       'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
-      'command start': 'db3ab272d9f9',
+      'command start': '767078c1affc',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',

@@ -11,7 +11,7 @@ export const Flow: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '1fca9b284779',
+    id: '09867abb4a97',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -23,7 +23,7 @@ export const Flow: typeof Source = defineOperations(Source, TABLE, {
       'command manage': '33ea8a78f520',
       'command reject': '6fcc36a4a9d7',
       'command resolveStep': '33ea8a78f520',
-      'command start': '8b0256e3f852',
+      'command start': 'c5a0e94a1d78',
       'command terminate': '33ea8a78f520',
       'field done': '731e8a229f21',
       hooks: '769d79a75e0b',

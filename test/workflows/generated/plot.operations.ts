@@ -11,7 +11,7 @@ export const Plot: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '9c31e5f734d6',
+    id: 'ed6741c9cd4d',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -22,7 +22,7 @@ export const Plot: typeof Source = defineOperations(Source, TABLE, {
       'command manage': '33ea8a78f520',
       'command nudge': 'f551814f678f',
       'command resolveStep': '33ea8a78f520',
-      'command start': '686ebfea4ec6',
+      'command start': '0e5644dd1456',
       'command terminate': '33ea8a78f520',
       'field trail': 'b133ce779030',
       hooks: '769d79a75e0b',

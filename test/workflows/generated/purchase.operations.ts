@@ -6,7 +6,7 @@ import { TABLE } from './purchase.table.js';
 
 export const Purchase: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'b91d8b5bbeb8',
+    id: 'b20fe88c8d45',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',
@@ -16,7 +16,7 @@ export const Purchase: typeof Source = defineOperations(Source, TABLE, {
       'command cancel': '33ea8a78f520',
       'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
-      'command start': '4653b4c61249',
+      'command start': 'e3152bb6cb4c',
       'command terminate': '33ea8a78f520',
       hooks: 'e4cf1f66329f',
       'index $calls': '33602bca03ec',

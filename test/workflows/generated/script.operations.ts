@@ -6,7 +6,7 @@ import { TABLE } from './script.table.js';
 
 export const Script: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'd42a0fa0976e',
+    id: '6a0e0e16ee07',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -17,7 +17,7 @@ export const Script: typeof Source = defineOperations(Source, TABLE, {
       'command manage': '33ea8a78f520',
       'command note': '3bb80e5299ab',
       'command resolveStep': '33ea8a78f520',
-      'command start': '94a2ff01f9f0',
+      'command start': 'e0ca05f10e9e',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',

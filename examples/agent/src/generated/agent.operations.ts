@@ -12,7 +12,7 @@ export const Agent: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '3ae9819757da',
+    id: 'ec3dcb5152ba',
     release: 1,
     fingerprint: {
       access: 'ab84194aa127',
@@ -23,7 +23,7 @@ export const Agent: typeof Source = defineOperations(Source, TABLE, {
       'command decide': '03ea70baa320',
       'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
-      'command start': 'ac1b1e8b4d6b',
+      'command start': '566f1fa131a7',
       'command terminate': '33ea8a78f520',
       'field draft': 'd25968d3a0f7',
       'field notes': '17b5f9153100',

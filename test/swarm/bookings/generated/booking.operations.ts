@@ -6,7 +6,7 @@ import { TABLE } from './booking.table.js';
 
 export const Booking: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'cacca39f70d8',
+    id: '047c12b356db',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -17,7 +17,7 @@ export const Booking: typeof Source = defineOperations(Source, TABLE, {
       'command manage': '33ea8a78f520',
       'command pay': '6fcc36a4a9d7',
       'command resolveStep': '33ea8a78f520',
-      'command start': '2319a0a442ba',
+      'command start': 'e341d7d1d800',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',

@@ -6,7 +6,7 @@ import { TABLE } from './leg.table.js';
 
 export const Leg: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '943f8bd3394b',
+    id: 'dd3ce49ec79f',
     release: 1,
     fingerprint: {
       'command $advance': '33ea8a78f520',
@@ -15,7 +15,7 @@ export const Leg: typeof Source = defineOperations(Source, TABLE, {
       'command cancel': '33ea8a78f520',
       'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
-      'command start': 'af3b0284f869',
+      'command start': '923539456a73',
       'command terminate': '33ea8a78f520',
       hooks: 'd08928d98354',
       'index $calls': '33602bca03ec',

@@ -6,7 +6,7 @@ import { TABLE } from './tour.table.js';
 
 export const Tour: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'c68a1e3a8d6b',
+    id: '9649b5a155a7',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -17,7 +17,7 @@ export const Tour: typeof Source = defineOperations(Source, TABLE, {
       'command confirm': 'f551814f678f',
       'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
-      'command start': '6f154a819126',
+      'command start': 'a96ceeb9eeaf',
       'command terminate': '33ea8a78f520',
       hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',
