@@ -123,7 +123,7 @@ it('a long run does not start from its first line for each step', () => {
     for (let count = 0; count < 100; count++) yield* this.write('');
   });
   group.call('start', 0);
-  expect([group.getJournal()?.status.state, passes]).toEqual(['completed', 8]);
+  expect([group.getJournal()?.status.state, passes]).toEqual(['completed', 1]);
 });
 
 describe('an operator', () => {

@@ -21,7 +21,7 @@ import {
   type StepOutcome,
   USAGE,
 } from './journal.js';
-import { keepPlayback, MIN_KEPT_STEPS, Playback, takePlayback } from './playback.js';
+import { keepPlayback, Playback, takePlayback } from './playback.js';
 import type { AwaitedStep, Completion, Halt } from './replay.js';
 import { peekSignal, type SignalRecord, takeSignal } from './signals.js';
 import { Mistake } from './step-ledger.js';
@@ -75,7 +75,7 @@ export class Execution {
       let progress: Progress | undefined;
       while (!progress) progress = this.#findEnd() ?? this.#takeTurn();
       if (!playback.replay.isUndoing) this.#publishFields();
-      if (progress.kind === 'waiting' && journal.steps.length >= MIN_KEPT_STEPS) {
+      if (progress.kind === 'waiting') {
         const { index, ordinal } = command.run.position;
         journal.revision = `${journal.uuid} ${index} ${ordinal}`;
         keepPlayback(this.#entity, playback, journal.revision);

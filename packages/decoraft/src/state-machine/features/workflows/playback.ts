@@ -3,7 +3,7 @@
  * journal, and to find the line of a bug.
  *
  * A playback from the first line for each step would make the cost of a run quadratic. So a node keeps the
- * suspended generators of a long run until its next command. A kept playback and a new one behave alike, so
+ * suspended generators of a run until its next command. A kept playback and a new one behave alike, so
  * replicas need not agree on which they use.
  */
 import { bytesToKey, keyToBytes } from '../../../base/index.js';
@@ -18,9 +18,6 @@ import { StepFactory } from './step-factory.js';
 import type { Runnable, StepRequest } from './steps.js';
 import type { Wait } from './waits.js';
 import { createWorkflowInstance, WorkflowContext } from './workflow-instance.js';
-
-/** For a shorter journal, a new playback costs less than the garbage of a kept one. */
-export const MIN_KEPT_STEPS = 8;
 
 export interface PlaybackOptions {
   readonly type: MachineClass;
@@ -74,9 +71,12 @@ export class Playback {
 
   /** Passes on the events that the journal has gained. */
   catchUp(journal: Journal): void {
-    for (const event of journal.order.slice(this.#playedCount)) {
-      if (this.mismatch === undefined) this.#play(journal, event);
+    const { order } = journal;
+    while (this.mismatch === undefined) {
+      const event = order[this.#playedCount];
+      if (event === undefined) return;
       this.#playedCount += 1;
+      this.#play(journal, event);
     }
   }
 
