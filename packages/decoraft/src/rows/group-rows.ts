@@ -13,6 +13,8 @@ import { RowView } from './row-view.js';
 export interface MachineRows {
   get(key: RowKey): Uint8Array | undefined;
   set(key: RowKey, value: Uint8Array): void;
+  /** Like {@link set}, for a key that has no row. It saves a read from the disk. */
+  insert(key: RowKey, value: Uint8Array): void;
   delete(key: RowKey): void;
   /**
    * Like {@link set}, for a value that often changes again before it is read. Until the row is saved,
@@ -61,6 +63,7 @@ export class GroupRows {
     return {
       get: (key) => (this.hidden.has(machine) ? undefined : this.#store.get(prefix + key)),
       set: (key, value) => this.#store.set(prefix + key, value),
+      insert: (key, value) => this.#store.insert(prefix + key, value),
       delete: (key) => this.#store.set(prefix + key, undefined),
       defer: (key, encode) => this.#store.defer(prefix + key, encode),
       list: (range, limit, maxBytes) => {

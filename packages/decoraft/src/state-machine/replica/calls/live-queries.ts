@@ -348,6 +348,10 @@ export class LiveResults {
         rows.set(key, value);
         this.find(machine)?.invalidateRow(key);
       },
+      insert: (key, value) => {
+        rows.insert(key, value);
+        this.find(machine)?.invalidateRow(key);
+      },
       delete: (key) => {
         rows.delete(key);
         this.find(machine)?.invalidateRow(key);

@@ -56,8 +56,9 @@ export class IndexRows {
     for (const now of after) {
       const old = findEntry(before, now.index);
       if (!old) this.#addCount(now.index, 1);
-      const isSame = now.key === old?.key && areEqualBytes(now.value, old.value);
-      if (now.key !== '' && !isSame) this.#rows.set(toRow(now, entity), now.value);
+      if (now.key === '') continue;
+      if (now.key !== old?.key) this.#rows.insert(toRow(now, entity), now.value);
+      else if (!areEqualBytes(now.value, old.value)) this.#rows.set(toRow(now, entity), now.value);
     }
   }
 
