@@ -52,6 +52,12 @@ describe('child runs', () => {
     expect(run.status()).toMatchObject({ state: 'failed', error: { data: { code: 'child-stopped' } } });
   });
 
+  it('are cancelled if an operator fails their step', async () => {
+    const { run, test } = await startFlow(family);
+    run.resolveStep(1, 'fail');
+    expect(test.get('1').status()?.state).toBe('cancelled');
+  });
+
   it('do not take over another run with their ID', () => {
     const { run, test } = createFlow(family);
     test.get('1').start(7);

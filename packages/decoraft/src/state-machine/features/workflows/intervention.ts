@@ -58,6 +58,7 @@ export class Intervention {
       journal.order = journal.order.filter((event) => event !== number);
       this.#retry(step);
     } else {
+      this.#run.stopChild(journal, step, 'cancel');
       endStep(journal, step, this.#createOutcome(step, action, resultOrCode), this.#nowMs);
     }
     // The code has received the unknown outcome, and may have acted on it.

@@ -11,7 +11,15 @@ import { hashString } from '../../../rows/index.js';
 import type { RunningCommand } from '../../replica/calls/running-command.js';
 import { Execution, type Progress } from './execution.js';
 import { createRejection, JournalCodec } from './journal-codec.js';
-import { isPending, type Journal, type Pause, RUN_PART, type StepTicket, STUCK_AFTER_MS } from './journal.js';
+import {
+  isPending,
+  type Journal,
+  type Pause,
+  RUN_PART,
+  type Step,
+  type StepTicket,
+  STUCK_AFTER_MS,
+} from './journal.js';
 import { readParent, RunMessages } from './run-messages.js';
 import { RunTimer, type TimerRecord } from './run-timer.js';
 import { keepSignal, type SignalRecord } from './signals.js';
@@ -131,11 +139,15 @@ export class Run {
   terminate(): boolean {
     const journal = this.#findOpenJournal();
     if (!journal) return false;
-    const messages = this.#openMessages(journal);
-    for (const step of journal.steps)
-      if (step.kind === 'child' && isPending(step) && !step.block) messages.stopChild(step, 'terminate');
+    for (const step of journal.steps) this.stopChild(journal, step, 'terminate');
     this.#end(journal, { state: 'terminated', ...this.#getTimes(journal), error: { ...TERMINATED } });
     return true;
+  }
+
+  /** Does nothing unless the step waits for a child. */
+  stopChild(journal: Journal, step: Step, how: 'cancel' | 'terminate'): void {
+    if (step.kind === 'child' && isPending(step) && !step.block)
+      this.#openMessages(journal).stopChild(step, how);
   }
 
   /** Stops a child for its parent. The ID may belong to another run, if the start of the child was refused. */
