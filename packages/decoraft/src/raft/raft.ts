@@ -184,7 +184,7 @@ export class Raft {
 
   /**
    * Reports that the process was suspended for longer than an election timeout, which its ticks do not
-   * reflect. A leader steps down; other servers restart their election timeout.
+   * reflect. A leader steps down, unless it is the only voter; other servers restart their election timeout.
    */
   paused(): void {
     wake(this.#state);

@@ -75,9 +75,12 @@ function reset(state: RaftState, inTerm: Term): void {
  * Handles a pause of the process that its ticks do not reflect. A leader steps down, because another one may
  * have been elected and its lease may have expired. Other servers restart the election timeout, because
  * heartbeats that arrived during the pause are still unprocessed (checklist C10, C37).
+ *
+ * The only voter keeps leading, because no other server can win an election without its vote.
  */
 export function handlePause(state: RaftState): void {
-  if (state.role === 'leader') becomeFollower(state, state.term, NO_NODE);
+  const isOnlyVoter = state.tracker.voters.size === 1 && state.tracker.isVoter(state.id);
+  if (state.role === 'leader' && !isOnlyVoter) becomeFollower(state, state.term, NO_NODE);
   state.electionElapsed = 0;
   drawElectionTimeout(state);
 }

@@ -187,6 +187,12 @@ describe('a process that was suspended (C10, C37)', () => {
     expect(leader.status).toMatchObject({ role: 'follower', leader: '', term: 1 });
   });
 
+  test('keeps leading if it is the only voter', () => {
+    const leader = new Cluster(['a']).elect('a');
+    leader.raft.paused();
+    expect(leader.status).toMatchObject({ role: 'leader', term: 1 });
+  });
+
   test('waits a full election timeout before it campaigns', () => {
     const { cluster } = elected();
     const follower = cluster.server('b');
