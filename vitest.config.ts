@@ -49,15 +49,19 @@ const server = { deps: { external: [/\/dist\/.*\.js$/] } };
 
 /**
  * Tests import the sources of their own package, and run the built files: one copy of each module, loaded by
- * Node. Stack traces still name the sources.
+ * Node. For `decoraft`, that is the copy in the chunks: see `scripts/bundle.mjs`. Stack traces still name the
+ * sources.
  */
 const runBuiltFiles: Plugin = {
   name: 'run-built-files',
   enforce: 'pre',
   resolveId(source, importer) {
-    if (!importer || !source.startsWith('.') || !source.includes('/src/')) return undefined;
+    if (!importer || !source.startsWith('.') || !/\/(?:src|dist)\//.test(source)) return undefined;
     const built = posix.join(posix.dirname(importer), source.replace('/src/', '/dist/'));
-    return existsSync(built) ? built : undefined;
+    const candidates = ['node/', 'unexported/', ''].map((folder) =>
+      built.replace('/packages/decoraft/dist/', `$&${folder}`),
+    );
+    return candidates.find((path) => existsSync(path));
   },
 };
 

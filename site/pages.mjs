@@ -61,7 +61,8 @@ export async function generateReference() {
   const names = new Map();
   for (const folder of ['packages/decoraft', 'packages/collections', 'packages/react']) {
     const { exports, name } = JSON.parse(read(`${folder}/package.json`));
-    for (const [subpath, file] of Object.entries(exports)) {
+    for (const [subpath, target] of Object.entries(exports)) {
+      const file = target.default ?? target;
       if (!file.endsWith('.js') || /^\.\/(?:internal|generated)\//.test(subpath)) continue;
       names.set(posix.join(folder, file).replace(/\.js$/, ''), posix.join(name, subpath));
     }

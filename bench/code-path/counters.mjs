@@ -2,6 +2,7 @@
  * Counts the work of the process that imports it first, between the messages `start` and `stop` of its parent.
  * The clock stops at `start`, so that heartbeats and a slow computer add nothing.
  */
+import { readFileSync } from 'node:fs';
 import { Session } from 'node:inspector/promises';
 import { promiseHooks } from 'node:v8';
 
@@ -42,8 +43,14 @@ async function stop() {
 /** Returns the name and the number of calls of each function of our packages. */
 function listCalls({ functions, url }) {
   const file = /\/packages\/\w+\/dist\/(.*)\.js/.exec(url)?.[1];
+  if (!file) return [];
+  // The bundler marks the start of each module in a chunk.
+  const regions = [...readFileSync(new URL(url), 'utf8').matchAll(/^\/\/#region dist\/(.*)\.js$/gm)];
   // Without `detailed`, a function has one range.
-  return file ? functions.map(({ functionName, ranges }) => [file, functionName, ranges[0].count]) : [];
+  return functions.map(({ functionName, ranges: [{ count, startOffset }] }) => {
+    const region = regions.findLast(({ index }) => index < startOffset);
+    return [region?.[1] ?? file, functionName, count];
+  });
 }
 
 process.on('message', (name) => void { start, stop }[name]?.().then((reply) => process.send(reply)));

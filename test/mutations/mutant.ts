@@ -1,4 +1,4 @@
-import { execFileSync } from 'node:child_process';
+import { execFile, execFileSync } from 'node:child_process';
 import {
   cpSync,
   existsSync,
@@ -13,6 +13,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
 import ts from 'typescript';
 import type { Edit, Mutation } from './mutation.js';
 
@@ -45,10 +46,17 @@ export class Mutant {
         originals.set(built, readFileSync(built));
         writeFileSync(built, breakLine(this.directory, edit));
       }
+      await this.#bundle();
       return await work();
     } finally {
       for (const [built, original] of originals) writeFileSync(built, original);
+      await this.#bundle();
     }
+  }
+
+  /** Node.js runs the chunks, not the compiler's files. */
+  async #bundle(): Promise<void> {
+    await promisify(execFile)(process.execPath, [join(this.directory, 'scripts/bundle.mjs')]);
   }
 
   remove(): void {

@@ -74,7 +74,7 @@ describe('environment variables', () => {
  */
 async function signal(name: string, program: string): Promise<string> {
   const source = `
-    import { closeOnSignal } from '${new URL('../../packages/decoraft/dist/server/node/signals.js', import.meta.url).href}';
+    import { closeOnSignal } from '${new URL('../../packages/decoraft/dist/unexported/server/node/signals.js', import.meta.url).href}';
     import { setImmediate as turn } from 'node:timers/promises';
     const close = () => turn().then(() => console.log('closed'));
     const timer = setInterval(() => {}, 1000);

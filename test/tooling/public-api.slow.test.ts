@@ -18,9 +18,10 @@ interface EntryPoint {
 function listEntryPoints(folder: string): readonly EntryPoint[] {
   const manifest = JSON.parse(readFileSync(posix.join(root, folder, 'package.json'), 'utf8')) as {
     readonly name: string;
-    readonly exports: Readonly<Record<string, string>>;
+    readonly exports: Readonly<Record<string, string | { readonly default: string }>>;
   };
   return Object.entries(manifest.exports)
+    .map(([subpath, target]) => [subpath, typeof target === 'string' ? target : target.default] as const)
     .filter(([subpath, file]) => file.endsWith('.js') && !subpath.startsWith('./internal/'))
     .map(([subpath, file]) => ({
       name: posix.join(manifest.name, subpath),

@@ -1,0 +1,118 @@
+/**
+ * Joins the compiled modules of the package `decoraft` into a few chunks in `dist/node/`. Node.js spends more
+ * time on finding and linking hundreds of modules than on running them. Runs after the compiler.
+ *
+ * The export condition `node` selects the chunks. Browsers get the single modules, so that their bundlers can
+ * leave out whole files. Libraries are not bundled, so that users can update them.
+ *
+ * A module in a chunk also gets a small file that exports its names from that chunk. If only tests need
+ * that file, it is in `dist/unexported/`, which is not shipped.
+ */
+import { createHash } from 'node:crypto';
+import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join, relative, sep } from 'node:path';
+import { PACKAGES, readJson, ROOT } from './workspace.mjs';
+
+const PACKAGE = join(ROOT, PACKAGES.decoraft);
+const DIST = join(PACKAGE, 'dist');
+const STAMP = join(DIST, 'unexported/inputs.sha256');
+
+/**
+ * Each chunk has the matching modules and all that they import, unless an earlier chunk has them. So a chunk
+ * only imports earlier ones. All other modules remain single files.
+ */
+const CHUNKS = {
+  base: /^(?:base|protocol)\/index/,
+  client: /^entries\/(?:generated-)?client/,
+  machines: /^entries\/(?:index|generated-server)/,
+  membership: /^entries\/(?:membership|sharding)/,
+  tls: /^rpc\/security\/client-tls/,
+  server: /^entries\/server/,
+  testing: /^entries\/testing/,
+};
+
+/** The launcher finds files relative to its own path, and imports no other module. */
+const LAUNCHER = 'entries/bin.js';
+/** Only text, and large: see `console-page/build.mjs`. */
+const CONSOLE_PAGE = join(DIST, 'console/bundle.js');
+
+const { exports } = readJson(join(PACKAGE, 'package.json'));
+const modules = listModules();
+const stamp = hashInputs();
+if (!existsSync(STAMP) || readFileSync(STAMP, 'utf8') !== stamp) {
+  for (const folder of ['unexported', 'node']) rmSync(join(DIST, folder), { recursive: true, force: true });
+  await bundle();
+  writeFileSync(STAMP, stamp);
+}
+
+/** Returns paths within `dist/`. Reads `src/`, because the compiler keeps the output of deleted files. */
+function listModules() {
+  const paths = readdirSync(join(PACKAGE, 'src'), { recursive: true })
+    .filter((path) => path.endsWith('.ts') && !path.endsWith('.d.ts'))
+    .map((path) => path.replaceAll(sep, '/').replace(/ts$/, 'js'))
+    .filter((path) => path !== LAUNCHER);
+  // The first input decides the order in which the modules of an import cycle run.
+  return [...new Set(['entries/server.js', ...paths.toSorted()])];
+}
+
+function hashInputs() {
+  const hash = createHash('sha256');
+  const compiled = modules.flatMap((path) => [join(DIST, path), join(DIST, `${path}.map`)]);
+  const settings = [import.meta.filename, join(PACKAGE, 'package.json'), join(ROOT, 'package.json')];
+  for (const path of [...settings, ...compiled]) hash.update(readFileSync(path));
+  return hash.digest('hex');
+}
+
+/** A file is shipped if it has code of its own, or if `import()` or an export of the package names it. */
+function getOutputPath({ facadeModuleId, moduleIds, name }, importedLater) {
+  const isNamed = Object.values(exports).some(({ node }) => node === `./dist/node/${name}.js`);
+  const isExported = isNamed || name.endsWith('/index');
+  const isShipped = moduleIds.length > 0 || importedLater.has(facadeModuleId) || isExported;
+  return `${isShipped ? 'node' : 'unexported'}/${name}.js`;
+}
+
+async function bundle() {
+  const { build } = await import('rolldown');
+  const groups = Object.entries(CHUNKS).map(([name, pattern]) => ({
+    name,
+    test: (id) => pattern.test(relative(DIST, id).replaceAll(sep, '/')),
+  }));
+  const importedLater = new Set();
+  const compiledModules = {
+    name: 'compiled-modules',
+    load: (id) => (id.startsWith(DIST) ? loadWithMap(id) : undefined),
+    moduleParsed({ dynamicallyImportedIds }) {
+      for (const id of dynamicallyImportedIds) importedLater.add(id);
+    },
+  };
+  await build({
+    cwd: PACKAGE,
+    input: Object.fromEntries(modules.map((path) => [path.replace(/\.js$/, ''), join(DIST, path)])),
+    platform: 'node',
+    tsconfig: false,
+    checks: { pluginTimings: false },
+    // Packages and built-in modules, but not a path with a drive letter.
+    external: [/^[@a-z](?!:)/, CONSOLE_PAGE],
+    preserveEntrySignatures: 'strict',
+    optimization: { inlineConst: false },
+    plugins: [compiledModules],
+    output: {
+      dir: DIST,
+      entryFileNames: (chunk) => getOutputPath(chunk, importedLater),
+      chunkFileNames: 'node/chunks/[name].js',
+      codeSplitting: { groups },
+      // Errors and the registration of machines use the names of classes.
+      keepNames: true,
+      minify: false,
+      minifyInternalExports: false,
+      comments: { jsdoc: false },
+      sourcemap: true,
+      sourcemapExcludeSources: true,
+    },
+  });
+}
+
+/** With the compiler's maps, those of the chunks lead to the TypeScript files. */
+function loadWithMap(path) {
+  return { code: readFileSync(path, 'utf8'), map: readFileSync(`${path}.map`, 'utf8') };
+}

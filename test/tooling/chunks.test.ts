@@ -1,0 +1,67 @@
+/** Checks the output of `scripts/bundle.mjs`. */
+import { DecoraftError as PublicError } from 'decoraft/client';
+import { DecoraftError as InternalError } from 'decoraft/internal/base';
+import { Files, ShardWeights } from 'decoraft/server';
+import { readFileSync } from 'node:fs';
+import { SourceMap, type SourceMapPayload } from 'node:module';
+import { dirname, join, resolve } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { globSync } from 'tinyglobby';
+import { expect, it } from 'vitest';
+import { DecoraftError } from '../../packages/decoraft/src/base/errors.js';
+
+const BUILT = fileURLToPath(new URL('../../packages/decoraft/dist/node/', import.meta.url));
+const STATIC_IMPORT = /^import (?:.* from )?"(\..*)";$/gm;
+const DYNAMIC_IMPORT = /\bimport\("(\.[^"]*)"\)/g;
+
+const files = globSync('**/*.js', { cwd: BUILT }).map((path) => join(BUILT, path));
+const read = (path: string): string => readFileSync(path, 'utf8');
+
+function listImports(file: string, pattern: RegExp): readonly string[] {
+  return Array.from(read(file).matchAll(pattern), ([, path = '']) => resolve(dirname(file), path));
+}
+
+function listLoaded(entry: string): readonly string[] {
+  const loaded = new Set([join(BUILT, entry)]);
+  for (const file of loaded) for (const next of listImports(file, STATIC_IMPORT)) loaded.add(next);
+  return [...loaded];
+}
+
+it('each module exists once, however it is imported', () => {
+  const modules = files.flatMap((file) => read(file).match(/^\/\/#region .*/gm) ?? []);
+  expect(modules.length).toBeGreaterThan(500);
+  expect(new Set(modules).size).toBe(modules.length);
+  expect(PublicError).toBe(DecoraftError);
+  expect(InternalError).toBe(DecoraftError);
+});
+
+it('the chunks import neither single modules nor files that are not shipped', () => {
+  const imported = [STATIC_IMPORT, DYNAMIC_IMPORT].flatMap((pattern) =>
+    files.flatMap((file) => listImports(file, pattern)),
+  );
+  expect(imported.filter((path) => !files.includes(path))).toEqual([join(BUILT, '../console/bundle.js')]);
+});
+
+it('a node loads few files, and a client loads no server code', () => {
+  const server = listLoaded('entries/server.js');
+  expect(server.length).toBeLessThan(12);
+  expect(server).toContain(join(BUILT, 'chunks/server.js'));
+  expect(server).not.toContain(join(BUILT, 'chunks/testing.js'));
+  expect(listLoaded('entries/client.js').filter((path) => /(?:machines|server)\.js$/.test(path))).toEqual([]);
+});
+
+it('classes keep their names, although their generated files declare the same ones', () => {
+  expect([Files.name, ShardWeights.name]).toEqual(['Files', 'ShardWeights']);
+});
+
+it('source maps lead to the line in the TypeScript file', () => {
+  const chunk = join(BUILT, 'chunks/server.js');
+  const lines = read(chunk).split('\n');
+  const line = lines.findIndex((text) => text.includes('function startNode('));
+  const map = new SourceMap(JSON.parse(read(`${chunk}.map`)) as SourceMapPayload);
+  const entry = map.findEntry(line, lines[line]!.indexOf('startNode'));
+  if (!('originalSource' in entry)) throw new Error('the map has no entry for startNode');
+  expect(entry.originalSource).toMatch(/\.ts$/);
+  const source = read(resolve(dirname(chunk), entry.originalSource)).split('\n');
+  expect(source[entry.originalLine]).toContain('function startNode');
+});
