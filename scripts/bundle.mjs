@@ -3,7 +3,7 @@
  * time on finding and linking hundreds of modules than on running them. Runs after the compiler.
  *
  * The export condition `node` selects the chunks. Browsers get the single modules, so that their bundlers can
- * leave out whole files. Libraries are not bundled, so that users can update them.
+ * leave out whole files.
  *
  * A module in a chunk also gets a small file that exports its names from that chunk. If only tests need
  * that file, it is in `dist/unexported/`, which is not shipped.
@@ -31,6 +31,23 @@ const CHUNKS = {
   testing: /^entries\/testing/,
 };
 
+/**
+ * The libraries in the chunks: they load slowly, as CommonJS or with much unused code. All others are
+ * imported, above all those that parse bytes from the network, so that users can update them.
+ */
+const LIBRARIES = [
+  '@noble/ciphers',
+  '@noble/hashes',
+  '@peculiar/utils',
+  'asn1js',
+  'eventemitter3',
+  'reflect-metadata',
+  'sorted-btree',
+  'valibot',
+];
+/** Includes built-in modules, but not a path with a drive letter. */
+const OTHER_PACKAGES = new RegExp(`^(?!${LIBRARIES.join('|')})[@a-z](?!:)`);
+
 /** The launcher finds files relative to its own path, and imports no other module. */
 const LAUNCHER = 'entries/bin.js';
 /** Only text, and large: see `console-page/build.mjs`. */
@@ -42,6 +59,7 @@ const stamp = hashInputs();
 if (!existsSync(STAMP) || readFileSync(STAMP, 'utf8') !== stamp) {
   for (const folder of ['unexported', 'node']) rmSync(join(DIST, folder), { recursive: true, force: true });
   await bundle();
+  writeFileSync(join(DIST, 'node/LICENSES.txt'), LIBRARIES.map(readLicense).join('\n\n'));
   writeFileSync(STAMP, stamp);
 }
 
@@ -55,10 +73,16 @@ function listModules() {
   return [...new Set(['entries/server.js', ...paths.toSorted()])];
 }
 
+function readLicense(name) {
+  const folder = join(ROOT, 'node_modules', name);
+  const file = readdirSync(folder).find((each) => each.startsWith('LICENSE'));
+  return `# ${name}\n\n${readFileSync(join(folder, file), 'utf8')}`;
+}
+
 function hashInputs() {
   const hash = createHash('sha256');
   const compiled = modules.flatMap((path) => [join(DIST, path), join(DIST, `${path}.map`)]);
-  const settings = [import.meta.filename, join(PACKAGE, 'package.json'), join(ROOT, 'package.json')];
+  const settings = [import.meta.filename, join(PACKAGE, 'package.json'), join(ROOT, 'package-lock.json')];
   for (const path of [...settings, ...compiled]) hash.update(readFileSync(path));
   return hash.digest('hex');
 }
@@ -91,8 +115,7 @@ async function bundle() {
     platform: 'node',
     tsconfig: false,
     checks: { pluginTimings: false },
-    // Packages and built-in modules, but not a path with a drive letter.
-    external: [/^[@a-z](?!:)/, CONSOLE_PAGE],
+    external: [OTHER_PACKAGES, CONSOLE_PAGE],
     preserveEntrySignatures: 'strict',
     optimization: { inlineConst: false },
     plugins: [compiledModules],
@@ -105,6 +128,8 @@ async function bundle() {
       keepNames: true,
       minify: false,
       minifyInternalExports: false,
+      // One other character would make V8 keep the whole chunk with two bytes for each.
+      charset: 'ascii',
       comments: { jsdoc: false },
       sourcemap: true,
       sourcemapExcludeSources: true,

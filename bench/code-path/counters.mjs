@@ -45,7 +45,7 @@ function listCalls({ functions, url }) {
   const file = /\/packages\/\w+\/dist\/(.*)\.js/.exec(url)?.[1];
   if (!file) return [];
   // The bundler marks the start of each module in a chunk.
-  const regions = [...readFileSync(new URL(url), 'utf8').matchAll(/^\/\/#region dist\/(.*)\.js$/gm)];
+  const regions = [...readFileSync(new URL(url), 'utf8').matchAll(/^\/\/ dist\/(.*)\.js$/gm)];
   // Without `detailed`, a function has one range.
   return functions.map(({ functionName, ranges: [{ count, startOffset }] }) => {
     const region = regions.findLast(({ index }) => index < startOffset);

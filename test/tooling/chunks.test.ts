@@ -28,7 +28,7 @@ function listLoaded(entry: string): readonly string[] {
 }
 
 it('each module exists once, however it is imported', () => {
-  const modules = files.flatMap((file) => read(file).match(/^\/\/#region .*/gm) ?? []);
+  const modules = files.flatMap((file) => read(file).match(/^\/\/ dist\/.*/gm) ?? []);
   expect(modules.length).toBeGreaterThan(500);
   expect(new Set(modules).size).toBe(modules.length);
   expect(PublicError).toBe(DecoraftError);
