@@ -9,6 +9,7 @@ import { fileURLToPath } from 'node:url';
 import { globSync } from 'tinyglobby';
 import { expect, it } from 'vitest';
 import { DecoraftError } from '../../packages/decoraft/src/base/errors.js';
+import { runWatchdog } from '../../packages/decoraft/src/sandbox/watchdog-thread.js';
 
 const BUILT = fileURLToPath(new URL('../../packages/decoraft/dist/node/', import.meta.url));
 const STATIC_IMPORT = /^import (?:.* from )?"(\..*)";$/gm;
@@ -52,6 +53,15 @@ it('a node loads few files, and a client loads no server code', () => {
 
 it('classes keep their names, although their generated files declare the same ones', () => {
   expect([Files.name, ShardWeights.name]).toEqual(['Files', 'ShardWeights']);
+});
+
+it('the watchdog, which its thread runs as text, needs no helper of the bundler', () => {
+  expect(runWatchdog.toString()).not.toMatch(/\b__\w+\(/);
+});
+
+it('the bundlers of users still find the comments that make them leave out RocksDB', () => {
+  const comments = read(join(BUILT, 'chunks/server.js')).match(/webpackIgnore|@vite-ignore/g);
+  expect(new Set(comments).size).toBe(2);
 });
 
 it('source maps lead to the line in the TypeScript file', () => {
