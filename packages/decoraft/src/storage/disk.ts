@@ -136,11 +136,10 @@ export async function writeZeros(file: DiskFile, from: number, to: number): Prom
 export function lengthWithoutTrailingZeros(bytes: Uint8Array): number {
   let length = bytes.length;
   // A prepared segment is 16 MiB of zeros. Comparing whole chunks takes a tenth of the time.
-  while (
-    length >= ZEROS.length &&
-    Buffer.compare(bytes.subarray(length - ZEROS.length, length), ZEROS) === 0
-  ) {
-    length -= ZEROS.length;
+  for (const zeros of [ZEROS, ZEROS.subarray(0, 4_096)]) {
+    const step = zeros.length;
+    while (length >= step && Buffer.compare(bytes.subarray(length - step, length), zeros) === 0)
+      length -= step;
   }
   while (length > 0 && bytes[length - 1] === 0) length--;
   return length;

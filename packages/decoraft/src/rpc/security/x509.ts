@@ -7,7 +7,7 @@
  */
 import * as asn1 from 'asn1js';
 import { type KeyObject, randomBytes, sign, X509Certificate } from 'node:crypto';
-import { isIP, isIPv4 } from 'node:net';
+import { isIPv4, isIPv6 } from 'node:net';
 import { promisify } from 'node:util';
 
 const OID = {
@@ -72,7 +72,7 @@ function listExtensions(role: CertificateRole): readonly asn1.Sequence[] {
   const { hosts, uri } = role;
   const purposes = hosts.length > 0 ? [OID.clientAuth, OID.serverAuth] : [OID.clientAuth];
   const names = hosts.map((host) =>
-    isIP(host) ? toAltName(TAG.ipAddress, parseIp(host)) : toAltName(TAG.dnsName, Buffer.from(host)),
+    isIp(host) ? toAltName(TAG.ipAddress, parseIp(host)) : toAltName(TAG.dnsName, Buffer.from(host)),
   );
   if (uri !== undefined) names.push(toAltName(TAG.uri, Buffer.from(uri)));
   return [
@@ -110,6 +110,9 @@ function toTime(timeMs: number): asn1.BaseBlock {
   const Time = valueDate.getUTCFullYear() < 2050 ? asn1.UTCTime : asn1.GeneralizedTime;
   return new Time({ valueDate });
 }
+
+/** `isIP` of Node.js would take several milliseconds to compile its pattern for IPv6. */
+const isIp = (host: string): boolean => isIPv4(host) || (host.includes(':') && isIPv6(host));
 
 function parseIp(address: string): Uint8Array {
   if (isIPv4(address)) return Uint8Array.from(address.split('.'), Number);
