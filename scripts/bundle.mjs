@@ -70,7 +70,7 @@ function listModules() {
     .map((path) => path.replaceAll(sep, '/').replace(/ts$/, 'js'))
     .filter((path) => path !== LAUNCHER);
   // The first input decides the order in which the modules of an import cycle run.
-  return [...new Set(['entries/server.js', ...paths.toSorted()])];
+  return [...new Set(['entries/server.js', ...paths.toSorted((one, other) => (one < other ? -1 : 1))])];
 }
 
 function readLicense(name) {

@@ -53,8 +53,8 @@ async function issue(role: CertificateRole): Promise<X509Certificate> {
 }
 
 function readSignedPart(certificate: Uint8Array): string {
-  const [signed] = (fromBER(certificate).result as Sequence).valueBlock.value;
-  return Buffer.from(signed!.valueBeforeDecodeView).toString('hex');
+  const signed = (fromBER(certificate).result as Sequence).valueBlock.value.at(0)!;
+  return Buffer.from(signed.valueBeforeDecodeView).toString('hex');
 }
 
 function listExtensions(role: CertificateRole): reference.Extension[] {
