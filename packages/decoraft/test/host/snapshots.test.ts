@@ -109,6 +109,14 @@ it('the tail of the log grows with the rows that a follower would have to copy',
   expect(log.firstIndex()).toBe(7);
 });
 
+it.each([
+  [0, 23],
+  [2 ** 28, 15],
+])('with %i bytes of rows, the tail ends where a snapshot is faster', async (rowBytes, firstIndex) => {
+  await apply(snapshotsWith({ snapshotEntries: 30 }, { rowBytes }), 30, 2 ** 22);
+  expect(log.firstIndex()).toBe(firstIndex);
+});
+
 describe('a snapshot is due', () => {
   it.each([
     [0, 500],

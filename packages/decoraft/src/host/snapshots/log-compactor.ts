@@ -8,6 +8,10 @@ import type { SnapshotSender } from './snapshot-transfer.js';
 const MAX_TRANSFER_TAIL_FACTOR = 2;
 /** The tail of the log has this part of the size of the rows, which a follower would have to copy instead. */
 const ROW_TAIL_FRACTION = 1 / 16;
+/** A follower copies rows about this many times faster than it applies entries of the same size. */
+const ROW_COPY_SPEEDUP = 4;
+/** Entries of this size are applied in about a second, so a snapshot would save little. */
+const CHEAP_TAIL_BYTES = 32 * 2 ** 20;
 
 export interface LogCompactorOptions {
   readonly log: LogStore;
@@ -61,8 +65,11 @@ export class LogCompactor {
     // The setting counts commands, so the tail has fewer entries if they are batches.
     const byCommands = newest - Math.floor(snapshotTailEntries / this.#cost.commandsPerEntry);
     const byRows = rows.bytes < LARGE_BYTES ? newest : beforeTailOf(ROW_TAIL_FRACTION * rows.bytes);
+    // A follower receives entries for as long as the log has them, even if a snapshot would be much faster.
+    const usefulBytes = Math.max(CHEAP_TAIL_BYTES, group.snapshotBytes + rows.bytes / ROW_COPY_SPEEDUP);
     // The tail has at most half of `snapshotBytes`, so that each snapshot shrinks the log.
-    const usual = Math.max(Math.min(byCommands, byRows), beforeTailOf(snapshotBytes / 2));
+    const maxTailBytes = Math.min(usefulBytes, snapshotBytes / 2);
+    const usual = Math.max(Math.min(byCommands, byRows), beforeTailOf(maxTailBytes));
 
     // A follower that is receiving an older snapshot needs the entries after it, or it would need another snapshot.
     const maxTransferTailBytes =
