@@ -10,13 +10,14 @@ const BELOW_HOST = ['base', 'protocol', 'raft', 'rpc', 'state-machine', 'storage
 /** Ranks of layers: a layer may import only layers of lower rank. The README shows this table. */
 const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   base: [],
+  descriptors: [],
   protocol: ['base'],
   raft: ['base'],
-  rpc: ['base'],
+  rpc: ['base', 'descriptors'],
   rows: ['base'],
-  sandbox: ['base'],
+  sandbox: ['base', 'descriptors'],
   'state-machine': ['base', 'protocol', 'rows'],
-  storage: ['base', 'raft', 'rows'],
+  storage: ['base', 'descriptors', 'raft', 'rows'],
   archive: ['base', 'protocol', 'raft', 'storage'],
   client: ['base', 'protocol', 'rpc'],
   codegen: ['base', 'protocol'],
@@ -34,6 +35,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   server: [
     ...BELOW_HOST,
     'archive',
+    'descriptors',
     'project',
     'replay',
     'sandbox',
@@ -171,7 +173,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:cluster': ['rpc'],
   'node:stream': ['rpc'],
   // `collections` reads uploads that a parser has written to disk.
-  'node:fs': ['sandbox', 'project', 'storage', 'codegen', 'cli', 'collections'],
+  'node:fs': ['descriptors', 'sandbox', 'project', 'storage', 'codegen', 'cli', 'collections'],
   // `rpc` reads certificate files.
   'node:fs/promises': ['rpc', 'storage', 'codegen', 'cli'],
   // CRC-32 of records and of messages between nodes.

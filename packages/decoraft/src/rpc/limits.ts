@@ -7,7 +7,10 @@ export interface ConnectionLimits {
    * limits derive from it: see `message-limits.ts` of `protocol/`.
    */
   readonly maxMessageBytes: number;
-  /** Open connections of a server. One more displaces an idle or unidentified one, or is closed at once. */
+  /**
+   * Open connections of a server. One more displaces an idle or unidentified one, or is closed at once. On
+   * Linux, at most three quarters of the limit of open files.
+   */
   readonly maxConnections: number;
 }
 

@@ -93,7 +93,7 @@ export class Visitor {
     this.#proof = proof;
     this.#identity = identity;
     this.caller = identity && gate.authenticator!.createCaller(identity, proof.remoteAddress, gate.accounts);
-    this.leave = gate.seats.claim(seat, this.caller?.account);
+    this.leave = gate.seats.claim(seat, this.caller?.account, isClient(this.caller));
     this.caller?.account?.spend(IDENTIFY_WORK_MS);
   }
 
@@ -146,6 +146,11 @@ export class Visitor {
   }
 }
 
+/** Without authentication, a client cannot be told from a node. */
+function isClient(caller: AuthenticatedCaller | undefined): boolean {
+  return caller !== undefined && caller.node === undefined;
+}
+
 /** Refuses a forwarded request of a user who must wait: the connection of a node cannot pause for one user. */
 function assertReady(account: Account): void {
   const retryAfterMs = account.getDelayMs();
@@ -179,7 +184,7 @@ export class Pass {
 
   /** Counts the socket of a request that has one to itself. @throws DecoraftError `Overloaded` */
   occupy(seat: Seat): void {
-    this.#releaseSeat = this.#gate.seats.claim(seat, this.account);
+    this.#releaseSeat = this.#gate.seats.claim(seat, this.account, isClient(this.caller));
   }
 
   /** Admits a call that has arrived whole. Throws `PermissionDenied`, or like {@link decode}. */

@@ -49,6 +49,8 @@ interface Handshake {
  * internal names may request a client certificate: browsers would show a dialog or cancel the WebSocket.
  */
 export class ServerTls {
+  /** Handshakes that were ended to make room for another. */
+  displacedCount = 0;
   readonly #options: ServerTlsOptions;
   readonly #servers = new Map<string, { readonly server: Server; readonly expiresAtMs: number }>();
   /** Incomplete handshakes by {@link getSocketKey}, the oldest first. */
@@ -178,6 +180,7 @@ export class ServerTls {
       if (this.#handshakes.size < Math.min(MAX_HANDSHAKES, limits.maxConnections / 2)) break;
       this.#handshakes.delete(key);
       oldest.socket.destroy();
+      this.displacedCount += 1;
     }
     const key = getSocketKey(socket);
     const timer = clock.after(limits.helloTimeoutMs, () => socket.destroy());

@@ -11,6 +11,7 @@ import {
   systemClock,
   ThrottledLogger,
 } from '../../base/index.js';
+import { getDescriptorLimit } from '../../descriptors/index.js';
 import type {
   AcceptedConnection,
   BoundListener,
@@ -85,6 +86,8 @@ export interface ServerStatistics {
   readonly certificates: readonly CertificateLifetime[];
   /** Open connections. */
   readonly connections: number;
+  /** Idle or unidentified connections that were closed to make room for others. */
+  readonly displacedConnections: number;
   /** Durations of the unary methods that have been called, by `service/method`. */
   readonly durations: ReadonlyMap<string, DurationHistogram>;
   /** Refused and failed requests by error code. Codes after the first 64 count as `_OTHER`. */
@@ -93,6 +96,20 @@ export interface ServerStatistics {
 
 /** Handlers may throw any code, and each one becomes a time series. */
 const MAX_ERROR_CODES = 64;
+
+/** Leaves a quarter of the file descriptors to storage, outgoing connections and the application. */
+function resolveSocketLimits(given: Partial<RpcLimits> | undefined, logger: Logger): RpcLimits {
+  const limits = resolveLimits(given);
+  const descriptors = getDescriptorLimit();
+  const maxConnections = Math.floor(0.75 * descriptors);
+  if (limits.maxConnections <= maxConnections) return limits;
+  logger.log(
+    given?.maxConnections === undefined ? 'info' : 'warn',
+    `accepting ${maxConnections} connections instead of ${limits.maxConnections}, because this process may ` +
+      `open only ${descriptors} files; raise that limit for more`,
+  );
+  return { ...limits, maxConnections };
+}
 
 /** Serves many services on one port. */
 export class RpcServer {
@@ -123,7 +140,9 @@ export class RpcServer {
   constructor(options: RpcServerOptions) {
     const { address, insecure = false, origins = [], clock = systemClock } = options;
     const logger = createSafeLogger(options.logger ?? noopLogger);
-    const limits = resolveLimits(options.limits);
+    const limits = options.listener
+      ? resolveLimits(options.limits)
+      : resolveSocketLimits(options.limits, logger);
     this.#security = new ServerSecurity(options, limits, clock, logger);
     const { authenticator, refusals, tls } = this.#security;
     const { interceptors = [], shortcut = true } = options;
@@ -308,6 +327,7 @@ export class RpcServer {
     return {
       certificates: this.#security.tls?.lifetimes ?? [],
       connections: this.#connections.size,
+      displacedConnections: this.#scope.gate.seats.displacedCount + (this.#security.tls?.displacedCount ?? 0),
       durations: this.#registry.durations(),
       errors: this.#errors,
     };

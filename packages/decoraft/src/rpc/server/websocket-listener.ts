@@ -17,6 +17,7 @@ import {
   systemClock,
   ThrottledLogger,
 } from '../../base/index.js';
+import { estimateFreeDescriptors } from '../../descriptors/index.js';
 import {
   type AcceptedConnection,
   type BoundListener,
@@ -158,6 +159,10 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
         });
       });
       await listenOn(server, host, port);
+      // The server keeps listening after such an error. Without a listener, it would end the process.
+      server.on('error', (error) =>
+        warnings.logOnce('accept', 'warn', 'could not accept a connection', { reason: error.message }),
+      );
       const bound = server.address();
       const actualPort = typeof bound === 'object' && bound ? bound.port : port;
       return {
@@ -243,7 +248,7 @@ function seatSockets(server: Server, seats: Seats): (socket: Socket) => Seat | u
   const byKey = new Map<string, Seat>();
   server.on('connection', (socket: Socket) => {
     const key = getSocketKey(socket);
-    const seat = seats.take(getRemoteAddress({ socket }), () => socket.destroy());
+    const seat = seats.take(getRemoteAddress({ socket }), () => socket.destroy(), estimateFreeDescriptors);
     byKey.set(key, seat);
     socket.once('close', () => {
       seats.leave(seat);
