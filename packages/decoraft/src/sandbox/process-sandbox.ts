@@ -11,6 +11,7 @@ import {
   type RunResult,
   type Sandbox,
 } from '../base/index.js';
+import { canOpen } from '../descriptors/index.js';
 import { RecordFiles } from './record-files.js';
 import { TimeoutBudget } from './timeout-budget.js';
 import { Watchdog } from './watchdog.js';
@@ -24,6 +25,8 @@ const MAX_TRIES = 6;
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 /** The entries into the user's code that get a timeout in one call, which may check thousands of subscribers. */
 const MAX_TIMEOUTS_PER_CALL = 8;
+/** The thread of a timeout has an event loop, which takes up to six file descriptors. */
+const TIMEOUT_DESCRIPTORS = 8;
 
 let processRunner: Runner | undefined;
 
@@ -114,7 +117,9 @@ class Runner implements Interrupter {
 
   enter<Result>(code: () => Result, mayTerminate: boolean): Result {
     // A timeout would end a call that is paused at a breakpoint.
-    const hasTimeout = mayTerminate && this.#timeoutsLeft > 0 && !isDebuggerOpen();
+    const isTimeoutDue = mayTerminate && this.#timeoutsLeft > 0 && !isDebuggerOpen();
+    // Node.js aborts the process if a timeout finds no descriptors. The watchdog still limits the call.
+    const hasTimeout = isTimeoutDue && canOpen(TIMEOUT_DESCRIPTORS);
     if (this.signal[0] !== 0) callGuard.stop();
     this.watchdog.enterUserCode(hasTimeout);
     try {

@@ -14,6 +14,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import type { CallRecord } from '../base/index.js';
+import { withReserve } from '../descriptors/index.js';
 
 export const RECORD_FORMAT = 1;
 
@@ -40,6 +41,10 @@ export class RecordFiles {
 
   /** Replaces the kept records, atomically and durably. */
   keep(records: readonly CallRecord[]): void {
+    withReserve(() => this.#replaceKept(records));
+  }
+
+  #replaceKept(records: readonly CallRecord[]): void {
     const temporaryPath = `${this.#keptPath}.tmp`;
     writeFileSync(temporaryPath, records.map(toLine).join(''), { flush: true });
     renameSync(temporaryPath, this.#keptPath);
@@ -56,7 +61,7 @@ export class RecordFiles {
   /** Records a call that may end the process before the watchdog notices it. Does nothing if the disk refuses. */
   markRunning(record: CallRecord): void {
     try {
-      writeFileSync(this.runningPath, toLine(record));
+      withReserve(() => writeFileSync(this.runningPath, toLine(record)));
     } catch {
       // A full disk must not stop calls.
     }
@@ -71,7 +76,7 @@ const toLine = (record: CallRecord): string => `${JSON.stringify({ format: RECOR
 
 function readRecords(path: string): readonly CallRecord[] {
   if (!existsSync(path)) return [];
-  return readFileSync(path, 'utf8')
+  return withReserve(() => readFileSync(path, 'utf8'))
     .split('\n')
     .flatMap((line) => {
       try {

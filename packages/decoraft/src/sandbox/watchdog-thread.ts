@@ -59,8 +59,8 @@ export interface WatchdogData {
   readonly heapLimitBytes: number;
   /** The inspector only reaches the main thread of a process. */
   readonly isMainThread: boolean;
-  /** On Linux, the file that has the CPU time of the watched thread. */
-  readonly cpuPath: string | undefined;
+  /** On Linux, the open file that has the CPU time of the watched thread. */
+  readonly cpuFile: number | undefined;
 }
 
 /** The measurements of a slow call. */
@@ -94,7 +94,7 @@ interface Measurement {
 }
 
 export function runWatchdog({
-  cpuPath,
+  cpuFile,
   heapLimitBytes,
   isMainThread,
   recordFormat,
@@ -116,11 +116,14 @@ export function runWatchdog({
   /** Several times slower than a full garbage collection on one core. */
   const COLLECTED_BYTES_PER_MS = 100_000;
   const MAX_STACK_LENGTH = 3_000;
+  /** Makes room for the record of a call if the process is out of file descriptors. */
+  let spare: number | undefined;
 
   const watchdog = {
     async run(): Promise<void> {
       let previous = 0;
       for (let idleTicks = 0; ; idleTicks++) {
+        spare ??= this.openSpare();
         // A pause that costs less than a timer. Only this thread changes the value.
         Atomics.wait(shared.isAsleep, 0, 0, TICK_MS);
         const call = Atomics.load(shared.call, 0);
@@ -272,10 +275,29 @@ export function runWatchdog({
       const record: CallRecord =
         position.index === 0 ? { timeMs, terms: [], call, fault } : { timeMs, terms, position, fault };
       try {
-        shared.file[0] ||= fs.openSync(path, 'a');
+        shared.file[0] ||= this.openRecord(path);
         fs.writeSync(shared.file[0], `${JSON.stringify({ format: recordFormat, ...record })}\n`);
       } catch {
         // The limits also apply with a full disk. After a crash, the group then needs an operator.
+      }
+    },
+
+    openRecord(path: string): number {
+      try {
+        return fs.openSync(path, 'a');
+      } catch (thrown) {
+        if (spare === undefined) throw thrown;
+        fs.closeSync(spare);
+        spare = undefined;
+        return fs.openSync(path, 'a');
+      }
+    },
+
+    openSpare(): number | undefined {
+      try {
+        return process.platform === 'win32' ? undefined : fs.openSync('/dev/null', 'r');
+      } catch {
+        return undefined;
       }
     },
 
@@ -332,6 +354,5 @@ export function runWatchdog({
       return String.fromCharCode(...text.subarray(1, 1 + text[0]!));
     },
   };
-  const cpuFile = cpuPath === undefined ? undefined : fs.openSync(cpuPath, 'r');
   return watchdog.run();
 }

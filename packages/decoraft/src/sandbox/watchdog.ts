@@ -1,4 +1,4 @@
-import { closeSync, fdatasyncSync, ftruncateSync, readFileSync, realpathSync } from 'node:fs';
+import { closeSync, fdatasyncSync, ftruncateSync, openSync, readFileSync, realpathSync } from 'node:fs';
 import { getHeapStatistics } from 'node:v8';
 import { isMainThread, Worker } from 'node:worker_threads';
 import { type Fault, getErrorMessage, type LimitedRun, type Logger } from '../base/index.js';
@@ -106,18 +106,18 @@ function startThread(shared: SharedState): Worker {
     recordFormat: RECORD_FORMAT,
     heapLimitBytes: getHeapStatistics().heap_size_limit - YOUNG_GENERATION_BYTES,
     isMainThread,
-    cpuPath: findCpuPath(),
+    cpuFile: openCpuFile(),
   };
   const program = `(${runWatchdog.toString()})(process.getBuiltinModule('node:worker_threads').workerData)`;
   // Without the options and variables of the process, the thread loads none of its preloaded modules.
   return new Worker(program, { eval: true, workerData, execArgv: [], env: {}, trackUnmanagedFds: false });
 }
 
-/** Returns the file in which Linux counts the CPU time of this thread. Some kernels only write zeros to it. */
-function findCpuPath(): string | undefined {
+/** Opens the file in which Linux counts the CPU time of this thread. Some kernels only write zeros to it. */
+function openCpuFile(): number | undefined {
   try {
     const path = realpathSync('/proc/thread-self/schedstat');
-    return Number.parseInt(readFileSync(path, 'utf8'), 10) > 0 ? path : undefined;
+    return Number.parseInt(readFileSync(path, 'utf8'), 10) > 0 ? openSync(path, 'r') : undefined;
   } catch {
     return undefined;
   }
