@@ -1,4 +1,4 @@
-import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
+import { SimulatedDisk, systemError } from 'decoraft/internal/storage/simulated';
 import { durableStorage } from 'decoraft/parts';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
@@ -58,6 +58,23 @@ describe('a leader with a full disk', () => {
       () => cluster.node(full).appliedIndex === cluster.node(next).appliedIndex,
     );
     expect(cluster.node(full).stateHash).toBe(cluster.node(next).stateHash);
+  });
+});
+
+describe('a leader that cannot open files', () => {
+  it('hands over, and catches up when it can again', async () => {
+    const count = await counter(60_000);
+    const starved = await cluster.leader();
+    const disk = disks.get(starved)!;
+    disk.fault = (operation) => (operation === 'open' ? systemError('ENFILE') : undefined);
+    await addMuch(count, 0);
+    const next = await cluster.leader();
+    expect(next).not.toBe(starved);
+    disk.fault = undefined;
+    await cluster.until(
+      'it has caught up',
+      () => cluster.node(starved).appliedIndex === cluster.node(next).appliedIndex,
+    );
   });
 });
 

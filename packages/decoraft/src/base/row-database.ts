@@ -45,7 +45,7 @@ export interface RowDatabase {
   /** Resolves when a refused {@link write} should be retried. */
   backOff(): Promise<void>;
   /**
-   * Write nothing until it settles. Also rejects with `DiskFull`. Absent without a disk.
+   * Write nothing until it settles. Also rejects with `DiskFull` and `Overloaded`. Absent without a disk.
    *
    * @param bytes The size of all rows. If it has shrunk, the engine compacts its files.
    */

@@ -189,7 +189,8 @@ export class DiskSpaceMonitor {
   }
 
   /**
-   * Runs `work`, and retries it every second while it fails with `DiskFull`. Rejects with any other error.
+   * Runs `work`, and retries it every second while it fails with `DiskFull` or `Overloaded`. Rejects with any
+   * other error.
    */
   async waitFor<Result>(work: () => Promise<Result>): Promise<Result> {
     for (let isFirst = true; ; isFirst = false) {
@@ -198,7 +199,8 @@ export class DiskSpaceMonitor {
         if (!isFirst) this.#report(false, 'the disk has space for the log again');
         return result;
       } catch (error) {
-        if (!isDiskFull(error) || this.#isStopped) throw error;
+        const canPass = isDiskFull(error) || hasCode(error, 'Overloaded');
+        if (!canPass || this.#isStopped) throw error;
         if (isFirst)
           this.#report(true, `the disk is full; retrying log writes until it has space: ${String(error)}`);
         await this.#pause();

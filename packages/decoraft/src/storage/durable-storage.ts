@@ -9,6 +9,7 @@ import {
   systemClock,
   systemRandom,
 } from '../base/index.js';
+import { openReserve } from '../descriptors/index.js';
 import { type Disk, lengthWithoutTrailingZeros, readAll } from './disk.js';
 import { corrupted, toStorageError } from './errors.js';
 import { DurableLog } from './log/durable-log.js';
@@ -26,6 +27,8 @@ import {
 import { SegmentWriter } from './log/segment-writer.js';
 import { type Metadata, METADATA_FILE, readMetadata, resolveLogOwner, writeMetadata } from './metadata.js';
 import { isUnfinished, nodeDisk } from './node-disk.js';
+import { checkDescriptorLimit, probeFileSystem, requireSupport } from './probe.js';
+import { createRetryingDisk } from './retrying-disk.js';
 import { RowDirectory } from './rows/row-directory.js';
 import { recoverSnapshots, SnapshotFiles } from './snapshots/snapshot-store.js';
 import type { LogOwner, LogStoreWithStatistics, OpenOptions, Storage } from './storage.js';
@@ -129,14 +132,21 @@ function validateKeptSnapshots(keptSnapshots = DEFAULT_KEPT_SNAPSHOTS): number {
 
 type StorageLocation = Required<DurableStorageOptions> & { readonly directory: string };
 
-async function openDirectory(
-  location: StorageLocation,
-  options: OpenOptions,
-): Promise<LogStoreWithStatistics> {
-  const { directory, disk, logger } = location;
-  await disk.createDirectory(directory);
-  const lock = await disk.lock(directory, location.isNested);
+async function openDirectory(given: StorageLocation, options: OpenOptions): Promise<LogStoreWithStatistics> {
+  const { clock, directory, isNested, logger } = given;
+  const isNative = given.disk === nodeDisk;
+  if (isNative) {
+    checkDescriptorLimit();
+    openReserve();
+  }
+  const retries = new AbortController();
+  const retryOptions = { clock, logger, signal: retries.signal };
+  const disk = createRetryingDisk(given.disk, retryOptions);
+  const location = { ...given, disk };
+  await requireSupport(directory, 'create and flush a directory', disk.createDirectory(directory));
+  const lock = await requireSupport(directory, 'lock a file', disk.lock(directory, isNested));
   try {
+    if (isNative && !isNested) await probeFileSystem(disk, directory);
     const known = await readMetadata(disk, directory);
     const owner = resolveLogOwner(known?.owner, options, directory);
     const hasSegments = await checkSegments(location, known !== undefined);
@@ -152,12 +162,14 @@ async function openDirectory(
     // The log and the rows each report when they run out of space, and when they have it again.
     let fullCount = 0;
     const onDiskFull = (isFull: boolean): void => options.onDiskFull?.((fullCount += isFull ? 1 : -1) > 0);
-    const rows = new RowDirectory({ ...location, ...options, onDiskFull });
+    const rows = new RowDirectory({ ...location, ...options, isNative, onDiskFull });
     const snapshots = new SnapshotFiles(found, { ...location, rows });
     await snapshots.recoverRows();
     const state = await repairLog(recovered, { ...location, salt });
     view.recoverSnapshot(found.newest);
-    const segments = new SegmentWriter(state, { ...location, salt, onDiskFull });
+    // A snapshot may wait unnoticed. Without its next segment, the log soon stops, as on a full disk.
+    const logDisk = createRetryingDisk(given.disk, { ...retryOptions, onWaiting: onDiskFull });
+    const segments = new SegmentWriter(state, { ...location, disk: logDisk, salt, onDiskFull });
     const writeOwner = (next: LogOwner) => writeMetadata(disk, directory, { owner: next, salt });
     return new DurableLog({
       ...location,
@@ -169,6 +181,7 @@ async function openDirectory(
       snapshots,
       rows,
       lock,
+      retries,
     });
   } catch (error) {
     await lock.release().catch((failure: unknown) => {

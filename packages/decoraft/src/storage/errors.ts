@@ -10,9 +10,11 @@
  *   process; it recovers by opening the directory again.
  * - `DiskFull`: no space for a snapshot or for the first segment of a log. The log is unchanged and keeps
  *   working. Free disk space and retry.
+ * - `Overloaded`: no file descriptor is free. Nothing is damaged; retry later.
  * - `Corrupted`: durable data is damaged. Nothing was changed; an operator must decide.
  */
 import { DecoraftError, type ErrorCode, getDetail, getErrorMessage, hasCode } from '../base/index.js';
+import { isShortage } from '../descriptors/index.js';
 
 /**
  * Converts an error of the file system, with `context` before its message. Returns a DecoraftError unchanged.
@@ -20,6 +22,10 @@ import { DecoraftError, type ErrorCode, getDetail, getErrorMessage, hasCode } fr
 export function toStorageError(thrown: unknown, context: string): DecoraftError {
   if (thrown instanceof DecoraftError) return thrown;
   const message = `${context}: ${getErrorMessage(thrown)}`;
+  if (isShortage(thrown)) {
+    const advice = 'retry later, or raise the limit of open files';
+    return new DecoraftError('Overloaded', `${message}; ${advice}`, { cause: thrown });
+  }
   return new DecoraftError(toErrorCode(systemCode(thrown)), message, { cause: thrown });
 }
 

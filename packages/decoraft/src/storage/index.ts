@@ -14,6 +14,7 @@
  * - `rows/`: RocksDB, and the files that snapshots link. Start with `row-directory.ts`.
  * - `file-store.ts`: the files of `sendFile`.
  * - `disk.ts`: the port to the file system, implemented by `node-disk.ts` and, for tests, `simulated.ts`.
+ * - `retrying-disk.ts`: waiting for file descriptors. `probe.ts`: the check of the file system at the start.
  *
  * Not supported: encryption of a data directory. `archive/` encrypts backups.
  */

@@ -4,15 +4,18 @@ import {
   constants,
   fdatasync,
   fstat,
+  fsync,
   open,
   openSync,
   read,
+  readdirSync,
   readSync,
   write,
 } from 'node:fs';
 import { chmod, mkdir, open as openHandle, readdir, rename, rm, stat, unlink } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { DecoraftError, systemRandom } from '../base/index.js';
+import { fillReserve, isShortage, withReserve, withUpperReserve } from '../descriptors/index.js';
 import { lockDirectory } from './directory-lock.js';
 import type { Disk, DiskFile, ReadOnlyFile } from './disk.js';
 import { measureUsage } from './disk-usage.js';
@@ -20,19 +23,24 @@ import { systemCode, toStorageError } from './errors.js';
 
 const OWNER_ONLY = 0o700;
 
+/** For each failed call of `createDirectory`, the first directory that it created. A retry must flush it. */
+const unflushed = new Map<string, string>();
+
 export const nodeDisk: Disk = {
   async createDirectory(path) {
-    const created = await mkdir(path, { recursive: true, mode: OWNER_ONLY });
+    const created = (await mkdir(path, { recursive: true, mode: OWNER_ONLY })) ?? unflushed.get(path);
     if (created === undefined) {
       // Best effort: a mounted volume may have another owner. The files themselves are private in any case.
-      if ((await readdir(path)).length === 0) await chmod(path, OWNER_ONLY).catch(() => undefined);
+      if ((await list(path)).length === 0) await chmod(path, OWNER_ONLY).catch(() => undefined);
       return;
     }
+    unflushed.set(path, created);
     // A directory's name is stored in its parent, so the parent must be flushed.
     const top = dirname(resolve(created));
     for (let at = resolve(path); at !== top; at = dirname(at)) await fsyncDirectory(dirname(at));
+    unflushed.delete(path);
   },
-  list: (directory) => readdir(directory),
+  list,
   open: openFile,
   openForReading,
   rename,
@@ -43,31 +51,53 @@ export const nodeDisk: Disk = {
   lock: lockDirectory,
 };
 
-function openFile(path: string, mode: 'create' | 'existing'): Promise<DiskFile> {
+async function openFile(path: string, mode: 'create' | 'existing'): Promise<DiskFile> {
   const flags = constants.O_RDWR | (mode === 'create' ? constants.O_CREAT | constants.O_TRUNC : 0);
-  return new Promise((onOpen, onError) => {
-    open(path, flags, 0o600, (error, descriptor) =>
-      error ? onError(error) : onOpen(new NodeFile(descriptor)),
-    );
+  return new NodeFile(await openDescriptor(path, flags));
+}
+
+function openDescriptor(path: string, flags: number): Promise<number> {
+  const opening = new Promise<number>((onOpen, onError) => {
+    open(path, flags, 0o600, (error, descriptor) => (error ? onError(error) : onOpen(descriptor)));
   });
+  return fallBackToReserve(opening, () => openSync(path, flags, 0o600));
+}
+
+function list(directory: string): Promise<readonly string[]> {
+  return fallBackToReserve(readdir(directory), () => readdirSync(directory));
+}
+
+/** Repeats an operation with a spare descriptor, if it has found no free one. */
+async function fallBackToReserve<Result>(attempt: Promise<Result>, repeat: () => Result): Promise<Result> {
+  try {
+    return await attempt;
+  } catch (thrown) {
+    if (!isShortage(thrown)) throw thrown;
+    return withUpperReserve(repeat);
+  }
 }
 
 function openForReading(path: string): ReadOnlyFile {
-  const descriptor = openSync(path, constants.O_RDONLY);
+  const descriptor = withReserve(() => openSync(path, constants.O_RDONLY));
   return {
     read: (target, position) => readSync(descriptor, target, 0, target.length, position),
-    close: () => closeSync(descriptor),
+    close() {
+      closeSync(descriptor);
+      fillReserve();
+    },
   };
 }
 
 async function fsyncDirectory(path: string): Promise<void> {
   // Windows makes names durable automatically and cannot open a directory.
   if (process.platform === 'win32') return;
-  const handle = await openHandle(path, 'r');
+  const descriptor = await openDescriptor(path, constants.O_RDONLY);
   try {
-    await handle.sync();
+    await new Promise<void>((onDone, onError) => {
+      fsync(descriptor, (error) => (error ? onError(error) : onDone()));
+    });
   } finally {
-    await handle.close();
+    await closeDescriptor(descriptor);
   }
 }
 
@@ -140,7 +170,11 @@ function writeTo(descriptor: number, bytes: Uint8Array, position: number): Promi
 
 function closeDescriptor(descriptor: number): Promise<void> {
   return new Promise((onClosed, onError) => {
-    close(descriptor, (error) => (error ? onError(error) : onClosed()));
+    close(descriptor, (error) => {
+      fillReserve();
+      if (error) onError(error);
+      else onClosed();
+    });
   });
 }
 

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { type Random, systemRandom } from '../base/index.js';
+import { noopLogger, type Random, systemClock, systemRandom } from '../base/index.js';
 import { LOCK_FILE } from './directory-lock.js';
 import type { Disk } from './disk.js';
 import { durableStorage, type DurableStorageOptions } from './durable-storage.js';
@@ -7,6 +7,7 @@ import { systemCode, toStorageError } from './errors.js';
 import { memoryStorage } from './memory-storage.js';
 import { METADATA_FILE } from './metadata.js';
 import { nodeDisk } from './node-disk.js';
+import { createRetryingDisk } from './retrying-disk.js';
 import { ROWS_DIRECTORY } from './rows/row-folders.js';
 import type { Storage } from './storage.js';
 
@@ -33,7 +34,8 @@ export function getPlacedDirectory(dataDir: string): string {
 
 /** Keeps each group in a subdirectory of `directory`. */
 export function durableReplicaStore(directory: string, options: DurableStorageOptions = {}): ReplicaStore {
-  const { disk = nodeDisk, isNested = false } = options;
+  const { clock = systemClock, isNested = false, logger = noopLogger } = options;
+  const disk = createRetryingDisk(options.disk ?? nodeDisk, { clock, logger });
   const guard = <Result>(work: Promise<Result>): Promise<Result> =>
     work.catch((error: unknown) => {
       throw toStorageError(error, `could not change ${directory}`);

@@ -7,8 +7,8 @@ export interface OpenOptions {
   /** The node's cluster, if known. Stored when first given. */
   readonly clusterId?: string;
   /**
-   * Called when the disk has no space for log entries or rows, and again when it has. Writes stay pending in
-   * between and are not lost. A leader should transfer leadership meanwhile.
+   * Called when log entries or rows lack disk space or a file descriptor, and again when that ends. Writes
+   * stay pending in between and are not lost. A leader should transfer leadership meanwhile.
    */
   readonly onDiskFull?: (isFull: boolean) => void;
   /** Called when rows cannot be read or written, also during a command. A running node must stop. */
@@ -25,10 +25,10 @@ export interface Storage {
    *
    * Rejects with a DecoraftError:
    * - `Unavailable`: the log is already open.
-   * - `InvalidArgument`: it belongs to another node.
+   * - `InvalidArgument`: it belongs to another node, or the process may open fewer than 512 files.
    * - `ClusterMismatch`: it belongs to another cluster.
    * - `Corrupted`: durable data is damaged.
-   * - `Unimplemented`: it has another format version.
+   * - `Unimplemented`: it has another format version, or its file system lacks an operation.
    * - `PermissionDenied`, `DiskFailed`: the operating system reported an error.
    */
   open(options: OpenOptions): Promise<NodeLog>;

@@ -13,6 +13,7 @@ const RECOVERABLE: ReadonlySet<string> = new Set([
   'InvalidArgument',
   'Internal',
   'DiskFull',
+  'Overloaded',
   'Cancelled',
   'ResourceExhausted',
 ]);

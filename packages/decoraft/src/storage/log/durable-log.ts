@@ -6,6 +6,7 @@ import {
   type Deferred,
   DurationHistogram,
   getErrorMessage,
+  hasCode,
   type Logger,
   type RowCheckpoint,
 } from '../../base/index.js';
@@ -48,6 +49,8 @@ export interface DurableLogParts {
   readonly snapshots: SnapshotFiles;
   readonly rows: RowDirectory;
   readonly lock: DirectoryLock;
+  /** Ends the operations that wait for a file descriptor. */
+  readonly retries: AbortController;
   readonly logger: Logger;
   readonly clock: Clock;
   readonly disk: Disk;
@@ -292,7 +295,7 @@ export class DurableLog implements LogStoreWithStatistics {
       await snapshots.save(metadata, chunks, rows);
     } catch (error) {
       if (error instanceof SnapshotSourceFailed) throw error.cause;
-      throw isDiskFull(error) ? error : this.#fail(error);
+      throw isDiskFull(error) || hasCode(error, 'Cancelled') ? error : this.#fail(error);
     }
     if (view.isNewer(metadata)) view.showSnapshot(metadata);
   }
@@ -405,6 +408,7 @@ export class DurableLog implements LogStoreWithStatistics {
   }
 
   async #close(): Promise<void> {
+    this.#parts.retries.abort();
     if (this.#writingOwner) await this.#writingOwner.catch(() => undefined);
     const { lock, rows, segments, snapshots } = this.#parts;
     segments.stopWaiting();

@@ -1,5 +1,6 @@
 import type { RocksDatabase, RocksDatabaseOptions } from '@harperfast/rocksdb-js';
-import { DecoraftError, getErrorMessage } from '../../base/index.js';
+import { DecoraftError, getErrorMessage, sleep, systemClock } from '../../base/index.js';
+import { canOpen, getDescriptorLimit } from '../../descriptors/index.js';
 
 /** Not a literal in the import, so that bundlers leave the native module alone. */
 const PACKAGE = '@harperfast/rocksdb-js';
@@ -7,6 +8,12 @@ const VERSION = '2.15.0';
 
 /** For all groups of the process together. */
 const WRITE_BUFFER_BYTES = 64 * 2 ** 20;
+
+/** Enough to load the engine, to open a database, or to flush one. */
+export const ENGINE_DESCRIPTORS = 16;
+const LOAD_RETRY_MS = 100;
+/** By default, a database keeps an eighth of the limit open, but at least this many table files. */
+const DEFAULT_OPEN_FILES = 1_024;
 
 const OPTIONS = {
   // The log of Raft takes its place.
@@ -38,13 +45,17 @@ export function loadEngine(): Promise<OpenEngine> {
 }
 
 async function load(): Promise<OpenEngine> {
+  // Node.js never repeats an import that has failed.
+  while (!canOpen(ENGINE_DESCRIPTORS)) await sleep(systemClock, LOAD_RETRY_MS);
+  const share = Math.floor(getDescriptorLimit() / 8);
+  const limits = share < DEFAULT_OPEN_FILES ? { maxOpenFiles: share } : {};
   try {
     const { RocksDatabase: engine } = (await import(
       /* webpackIgnore: true */ /* @vite-ignore */ PACKAGE
     )) as { RocksDatabase: typeof RocksDatabase };
     // Parallel validation would allocate 2.5 MiB of locks for each group.
     engine.config({ occValidation: 'serial', writeBufferManagerSize: WRITE_BUFFER_BYTES });
-    return (path, options) => engine.open(path, { ...OPTIONS, ...options });
+    return (path, options) => engine.open(path, { ...OPTIONS, ...limits, ...options });
   } catch (cause) {
     // npm skips both on Node.js 20 unless they are named. Saved, the binary would break other platforms.
     const command = `npm install --no-save ${PACKAGE}@${VERSION} ${PACKAGE}-${getPlatform()}@${VERSION}`;

@@ -1,5 +1,5 @@
 import { mkdirSync, rmSync } from 'node:fs';
-import { copyFile, link, readdir, stat } from 'node:fs/promises';
+import { copyFile, link, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RocksDatabase } from '@harperfast/rocksdb-js';
 import {
@@ -17,8 +17,10 @@ import {
   sleep,
   systemClock,
 } from '../../base/index.js';
+import { canOpen, fillReserve, isShortage, releaseSpare } from '../../descriptors/index.js';
 import { corrupted, ifExists, isCorrupted, toStorageError } from '../errors.js';
-import type { OpenEngine } from './engine.js';
+import { copyRows } from './copy-rows.js';
+import { ENGINE_DESCRIPTORS, type OpenEngine } from './engine.js';
 import { Gaps } from './gaps.js';
 import type { RowDirectory } from './row-directory.js';
 import { isTableFile, measureRowFile, verifyRowFiles } from './row-files.js';
@@ -63,12 +65,19 @@ export class RocksRows implements RowDatabase {
   #checkpointing: Promise<unknown> | undefined;
   /** The largest size of the rows since the last forced compaction. */
   #peakBytes = 0;
-  /** Above 0 while the disk is full. */
+  /** Above 0 while the disk is full, or descriptors are missing. */
   #retryAtMs = 0;
+  #replacing: Promise<void> | undefined;
+  readonly #closing = new AbortController();
 
   constructor(directory: RowDirectory, open: OpenEngine) {
     this.#directory = directory;
     this.#open = open;
+  }
+
+  /** False for a snapshot that is only read. Its reader, such as a backup, can fail and try again. */
+  get #isLive(): boolean {
+    return !this.#database?.readOnly;
   }
 
   /** Opens the files of a snapshot: in place if they are only read, or else through links in a new folder. */
@@ -91,23 +100,37 @@ export class RocksRows implements RowDatabase {
       // Not into a slab of `ByteWriter`: each buffered write would keep the reads around it in memory.
       return value && toBytes(Buffer.from(value.subarray(0, value.end)));
     } catch (thrown) {
-      throw this.#explain(thrown);
+      if (this.#isLive && releaseSpare(thrown)) return this.get(key);
+      throw this.#explainRead(thrown);
     }
   }
 
   *scan(range: RowRange): Iterable<Row> {
+    let lastKey: RowKey | undefined;
     try {
-      if (this.#database)
-        for (const part of this.#gaps.divide(range)) yield* this.#scan(this.#database, part);
+      if (!this.#database) return;
+      for (const part of this.#gaps.divide(range)) {
+        for (const row of this.#scan(this.#database, part)) {
+          lastKey = row[0];
+          yield row;
+        }
+      }
     } catch (thrown) {
-      throw this.#explain(thrown);
+      if (!this.#isLive || !releaseSpare(thrown)) throw this.#explainRead(thrown);
+      yield* this.scan(getRangeAfter(range, lastKey));
     }
   }
 
   write(changes: readonly RowChange[]): boolean {
-    if (performance.now() < this.#retryAtMs) return false;
+    if (this.#replacing || performance.now() < this.#retryAtMs) return false;
+    fillReserve();
     try {
       const database = (this.#database ??= this.#open(this.#createFolder()));
+      if (isShortage(database.getLastError())) {
+        if (canOpen(ENGINE_DESCRIPTORS))
+          this.#replacing = this.#replace(database).finally(() => (this.#replacing = undefined));
+        return !this.#setFull(true);
+      }
       if (this.#retryAtMs > 0 && !tryResume(database)) return !this.#setFull(true);
       // A write would block the event loop until the compaction has caught up.
       if (database.isWriteStalled()) return false;
@@ -118,7 +141,7 @@ export class RocksRows implements RowDatabase {
       }
     } catch (thrown) {
       const error = this.#explain(thrown);
-      if (error.code !== 'DiskFull') throw error;
+      if (error.code !== 'DiskFull' && error.code !== 'Overloaded') throw error;
       return !this.#setFull(true);
     }
     return !this.#setFull(false);
@@ -134,7 +157,7 @@ export class RocksRows implements RowDatabase {
     const creating = this.#directory.createCheckpoint(async (path) => {
       try {
         await earlier;
-        await checkpoints.run(() => database.createCheckpoint(path));
+        await checkpoints.run(() => createCheckpoint(database, path));
         const files = await this.#measure(path);
         this.#compactIfShrunk(database, bytes);
         return files;
@@ -152,6 +175,8 @@ export class RocksRows implements RowDatabase {
 
   async #close(): Promise<void> {
     this.#setFull(false);
+    this.#closing.abort();
+    if (this.#replacing) await this.#replacing;
     // The engine would wait for it synchronously.
     await this.#checkpointing;
     clearInterval(this.#scrubbing);
@@ -162,6 +187,40 @@ export class RocksRows implements RowDatabase {
     } finally {
       this.#directory.folders.release(this);
     }
+  }
+
+  /**
+   * Continues with a copy of the database. After a flush or compaction has failed to open a file, RocksDB
+   * refuses writes for good, and reopening it would lose the rows in its memory. Reads work meanwhile.
+   */
+  async #replace(stopped: RocksDatabase): Promise<void> {
+    const { folders, logger } = this.#directory;
+    const folder = folders.add(stopped, 'live');
+    const path = folders.getPath(folder);
+    logger.log('warn', 'RocksDB could not open a file and has stopped writing; copying its rows', { path });
+    let unused: RocksDatabase | undefined;
+    try {
+      await this.#checkpointing;
+      mkdirSync(path, { mode: 0o700 });
+      const copy = this.#open(path);
+      unused = copy;
+      await copyRows(stopped, copy, this.#closing.signal);
+      unused = stopped;
+      this.#database = copy;
+      this.#path = path;
+      // The copy uses the same names for other files.
+      this.#tables.clear();
+      folders.hold(this, folder);
+    } catch (thrown) {
+      // Unless this reports damage, the next write tries again.
+      if (!this.#closing.signal.aborted) this.#explain(thrown);
+    }
+    try {
+      unused?.destroy();
+    } catch {
+      // Its folder is deleted in any case.
+    }
+    folders.release(stopped);
   }
 
   *#scan(database: RocksDatabase, range: RowRange): Iterable<Row> {
@@ -204,7 +263,7 @@ export class RocksRows implements RowDatabase {
   /** Reads only the files that the last checkpoint did not have. */
   async #measure(path: string): Promise<readonly RowFile[]> {
     const files: RowFile[] = [];
-    for (const name of (await readdir(path)).toSorted())
+    for (const name of (await this.#directory.disk.list(path)).toSorted())
       files.push(this.#tables.get(name) ?? (await measureRowFile(this.#directory.disk, path, name)));
     if (!this.#scrubbing)
       await this.#warnOfCopies(
@@ -233,11 +292,12 @@ export class RocksRows implements RowDatabase {
     if (!file) return;
     this.#tables.delete(file.name);
     this.#tables.set(file.name, file);
+    const path = this.#path;
     try {
-      await verifyRowFiles(this.#directory.disk, this.#path, [file], true);
+      await verifyRowFiles(this.#directory.disk, path, [file], true);
     } catch (thrown) {
       // A compaction may have replaced the file.
-      const exists = await stat(join(this.#path, file.name)).catch(() => undefined);
+      const exists = await stat(join(path, file.name)).catch(() => undefined);
       if (exists && isCorrupted(thrown)) this.#directory.reportDamage(thrown);
     }
   }
@@ -268,7 +328,14 @@ export class RocksRows implements RowDatabase {
     }
   }
 
-  /** Converts an error of the engine, and reports it unless the disk is only full. */
+  /** A read cannot wait for a descriptor, because it may be part of a command. The group must stop then. */
+  #explainRead(cause: unknown): DecoraftError {
+    const error = this.#explain(cause);
+    if (this.#isLive && error.code === 'Overloaded') this.#directory.reportDamage(error);
+    return error;
+  }
+
+  /** Converts an error of the engine, and reports it unless space or descriptors are only missing. */
   #explain(cause: unknown): DecoraftError {
     const reason = getErrorMessage(cause);
     if (NO_SPACE.test(reason))
@@ -279,9 +346,24 @@ export class RocksRows implements RowDatabase {
     const error = DAMAGE.test(reason)
       ? corrupted(file, Number(/offset (\d+)/.exec(reason)?.[1] ?? 0), reason, cause)
       : toStorageError(cause, `could not use the rows in ${this.#path}`);
-    this.#directory.reportDamage(error);
+    if (error.code !== 'Overloaded' && error.code !== 'Cancelled') this.#directory.reportDamage(error);
     return error;
   }
+}
+
+/** Refuses early if descriptors are missing: after a failed flush, all rows would have to be copied. */
+async function createCheckpoint(database: RocksDatabase, path: string): Promise<void> {
+  if (!canOpen(ENGINE_DESCRIPTORS)) {
+    const message = `${path} needs ${ENGINE_DESCRIPTORS} free descriptors; raise the limit of open files`;
+    throw new DecoraftError('Overloaded', message);
+  }
+  await database.createCheckpoint(path);
+}
+
+/** Returns the part of a range that a scan has not reached. */
+function getRangeAfter(range: RowRange, lastKey: RowKey | undefined): RowRange {
+  if (lastKey === undefined) return range;
+  return range.isReversed ? { ...range, to: lastKey } : { ...range, from: `${lastKey}\0` };
 }
 
 /** A Buffer behaves differently, and no replica may notice where a row was. */

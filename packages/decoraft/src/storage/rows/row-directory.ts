@@ -10,10 +10,12 @@ import {
   type RowFile,
   systemClock,
 } from '../../base/index.js';
+import { withReserve } from '../../descriptors/index.js';
 import { crc32 } from '../checksum.js';
 import { type Disk, DiskSpaceMonitor } from '../disk.js';
 import { corrupted, ifExists, toStorageError } from '../errors.js';
 import { nodeDisk } from '../node-disk.js';
+import { probeHardLinks } from '../probe.js';
 import type { OpenOptions } from '../storage.js';
 import { loadEngine } from './engine.js';
 import { RocksRows } from './rocks-database.js';
@@ -27,7 +29,10 @@ const DAMAGE_NOTE = 'damaged';
 /** The files that a snapshot lists. */
 type ListedFiles = Pick<RowCheckpoint, 'files' | 'folder'>;
 
-type RowDirectoryOptions = RowFoldersOptions & Pick<OpenOptions, 'onDamage' | 'onDiskFull'>;
+interface RowDirectoryOptions extends RowFoldersOptions, Pick<OpenOptions, 'onDamage' | 'onDiskFull'> {
+  /** Whether `disk` wraps {@link nodeDisk} for a log, so that RocksDB can use the same paths. */
+  readonly isNative?: boolean;
+}
 
 /** The rows of one log: creates and opens their databases, and receives the failures of these. */
 export class RowDirectory {
@@ -36,12 +41,14 @@ export class RowDirectory {
   readonly folders: RowFolders;
   readonly #options: RowDirectoryOptions;
   readonly #space: DiskSpaceMonitor;
+  readonly #usesEngine: boolean;
   #closing: Promise<unknown> = Promise.resolve();
   #damageNote: string | undefined;
 
   constructor(options: RowDirectoryOptions) {
     this.#options = options;
     this.disk = options.disk;
+    this.#usesEngine = options.isNative ?? options.disk === nodeDisk;
     this.logger = options.logger;
     this.folders = new RowFolders(options);
     this.#space = new DiskSpaceMonitor({
@@ -60,7 +67,8 @@ export class RowDirectory {
 
   /** See `NodeLog.loadRowEngine`. */
   async loadEngine(): Promise<CreateRowDatabase> {
-    if (this.disk !== nodeDisk) return () => new SingleFileDatabase(this);
+    if (!this.#usesEngine) return () => new SingleFileDatabase(this);
+    if (this.#options.isNative) await probeHardLinks(this.disk, this.#options.directory);
     const open = await loadEngine();
     return () => new RocksRows(this, open);
   }
@@ -72,7 +80,9 @@ export class RowDirectory {
     if (!first) return undefined;
     if (first.name === SINGLE_FILE) return new SingleFileDatabase(this).load(path, first);
     const open = await loadEngine();
-    return this.#space.waitFor(() => new RocksRows(this, open).load(path, files, mode === 'read'));
+    const load = () => new RocksRows(this, open).load(path, files, mode === 'read');
+    // Commands are refused during a wait, which a backup must not cause.
+    return mode === 'read' ? load() : this.#space.waitFor(load);
   }
 
   /** Reads the table files only after damage, so that a start is fast. @throws DecoraftError `Corrupted` */
@@ -101,7 +111,9 @@ export class RowDirectory {
   reportSpace(isFull: boolean): void {
     this.logger.log(
       'warn',
-      isFull ? 'the disk is full; rows wait until it has space' : 'the disk has space for rows again',
+      isFull
+        ? 'the disk is full, or no file descriptor is free; rows wait until that ends'
+        : 'rows can be written again',
     );
     this.#options.onDiskFull?.(isFull);
   }
@@ -112,8 +124,12 @@ export class RowDirectory {
     this.#damageNote ??= '';
     try {
       if (isTableFile(file) && existsSync(file))
-        this.#damageNote = toNote({ name: basename(file), checksum: crc32(readFileSync(file)) });
-      if (this.disk === nodeDisk) writeFileSync(this.folders.getPath(DAMAGE_NOTE), this.#damageNote);
+        this.#damageNote = toNote({
+          name: basename(file),
+          checksum: crc32(withReserve(() => readFileSync(file))),
+        });
+      const note = this.#damageNote;
+      if (this.#usesEngine) withReserve(() => writeFileSync(this.folders.getPath(DAMAGE_NOTE), note));
     } catch {
       // The engine finds the damage again.
     }
