@@ -11,6 +11,7 @@ export const FOCUS = {
     'kill=2 power-cut=8 isolation=4 pause=2 slow-disk=8 flush-error=2 bit-flip=2 snapshot=2 nodes=3,3,5,1',
   elections: 'power-cut=2 split=4 isolation=6 one-way=2 flapping=2 pause=4 clock-jump=2 transfer=3',
   // Nodes lose their power while they write a vote.
+  descriptors: 'no-descriptors=6 snapshot=2 nodes=3 snapshotEntries=20',
   votes: 'slow-disk=8 transfer=8 power-cut=2 nodes=5 clients=1 thinkMs=1000 faultEveryMs=100 durationMs=3000',
   storms: `kill=2 isolation=3 drop-storm=6 duplicate-storm=4 reorder-storm=6 transfer=8 snapshot=4
     nodes=3,4,5,5 snapshotEntries=20,60`,

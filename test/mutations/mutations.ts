@@ -3,6 +3,7 @@ import { CLIENTS } from './list/clients.js';
 import { COLLECTIONS } from './list/collections.js';
 import { CONNECTIONS } from './list/connections.js';
 import { CONTAINMENT } from './list/containment.js';
+import { DESCRIPTORS } from './list/descriptors.js';
 import { DETERMINISM } from './list/determinism.js';
 import { ELECTIONS } from './list/elections.js';
 import { INDEXES } from './list/indexes.js';
@@ -38,6 +39,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...READS,
   ...CLIENTS,
   ...STORAGE,
+  ...DESCRIPTORS,
   ...DETERMINISM,
   ...CONTAINMENT,
   ...CONNECTIONS,

@@ -57,6 +57,14 @@ test.each(seeds(1))('a call with faults on some nodes has one outcome: seed %i',
   expectNoViolation(seed, 'containment heavyShare=0.8 outageShare=0.5 durationMs=3000', 'transfer snapshot'),
 );
 
+test.each(seeds(1))('no node ends for a lack of file descriptors: seed %i', (seed) =>
+  expectNoViolation(
+    seed,
+    'single-machine durationMs=3000 snapshotEntries=20',
+    'no-descriptors=4 kill snapshot',
+  ),
+);
+
 test.each(seeds(1))('workflows and sagas keep their books: seed %i', (seed) =>
   expectNoViolation(seed, 'workflows sagas durationMs=2000', 'transfer snapshot'),
 );

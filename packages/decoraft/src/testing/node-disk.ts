@@ -14,6 +14,15 @@ const COST_MS: Partial<Record<DiskOperation, readonly [number, number]>> = {
   fsyncDirectory: [0.2, 2],
 };
 
+/** These need a new descriptor. `openForReading` does too, but a real node keeps spare ones for it. */
+const OPENING: ReadonlySet<DiskOperation> = new Set([
+  'createDirectory',
+  'fsyncDirectory',
+  'list',
+  'lock',
+  'open',
+]);
+
 /** Log files. Incomplete records at their end are cut off at startup. */
 const LOG_FILE = /\.segment$/;
 
@@ -34,6 +43,8 @@ export class NodeDisk {
   slowness = 1;
   /** Whether a fault has ever changed stored data. */
   wasDamaged = false;
+  /** Whether the process cannot open files. Those that are open keep working. */
+  lacksDescriptors = false;
   readonly #disk: SimulatedDisk;
   readonly #random: Random;
   #failsNextFlush = false;
@@ -44,6 +55,7 @@ export class NodeDisk {
     this.#random = random;
     this.#disk = new SimulatedDisk(integerBetween(random, 0, 0x7fff_ffff));
     this.#disk.fault = (operation, path) => {
+      if (this.lacksDescriptors && OPENING.has(operation)) return systemError('EMFILE', path);
       if (operation !== 'fdatasync' || !this.#failsNextFlush) return undefined;
       this.#failsNextFlush = false;
       return systemError('EIO', path);

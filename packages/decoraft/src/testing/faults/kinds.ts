@@ -22,6 +22,14 @@ export const diskFull: Fault = (context) => {
   return () => void (node.disk.isFull = false);
 };
 
+/** Lets the application use up all file descriptors. The node may wait, but must not end. */
+export const noDescriptors: Fault = (context) => {
+  const node = pickNode(context);
+  if (!node) return undefined;
+  node.disk.lacksDescriptors = true;
+  return () => void (node.disk.lacksDescriptors = false);
+};
+
 /**
  * Makes the next flush fail. The node must stop: its data may be lost, and the operating system does not
  * report it twice.

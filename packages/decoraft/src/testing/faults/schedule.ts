@@ -19,6 +19,7 @@ import {
   flushError,
   isolation,
   join,
+  noDescriptors,
   oneWay,
   pause,
   processDeath,
@@ -68,6 +69,7 @@ const FAULTS: Readonly<Record<FaultKind, FaultDefinition>> = {
   replace: { begin: replace, weight: 2, durationMs: [500, 4_000] },
   transfer: { begin: transfer, weight: 3, durationMs: [0, 1] },
   snapshot: { begin: snapshot, weight: 3, durationMs: [0, 1] },
+  'no-descriptors': { begin: noDescriptors, weight: 1, durationMs: [200, 4_000] },
 };
 
 /** In a fixed order, because schedules are drawn from it. */

@@ -19,6 +19,7 @@ export type FaultKind =
   | 'clock-drift'
   | 'slow-disk'
   | 'disk-full'
+  | 'no-descriptors'
   | 'flush-error'
   | 'bit-flip'
   | 'join'
