@@ -236,6 +236,18 @@ it('a disk that fills up fires its alert', async (context) => {
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftDiskSpaceLow']);
 });
 
+it.runIf(process.platform === 'linux')('scarce file descriptors fire their alert', async (context) => {
+  const { cluster, monitor } = await startMonitored();
+  const text = await cluster.during(monitor('a').collectMetrics());
+  const open = new Map(parseMetrics(text)).get('process_open_fds')!;
+  // Other tests share this process, so its real limit must stay.
+  const lines = text.replace(/^process_max_fds .*/m, `process_max_fds ${open + 1}`).split('\n');
+  const scarce = `${lines.filter((line) => /_fds|_descriptor_/.test(line)).join('\n')}\n`;
+  const recording = new Recording();
+  for (let round = 0; round < SCRAPES; round++) recording.add([['a', scarce]]);
+  recording.expectAlerts(context, ['DecoraftDescriptorsLow']);
+});
+
 it('a state that grows fires a warning, then the alert of a full node', async (context) => {
   const world = await startMonitored(
     { maxSnapshotBytes: 1_250_000 },

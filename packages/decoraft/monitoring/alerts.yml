@@ -124,6 +124,15 @@ groups:
           summary: 'The disk of {{ $labels.instance }} is almost full.'
           description: 'Enlarge the volume. Never delete files in a data directory. A node with a full disk loses nothing, and continues when there is space.'
 
+      - alert: DecoraftDescriptorsLow
+        expr: (process_open_fds / process_max_fds > 0.75 and decoraft_descriptor_shortages_total) or increase(decoraft_descriptor_shortages_total[10m]) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} is running out of file descriptors.'
+          description: 'Raise the limit of open files, or find the leak in your code. Near the limit, the node refuses new users and postpones snapshots.'
+
       - alert: DecoraftNearlyFull
         expr: max without (group) (decoraft_space_used_bytes / decoraft_space_quota_bytes) > 0.75
         for: 5m
