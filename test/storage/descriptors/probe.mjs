@@ -5,7 +5,11 @@ import { syncBuiltinESMExports } from 'node:module';
 
 async function open() {
   const log = await durableStorage(process.argv[2], { segmentBytes: 4_096 }).open({ nodeId: 'a' });
-  await log.loadRowEngine().finally(() => log.close());
+  try {
+    await log.loadRowEngine();
+  } finally {
+    await log.close();
+  }
   return 'opens';
 }
 

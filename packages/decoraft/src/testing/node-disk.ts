@@ -43,7 +43,7 @@ export class NodeDisk {
   slowness = 1;
   /** Whether a fault has ever changed stored data. */
   wasDamaged = false;
-  /** Whether the process cannot open files. Those that are open keep working. */
+  /** Whether the process cannot open files. Open files keep working. */
   lacksDescriptors = false;
   readonly #disk: SimulatedDisk;
   readonly #random: Random;

@@ -146,7 +146,7 @@ export class Visitor {
   }
 }
 
-/** Without authentication, a client cannot be told from a node. */
+/** Without authentication, clients and nodes look the same. */
 function isClient(caller: AuthenticatedCaller | undefined): boolean {
   return caller !== undefined && caller.node === undefined;
 }
