@@ -6,6 +6,8 @@ import { createEnvelope, otherVoters, type RaftState } from './state.js';
 import { applyCommitHint, commitHint, isInLease } from './terms.js';
 
 const MAX_UNAPPLIED_ENTRIES = 64;
+/** The election timeouts by which a campaign is deferred. The others can repeat a split vote in that time. */
+const DEFERRED_TIMEOUTS = 4;
 
 /**
  * Whether this server has many committed entries left to apply, as after a restart. As the leader it could
@@ -25,6 +27,11 @@ export function tickElection(state: RaftState): void {
   // A learner never campaigns, so nothing else ends its trust in a failed leader. Any lease has ended by now.
   if (state.electionElapsed >= state.electionTimeout && !state.tracker.isVoter(state.id))
     state.leader = NO_NODE;
+  if (state.defersCampaigns && state.role === 'follower' && state.electionElapsed >= state.electionTimeout) {
+    state.leader = NO_NODE;
+    if (state.electionElapsed < state.electionTimeout + DEFERRED_TIMEOUTS * state.settings.electionTicks)
+      return;
+  }
   // Timeouts differ by less than `electionTicks`, so this delay outlasts those of the others.
   const delay = isCatchingUp(state) ? state.settings.electionTicks : 0;
   // A server that may not campaign keeps counting: a reset would make it protect a failed leader forever.

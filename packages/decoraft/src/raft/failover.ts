@@ -61,6 +61,7 @@ export function observePreVoteRequest(state: RaftState, request: PreVoteRequest)
 }
 
 function maybeTakeTurn(state: RaftState): void {
+  if (state.defersCampaigns) return;
   const { failover, id } = state;
   const { order, ticks } = failover!;
   const turn = ticks / TURN_TICKS;

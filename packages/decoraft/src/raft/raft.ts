@@ -71,7 +71,7 @@ import { observeTerm } from './terms.js';
  * - Candidates and heartbeats of an earlier term always receive a response, even without pre-vote and
  *   check-quorum (figure 2). Rejected votes carry the commit index (`terms.ts`).
  * - Append requests are created when a ready is taken, so that several inputs share one.
- * - `paused`, `reportStopped` and priorities do not exist in etcd.
+ * - `paused`, `deferCampaigns`, `reportStopped` and priorities do not exist in etcd.
  */
 export class Raft {
   readonly #state: RaftState;
@@ -152,6 +152,14 @@ export class Raft {
   campaign(): void {
     wake(this.#state);
     campaignOnRequest(this.#state);
+  }
+
+  /**
+   * While set, this server only campaigns after the others have had several election timeouts to do so. It must
+   * campaign at last, because it may have the only log that can win. It votes as usual.
+   */
+  deferCampaigns(isDeferred: boolean): void {
+    this.#state.defersCampaigns = isDeferred;
   }
 
   /**

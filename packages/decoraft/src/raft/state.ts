@@ -130,6 +130,8 @@ export interface RaftState {
    * applied.
    */
   mustCampaign: boolean;
+  /** Whether the driver prefers any other leader: see `Raft.deferCampaigns`. */
+  defersCampaigns: boolean;
   /** On a leader: it sent a `timeout-now` in this term, so its leases are void for the rest of the term. */
   leaseRevoked: boolean;
   /**
@@ -212,6 +214,7 @@ export function createState(options: RaftOptions, settings: RaftSettings, logger
     unappliedChanges: [],
     leadTransferee: NO_NODE,
     mustCampaign: false,
+    defersCampaigns: false,
     leaseRevoked: false,
     preferredLeader: NO_PREFERENCE,
     leaderTicks: 0,
