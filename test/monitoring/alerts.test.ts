@@ -212,11 +212,13 @@ it('a follower whose disk stalls falls behind', async (context) => {
   };
   world.disk(follower).stall();
   await append(7);
-  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftApplyBehind']);
+  await cluster.pass(1_000);
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftApplyBehind', 'DecoraftNodeSick']);
   await append(4);
   (await new Recording().scrape(world)).expectAlerts(context, [
     'DecoraftApplyBehind',
     'DecoraftFollowerBehind',
+    'DecoraftNodeSick',
   ]);
 });
 

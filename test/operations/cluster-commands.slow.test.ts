@@ -70,6 +70,10 @@ it('changes the leader and the members of a secured cluster through one address'
   await eventually('upgrades release --json').toBe('0: {"upgradesHeld":false}');
   await expect.poll(() => a?.raft.areUpgradesHeld, PATIENT).toBe(false);
 
+  const isSick = vi.spyOn(c!.raft.groupStatus.node!.health, 'isSick', 'get').mockReturnValue(true);
+  await eventually('status').toMatch(/^1: .*cannot survive a failure.*the disk of c is full or slow/s);
+  isSick.mockRestore();
+
   await eventually('status').toContain('survives the failure of 1 more voter');
   await c?.close();
   await eventually('status').toMatch(/^1: .*\nc .*unreachable.*cannot survive a failure.*Degraded/s);

@@ -108,13 +108,15 @@ it('a follower drops a confirmed query when its caller has gone, although its en
   const pending = () => cluster.node('c').waiting.filter(({ what }) => what.startsWith('queries'));
   const client = await cluster.connect({}, [c]);
   const behind = new BoardClient(client, 'board', { consistency: 'linearizable' });
-  const late = behind.with({ timeoutMs: 1_000 }).size();
+  // After an election timeout, the follower would pass both queries to its leader.
+  const late = behind.with({ timeoutMs: 150 }).size();
   const stopping = new AbortController();
   const aborted = behind.with({ timeoutMs: 60_000, signal: stopping.signal }).size();
   const ends = [late, aborted].map((call) => expect(call).rejects.toThrow());
   await cluster.until('both queries wait', () => pending()[0]?.details.startsWith('2 pending'));
   await cluster.until('one query has timed out', () => pending()[0]?.details.startsWith('1 pending'));
   stopping.abort(new Error('stopped'));
-  await cluster.until('no query waits', () => pending().length === 0);
+  await cluster.pass(100);
+  expect(pending()).toEqual([]);
   await cluster.during(Promise.all(ends));
 });

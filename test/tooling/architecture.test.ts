@@ -130,7 +130,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'features/access features/keys features/entities features/operator features/pauses features/removal features/rollback',
     'features/checks features/named features/repair features/space features/split features/workflows',
   ],
-  host: ['common', 'peers', 'snapshots', 'members', 'containment', 'node', 'duties', 'services'],
+  host: ['common', 'peers', 'snapshots', 'members', 'containment', 'health', 'node', 'duties', 'services'],
   server: ['backup workflows', 'group', 'placement monitoring admin', 'node'],
   client: ['connection', 'commands', 'reads', 'events'],
   collections: [

@@ -64,6 +64,15 @@ groups:
           summary: 'The disk of {{ $labels.instance }} is slow.'
           description: 'Put the data directory on its own SSD. On a cloud volume, check the limit of operations per second.'
 
+      - alert: DecoraftNodeSick
+        expr: max without (group) (decoraft_sick) == 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is full, hangs, or is much slower than the others.'
+          description: 'The node avoids leadership until its disk works. Check its volume, or replace the node. Restart no other node in the meantime.'
+
       - alert: DecoraftSlowCommand
         expr: histogram_quantile(0.99, rate(decoraft_apply_duration_seconds_bucket[5m])) > 0.1
         for: 10m

@@ -188,14 +188,18 @@ function toStatus({ nodes, view }: ClusterSurvey) {
       term: info?.term ?? null,
       appliedIndex: info?.appliedIndex ?? null,
       behind: info ? Math.max(0, view.commitIndex - info.appliedIndex) : null,
+      sick: info?.isSick ?? false,
       waiting: info?.waiting ?? [],
       error: info ? null : (error?.message ?? 'it was not found at its address'),
     };
   });
   const voters = members.filter(({ role }) => role !== 'learner');
-  const working = voters.filter(({ leader }) => view.role === 'leader' && leader === view.id);
+  const working = voters.filter(({ leader, sick }) => view.role === 'leader' && leader === view.id && !sick);
   return {
-    healthy: view.role === 'leader' && !view.undecided && members.every(({ leader }) => leader === view.id),
+    healthy:
+      view.role === 'leader' &&
+      !view.undecided &&
+      members.every(({ leader, sick }) => leader === view.id && !sick),
     leader: view.leader ?? null,
     /** The number of further voters that may fail. */
     failureTolerance: Math.max(0, working.length - (Math.floor(voters.length / 2) + 1)),
@@ -244,12 +248,17 @@ function describeStatus(status: Status, ailingGroups: number): readonly string[]
   if (leader && failureTolerance === 0)
     lines.push('The group cannot survive a failure: commands stop if one more voter fails.');
   else if (leader) lines.push(`The group survives the failure of ${failureTolerance} more voter(s).`);
+  const sickIds = members.filter(({ sick }) => sick).map(({ id }) => id);
   if (healthy && backup?.problem) lines.push(`All members follow ${leader}, but the backup fails.`);
   else if (healthy && ailingGroups > 0)
     lines.push(`All members follow ${leader}, but ${ailingGroups} group(s) need attention.`);
   else if (healthy) lines.push(`Healthy: all members follow ${leader}.`);
   else if (leader && undecidedIndex !== null)
     lines.push(`Blocked: no command runs until entry ${undecidedIndex} is decided. Run \`decoraft faults\`.`);
+  else if (leader && sickIds.length > 0)
+    lines.push(
+      `Degraded: the disk of ${sickIds.join(' and ')} is full or slow. Repair it, or replace the node.`,
+    );
   else if (leader) lines.push(`Degraded: not all members follow ${leader}. Start them, or read their logs.`);
   else lines.push('No leader: commands fail. Start or reconnect a majority of the voters.');
   return lines;

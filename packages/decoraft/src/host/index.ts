@@ -14,6 +14,7 @@
  * - `members/` founds and changes a group: `bootstrap.ts`, `membership-changer.ts`, `member-locator.ts`.
  *   `disaster-recovery.ts` restores backups and survives the loss of a majority.
  * - `containment/` fails a call that runs out of time, memory or stack, on all replicas alike: `containment.ts`.
+ * - `health/` keeps leadership and readers away from a node whose disk hangs: `node-health.ts`.
  * - `node/` is one Raft server of one group. `raft-node.ts` connects its parts. Ticks and messages enter
  *   through `node-driver.ts`, entries through `proposer.ts`, and reads through `linearizable-reads.ts`.
  *   `apply-loop.ts` applies entries, and `leadership.ts` tracks the leader.
@@ -23,7 +24,7 @@
  *   - commands: `admission-controller.ts`, `command-service.ts`, `command-checks.ts`, `leader-forwarder.ts`;
  *   - queries and events: `query-service.ts`, `live-queries.ts`, `event-service.ts`;
  *   - other nodes: `raft-message-service.ts`, `peer-service.ts`;
- *   - on a node without a replica: `group-relay.ts`.
+ *   - on a node without a replica: `group-relay.ts`; on a node that lags: `read-detour.ts`.
  *
  * Not implemented: repairing a server whose state has diverged. Restart it with an empty disk.
  */

@@ -426,6 +426,8 @@ export interface GroupInfo {
   readonly hasPendingUpgrades: boolean;
   /** A hash of the server's build, for as long as the server would hold back due work for a switch to it. */
   readonly awaitedBuild?: string;
+  /** Set while the server avoids leadership, because its disk is full or slow. */
+  readonly isSick?: boolean;
   /** Operations that the server is waiting for. */
   readonly waiting?: readonly PendingWait[];
   /** Only from a leader with a continuous backup. */

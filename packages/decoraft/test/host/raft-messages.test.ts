@@ -68,7 +68,7 @@ describe('a Raft message on the wire', () => {
   });
 
   it('of another version is rejected with its version', () => {
-    expect(() => decodeMessage(Uint8Array.of(1, 0, 0, 0, 0))).toThrow('version 1, expected 7');
+    expect(() => decodeMessage(Uint8Array.of(1, 0, 0, 0, 0))).toThrow('version 1, expected 8');
   });
 
   it('decodes random bytes to a message or a coded error', () => {

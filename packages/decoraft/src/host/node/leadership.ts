@@ -1,4 +1,4 @@
-import { createDeferred, DecoraftError, type Deferred } from '../../base/index.js';
+import { createDeferred, createRefusal, DecoraftError, type Deferred } from '../../base/index.js';
 import { NO_NODE, nodeId, type NodeId, type Raft, type Ready } from '../../raft/index.js';
 import { createClosedError } from '../common/errors.js';
 import type { NodeState } from '../common/node-view.js';
@@ -9,6 +9,8 @@ interface LeadershipParts {
   readonly raft: Raft;
   readonly turnSoon: () => void;
   readonly isStopped: () => boolean;
+  /** Whether another member has reported that it should not lead. */
+  readonly isSick: (id: NodeId) => boolean;
   /** Ends the work that only a leader can finish. Called before {@link changed}. */
   readonly resigned: () => void;
   /** Called after role, leader or term has changed. */
@@ -65,8 +67,8 @@ export class Leadership {
    * Transfers leadership to `to`, by default to the most up-to-date voter. Resolves when this node no longer
    * leads.
    *
-   * Rejects with `InvalidArgument` if the node cannot lead, and with `Unavailable` if it does not take over
-   * in time.
+   * Rejects with `InvalidArgument` if the node cannot lead, and with `Unavailable` if it is sick or does not
+   * take over in time.
    */
   async transfer(to?: string): Promise<void> {
     if (this.#parts.isStopped()) throw createClosedError();
@@ -91,6 +93,10 @@ export class Leadership {
     const transferee = to === undefined ? this.#findMostUpToDate(id) : nodeId(to);
     if (transferee === undefined) {
       throw new DecoraftError('InvalidArgument', 'cannot transfer leadership: there is no other voter');
+    }
+    if (to !== undefined && this.#parts.isSick(transferee)) {
+      const message = `${transferee} cannot be made leader, because its disk is full or slow`;
+      throw createRefusal('Unavailable', `${message}; choose another voter, or retry when it has recovered`);
     }
     const result = this.#parts.raft.transferLeadership(transferee);
     if (!result.ok) {
@@ -122,13 +128,14 @@ export class Leadership {
     }
   }
 
-  /** Returns the most up-to-date other voter, preferring recently active ones. */
+  /** Returns the most up-to-date other voter, preferring those that are recently active and not sick. */
   #findMostUpToDate(self: NodeId): NodeId | undefined {
     const { configuration, progress } = this.#parts.raft.status();
+    const { isSick } = this.#parts;
     const others = progress.filter(({ id }) => id !== self && configuration.voters.includes(id));
     const active = others.filter(({ recentlyActive }) => recentlyActive);
     const [mostUpToDate] = (active.length > 0 ? active : others).toSorted(
-      (left, right) => right.match - left.match,
+      (left, right) => Number(isSick(left.id)) - Number(isSick(right.id)) || right.match - left.match,
     );
     return mostUpToDate?.id;
   }

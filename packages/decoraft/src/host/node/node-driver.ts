@@ -4,6 +4,7 @@ import { createUnknownOutcomeError } from '../common/errors.js';
 import { getMemberIds } from '../common/members.js';
 import type { NodeView } from '../common/node-view.js';
 import type { Containment } from '../containment/containment.js';
+import type { NodeHealth } from '../health/node-health.js';
 import type { DivergenceChecker } from '../snapshots/divergence.js';
 import type { SnapshotScheduler } from '../snapshots/snapshots.js';
 import type { Leadership } from './leadership.js';
@@ -15,6 +16,7 @@ interface NodeDriverParts extends Omit<ReadyLoopParts, 'fail' | 'updateState'> {
   readonly node: NodeView;
   readonly loop: ReadyLoop;
   readonly containment: Containment;
+  readonly health: NodeHealth;
   readonly leadership: Leadership;
   readonly scheduler: SnapshotScheduler;
   readonly checker: DivergenceChecker;
@@ -128,6 +130,7 @@ export class NodeDriver {
    */
   #tick(count: number, at: number | undefined): void {
     const { applyLoop, leadership, loop, node, raft, reads, scheduler, timeAdvancer } = this.#parts;
+    this.#parts.health.tick(count);
     // A quiescent core ignores ticks, but pending reads still need them.
     if (raft.isQuiescent && !reads.isWaiting) return timeAdvancer.maybeAdvance();
     // No election starts within the first ticks, so a turn is not spent on waiting for them.

@@ -59,6 +59,8 @@ export interface RaftNodeOptions {
   readonly getUserLogger?: (principal: Principal) => Logger | undefined;
   /** See `RaftNode.defersWork`. Called for each entry that this node appends. */
   readonly defersWork?: (() => boolean) | undefined;
+  /** Whether the log or the rows wait for free space. Called on every tick. */
+  readonly isDiskFull: () => boolean;
   /** Called after role, leader or term has changed. */
   readonly onState: (state: NodeState, previous: NodeState) => void;
   /** Called after entries or a snapshot have been applied. Must not throw. */

@@ -11,6 +11,7 @@ import type { NodeState, NodeView } from '../common/node-view.js';
 import { getElectionTimeoutMs } from '../common/settings.js';
 import { Containment } from '../containment/containment.js';
 import type { PromiseRequest, PromiseResponse } from '../containment/inquiry.js';
+import { NodeHealth } from '../health/node-health.js';
 import { MemberLocator } from '../members/member-locator.js';
 import { MembershipChanger } from '../members/membership-changer.js';
 import { callPeer } from '../peers/call-peer.js';
@@ -50,6 +51,7 @@ export class RaftNode implements NodeView {
   readonly locator: MemberLocator;
   readonly logClock: LogClock;
   readonly containment: Containment;
+  readonly health: NodeHealth;
   readonly #options: RaftNodeOptions;
   readonly #group: GroupState;
   readonly #raft: Raft;
@@ -97,6 +99,7 @@ export class RaftNode implements NodeView {
       raft,
       turnSoon,
       isStopped,
+      isSick: (id): boolean => health.getCondition(id) === 'sick',
       resigned() {
         proposals.abandon();
         transfers.cancelAll();
@@ -179,7 +182,16 @@ export class RaftNode implements NodeView {
 
     // The loop that drives all of them.
     const quiescence = coordinator && new Quiescence({ ...common, coordinator });
-    const driven = { raft, peers, proposals, reads, applyLoop, transfers, receiver, quiescence };
+    const writeCounts = { begun: 0, finished: 0 };
+    const health = new NodeHealth({
+      ...common,
+      writeCounts,
+      pacer: shared.pacer,
+      isDiskFull: options.isDiskFull,
+      transfer: (to) => leadership.transfer(to),
+    });
+    this.health = health;
+    const driven = { raft, peers, proposals, reads, applyLoop, transfers, receiver, quiescence, writeCounts };
     const loop = new ReadyLoop(options, {
       ...driven,
       updateState: (ready) => leadership.update(ready),
@@ -187,7 +199,7 @@ export class RaftNode implements NodeView {
     });
     const timeAdvancer = new LogTimeAdvancer({ ...common, logClock });
     const parts = { ...driven, node: this, loop, leadership, scheduler, checker, timeAdvancer, containment };
-    const driver = (this.driver = new NodeDriver(options, parts));
+    const driver = (this.driver = new NodeDriver(options, { ...parts, health }));
 
     // Members.
     this.membership = new MembershipChanger({
@@ -255,6 +267,7 @@ export class RaftNode implements NodeView {
       senderAddress,
       clocks: this.logClock.read(),
       settled: this.containment.announcement,
+      health: this.health.report,
       message,
     };
   }

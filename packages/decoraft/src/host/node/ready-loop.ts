@@ -1,5 +1,6 @@
 import { assertInvariant } from '../../base/index.js';
 import type { AppendBatch, Entry, Message, Raft, Ready } from '../../raft/index.js';
+import type { WriteCounts } from '../health/disk-delays.js';
 import type { PeerMessenger } from '../peers/peers.js';
 import type { Quiescence } from '../peers/quiescence.js';
 import type { SnapshotReceiver, SnapshotSender } from '../snapshots/snapshot-transfer.js';
@@ -17,6 +18,7 @@ export interface ReadyLoopParts {
   readonly transfers: SnapshotSender;
   readonly receiver: SnapshotReceiver;
   readonly quiescence: Quiescence | undefined;
+  readonly writeCounts: WriteCounts;
   /** Updates role, leader and term. Called with every `Ready`, before its entries are applied. */
   readonly updateState: (ready: Ready) => void;
   /** Stops the node after a fatal error. */
@@ -139,6 +141,7 @@ export class ReadyLoop {
     const write = { ready, snapshot, isEmpty: entries.length === 0 && !hardState && !snapshot };
     this.#writes.push(write);
     if (!write.isEmpty) {
+      this.#parts.writeCounts.begun++;
       // The disk works while this turn applies entries.
       const appending = this.#options.log.append({ entries, hardState, snapshot }, true);
       appending.then(() => this.input(() => this.#advance(write)), this.#parts.fail);
@@ -151,6 +154,7 @@ export class ReadyLoop {
       this.#writes[0] === written,
       'writes become durable in the order in which they were made',
     );
+    if (!written.isEmpty) this.#parts.writeCounts.finished++;
     do {
       const { ready, snapshot } = this.#writes.shift()!;
       this.#parts.raft.advance(ready);

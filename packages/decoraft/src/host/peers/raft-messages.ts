@@ -172,7 +172,7 @@ function readList<Item>(reader: ByteReader, read: () => Item): readonly Item[] {
 }
 
 /** Increase it when the layout below changes. Peers with another version are ignored. */
-const RAFT_MESSAGE_VERSION = 7;
+const RAFT_MESSAGE_VERSION = 8;
 
 /** One byte on the wire; never renumbered. */
 const KIND = {
@@ -195,7 +195,18 @@ const KIND_OF_CODE: ReadonlyMap<number, Message['kind']> = new Map(
   Object.entries(KIND).map(([kind, code]) => [code, kind as Message['kind']]),
 );
 
+/** The flags for the optional parts at the end of a message. */
+const HAS_CLOCKS = 1;
+const HAS_HEALTH = 2;
+
 const ENTRY_KINDS: readonly EntryKind[] = ['normal', 'configuration'];
+
+/** The condition of a sender's disk: see `NodeHealth`. */
+export interface HealthReport {
+  readonly isSick: boolean;
+  /** Its longest recent wait for the disk. */
+  readonly diskDelayMs: number;
+}
 
 /** A Raft message with its origin, by which the recipient checks the sender. */
 export interface AddressedMessage {
@@ -213,6 +224,7 @@ export interface AddressedMessage {
   readonly clocks?: ClockReading;
   /** See `Containment.announcement`. Only sent together with {@link clocks}. */
   readonly settled?: number;
+  readonly health?: HealthReport;
   readonly message: Message;
 }
 
@@ -223,14 +235,15 @@ export type AddSender = <Sent extends Message>(
 
 /** @param writer Must be empty. */
 export function encodeMessage(
-  { clocks, cluster, disk, message, senderAddress, settled = 0 }: AddressedMessage,
+  { clocks, cluster, disk, health, message, senderAddress, settled = 0 }: AddressedMessage,
   writer = new ByteWriter(160 + (message.kind === 'append-request' ? entriesSize(message.entries) : 0)),
 ): Uint8Array {
   writer.u8(RAFT_MESSAGE_VERSION).u32(cluster).u32(disk).text(senderAddress);
   writer.u8(KIND[message.kind]).text(message.from).text(message.to).u53(message.term);
   writeBody(writer, message);
-  writer.u8(Number(clocks !== undefined));
+  writer.u8((clocks ? HAS_CLOCKS : 0) | (health ? HAS_HEALTH : 0));
   if (clocks) writer.f64(clocks.wallMs).f64(clocks.logMs).u53(clocks.term).u53(settled);
+  if (health) writer.u8(Number(health.isSick)).u53(Math.round(health.diskDelayMs));
   return finishWithChecksum(writer);
 }
 
@@ -250,12 +263,15 @@ export function decodeMessage(bytes: Uint8Array): AddressedMessage {
   const kind = KIND_OF_CODE.get(code);
   if (!kind) throw createMalformedError(`unknown kind of Raft message: ${code}`);
   const message = readMessage(kind, reader) as unknown as Message;
-  const clocks = reader.u8() === 1 ? readClocks(reader) : undefined;
+  const flags = reader.u8();
+  const clocks = flags & HAS_CLOCKS ? readClocks(reader) : undefined;
   const settled = clocks ? reader.u53() : 0;
+  const health = flags & HAS_HEALTH ? { isSick: reader.u8() === 1, diskDelayMs: reader.u53() } : undefined;
   reader.end();
-  return clocks
+  const addressed = clocks
     ? { cluster, disk, senderAddress, clocks, settled, message }
     : { cluster, disk, senderAddress, message };
+  return health ? Object.assign(addressed, { health }) : addressed;
 }
 
 function readClocks(reader: ByteReader): ClockReading {

@@ -11,7 +11,7 @@ import type { CallContext } from '../../rpc/index.js';
 import { type Applied, findGrowth } from '../../state-machine/index.js';
 import { assertOwnSession, createNewCallCheck, findConsumerRefusal, measure } from '../common/access.js';
 import { identifyCall } from '../containment/fault-log.js';
-import type { FullDiskHandover } from '../duties/full-disk.js';
+import type { DiskStatus } from '../duties/disk-status.js';
 import type { SessionKeeper } from '../duties/session-keeper.js';
 import type { SessionQuotas } from '../duties/session-quotas.js';
 import type { SpaceQuota } from '../duties/space-quota.js';
@@ -79,7 +79,7 @@ export interface CommandChecks {
 interface Parts {
   /** The name of the group. */
   readonly group: string;
-  readonly disk: Pick<FullDiskHandover, 'isFull'>;
+  readonly disk: Pick<DiskStatus, 'isFull'>;
   readonly space: Pick<SpaceQuota, 'count' | 'findRefusal' | 'isRationed' | 'takeRation'>;
   readonly quotas: Pick<SessionQuotas, 'admit'>;
   readonly sessions: Pick<SessionKeeper, 'touch'>;

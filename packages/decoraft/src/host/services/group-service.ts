@@ -11,7 +11,7 @@ import { type Account, encodeValue, type Method, type Service } from '../../rpc/
 import { listMembers } from '../common/members.js';
 import type { HostSettings } from '../common/settings.js';
 import type { Duties } from '../duties/duty.js';
-import { FullDiskHandover } from '../duties/full-disk.js';
+import { DiskStatus } from '../duties/disk-status.js';
 import { InitialLimitsProposer } from '../duties/initial-limits.js';
 import { MachineUpgradeCoordinator, type PendingUpgrade } from '../duties/machine-versions.js';
 import { completeMemberChanges, locateMembers } from '../duties/member-upkeep.js';
@@ -39,6 +39,7 @@ import { createPauseMethod } from './pause-service.js';
 import { decodeText, PeerService } from './peer-service.js';
 import { QueryService, type ReadCounts } from './query-service.js';
 import { RaftMessageService } from './raft-message-service.js';
+import { addReadDetour } from './read-detour.js';
 import { RepairService } from './repair-service.js';
 import { SessionSequencer } from './session-sequencer.js';
 import { SplitService } from './split-service.js';
@@ -63,7 +64,7 @@ export interface GroupServiceOptions {
 export class GroupService implements Service {
   readonly methods: readonly Method[];
   readonly messages: RaftMessageService;
-  readonly disk: FullDiskHandover;
+  readonly disk: DiskStatus;
   readonly switchWait: SwitchWait;
   readonly #host: GroupHost;
   readonly #duties: Duties;
@@ -76,7 +77,7 @@ export class GroupService implements Service {
     const { ports } = host;
     const quotas = new SessionQuotas(options.getAccount);
     const sessions = new SessionKeeper({ ...options, quotas });
-    const disk = (this.disk = new FullDiskHandover(host));
+    const disk = (this.disk = new DiskStatus());
     const forwarder = new LeaderForwarder(service, ports.channels);
     const upgrades = (this.#upgrades = new MachineUpgradeCoordinator({ service, settings, ports }));
     const space = (this.#space = new SpaceQuota({ service, settings, ports }));
@@ -122,7 +123,7 @@ export class GroupService implements Service {
       removal,
     );
     ports.waits.watch(() => (host.servingNode ? duties.waits(host.servingNode) : []));
-    this.methods = [
+    this.methods = addReadDetour(host, service, [
       ...this.messages.methods,
       ...listFaultMethods(host),
       {
@@ -193,7 +194,7 @@ export class GroupService implements Service {
       ...new SplitService(host, this.#queries, admission).methods,
       ...listMessageMethods(host),
       ...new PeerService(host).methods,
-    ];
+    ]);
   }
 
   /** Queries answered by this node since its start. */

@@ -289,6 +289,7 @@ export class LiveQueryService implements Duty {
   readonly #streams = new Map<number, LiveStream>();
   readonly #budget: Budget;
   #lastStream = 0;
+  #mayBeCutOff = false;
   /** Runs only while there are streams. */
   #timer: Timer | undefined;
 
@@ -307,6 +308,17 @@ export class LiveQueryService implements Duty {
     ];
   }
 
+  maintain(node: RaftNode): void {
+    const mayBeCutOff = this.#queries.mayBeCutOff(node);
+    // Only once for each loss of the leader: the clients may return if they find no better node.
+    const hasLostLeader = mayBeCutOff && !this.#mayBeCutOff;
+    this.#mayBeCutOff = mayBeCutOff;
+    if (this.#streams.size > 0 && (hasLostLeader || node.health.isLagging))
+      this.#endAll(
+        createRefusal('Behind', `node ${node.id} may lack the latest entries; retry on another node`),
+      );
+  }
+
   removed(): void {
     this.#endAll(createRefusal('Unavailable', 'this node is stopping; retry on another node'));
   }
@@ -317,7 +329,7 @@ export class LiveQueryService implements Duty {
   }
 
   async *#open(call: CallContext): AsyncGenerator<Uint8Array> {
-    this.#queries.assertHasLeader(getStartedNode(this.#host));
+    this.#queries.assertCurrent(getStartedNode(this.#host));
     const id = ++this.#lastStream;
     const stream = new LiveStream(this.#host, call, this.#budget);
     this.#streams.set(id, stream);
@@ -370,7 +382,7 @@ export class LiveQueryService implements Duty {
     this.#timer ??= this.#host.ports.clock.after(CHECK_MS, () => {
       this.#timer = undefined;
       try {
-        this.#queries.assertHasLeader(getStartedNode(this.#host));
+        this.#queries.assertCurrent(getStartedNode(this.#host));
       } catch (thrown) {
         return this.#endAll(DecoraftError.from(thrown));
       }

@@ -1,4 +1,4 @@
-import { createRefusal, DecoraftError, withTimeout } from '../../base/index.js';
+import { createRefusal, DecoraftError, hasCode, withTimeout } from '../../base/index.js';
 import {
   type Consistency,
   countOutcomeBytes,
@@ -11,12 +11,15 @@ import {
 } from '../../protocol/index.js';
 import type { CallContext } from '../../rpc/index.js';
 import { createNewCallCheck, measure } from '../common/access.js';
-import type { HostSettings } from '../common/settings.js';
+import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
 import { getStartedNode, type GroupHost } from '../node/group-host.js';
+import type { ReadCaller } from '../node/linearizable-reads.js';
 import type { RaftNode } from '../node/raft-node.js';
 
 /** How long a `session` read waits for this node to catch up before it fails with `Behind`. */
 const MAX_BEHIND_MS = 1_000;
+/** The part of `maxLeaderlessMs` after which live queries try another node. */
+const DOUBT_SHARE = 0.2;
 
 /** Queries answered by a node since its start, by consistency level. */
 export interface ReadCounts extends Readonly<Record<Consistency, number>> {
@@ -90,10 +93,17 @@ export class QueryService {
 
   /**
    * @throws DecoraftError `NoLeader` if the node has had no leader for so long that its state may be
-   *   outdated.
+   *   outdated; `Behind` if it lags for too long.
    */
-  assertHasLeader(node: RaftNode): void {
+  assertCurrent(node: RaftNode): void {
     if (node.leadership.leaderlessMs > this.#settings.maxLeaderlessMs) throw createCutOffError(node);
+    if (node.health.isLagging) throw createLagError(node);
+  }
+
+  /** Whether the node has had no leader for longer than an election takes. The others may have one. */
+  mayBeCutOff(node: RaftNode): boolean {
+    const electionMs = 2 * getElectionTimeoutMs(this.#settings);
+    return node.leadership.leaderlessMs > Math.max(electionMs, DOUBT_SHARE * this.#settings.maxLeaderlessMs);
   }
 
   /** Resolves when the node is fresh enough; `undefined` if it already is. */
@@ -110,7 +120,7 @@ export class QueryService {
       case 'local':
         return undefined;
       case 'session':
-        this.assertHasLeader(node);
+        this.assertCurrent(node);
         return hasSeen(node, request) ? undefined : this.#catchUp(node, request, call);
       case 'lease':
         return linearize(node, request, 'lease', call);
@@ -150,12 +160,31 @@ async function linearize(
   proof: 'round' | 'lease',
   call: CallContext,
 ): Promise<void> {
-  await node.reads.linearize(proof, call);
+  try {
+    await node.reads.linearize(proof, new WaitingReader(node, call));
+  } catch (thrown) {
+    throw call.isAwaited && hasCode(thrown, 'Cancelled') ? createLagError(node) : thrown;
+  }
   if (hasSeen(node, request)) return;
   if (proof === 'lease') return linearize(node, request, 'round', call);
   const { minIndex } = request;
   const message = `the client has seen entry ${minIndex}, but this cluster has only committed ${node.replica.appliedIndex}`;
   throw new DecoraftError('ClusterMismatch', `${message}; it was recreated or restored from a backup`);
+}
+
+/** Stops waiting for an index when the caller has gone, or when the node has fallen behind. */
+class WaitingReader implements ReadCaller {
+  readonly #node: RaftNode;
+  readonly #call: CallContext;
+
+  constructor(node: RaftNode, call: CallContext) {
+    this.#node = node;
+    this.#call = call;
+  }
+
+  get isAwaited(): boolean {
+    return this.#call.isAwaited && !this.#node.health.isLagging;
+  }
 }
 
 function hasSeen({ replica }: RaftNode, { minIndex }: QueryRequest): boolean {
@@ -176,6 +205,11 @@ function createCutOffError({ id, leadership: { leaderlessMs } }: RaftNode): Deco
       "another node, or read with consistency 'local'",
     { data: { appended: false, isCutOff: true } },
   );
+}
+
+function createLagError({ id, leaderAddress, replica }: RaftNode): DecoraftError {
+  const message = `node ${id} lags behind its leader, at entry ${replica.appliedIndex}; retry on another node`;
+  return createRefusal('Behind', message, leaderAddress === undefined ? {} : { leaderAddress });
 }
 
 function createBehindError(

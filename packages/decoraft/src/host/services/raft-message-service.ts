@@ -35,6 +35,7 @@ export class RaftMessageService {
     node.members.recordAddress(message.from, senderAddress);
     node.membership.recordDisk(message.from, disk);
     if (clocks) node.logClock.receive(message, clocks);
+    node.health.receive(addressed);
     node.driver.step(message);
     // A deposed leader may have applied a call that an operator has skipped since.
     if (settled && message.term >= node.state.term) node.containment.receiveAnnouncement(settled);

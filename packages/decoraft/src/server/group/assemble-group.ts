@@ -122,7 +122,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
       return storage.open({
         nodeId: nodeId(id),
         canRepair: true,
-        onDiskFull: (isFull) => rpc.disk.setFull(isFull),
+        onDiskFull: (isFull) => void (rpc.disk.isFull = isFull),
         onDamage(error) {
           // During a start, the restore reports the damage.
           const { node } = lifecycle;
@@ -155,6 +155,7 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
           const account = server.getAccount({ id: user, roles });
           return account && createChildLogger(account.logger, { node: id, group });
         },
+        isDiskFull: (): boolean => rpc.disk.isFull,
         defersWork: (): boolean => rpc.switchWait.defersWork(lifecycle.node!),
         limitCompaction: backup?.limitCompaction.bind(backup),
       });

@@ -123,10 +123,12 @@ function shareWhilePending<Result>(work: () => Promise<Result>): () => Promise<R
 
 function checkLiveness({ groups }: MonitorOptions): readonly string[] {
   return [...groups()].flatMap((raft) => {
-    const { failure, log } = raft.groupStatus;
+    const { failure, isDiskFull, log, servingNode } = raft.groupStatus;
     // Other groups fail on their own, and the node continues.
     if (failure && raft.group === DEFAULT_GROUP) return `group ${raft.group}: ${describeStop(failure)}`;
-    const flushingMs = (log && getStatistics(log)?.flushingMs) ?? 0;
+    // The log may also hang between two flushes, while it starts a segment. A restart frees no space.
+    const stalledMs = isDiskFull ? 0 : (servingNode?.health.stalledMs ?? 0);
+    const flushingMs = Math.max(stalledMs, (log && getStatistics(log)?.flushingMs) ?? 0);
     if (flushingMs < MAX_FLUSH_MS) return [];
     return `group ${raft.group}: a write to the disk is pending for ${Math.round(flushingMs / 1_000)} s`;
   });
@@ -165,7 +167,9 @@ function findLocalProblem(group: GroupStatus): string | undefined {
   const reason = group.failure ?? group.outOfService;
   if (reason) return describeStop(reason);
   if (isClosed(group.phase)) return 'shutting down';
-  if (group.node?.state.leader && !group.isDiskFull) return undefined;
+  const health = group.node?.health;
+  const isStalled = group.isDiskFull || (health?.isSick && health.isLagging);
+  if (group.node?.state.leader && !isStalled) return undefined;
   return group.ports.waits.list().map(describeWait).join('; ') || 'starting';
 }
 

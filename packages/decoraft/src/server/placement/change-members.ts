@@ -70,7 +70,15 @@ function findChange(node: RaftNode, goal: Goal, isReady: (id: string) => boolean
     id: getNodeName(id),
     isVoter: !isLearner,
     // `MembershipChanger` promotes a learner with this flag, and removes the member that it replaces.
-    isReady: id === node.id || (isReady(id) && !(isLearner && node.members.get(id)?.promote)),
+    isReady:
+      id === node.id ||
+      (isReady(id) &&
+        node.health.getCondition(id) !== 'sick' &&
+        !(isLearner && node.members.get(id)?.promote)),
   }));
-  return findNextChange({ ...goal, leader: getNodeName(node.id), members });
+  const change = findNextChange({ ...goal, leader: getNodeName(node.id), members });
+  if (change.kind !== 'transfer') return change;
+  // A member whose disk hangs in an election sends no reports. Each further transfer would hold up commands.
+  const successor = node.members.findByName(change.to)?.id ?? change.to;
+  return node.health.getCondition(successor) === 'well' ? change : { kind: 'wait' };
 }

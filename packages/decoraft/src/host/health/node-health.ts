@@ -1,0 +1,221 @@
+/**
+ * # Health
+ *
+ * A node whose disk hangs still sends heartbeats, so Raft alone would let it lead forever. This folder makes such
+ * a node no worse than a dead one. Only liveness depends on it.
+ *
+ * - A node is *sick* if its disk is full, or much slower than those of its peers. It hands over its leadership,
+ *   receives none, and lets the others campaign first.
+ * - A follower *lags* if it takes too long to apply what its leader has applied. Its readers go elsewhere.
+ *
+ * Both are comparisons, so equally slow disks or links change nothing. `disk-delays.ts` measures, Raft's messages
+ * carry the results, and `sickness.ts` decides when a node is well again.
+ *
+ * Not judged: the time that a leader spends in calls, because its followers run them later and would be as slow.
+ * A blocked event loop needs no judgement either: the node falls silent, and the others elect a leader.
+ */
+import { type Clock, getErrorMessage, type Logger } from '../../base/index.js';
+import type { NodeId, PeerStatus, Raft } from '../../raft/index.js';
+import type { ElectionPacer } from '../peers/election-pacer.js';
+import type { AddressedMessage, HealthReport } from '../peers/raft-messages.js';
+import { DiskDelays, type DiskDelaysOptions } from './disk-delays.js';
+import { Lag } from './lag.js';
+import { Sickness, type Symptom } from './sickness.js';
+
+/** A write is late at this multiple of the peers' delay. A new segment needs several flushes. */
+const LATE_FACTOR = 4;
+/** The election timeouts that late writes in a row may lose in all, if none takes a whole timeout. */
+const MAX_LATENESS = 2;
+/** The election timeouts for which rows may wait. A healthy engine also stalls them, for its compactions. */
+const MAX_ROW_STALL = 4;
+
+const DESCRIPTIONS: Readonly<Record<Symptom, string>> = {
+  'slow-log': 'its disk hangs, or is much slower than those of the other nodes',
+  'stalled-rows': 'its disk accepts no rows, so it cannot apply entries',
+  'full-disk': 'its disk is full',
+};
+
+interface PeerHealth extends HealthReport {
+  /** The applied index of a leader; 0 for none. */
+  readonly settled: number;
+  /** Only grows while the group is awake, because a quiescent peer sends nothing. */
+  ageMs: number;
+}
+
+interface NodeHealthOptions extends DiskDelaysOptions {
+  readonly raft: Pick<Raft, 'deferCampaigns' | 'isQuiescent' | 'wake'>;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly service: number;
+  readonly pacer: ElectionPacer | undefined;
+  readonly isDiskFull: () => boolean;
+  /** See `Leadership.transfer`. */
+  readonly transfer: (to: NodeId) => Promise<void>;
+}
+
+/** Compares one replica with its peers, and keeps leadership away from it while it is sick. */
+export class NodeHealth {
+  readonly #options: NodeHealthOptions;
+  readonly #disk: DiskDelays;
+  readonly #sickness: Sickness;
+  /** The reports of the last election timeout. */
+  readonly #peers = new Map<string, PeerHealth>();
+  readonly #applyLag = new Lag();
+  /** The delay from which a write is late. Stays while no peer reports. */
+  #lateMs = Infinity;
+  /** The time that the writes since the last punctual one have lost. */
+  #latenessMs = 0;
+  #isHandingOver = false;
+
+  constructor(options: NodeHealthOptions) {
+    this.#options = options;
+    this.#disk = new DiskDelays(options);
+    this.#sickness = new Sickness(options.electionTimeoutMs);
+  }
+
+  get isSick(): boolean {
+    return this.#sickness.symptom !== undefined;
+  }
+
+  /** Says why this node is sick; `undefined` if it is well. */
+  get problem(): string | undefined {
+    const { symptom } = this.#sickness;
+    return symptom && DESCRIPTIONS[symptom];
+  }
+
+  /** The time for which this replica has been waiting for its disk. */
+  get stalledMs(): number {
+    return this.#disk.log.currentMs;
+  }
+
+  /** Whether the leader responds, and would serve readers much better than this node. */
+  get isLagging(): boolean {
+    const { electionTimeoutMs, node, settings } = this.#options;
+    const lagMs = Math.max(this.#applyLag.currentMs, this.#applyLag.lastMs);
+    const limitMs = this.isSick ? settings.tickMs : Math.max(electionTimeoutMs, this.#lateMs);
+    return lagMs >= limitMs && node.replica.appliedIndex < this.#leaderIndex;
+  }
+
+  /** The part of this node's messages by which its peers judge it and themselves. */
+  get report(): HealthReport {
+    return { isSick: this.isSick, diskDelayMs: this.#disk.recentMs };
+  }
+
+  receive({ health, message, settled = 0 }: AddressedMessage): void {
+    if (!health) return;
+    const { diskDelayMs, isSick } = health;
+    this.#peers.set(message.from, { diskDelayMs, isSick, settled, ageMs: 0 });
+  }
+
+  /** On a leader: the condition of another member. */
+  getCondition(id: string): 'well' | 'sick' | 'silent' {
+    const peer = this.#peers.get(id);
+    // A group is only quiescent while all members respond.
+    if (!peer) return this.#options.raft.isQuiescent ? 'well' : 'silent';
+    return peer.isSick ? 'sick' : 'well';
+  }
+
+  /** Must be called on every tick, also in a quiescent group. */
+  tick(count: number): void {
+    const { isDiskFull, node, raft, settings } = this.#options;
+    if (raft.isQuiescent && !this.isSick && !isDiskFull()) return;
+    this.#disk.tick(count);
+    this.#updatePeers();
+    this.#applyLag.sample(node.replica.appliedIndex, this.#leaderIndex, settings.tickMs);
+    if (node.replica.appliedIndex >= this.#leaderIndex) this.#applyLag.lastMs = 0;
+    const symptom = this.#findSymptom();
+    if (symptom) this.#handleSymptom(symptom);
+    else if (this.isSick) this.#recover();
+  }
+
+  get #leaderIndex(): number {
+    return this.#peers.get(this.#options.node.state.leader)?.settled ?? 0;
+  }
+
+  get #quorum(): number {
+    return Math.floor(this.#options.node.voters.length / 2) + 1;
+  }
+
+  #updatePeers(): void {
+    const { electionTimeoutMs, node, raft, settings } = this.#options;
+    const delays: number[] = [];
+    for (const [id, peer] of this.#peers) {
+      peer.ageMs += settings.tickMs;
+      if (peer.ageMs > electionTimeoutMs) this.#peers.delete(id);
+      else if (node.voters.includes(id as NodeId)) delays.push(peer.diskDelayMs);
+      // A quiescent leader would never receive the report of the recovery.
+      if (peer.isSick && node.isLeader) raft.wake();
+    }
+    // A leader is compared with the fastest majority without it. A follower usually has only its leader's report.
+    const fastest = delays.toSorted((left, right) => left - right).slice(0, this.#quorum);
+    if (fastest.length > 0) this.#lateMs = LATE_FACTOR * (Math.max(...fastest) + settings.tickMs);
+  }
+
+  #findSymptom(): Symptom | undefined {
+    const { electionTimeoutMs, isDiskFull, settings } = this.#options;
+    const { log, rowsMs } = this.#disk;
+    if (isDiskFull()) return 'full-disk';
+    if (rowsMs >= Math.max(this.#lateMs, MAX_ROW_STALL * electionTimeoutMs)) return 'stalled-rows';
+    if (log.currentMs < this.#lateMs) {
+      if (log.lastMs < this.#lateMs) this.#latenessMs = 0;
+      return undefined;
+    }
+    if (this.isSick) return 'slow-log';
+    this.#latenessMs += settings.tickMs;
+    const isSerious =
+      log.currentMs >= electionTimeoutMs || this.#latenessMs >= MAX_LATENESS * electionTimeoutMs;
+    return isSerious && this.#areOthersAhead() ? 'slow-log' : undefined;
+  }
+
+  /** Whether the group has stored entries without this node. Peers that have nothing to write only seem faster. */
+  #areOthersAhead(): boolean {
+    const { node } = this.#options;
+    if (!node.isLeader) return this.#leaderIndex > node.replica.appliedIndex;
+    const { commit, progress } = node.status();
+    return progress.some(({ id, match }) => id === node.id && match < commit);
+  }
+
+  #handleSymptom(symptom: Symptom): void {
+    const { clock, logger, node, raft } = this.#options;
+    if (!this.isSick)
+      logger.log('warn', `this node avoids leadership, because ${DESCRIPTIONS[symptom]}; check the disk`);
+    this.#sickness.addSymptom(symptom, clock.monotonicMs());
+    raft.deferCampaigns(true);
+    if (node.isLeader && !this.#isHandingOver) void this.#maybeHandOver(symptom);
+  }
+
+  #recover(): void {
+    const { clock, logger, pacer, raft, service, settings } = this.#options;
+    this.#disk.maybeProbe();
+    this.#sickness.addRecovery(settings.tickMs, clock.monotonicMs());
+    if (this.isSick) return;
+    raft.deferCampaigns(false);
+    pacer?.leave(service);
+    logger.log('info', 'the disk of this node works again, so it may lead');
+  }
+
+  async #maybeHandOver(symptom: Symptom): Promise<void> {
+    const { logger, pacer, service, transfer } = this.#options;
+    const successors = this.#listSuccessors();
+    // A node that cannot write its log cannot vote, so the others must be a majority without it.
+    const neededCount = symptom === 'slow-log' ? this.#quorum : 1;
+    if (successors.length < neededCount || pacer?.hasTurn(service) === false) return;
+    this.#isHandingOver = true;
+    try {
+      await transfer(successors[0]!.id);
+    } catch (thrown) {
+      const reason = getErrorMessage(thrown);
+      logger.log('debug', 'no voter has taken over from this sick leader; retrying', { reason });
+    } finally {
+      this.#isHandingOver = false;
+    }
+  }
+
+  /** Returns the other voters that are well, the longest log first. */
+  #listSuccessors(): readonly PeerStatus[] {
+    const { configuration, progress } = this.#options.node.status();
+    return progress
+      .filter(({ id }) => configuration.voters.includes(id) && this.getCondition(id) === 'well')
+      .toSorted((left, right) => right.match - left.match);
+  }
+}
