@@ -93,6 +93,7 @@ export class DurableLog implements LogStoreWithStatistics {
   #closing: Promise<void> | undefined;
   #failure: DecoraftError | undefined;
   readonly #flushDuration = new DurationHistogram();
+  #lastFlushMs = 0;
   #flushStartedMs: number | undefined;
   #measuring: Promise<DiskUsage> | undefined;
   #fdatasyncs = 0;
@@ -180,6 +181,7 @@ export class DurableLog implements LogStoreWithStatistics {
   }
 
   loadRowEngine(): Promise<CreateRowDatabase> {
+    this.#parts.rows.getFlushMs = () => this.#lastFlushMs;
     return this.#parts.rows.loadEngine();
   }
 
@@ -352,7 +354,8 @@ export class DurableLog implements LogStoreWithStatistics {
     this.#queue.prepareNext();
     this.#evict();
     await written;
-    this.#flushDuration.record(this.#flushingMs);
+    this.#lastFlushMs = this.#flushingMs;
+    this.#flushDuration.record(this.#lastFlushMs);
     this.#flushStartedMs = undefined;
     this.#trackWritten(front);
     if (rest) await this.#writeBatch(rest);

@@ -1,3 +1,5 @@
+import { once } from 'node:events';
+import { Worker } from 'node:worker_threads';
 import type { RocksDatabase, RocksDatabaseOptions } from '@harperfast/rocksdb-js';
 import { DecoraftError, getErrorMessage, sleep, systemClock } from '../../base/index.js';
 import { canOpen, getDescriptorLimit } from '../../descriptors/index.js';
@@ -61,6 +63,34 @@ async function load(): Promise<OpenEngine> {
     const command = `npm install --no-save ${PACKAGE}@${VERSION} ${PACKAGE}-${getPlatform()}@${VERSION}`;
     const message = `entities and tables need RocksDB, which did not load: ${getErrorMessage(cause)}; run \`${command}\``;
     throw new DecoraftError('Unimplemented', message, { cause });
+  }
+}
+
+const CREATING_THREAD = `
+const { parentPort, workerData: { options, path, url } } = require('node:worker_threads');
+import(url).then(({ RocksDatabase }) => {
+  const database = RocksDatabase.open(path, options);
+  parentPort.once('message', () => database.close());
+  parentPort.postMessage('open');
+});`;
+
+/**
+ * Creates a database on another thread, because that blocks for about ten flushes. The threads of a process share
+ * their open databases, so `open` can then open it without the disk.
+ */
+export async function createOnThread(path: string, open: () => void): Promise<void> {
+  const workerData = {
+    options: { ...OPTIONS, keyEncoder: undefined },
+    path,
+    url: import.meta.resolve(PACKAGE),
+  };
+  const thread = new Worker(CREATING_THREAD, { eval: true, execArgv: [], workerData });
+  await once(thread, 'message');
+  try {
+    open();
+  } finally {
+    thread.postMessage('close', []);
+    await once(thread, 'exit');
   }
 }
 

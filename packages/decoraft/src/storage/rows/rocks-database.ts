@@ -20,7 +20,7 @@ import {
 import { canOpen, fillReserve, isShortage, releaseSpare } from '../../descriptors/index.js';
 import { corrupted, ifExists, isCorrupted, toStorageError } from '../errors.js';
 import { copyRows } from './copy-rows.js';
-import { ENGINE_DESCRIPTORS, type OpenEngine } from './engine.js';
+import { ENGINE_DESCRIPTORS, type createOnThread, type OpenEngine } from './engine.js';
 import { Gaps } from './gaps.js';
 import type { RowDirectory } from './row-directory.js';
 import { isTableFile, measureRowFile, verifyRowFiles } from './row-files.js';
@@ -29,6 +29,8 @@ const NO_SPACE = /no space|quota exceeded|not enough space/i;
 const DAMAGE = /corruption|no such file/i;
 const BACKOFF_MS = 20;
 const FULL_DISK_RETRY_MS = 500;
+/** With slower flushes, creating the database would block the event loop for an election timeout. */
+const SLOW_FLUSH_MS = 40;
 /** A slower step of a scan has probably passed hundreds of deleted rows. */
 const SLOW_STEP_MS = 0.15;
 /** The engine only compacts after further writes, so it is forced to when the rows shrink to this part. */
@@ -60,6 +62,9 @@ export class RocksRows implements RowDatabase {
   #database: RocksDatabase | undefined;
   /** The table files of the last checkpoint, the next one to scrub first. */
   readonly #tables = new Map<string, RowFile>();
+  /** Set once the database was to be created on another thread. That is only tried once. */
+  #creation: Promise<void> | undefined;
+  #isCreating = false;
   #scrubbing: NodeJS.Timeout | undefined;
   #probing: NodeJS.Timeout | undefined;
   #checkpointing: Promise<unknown> | undefined;
@@ -122,7 +127,9 @@ export class RocksRows implements RowDatabase {
   }
 
   write(changes: readonly RowChange[]): boolean {
-    if (this.#replacing || performance.now() < this.#retryAtMs) return false;
+    if (this.#replacing || performance.now!this.#database && this.#directory.getFlushMs() > SLOW_FLUSH_MS) this.#creation ??= this.#create();
+    if (this.#isCreating) return false;
+    if (performance.now() < this.#retryAtMs) return false;
     fillReserve();
     try {
       const database = (this.#database ??= this.#open(this.#createFolder()));
@@ -179,6 +186,7 @@ export class RocksRows implements RowDatabase {
     if (this.#replacing) await this.#replacing;
     // The engine would wait for it synchronously.
     await this.#checkpointing;
+    if (this.#creation) await this.#creation;
     clearInterval(this.#scrubbing);
     try {
       // Unlike a close, this also succeeds on a full disk.
@@ -240,6 +248,20 @@ export class RocksRows implements RowDatabase {
       sinceMs = performance.now();
     }
     noteStep(end);
+  }
+
+  async #create(): Promise<void> {
+    this.#isCreating = true;
+    try {
+      const path = this.#createFolder();
+      await createOnThread(path, () => (this.#database = this.#open(path)));
+    } catch (thrown) {
+      // The next write creates the database itself, and reports an error of the disk.
+      const reason = getErrorMessage(thrown);
+      this.#directory.logger.log('warn', 'could not create the rows on another thread; retrying', { reason });
+    } finally {
+      this.#isCreating = false;
+    }
   }
 
   #createFolder(): string {

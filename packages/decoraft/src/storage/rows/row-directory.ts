@@ -39,6 +39,8 @@ export class RowDirectory {
   readonly disk: Disk;
   readonly logger: Logger;
   readonly folders: RowFolders;
+  /** Returns the duration of the last flush on this disk. The log sets it. */
+  getFlushMs = (): number => 0;
   readonly #options: RowDirectoryOptions;
   readonly #space: DiskSpaceMonitor;
   readonly #usesEngine: boolean;
