@@ -3,10 +3,10 @@ import type { ConnectOptions } from 'decoraft/client';
 import type { HostSettings } from 'decoraft/internal/server';
 import { onTestFinished } from 'vitest';
 import { FaultyLinks } from '../support/faulty-links.js';
-import { VirtualCluster } from '../support/virtual-cluster.js';
+import { VirtualCluster, type VirtualOptions } from '../support/virtual-cluster.js';
 
 /** Starts the nodes a, b and c, of which a leads. Each node and each client has its own links. */
-export async function startRig(settings?: Partial<HostSettings>) {
+export async function startRig(settings?: Partial<HostSettings>, options?: VirtualOptions) {
   const byNode = new Map<string, FaultyLinks>();
   const all: FaultyLinks[] = [];
   const createLinks = (): FaultyLinks => {
@@ -15,6 +15,7 @@ export async function startRig(settings?: Partial<HostSettings>) {
   };
   const cluster: VirtualCluster = new VirtualCluster(settings, {
     machines: () => ({ locks: new Locks(), value: new Value() }),
+    ...options,
     dialer: (id) => byNode.set(id, createLinks()).get(id)!,
   });
   onTestFinished(() => {
@@ -22,7 +23,7 @@ export async function startRig(settings?: Partial<HostSettings>) {
     return cluster.close();
   });
   for (const id of 'abc') await cluster.startNode(id);
-  await cluster.leadBy('a');
+  await cluster.leadBy('a', ['main']);
   await cluster.pass(1_000);
   const [a, b, c] = [cluster.address('a'), cluster.address('b'), cluster.address('c')];
   const from = (id: string): FaultyLinks => byNode.get(id)!;
@@ -34,6 +35,14 @@ export async function startRig(settings?: Partial<HostSettings>) {
     isolateLeader(): void {
       from('a').silence(b, c);
       for (const id of 'bc') from(id).silence(a);
+    },
+    /** Silences all paths of a node, also those of the clients that exist. */
+    vanish(id: string): void {
+      from(id).silence(...Array.from(byNode.keys(), (other) => cluster.address(other)));
+      for (const links of all) links.silence(cluster.address(id));
+    },
+    heal(): void {
+      for (const links of all) links.heal();
     },
     async connect(options: ConnectOptions = {}, addresses?: readonly string[]) {
       const links = createLinks();

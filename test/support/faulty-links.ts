@@ -6,6 +6,8 @@ export class FaultyLinks implements Dialer {
   /** The speed of each direction of each connection. */
   bytesPerSecond = Infinity;
   sentBytes = 0;
+  /** Sees each message that this process sends. */
+  onSend: ((message: Uint8Array) => void) | undefined;
   readonly #network: Dialer;
   readonly #clock: Clock;
   /** The deliveries that wait for each silent address. */
@@ -52,7 +54,10 @@ export class FaultyLinks implements Dialer {
     this.#connections.push([address, connection]);
     return {
       bufferedBytes: 0,
-      send: (message) => up(message.length, () => connection.send(message)),
+      send: (message) => {
+        this.onSend?.(message);
+        up(message.length, () => connection.send(message));
+      },
       close: (code, reason) => up(0, () => connection.close(code, reason)),
     };
   };

@@ -75,6 +75,8 @@ export {
   type SkippedEvents,
 } from './node/observers.js';
 export { PeerConnections } from './peers/peer-connections.js';
+export { createUnreachableError, isLost } from './peers/peer-errors.js';
+export { PeerWatch } from './peers/peer-watch.js';
 export { logRejection } from './peers/peers.js';
 export type { Channels, HeapGauge, HostPorts } from './common/ports.js';
 export type { ReadCounts } from './services/query-service.js';

@@ -11,13 +11,18 @@ import {
   systemClock,
   systemRandom,
 } from '../base/index.js';
-import type { Channel, ChannelOptions } from './channel.js';
+import type { Channel, ChannelOptions, Probe } from './channel.js';
 import { createCancelledError } from './client-channel.js';
 import { openChannel } from './open-channel.js';
 
 const DEFAULT_BACKOFF: BackoffOptions = { baseMs: 50, maxMs: 5_000 };
+/** How long a server that is reported as silent has to respond to a ping. Slow links get more than the minimum. */
+const MIN_PROBE_MS = 150;
+const MAX_PROBE_MS = 1_000;
 
-export interface ChannelPoolOptions extends Omit<ChannelOptions, 'signal'> {
+export interface ChannelPoolOptions extends Omit<ChannelOptions, 'onSilenceReport' | 'signal'> {
+  /** Called when a probe has made a channel silent, with the addresses of the channels that are not. */
+  readonly onSilent?: ((address: string, responsive: readonly string[]) => void) | undefined;
   /** Delays between connection attempts. Default: 50 to 5,000 ms. */
   readonly backoff?: BackoffOptions | undefined;
   readonly random?: Random | undefined;
@@ -28,6 +33,8 @@ interface PoolEntry {
   channel: Channel | undefined;
   /** The current attempt, shared by all callers. */
   attempt: Promise<Channel> | undefined;
+  /** The time that the channel took to open: at least three round trips. */
+  openingMs: number;
   /** Failures since the last channel that stayed open long enough. */
   failureCount: number;
   /** Monotonic time of the earliest next attempt. */
@@ -81,6 +88,22 @@ export class ChannelPool {
     return channel?.isOpen ? channel : undefined;
   }
 
+  /** Pings the server at this address, if it is connected. */
+  probe(address: string): Probe | undefined {
+    const channel = this.peek(address);
+    if (!channel) return undefined;
+    const probe = channel.probe();
+    const isResponsive = (other: string): boolean => this.peek(other)?.isSilent === false;
+    return {
+      conclude: () => {
+        const wasSilent = channel.isSilent;
+        probe.conclude();
+        if (channel.isSilent && !wasSilent)
+          this.#options.onSilent?.(address, [...this.#entries.keys()].filter(isResponsive));
+      },
+    };
+  }
+
   /** Closes the channel to this address once it is idle. The next call of {@link channel} opens a new one. */
   release(address: string): void {
     this.#entries.get(address)?.channel?.closeWhenIdle();
@@ -107,12 +130,23 @@ export class ChannelPool {
     this.#entries.clear();
   }
 
+  /** Probes the other servers. A report alone proves nothing: its sender may be the one that is cut off. */
+  #verifyReport(reporter: string, responsive: readonly string[]): void {
+    for (const [address, { openingMs }] of this.#entries) {
+      if (address === reporter || responsive.includes(address.split('#')[0]!)) continue;
+      const probe = this.probe(address);
+      const waitMs = Math.min(Math.max(MIN_PROBE_MS, openingMs / 2), MAX_PROBE_MS);
+      if (probe) void sleep(this.#clock, waitMs, this.#closing.signal).then(() => probe.conclude());
+    }
+  }
+
   #getEntry(address: string): PoolEntry {
     let entry = this.#entries.get(address);
     if (!entry) {
       entry = {
         channel: undefined,
         attempt: undefined,
+        openingMs: 0,
         failureCount: 0,
         notBeforeMs: -Infinity,
         lastError: undefined,
@@ -134,9 +168,12 @@ export class ChannelPool {
     await this.#sleepUntil(entry.notBeforeMs);
     if (signal.aborted) throw signal.reason;
     try {
-      const channel = await openChannel(address, { ...this.#options, signal });
+      const startedMs = this.#clock.monotonicMs();
+      const onSilenceReport = (responsive: readonly string[]) => this.#verifyReport(address, responsive);
+      const channel = await openChannel(address, { ...this.#options, onSilenceReport, signal });
       const openedMs = this.#clock.monotonicMs();
       entry.channel = channel;
+      entry.openingMs = openedMs - startedMs;
       entry.lastError = undefined;
       void channel.closed.then((reason) => this.#onLost(entry, channel, openedMs, reason));
       this.#events.emit('changed', undefined);

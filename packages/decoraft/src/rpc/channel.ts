@@ -48,10 +48,21 @@ export interface CallOptions {
    * arrival.
    */
   readonly maxTimeoutMs?: number | undefined;
+  /**
+   * Whether the caller can repeat the request elsewhere. It then fails with `Unavailable` as soon as the server
+   * is found to be silent. Other requests keep waiting, because the server may only be paused.
+   */
+  readonly isRepeatable?: boolean | undefined;
   /** Aborting fails the call with `Cancelled` and aborts the handler's signal. */
   readonly signal?: AbortSignal | undefined;
   /** Sent along with the payload. */
   readonly metadata?: Metadata | undefined;
+}
+
+/** A ping in flight. */
+export interface Probe {
+  /** Unless any message has arrived since the ping, marks the channel as silent and fails its repeatable requests. */
+  conclude(): void;
 }
 
 /** An open connection to one server that carries many concurrent calls. */
@@ -129,9 +140,11 @@ export interface Channel {
   readonly isOpen: boolean;
   /**
    * Whether a call with `maxTimeoutMs` has timed out after a second or more without any message from the
-   * server, and none has arrived since.
+   * server, or a probe has had no response, and no message has arrived since.
    */
   readonly isSilent: boolean;
+  /** Sends a ping. */
+  probe(): Probe;
   /** Resolves with the reason when the connection has ended. Never rejects. */
   readonly closed: Promise<DecoraftError>;
   /** Fails all pending requests with `Unavailable` and closes the connection. */
@@ -153,6 +166,8 @@ export interface ChannelOptions extends ClientCredentials {
    * each request, e.g. for a token that changes.
    */
   readonly metadata?: Metadata | (() => Metadata) | undefined;
+  /** Called when a peer of the server has gone silent, with the addresses of its other peers. */
+  readonly onSilenceReport?: ((responsive: readonly string[]) => void) | undefined;
   readonly clock?: Clock | undefined;
   /** Aborting cancels the connection attempt with `Cancelled`. Ignored once the channel is open. */
   readonly signal?: AbortSignal | undefined;

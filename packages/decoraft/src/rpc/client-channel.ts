@@ -14,6 +14,7 @@ import {
   type ChannelOptions,
   encodeMetadata,
   mergeMetadata,
+  type Probe,
 } from './channel.js';
 import {
   type PendingRequest,
@@ -42,6 +43,7 @@ import {
 } from './frames.js';
 import type { RpcLimits } from './limits.js';
 import { isPart, PartJoiner } from './parts.js';
+import { decodeValue } from './values.js';
 
 const MIN_RENEWAL_DELAY_MS = 250;
 /** A shorter silence says nothing about the connection. */
@@ -69,6 +71,7 @@ interface ClientChannelOptions {
   /** See {@link ChannelOptions.metadata}. */
   readonly metadata?: ChannelOptions['metadata'];
   readonly token?: ChannelOptions['token'];
+  readonly onSilenceReport?: ChannelOptions['onSilenceReport'];
 }
 
 /**
@@ -90,6 +93,7 @@ export class ClientChannel implements Channel, ChannelLoad {
   readonly #parts = new PartJoiner();
   /** Monotonic time of the last message or part. */
   #receivedMs: number;
+  #messageCount = 0;
   #isSilent = false;
   #streamCount = 0;
   readonly #backpressure: WriteBackpressure;
@@ -218,6 +222,20 @@ export class ClientChannel implements Channel, ChannelLoad {
     return true;
   }
 
+  probe(): Probe {
+    const messageCount = this.#messageCount;
+    writeBare(this.#batcher, 'ping');
+    return {
+      conclude: () => {
+        if (this.#end || this.#messageCount !== messageCount) return;
+        this.#isSilent = true;
+        const options = { data: { isSilent: true }, mayHaveHappened: true };
+        const error = new DecoraftError('Unavailable', 'a node has stopped responding; retry', options);
+        for (const requestId of this.#requests.listRepeatable()) this.#abandon(requestId, error);
+      },
+    };
+  }
+
   close(reason = 'closed by this side'): void {
     if (this.#end) return;
     this.#batcher.flush();
@@ -235,6 +253,7 @@ export class ClientChannel implements Channel, ChannelLoad {
     if (this.#end) return;
     this.#keepAlive.recordActivity();
     this.#receivedMs = this.#clock.monotonicMs();
+    this.#messageCount += 1;
     this.#isSilent = false;
     const handle = (frame: Frame): boolean => {
       this.#handle(frame);
@@ -323,7 +342,7 @@ export class ClientChannel implements Channel, ChannelLoad {
 
   #send(
     request: RequestFrame,
-    { maxTimeoutMs, signal, timeoutMs = Infinity }: CallOptions,
+    { isRepeatable = false, maxTimeoutMs, signal, timeoutMs = Infinity }: CallOptions,
     pending: PendingRequest,
     payloads?: AsyncIterable<Uint8Array>,
   ): void {
@@ -332,6 +351,7 @@ export class ClientChannel implements Channel, ChannelLoad {
     if (payloads) pending.items = this.#createItems(requestId, payloads);
     if (maxTimeoutMs !== undefined && timeoutMs < Infinity)
       pending.extension = { timeoutMs, limitMs: pending.deadlineMs - timeoutMs + maxTimeoutMs };
+    pending.isRepeatable = isRepeatable;
     this.#requests.add(requestId, pending);
     this.#deadlines.note(pending.deadlineMs);
     if (signal) pending.watch(signal, () => this.#abandon(requestId, createCancelledError(signal, true)));
@@ -370,6 +390,8 @@ export class ClientChannel implements Channel, ChannelLoad {
         return writeBare(this.#batcher, 'pong');
       case 'pong':
         return;
+      case 'silence':
+        return this.#options.onSilenceReport?.(decodeValue(frame.payload) as string[]);
       case 'goodbye':
         this.#isDraining = true;
         return;

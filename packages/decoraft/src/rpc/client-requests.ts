@@ -102,6 +102,8 @@ export abstract class PendingRequest {
   extension: { readonly timeoutMs: number; readonly limitMs: number } | undefined;
   /** The batcher's flush count when the request was written: tells whether it has been sent. */
   writtenAt = 0;
+  /** See `CallOptions.isRepeatable`. */
+  isRepeatable = false;
   /** The caller's items, for requests that send a stream. */
   items: RequestStream | undefined;
   #removeAbortListener: (() => void) | undefined;
@@ -261,6 +263,10 @@ export class PendingRequests {
       else nextDeadlineMs = Math.min(nextDeadlineMs, deadlineMs);
     }
     return { requestIds, nextDeadlineMs };
+  }
+
+  listRepeatable(): readonly number[] {
+    return [...this.#requests].flatMap(([requestId, { isRepeatable }]) => (isRepeatable ? requestId : []));
   }
 
   /** Removes and returns all requests. */

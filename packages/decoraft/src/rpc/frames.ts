@@ -18,7 +18,7 @@ import { decodeValue, encodeValue } from './values.js';
  *     hello    magic u32 · version u16 · limits · [token] · [its life u32]: see {@link writeHello}
  *     call, open, send, gather, converse
  *              flags u8 · service u32 · method u32 · [remaining milliseconds u32] · [metadata] · [credit u32] · payload
- *     reply, item, fail, refuse
+ *     reply, item, fail, refuse, silence
  *              payload
  *     credit   bytes u32
  *     end, cancel, ping, pong, goodbye
@@ -29,6 +29,9 @@ import { decodeValue, encodeValue } from './values.js';
  * `hello`, `item`, `end`, `credit`, `ping` and `pong`. The client assigns request IDs. A hello has no request
  * ID; the field contains feature bits instead. A server that does not accept the client responds to its hello
  * with `refuse`.
+ *
+ * A server sends `silence` when one of its peers has stopped responding. The payload lists the addresses of
+ * the other peers: a client may use another address for the silent one than the server does.
  *
  * Each side numbers its frames, so that the other one detects a message that a proxy has swallowed. `hello`
  * and `send`, which may be lost, have no number. The highest bit of the kind says whether there is one.
@@ -68,7 +71,7 @@ export interface RequestFrame {
  * called.
  */
 export interface PayloadFrame {
-  readonly kind: 'reply' | 'item' | 'fail' | 'refuse';
+  readonly kind: 'reply' | 'item' | 'fail' | 'refuse' | 'silence';
   readonly requestId: number;
   readonly payload: Uint8Array;
 }
@@ -111,6 +114,7 @@ const KINDS = [
   'gather',
   'converse',
   'part',
+  'silence',
 ] as const satisfies readonly Frame['kind'][];
 
 export const PART_KIND = KINDS.indexOf('part') + 1;
@@ -272,6 +276,7 @@ export function readFrame(reader: ByteReader, received?: FrameCounter): Frame {
     case 'item':
     case 'fail':
     case 'refuse':
+    case 'silence':
       return { kind, requestId, payload: readRest(reader, end) };
     case 'credit': {
       const bytes = reader.u32();

@@ -14,7 +14,7 @@
  * 5. `server/index.ts`: the server and `security/`, for Node only. Everything else also runs in browsers.
  */
 export { ChannelPool, type ChannelPoolOptions } from './channel-pool.js';
-export type { CallOptions, Channel, ChannelOptions } from './channel.js';
+export type { CallOptions, Channel, ChannelOptions, Probe } from './channel.js';
 export {
   type AcceptedConnection,
   type BoundListener,

@@ -11,6 +11,7 @@ import { methodId } from '../../rpc/index.js';
 import { describeTimeLimit, type GroupCallContext } from '../connection/group-call.js';
 import type { Route } from '../connection/nodes.js';
 import { type CallOptions, DEFAULT_TIMEOUT_MS } from '../connection/options.js';
+import { isSilence } from '../connection/retry.js';
 import { SessionDoubt } from './session-doubt.js';
 
 const KEEP_ALIVE = methodId(GROUP_METHOD.keepAlive);
@@ -133,7 +134,7 @@ export class SessionKeepAlive {
 
   /**
    * Sends one heartbeat, and a copy through another node if the response is late: the path may be silent, or
-   * busy with a large message. Returns whether the response named another leader.
+   * busy with a large message. Returns whether to try another route at once.
    */
   async #sendOnce(): Promise<boolean> {
     const { nodes, ports, positions, session: getSession } = this.#options;
@@ -158,7 +159,7 @@ export class SessionKeepAlive {
     }
   }
 
-  /** Never rejects: the next heartbeat follows soon. Returns whether the response named another leader. */
+  /** Never rejects: the next heartbeat follows soon. Returns whether to try another route at once. */
   async #call(
     { address, channel, insteadOf }: Route,
     session: SessionId,
@@ -167,7 +168,12 @@ export class SessionKeepAlive {
     const { nodes, onExpired, onLeader, onRelayed, onTimeout, ports, service } = this.#options;
     const doubt = this.#doubt?.session === session ? this.#doubt : undefined;
     const method = insteadOf === undefined ? KEEP_ALIVE : RELAY_KEEP_ALIVE;
-    const options = { timeoutMs: HEARTBEAT_TIMEOUT_MS, maxTimeoutMs: Infinity, metadata: doubt && CONFIRM };
+    const options = {
+      timeoutMs: HEARTBEAT_TIMEOUT_MS,
+      maxTimeoutMs: Infinity,
+      metadata: doubt && CONFIRM,
+      isRepeatable: true,
+    };
     const sentMs = ports.clock.monotonicMs();
     try {
       this.#setTimeout(decodeSessionTimeout(await channel.call(service, method, request, options)));
@@ -180,6 +186,7 @@ export class SessionKeepAlive {
       const error = DecoraftError.from(thrown);
       // The next heartbeat goes to another node, if one is known.
       if (isOutOfService(error)) return nodes.noteOutOfService(address, error);
+      if (isSilence(error)) return true;
       const hint = error.leaderAddress;
       nodes.noteLeader(hint);
       if (error.code === 'SessionExpired') onExpired(session, error);

@@ -135,10 +135,11 @@ export class NodeRouter {
     for (const other of this.#standbys) if (other !== address) this.#connectInBackground(other);
   }
 
-  /** Replaces the route to a silent node by a standby, if there is one. */
+  /** Replaces the route to a silent node by another open connection, if there is one. */
   #avoidSilent(route: Route): Route {
     if (!this.#isSilent(route.address)) return route;
-    const others = this.#inService(this.#standbys).filter((address) => !this.#isSilent(address));
+    const candidates = route.channel.isSilent ? this.#known : this.#standbys;
+    const others = this.#inService(candidates).filter((address) => !this.#isSilent(address));
     return others.map((address) => this.#getConnected(address)).find(Boolean) ?? route;
   }
 

@@ -36,6 +36,8 @@ export interface RetryAttempt {
   readonly deadlineMs?: number;
   readonly signal: AbortSignal | undefined;
   readonly metadata?: Metadata | undefined;
+  /** Whether to wait for `timeoutMs` even if the node is found to be silent. */
+  readonly outlastsSilence?: boolean;
   /** 0 for the first attempt. */
   readonly number: number;
 }
@@ -79,6 +81,11 @@ export function isOverloaded(thrown: unknown): boolean {
   return hasCode(thrown, 'Overloaded') || isOutOfOrder(thrown);
 }
 
+/** Whether a request was ended early, because its node or the node's leader has gone silent. */
+export function isSilence(thrown: unknown): boolean {
+  return getDetail(thrown, 'isSilent') === true;
+}
+
 /** Whether the leader rejected a command because it has not received the previous one. */
 export function isOutOfOrder(thrown: unknown): boolean {
   return getDetail(thrown, 'outOfOrder') === true;
@@ -117,18 +124,21 @@ export function retryCall<Result>(
   let lastError: DecoraftError | undefined;
   /** The time limit of the latest attempt; 0 once the call has timed out. */
   let attemptMs = 0;
+  /** A query may itself block each node that runs it, so it only leaves the first one early. */
+  let outlastsSilence = false;
   const createTimeoutError = () => createError({ kind: 'timedOut', mayHaveHappened, lastError });
   const start = (number: number): Promise<Result> => {
     const leftMs = closed.aborted ? 0 : deadlineMs - clock.monotonicMs();
     attemptMs = Math.max(0, Math.min(leftMs, ATTEMPT_TIMEOUT_MS));
     if (attemptMs === 0) throw createTimeoutError();
-    return attempt({ timeoutMs: attemptMs, deadlineMs, signal, metadata, number });
+    return attempt({ timeoutMs: attemptMs, deadlineMs, signal, metadata, number, outlastsSilence });
   };
   const getDelayMs = (thrown: unknown, number: number): number | undefined => {
     if (attemptMs === 0) return undefined;
     const error = DecoraftError.from(thrown);
     if (!isTransient(error)) throw createError({ kind: 'failed', mayHaveHappened, lastError: error });
     lastError = chooseError(lastError, error, attemptMs);
+    outlastsSilence ||= isSilence(error);
     mayHaveHappened ||= mayBeInLog(error);
     const leftMs = deadlineMs - clock.monotonicMs();
     // The node will still be overloaded at the deadline: fail now, unless the outcome of an earlier attempt
@@ -146,7 +156,8 @@ export function getRequestOptions({ clock }: RetryPorts, attempt: RetryAttempt) 
   const { deadlineMs = Infinity, metadata, signal, timeoutMs } = attempt;
   const leftMs = Math.max(1, deadlineMs - clock.monotonicMs());
   const maxTimeoutMs = deadlineMs === Infinity ? undefined : leftMs;
-  return { timeoutMs: Math.min(timeoutMs, leftMs), maxTimeoutMs, signal, metadata };
+  const isRepeatable = !attempt.outlastsSilence;
+  return { timeoutMs: Math.min(timeoutMs, leftMs), maxTimeoutMs, signal, metadata, isRepeatable };
 }
 
 /**

@@ -153,7 +153,7 @@ export class EventReader {
     this.#requestedFrom = route;
     const joiner = new EventJoiner();
     try {
-      for await (const item of channel.stream(service, method, request, { signal })) {
+      for await (const item of channel.stream(service, method, request, { signal, isRepeatable: true })) {
         onItem();
         this.#setLive(true);
         for (const record of decodeEventRecords(item)) {

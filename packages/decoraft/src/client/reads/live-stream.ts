@@ -234,6 +234,7 @@ export class LiveStream {
         let sending: Promise<void> | undefined;
         const items = route.channel.stream(this.#caller.service, methodId(GROUP_METHOD.live), NO_BYTES, {
           signal,
+          isRepeatable: true,
         });
         for await (const item of items) {
           if (sending) for (const update of decodeLiveUpdates(item)) this.#receive(update);

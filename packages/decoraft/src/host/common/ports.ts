@@ -3,6 +3,8 @@ import type { Channel, ChannelPool } from '../../rpc/index.js';
 
 /** Connections to other servers, shared by all groups of this server. */
 export interface Channels extends Pick<ChannelPool, 'channel' | 'lastError' | 'peek'> {
+  /** See `PeerWatch`. Absent while the group does not run. */
+  readonly watch?: { noteMessage(address: string): void; noteReplaced(address: string): void } | undefined;
   /**
    * Runs `download` with a new connection, on which it delays no other message. Waits while several others
    * run for this address. Also rejects like `openChannel`. The channel is for one stream, each item of which is

@@ -91,6 +91,7 @@ export interface SharedTickerOptions {
 export class SharedTicker {
   readonly #options: SharedTickerOptions;
   readonly #listeners = new Set<TickListener>();
+  readonly #observers: TickListener[] = [];
   #ticker: Ticker | undefined;
   /** Number of ticks counted so far. */
   #at = 0;
@@ -106,6 +107,11 @@ export class SharedTicker {
     this.#listeners.add(listener);
     this.#ticker ??= this.#start();
     return () => this.#leave(listener);
+  }
+
+  /** Adds a permanent listener that does not keep the ticker running. */
+  observe(observer: TickListener): void {
+    this.#observers.push(observer);
   }
 
   /** See `Ticker.catchUp`. */
@@ -125,6 +131,7 @@ export class SharedTicker {
       ...this.#options,
       tick: (count) => this.#tick(count),
       paused: (durationMs) => {
+        for (const observer of this.#observers) observer.paused(durationMs);
         for (const listener of this.#listeners) listener.paused(durationMs);
       },
     });
@@ -135,6 +142,7 @@ export class SharedTicker {
   #tick(count: number): void {
     this.#at += count;
     const at = this.#listeners.size > 1 ? this.#at : undefined;
+    for (const observer of this.#observers) observer.tick(count, at);
     for (const listener of this.#listeners) listener.tick(count, at);
   }
 }

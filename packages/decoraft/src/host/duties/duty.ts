@@ -9,7 +9,7 @@ export interface Duty {
   /** The role of the node has changed, possibly because it stops. A new leader has not handled a request yet. */
   leadershipChanged?(node: RaftNode): void;
   /** The node has a new leader, which may be the node itself. */
-  leaderFound?(): void;
+  leaderFound?(node: RaftNode): void;
   membersChanged?(node: RaftNode): void;
   /** Entries or a snapshot have been applied. Runs within the apply loop, so it delays commands. */
   applied?(): void;

@@ -1,6 +1,7 @@
 import { DecoraftError, onAbort } from '../../base/index.js';
 import { methodId } from '../../rpc/index.js';
 import type { Channels, HostPorts } from '../common/ports.js';
+import { reachPeer, toForwardingError } from './peer-errors.js';
 
 export interface PeerCall {
   readonly address: string;
@@ -11,6 +12,8 @@ export interface PeerCall {
   /** Includes the time to connect. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
+  /** Whether the call passes on the work of clients: it ends if the peer is silent, and its errors are mapped. */
+  readonly isForwarded?: boolean;
 }
 
 /**
@@ -21,15 +24,21 @@ export interface PeerCall {
  */
 export async function callPeer(
   { channels, clock }: Pick<HostPorts, 'clock'> & { readonly channels: Pick<Channels, 'channel'> },
-  { address, method, payload, service, signal: cancelled, timeoutMs }: PeerCall,
+  { address, isForwarded, method, payload, service, signal: cancelled, timeoutMs }: PeerCall,
 ): Promise<Uint8Array> {
   const ending = new AbortController();
   const { signal } = ending;
   const timer = clock.after(timeoutMs, () => ending.abort());
   const removeListener = onAbort(cancelled, () => ending.abort());
   try {
-    const channel = await channels.channel(address, { signal });
-    return await channel.call(service, methodId(method), payload, { timeoutMs, signal });
+    const reaching = isForwarded
+      ? reachPeer(channels, address, signal)
+      : channels.channel(address, { signal });
+    const channel = await reaching;
+    const options = { timeoutMs, signal, isRepeatable: isForwarded };
+    return await channel.call(service, methodId(method), payload, options).catch((thrown: unknown) => {
+      throw isForwarded ? toForwardingError(thrown, address, signal) : thrown;
+    });
   } catch (thrown) {
     if (!signal.aborted || cancelled?.aborted) throw thrown;
     const message = `${address} did not respond within ${Math.round(timeoutMs)} ms`;

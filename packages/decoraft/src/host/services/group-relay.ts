@@ -7,11 +7,18 @@ import {
   NO_BYTES,
   sleep,
 } from '../../base/index.js';
-import { decodeResponse, decodeWatchRequest, encodeResponse, GROUP_METHOD } from '../../protocol/index.js';
+import {
+  decodeQuery,
+  decodeResponse,
+  decodeWatchRequest,
+  encodeResponse,
+  GROUP_METHOD,
+} from '../../protocol/index.js';
 import type { CallContext, Method } from '../../rpc/index.js';
 import { addAccess } from '../common/access.js';
 import type { HostPorts } from '../common/ports.js';
 import { callPeer } from '../peers/call-peer.js';
+import { isLost } from '../peers/peer-errors.js';
 import { LeaderForwarder } from './leader-forwarder.js';
 
 /** A key in the metadata of a relayed call, which is never relayed again. */
@@ -114,11 +121,13 @@ export class GroupRelay {
   }
 
   #choose({ metadata }: CallContext): string {
-    const { findHosts, group } = this.#options;
+    const { findHosts, group, ports } = this.#options;
     if (metadata[RELAYED] !== undefined)
       throw createRefusal('Unavailable', `group ${group} does not run on this node; retry`);
-    if (this.#address === undefined) {
-      const hosts = findHosts();
+    if (this.#address === undefined || isLost(ports.channels, this.#address)) {
+      const all = findHosts();
+      const reachable = all.filter((address) => !isLost(ports.channels, address));
+      const hosts = reachable.length > 0 ? reachable : all;
       this.#address = hosts[this.#failures % hosts.length];
     }
     if (this.#address !== undefined) return this.#address;
@@ -161,8 +170,10 @@ export class GroupRelay {
     payload: Uint8Array,
     call: CallContext,
   ): Promise<Uint8Array> {
+    // A query may itself block each member that runs it, so its retry waits for the result.
+    const endsOnSilence = method !== GROUP_METHOD.query || !decodeQuery(payload).isRetry;
     try {
-      return await this.#forwarder.call({ leaderAddress }, method, payload, call);
+      return await this.#forwarder.call({ leaderAddress }, method, payload, call, endsOnSilence);
     } catch (thrown) {
       // The client cancels its attempt if a member hangs.
       if (isFaultOfMember(thrown) || hasCode(thrown, 'Cancelled')) this.#avoid(leaderAddress, thrown);
@@ -181,8 +192,7 @@ export class GroupRelay {
       yield* this.#forwarder.stream({ leaderAddress }, method, payload, call);
     } catch (thrown) {
       if (isFaultOfMember(thrown)) this.#avoid(leaderAddress, thrown);
-      const isEndedHere = hasCode(thrown, 'Cancelled') && !call.signal.aborted;
-      throw isEndedHere ? createRefusal('Unavailable', `${leaderAddress} does not respond; retry`) : thrown;
+      throw thrown;
     }
   }
 
@@ -214,7 +224,6 @@ export class GroupRelay {
 }
 
 function isFaultOfMember(thrown: unknown): boolean {
-  if (hasCode(thrown, 'Unimplemented')) return getDetail(thrown, 'isAbsent') === true;
   const isOutOfOrder = getDetail(thrown, 'outOfOrder') === true;
   return (
     !isOutOfOrder && hasCode(thrown, 'Unavailable', 'DeadlineExceeded', 'NotLeader', 'NoLeader', 'Behind')

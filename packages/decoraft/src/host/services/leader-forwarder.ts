@@ -1,12 +1,8 @@
-import {
-  createRefusal,
-  DecoraftError,
-  getErrorMessageWithoutCode,
-  isOutOfService,
-} from '../../base/index.js';
-import { type CallContext, type Channel, methodId } from '../../rpc/index.js';
+import { createRefusal } from '../../base/index.js';
+import { type CallContext, methodId } from '../../rpc/index.js';
 import type { Channels } from '../common/ports.js';
 import type { Duty } from '../duties/duty.js';
+import { reachPeer, toForwardingError } from '../peers/peer-errors.js';
 
 /** The address of the leader, if this server has one. */
 export interface LeaderView {
@@ -23,6 +19,7 @@ export class LeaderForwarder implements Duty {
   readonly #metadata: CallContext['metadata'] | undefined;
   /** Forwarded streams, by the address that serves them. */
   readonly #streams = new Map<AbortController, string>();
+  #lastLeaderAddress: string | undefined;
 
   /** @param metadata Added to that of each request. */
   constructor(service: number, channels: Channels, metadata?: CallContext['metadata']) {
@@ -31,12 +28,15 @@ export class LeaderForwarder implements Duty {
     this.#channels = channels;
   }
 
-  /** Whether there is an open connection to a known leader. */
+  /** Whether there is an open connection to a known leader, which is not silent. */
   isConnected({ leaderAddress }: LeaderView): boolean {
-    return leaderAddress !== undefined && this.#channels.peek(leaderAddress) !== undefined;
+    return leaderAddress !== undefined && this.#channels.peek(leaderAddress)?.isSilent === false;
   }
 
   /**
+   * Never repeats the request: only the client can tell whether that is safe.
+   *
+   * @param endsOnSilence Whether to fail as soon as the leader is found to be silent.
    * @throws DecoraftError `NoLeader` if no leader is known; `Unavailable`, `Overloaded`, or the leader's own
    *   error.
    */
@@ -45,19 +45,21 @@ export class LeaderForwarder implements Duty {
     method: string,
     payload: Uint8Array,
     call: CallContext,
+    endsOnSilence = true,
   ): Promise<Uint8Array> {
     const { remainingMs, signal } = call;
     const metadata = this.#getMetadata(call);
     const address = getLeaderAddress(leader);
+    const channel = await reachPeer(this.#channels, address, signal);
     try {
-      const channel = await this.#channel(address, signal);
       return await channel.call(this.#service, methodId(method), payload, {
         signal,
         metadata,
+        isRepeatable: endsOnSilence,
         ...(remainingMs === undefined ? {} : { timeoutMs: remainingMs }),
       });
     } catch (thrown) {
-      throw toForwardingError(thrown);
+      throw toForwardingError(thrown, address, signal);
     }
   }
 
@@ -69,7 +71,7 @@ export class LeaderForwarder implements Duty {
     call: CallContext,
   ): AsyncGenerator<Uint8Array> {
     const address = getLeaderAddress(leader);
-    const channel = await this.#channel(address, call.signal);
+    const channel = await reachPeer(this.#channels, address, call.signal);
     const ending = new AbortController();
     const { signal } = ending;
     const end = (): void => ending.abort();
@@ -79,9 +81,10 @@ export class LeaderForwarder implements Duty {
       yield* channel.stream(this.#service, methodId(method), payload, {
         signal,
         metadata: this.#getMetadata(call),
+        isRepeatable: true,
       });
     } catch (thrown) {
-      throw toForwardingError(thrown);
+      throw toForwardingError(thrown, address, call.signal);
     } finally {
       this.#streams.delete(ending);
       call.signal.removeEventListener('abort', end);
@@ -91,6 +94,12 @@ export class LeaderForwarder implements Duty {
   /** Ends the streams served by any server but the current leader. Their clients open new ones. */
   maintain({ leaderAddress }: LeaderView): void {
     for (const [ending, address] of this.#streams) if (address !== leaderAddress) ending.abort();
+  }
+
+  leaderFound({ leaderAddress }: LeaderView): void {
+    const previous = this.#lastLeaderAddress;
+    this.#lastLeaderAddress = leaderAddress;
+    if (previous !== undefined && previous !== leaderAddress) this.#channels.watch?.noteReplaced(previous);
   }
 
   removed(): void {
@@ -111,10 +120,6 @@ export class LeaderForwarder implements Duty {
     const all = this.#metadata ? { ...metadata, ...this.#metadata } : metadata;
     return caller?.toForwarded(all) ?? all;
   }
-
-  async #channel(address: string, signal: AbortSignal): Promise<Channel> {
-    return this.#channels.peek(address) ?? this.#channels.channel(address, { signal });
-  }
 }
 
 function getLeaderAddress({ leaderAddress }: LeaderView): string {
@@ -122,21 +127,4 @@ function getLeaderAddress({ leaderAddress }: LeaderView): string {
     throw createRefusal('NoLeader', 'no leader is known because an election is in progress; retry later');
   }
   return leaderAddress;
-}
-
-/**
- * Converts an error of a forwarded call. A request that was never sent is not in any log; other errors stay
- * unchanged.
- */
-function toForwardingError(thrown: unknown): unknown {
-  // Unchanged, the error would tell the client that this node has stopped.
-  if (isOutOfService(thrown))
-    return createRefusal('NoLeader', `the leader has stopped: ${getErrorMessageWithoutCode(thrown)}`);
-  if (!(thrown instanceof DecoraftError) || thrown.mayHaveHappened) return thrown;
-  const { retryAfterMs } = thrown;
-  // The leader has refused this node's credentials, not those of the client.
-  const code = thrown.code === 'Unauthenticated' ? 'Unavailable' : thrown.code;
-  if (code !== 'Overloaded' && code !== 'Unavailable') return thrown;
-  const message = `could not forward the request to the leader: ${getErrorMessageWithoutCode(thrown)}`;
-  return createRefusal(code, message, retryAfterMs === undefined ? {} : { retryAfterMs });
 }

@@ -33,6 +33,7 @@ export class RaftMessageService {
     if (!node || !addressed || !this.#accepts(node, addressed)) return;
     const { clocks, disk, message, senderAddress, settled } = addressed;
     node.members.recordAddress(message.from, senderAddress);
+    this.#host.ports.channels.watch?.noteMessage(node.members.findAddress(message.from) ?? senderAddress);
     node.membership.recordDisk(message.from, disk);
     if (clocks) node.logClock.receive(message, clocks);
     node.health.receive(addressed);

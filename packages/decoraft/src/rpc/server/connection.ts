@@ -225,6 +225,11 @@ export class ServerConnection implements ConnectionEvents {
     this.#dispatcher.stopStreams(new DecoraftError('Unavailable', SHUTTING_DOWN));
   }
 
+  /** See `RpcServer.reportSilence`. */
+  reportSilence(payload: Uint8Array): void {
+    if (!this.#hasEnded && this.#dispatcher) writePayload(this.#batcher, 'silence', 0, payload);
+  }
+
   stopStreams(serviceId: number): void {
     const reason = new DecoraftError('Unavailable', 'the service is no longer registered');
     this.#dispatcher?.stopStreams(reason, serviceId);
@@ -403,6 +408,7 @@ export class ServerConnection implements ConnectionEvents {
       case 'fail':
       case 'refuse':
       case 'goodbye':
+      case 'silence':
         throw new MalformedBytes(`a client must not send ${frame.kind} after its hello`);
     }
     return !this.#hasEnded;

@@ -8,6 +8,7 @@ import {
   type Logger,
   noopLogger,
   type Principal,
+  sleep,
   systemClock,
   ThrottledLogger,
 } from '../../base/index.js';
@@ -29,6 +30,7 @@ import { type Account, Accounts } from '../security/quotas.js';
 import { ServerSecurity } from '../security/server-security.js';
 import type { CertificateLifetime } from '../security/server-tls.js';
 import type { Method, Service } from '../service.js';
+import { encodeValue } from '../values.js';
 import { webSocketDialer } from '../websocket-dialer.js';
 import { ServerConnection } from './connection.js';
 import type { ServerScope } from './dispatcher.js';
@@ -50,6 +52,8 @@ import { checkOrigins, listenLocally, webSocketListener } from './websocket-list
  */
 export type HandlerWrapper = <Result>(handle: () => Result) => Result;
 
+/** Writing to thousands of sockets in one turn would delay the heartbeats of a new leader. */
+const REPORTS_PER_TURN = 256;
 const DEFAULT_DRAIN_MS = 2_000;
 
 export interface RpcServerOptions extends SecurityOptions {
@@ -359,6 +363,22 @@ export class RpcServer {
     } catch (error) {
       this.#listening = undefined;
       throw error;
+    }
+  }
+
+  /**
+   * Notifies all clients that a peer has gone silent, so that they check their own connections. Never rejects.
+   *
+   * @param responsive The addresses of the peers that need no check.
+   * @internal
+   */
+  async reportSilence(responsive: readonly string[]): Promise<void> {
+    const payload = encodeValue(responsive);
+    let count = 0;
+    for (const connection of this.#connections) {
+      connection.reportSilence(payload);
+      count += 1;
+      if (count % REPORTS_PER_TURN === 0) await sleep(this.#scope.clock, 1);
     }
   }
 

@@ -5,6 +5,8 @@ import { GROUP_METHOD } from '../../protocol/index.js';
 export interface LeaderClientOptions extends Pick<HostPorts, 'clock' | 'waits'> {
   readonly channels: Pick<Channels, 'channel'>;
   readonly service: number;
+  /** Set for calls from one group to another: see `PeerCall.isForwarded`. Lost nodes are not waited for. */
+  readonly forwarding?: { readonly isLost: (address: string) => boolean };
 }
 
 export interface LeaderCallOptions {
@@ -47,14 +49,18 @@ export class LeaderClient {
   ): Promise<Uint8Array> {
     if (addresses.length === 0)
       throw new DecoraftError('InvalidArgument', 'cannot call the leader: the list of addresses is empty');
-    const { clock, waits } = this.#options;
+    const { clock, forwarding, waits } = this.#options;
     const deadlineMs = clock.monotonicMs() + timeoutMs;
     /** Counts the attempts that did not follow a hint. */
     let turn = 0;
     let hint: string | undefined;
     let reason: DecoraftError | undefined;
     const attempt = async (): Promise<Uint8Array> => {
-      const address = hint ?? this.#lastLeader ?? addresses[turn++ % addresses.length]!;
+      const reachable = addresses.filter((other) => !forwarding?.isLost(other));
+      const candidates = reachable.length > 0 ? reachable : addresses;
+      if (this.#lastLeader !== undefined && forwarding?.isLost(this.#lastLeader))
+        this.#lastLeader = undefined;
+      const address = hint ?? this.#lastLeader ?? candidates[turn++ % candidates.length]!;
       this.#lastLeader = undefined;
       const leftMs = Math.max(1, deadlineMs - clock.monotonicMs());
       const response = await this.callOne(address, method, payload, Math.min(ATTEMPT_TIMEOUT_MS, leftMs));
@@ -79,13 +85,14 @@ export class LeaderClient {
 
   /** Calls one server once, whether it is the leader or not. Throws like `callPeer`. */
   callOne(address: string, method: string, payload: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
-    const { service } = this.#options;
+    const { forwarding, service } = this.#options;
     return callPeer(this.#options, {
       address,
       service,
       method,
       payload,
       timeoutMs,
+      isForwarded: forwarding !== undefined,
       signal: this.#closing.signal,
     });
   }

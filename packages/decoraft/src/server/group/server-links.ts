@@ -19,6 +19,7 @@ import {
   PEER_SERVICE_METHOD,
   PEER_SERVICE_NAME,
   PeerConnections,
+  PeerWatch,
   QuiescenceCoordinator,
   type SharedServerParts,
   SharedTicker,
@@ -78,6 +79,7 @@ export class SharedPeerLinks {
   readonly #tickers = new Map<string, SharedTicker>();
   readonly #receivers = new Map<number, ReceiveRaftMessage>();
   readonly #rejections: ThrottledLogger;
+  #watch: PeerWatch | undefined;
   #quiescence:
     | { readonly coordinator: QuiescenceCoordinator; readonly timing: string; readonly stop: () => void }
     | undefined;
@@ -89,7 +91,11 @@ export class SharedPeerLinks {
     this.#rejections = new ThrottledLogger(logger, clock);
     // Forwarded streams are limited by the peer alone.
     const limits = { maxStreams: MAX_INT32 };
-    this.channels = new ChannelPool({ clock, random, backoff: PEER_BACKOFF, limits, transport });
+    const onSilent = (address: string, responsive: readonly string[]): void => {
+      logger.log('info', 'a peer has stopped responding; its callers move to other nodes', { address });
+      void server.reportSilence(responsive);
+    };
+    this.channels = new ChannelPool({ clock, random, backoff: PEER_BACKOFF, limits, transport, onSilent });
     this.connections = new PeerConnections({ channels: this.channels, clock, logger, soon });
     this.pacer = new ElectionPacer(clock);
     server.register(PEER_SERVICE_NAME, { methods: this.#methods(), ignoresContext: true });
@@ -149,6 +155,17 @@ export class SharedPeerLinks {
     });
   };
 
+  get watch(): PeerWatch | undefined {
+    return this.#watch;
+  }
+
+  /** The settings of the first group apply to all. */
+  startWatch(settings: HostSettings): void {
+    if (this.#watch) return;
+    this.#watch = new PeerWatch(this.channels, settings);
+    this.ticker(settings).observe(this.#watch);
+  }
+
   ticker({ electionTicks, tickMs }: HostSettings): SharedTicker {
     const key = `${electionTicks} of ${tickMs}`;
     let ticker = this.#tickers.get(key);
@@ -196,11 +213,14 @@ export class SharedPeerLinks {
       this.#oneWay(PEER_SERVICE_METHOD.quiescence, (bytes, { caller }) => {
         const heartbeat = decodeQuiescenceHeartbeat(bytes);
         for (const { at } of heartbeat.entries ?? []) caller?.assertIsNode(getNodeName(at.leader));
+        this.#watch?.noteMessage(heartbeat.senderAddress);
         this.#quiescence?.coordinator.handleHeartbeat(heartbeat);
       }),
-      this.#oneWay(PEER_SERVICE_METHOD.quiescenceResponse, (bytes) =>
-        this.#quiescence?.coordinator.handleResponse(decodeQuiescenceResponse(bytes)),
-      ),
+      this.#oneWay(PEER_SERVICE_METHOD.quiescenceResponse, (bytes) => {
+        const response = decodeQuiescenceResponse(bytes);
+        this.#watch?.noteMessage(response.to);
+        this.#quiescence?.coordinator.handleResponse(response);
+      }),
     ];
   }
 
@@ -265,6 +285,10 @@ export class GroupPeerLinks {
   readonly withOwnChannel: Channels['withOwnChannel'] = async (address, signal, download) =>
     this.#getOpenLinks().withOwnChannel(address, signal, download);
 
+  get watch(): PeerWatch | undefined {
+    return this.#links?.watch;
+  }
+
   /** `undefined` for the main group, which others may depend on, and after {@link close}. */
   get pacer(): ElectionPacer | undefined {
     return this.#service === MAIN_SERVICE ? undefined : this.#links?.pacer;
@@ -273,6 +297,7 @@ export class GroupPeerLinks {
   /** Returns the shared objects for a group with these settings. */
   shared(settings: HostSettings): SharedServerParts {
     const links = this.#getOpenLinks();
+    links.startWatch(settings);
     return {
       ticker: links.ticker(settings),
       connections: links.connections,

@@ -2,6 +2,7 @@
 import { DecoraftError } from '../../base/index.js';
 import { connect } from '../../client/index.js';
 import { CONSOLE_SERVICE, ConsoleService, loadPage } from '../../console/index.js';
+import { createUnreachableError } from '../../host/index.js';
 import { PLACEMENT_NAME } from '../../placement/index.js';
 import { isLoopback } from '../../rpc/index.js';
 import {
@@ -76,6 +77,8 @@ export function addConsole(
       const cluster = await connect([address], {
         transport: server.dialAsNode(raft.id),
         connectTimeoutMs: CONNECT_TIMEOUT_MS,
+      }).catch((thrown: unknown) => {
+        throw createUnreachableError(address, thrown);
       });
       try {
         return await cluster.node(address).service(name).call(method, args);

@@ -1,5 +1,6 @@
 import { DecoraftError } from '../../base/index.js';
 import { type Cluster, connect } from '../../client/index.js';
+import { isLost } from '../../host/index.js';
 import {
   type GroupPlacement,
   PLACEMENT_NAME,
@@ -93,9 +94,11 @@ export class ClusterView {
     const addresses = this.#findAddresses(ids);
     if (addresses.length === 0 || this.closed.aborted)
       throw new DecoraftError('Unavailable', `group ${group} does not run on any node yet; retry`);
+    const { ports } = this.main.groupStatus;
     let client = this.#leaders.get(group);
     client ??= new LeaderClient({
-      ...this.main.groupStatus.ports,
+      ...ports,
+      forwarding: { isLost: (address) => isLost(ports.channels, address) },
       service: serviceId(groupServiceName(group)),
     });
     this.#leaders.set(group, client);
