@@ -16,9 +16,12 @@ import { createCancelledError } from './client-channel.js';
 import { openChannel } from './open-channel.js';
 
 const DEFAULT_BACKOFF: BackoffOptions = { baseMs: 50, maxMs: 5_000 };
-/** How long a server that is reported as silent has to respond to a ping. Slow links get more than the minimum. */
+/**
+ * How long a server that is reported as silent has to respond to a ping. Slow links get more time, but not
+ * much: the handshake, by which they are judged, is also slow on a busy node.
+ */
 const MIN_PROBE_MS = 150;
-const MAX_PROBE_MS = 1_000;
+const MAX_PROBE_MS = 300;
 
 export interface ChannelPoolOptions extends Omit<ChannelOptions, 'onSilenceReport' | 'signal'> {
   /** Called when a probe has made a channel silent, with the addresses of the channels that are not. */
@@ -33,7 +36,7 @@ interface PoolEntry {
   channel: Channel | undefined;
   /** The current attempt, shared by all callers. */
   attempt: Promise<Channel> | undefined;
-  /** The time that the channel took to open: at least three round trips. */
+  /** The time that the channel took to open: several round trips. */
   openingMs: number;
   /** Failures since the last channel that stayed open long enough. */
   failureCount: number;

@@ -49,7 +49,7 @@ export interface CallOptions {
    */
   readonly maxTimeoutMs?: number | undefined;
   /**
-   * Whether the caller can repeat the request elsewhere. It then fails with `Unavailable` as soon as the server
+   * Whether the caller can repeat the request elsewhere. It then fails with `Unavailable` once the server
    * is found to be silent. Other requests keep waiting, because the server may only be paused.
    */
   readonly isRepeatable?: boolean | undefined;
@@ -61,7 +61,7 @@ export interface CallOptions {
 
 /** A ping in flight. */
 export interface Probe {
-  /** Unless any message has arrived since the ping, marks the channel as silent and fails its repeatable requests. */
+  /** Marks the channel as silent and fails its repeatable requests, unless a message has arrived since. */
   conclude(): void;
 }
 

@@ -12,7 +12,7 @@ export interface PeerCall {
   /** Includes the time to connect. */
   readonly timeoutMs: number;
   readonly signal?: AbortSignal;
-  /** Whether the call passes on the work of clients: it ends if the peer is silent, and its errors are mapped. */
+  /** Set for the work of clients: the call ends if the peer is silent, and its errors are mapped. */
   readonly isForwarded?: boolean;
 }
 

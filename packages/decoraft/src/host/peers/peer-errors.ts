@@ -21,7 +21,7 @@ export function isLost(channels: Pick<Channels, 'lastError' | 'peek'>, address: 
 /**
  * Returns the channel on which to forward a request.
  *
- * @throws DecoraftError `Unavailable` for any failure, and if the peer is silent; `Cancelled` if `signal` aborts.
+ * @throws DecoraftError `Unavailable` for any failure or a silent peer; `Cancelled` if `signal` aborts.
  */
 export async function reachPeer(
   channels: Pick<Channels, 'channel'>,

@@ -4,10 +4,10 @@
  * A host that loses power closes no connection, and a caller cannot tell it from a slow call or a slow link.
  * Its peers can, because its heartbeats stop. So they detect the silence for all callers:
  *
- * 1. {@link PeerWatch} pings a peer whose Raft messages have stopped. Without a response, it marks the channel
- *    as silent, which fails the calls and streams that this node has forwarded there.
+ * 1. {@link PeerWatch} pings a peer whose Raft messages have stopped. Without a response, it marks the
+ *    channel as silent, which fails the calls and streams that this node has forwarded there.
  * 2. `RpcServer.reportSilence` sends one frame to each client, including the other nodes.
- * 3. `ChannelPool` in the client pings that peer too, and without a response also marks its channel as silent.
+ * 3. `ChannelPool` in the client pings that peer too, and without a response marks its channel as silent.
  *    Its repeatable requests fail, and their retries avoid the channel until it receives a message.
  *
  * Nothing is sent while all nodes respond, however many clients and groups there are. Elections do not depend
@@ -46,7 +46,7 @@ export class PeerWatch implements TickListener {
     if (this.#peers.get(address)?.quietMs !== 0) this.#peers.set(address, { quietMs: 0, probe: undefined });
   }
 
-  /** Must be called when a group has another leader. If the last one is quiet, there is no point in waiting. */
+  /** Must be called when a group has another leader. Ends the wait for the last one, if that is quiet. */
   noteReplaced(address: string): void {
     const peer = this.#peers.get(address);
     // The winner of the election may have counted a tick more.

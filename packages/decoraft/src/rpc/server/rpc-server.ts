@@ -367,7 +367,7 @@ export class RpcServer {
   }
 
   /**
-   * Notifies all clients that a peer has gone silent, so that they check their own connections. Never rejects.
+   * Notifies all clients that a peer has gone silent, so that they check their connections. Never rejects.
    *
    * @param responsive The addresses of the peers that need no check.
    * @internal

@@ -5,7 +5,7 @@ import { GROUP_METHOD } from '../../protocol/index.js';
 export interface LeaderClientOptions extends Pick<HostPorts, 'clock' | 'waits'> {
   readonly channels: Pick<Channels, 'channel'>;
   readonly service: number;
-  /** Set for calls from one group to another: see `PeerCall.isForwarded`. Lost nodes are not waited for. */
+  /** Set for calls from one group to another: see `PeerCall.isForwarded`. Lost nodes are skipped. */
   readonly forwarding?: { readonly isLost: (address: string) => boolean };
 }
 
