@@ -37,7 +37,7 @@ const frame: fc.Arbitrary<Frame> = fc.oneof(
     creditBytes: id,
     payload,
   }),
-  fc.record({ kind: fc.constantFrom('reply', 'item', 'fail', 'refuse'), requestId: id, payload }),
+  fc.record({ kind: fc.constantFrom('reply', 'item', 'fail', 'refuse', 'silence'), requestId: id, payload }),
   fc.record({ kind: fc.constantFrom('end', 'cancel', 'ping', 'pong', 'goodbye'), requestId: id }),
   fc.record({ kind: fc.constant('credit'), requestId: id, bytes: id }),
 );
@@ -60,6 +60,7 @@ function encode(frames: readonly Frame[]): Uint8Array {
         case 'item':
         case 'fail':
         case 'refuse':
+        case 'silence':
           writePayload(sink, each.kind, each.requestId, each.payload);
           break;
         case 'hello':
