@@ -6,7 +6,7 @@ import { FaultyLinks } from '../support/faulty-links.js';
 import { VirtualCluster, type VirtualOptions } from '../support/virtual-cluster.js';
 
 /** Starts the nodes a, b and c, of which a leads. Each node and each client has its own links. */
-export async function startRig(settings?: Partial<HostSettings>, options?: VirtualOptions) {
+export async function startRig(settings?: Partial<HostSettings>, overrides?: VirtualOptions) {
   const byNode = new Map<string, FaultyLinks>();
   const all: FaultyLinks[] = [];
   const createLinks = (): FaultyLinks => {
@@ -15,7 +15,7 @@ export async function startRig(settings?: Partial<HostSettings>, options?: Virtu
   };
   const cluster: VirtualCluster = new VirtualCluster(settings, {
     machines: () => ({ locks: new Locks(), value: new Value() }),
-    ...options,
+    ...overrides,
     dialer: (id) => byNode.set(id, createLinks()).get(id)!,
   });
   onTestFinished(() => {

@@ -45,10 +45,7 @@ describe.each(Object.entries(PATHS))('%s', (_, forward) => {
   }
 
   it('may be retried if the peer lacks the method or the group', async () => {
-    expect(await fail((peer) => void peer.register('group', { methods: [] }))).toEqual([
-      'Unavailable',
-      false,
-    ]);
+    expect(await fail((peer) => peer.register('group', { methods: [] }))).toEqual(['Unavailable', false]);
     expect(await fail(() => undefined)).toEqual(['Unavailable', false]);
   });
 
@@ -77,6 +74,6 @@ describe.each(Object.entries(PATHS))('%s', (_, forward) => {
       { kind: 'unary', name: 'call', handle },
       { kind: 'stream', name: 'stream', handle },
     ] as const;
-    expect(await fail((peer) => void peer.register('group', { methods }))).toEqual([expected, appended]);
+    expect(await fail((peer) => peer.register('group', { methods }))).toEqual([expected, appended]);
   });
 });
