@@ -126,7 +126,9 @@ export class Authenticator {
   ) {
     this.#options = options;
     this.#keys = keys;
-    this.#openId = typeof options.auth === 'object' ? new OpenIdVerifier(options.auth) : undefined;
+    const warn = (message: string): void => logRefusal(refusals, message);
+    this.#openId =
+      typeof options.auth === 'object' ? new OpenIdVerifier(options.auth, clock, warn) : undefined;
     this.#clock = clock;
     this.#refusals = refusals;
   }

@@ -1,18 +1,16 @@
 import type * as Jose from 'jose';
 import type { JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
-import { DecoraftError, getErrorMessage, toPrincipal } from '../../base/index.js';
-import { isLoopback } from '../connection.js';
+import { type Clock, DecoraftError, toPrincipal } from '../../base/index.js';
 import type { Secret } from '../credentials.js';
 import type { TokenInfo } from './access.js';
 import { type ClusterKeys, deriveKeys, parseSecrets, PIN_PATTERN } from './keys.js';
+import { isSecureUrl, ProviderKeys } from './provider-keys.js';
 
 /** Distinguishes the tokens of a secret from those of other issuers. */
 const TOKEN_TYPE = 'decoraft+jwt';
 const DEFAULT_TTL_MS = 3_600_000;
 /** For `nbf` only: connections end at `exp` exactly. */
 const CLOCK_TOLERANCE_SECONDS = 60;
-/** Below the time limit of the hello exchange, so that the client receives the reason. */
-const PROVIDER_TIMEOUT_MS = 2_000;
 
 let jose: Promise<typeof Jose> | undefined;
 /** Keeps the promise: with a loader such as tsx, every `import()` is a round trip to another thread. */
@@ -105,10 +103,10 @@ export interface OpenIdOptions {
  */
 export class OpenIdVerifier {
   readonly #options: OpenIdOptions;
-  #keys: Promise<JWTVerifyGetKey> | undefined;
+  readonly #keys: ProviderKeys;
 
   /** @throws DecoraftError `InvalidArgument` */
-  constructor(options: OpenIdOptions) {
+  constructor(options: OpenIdOptions, clock: Clock, warn: (message: string) => void) {
     if (!isSecureUrl(options.issuer) || typeof options.audience !== 'string' || options.audience === '') {
       throw new DecoraftError(
         'InvalidArgument',
@@ -116,50 +114,14 @@ export class OpenIdVerifier {
       );
     }
     this.#options = options;
+    this.#keys = new ProviderKeys(options.issuer, clock, warn);
   }
 
-  /** @throws DecoraftError `Unauthenticated`; `Unavailable` if the provider does not respond. */
+  /** @throws DecoraftError `Unauthenticated`; `Unavailable` if the token's key is not known yet. */
   async verify(token: string, nowMs: number): Promise<Claims> {
     const { audience, issuer, rolesClaim = 'roles' } = this.#options;
-    return toClaims(await verify(token, this.#getKey, { audience, issuer }, nowMs), rolesClaim);
+    return toClaims(await verify(token, this.#keys.getKey, { audience, issuer }, nowMs), rolesClaim);
   }
-
-  readonly #getKey: JWTVerifyGetKey = async (header, token) => {
-    try {
-      this.#keys ??= this.#discover().catch((thrown: unknown) => {
-        this.#keys = undefined;
-        throw thrown;
-      });
-      const getKey = await this.#keys;
-      return await getKey(header, token);
-    } catch (cause) {
-      if (/MATCHING_KEY|NOT_SUPPORTED/.test(String(Object(cause).code))) throw cause;
-      throw new DecoraftError(
-        'Unavailable',
-        `cannot fetch the keys of ${this.#options.issuer}: ${getErrorMessage(cause)}; retry later`,
-        { cause },
-      );
-    }
-  };
-
-  async #discover(): Promise<JWTVerifyGetKey> {
-    const url = `${this.#options.issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
-    const response = await fetch(url, {
-      redirect: 'error',
-      signal: AbortSignal.timeout(PROVIDER_TIMEOUT_MS),
-    });
-    if (!response.ok) throw new Error(`${url} has status ${response.status}`);
-    const { jwks_uri: keysUrl } = (await response.json()) as { readonly jwks_uri?: unknown };
-    if (!isSecureUrl(keysUrl)) throw new Error(`${url} has no https: URL as jwks_uri`);
-    const { createRemoteJWKSet } = await loadJose();
-    return createRemoteJWKSet(new URL(keysUrl), { timeoutDuration: PROVIDER_TIMEOUT_MS });
-  }
-}
-
-function isSecureUrl(url: unknown): url is string {
-  if (typeof url !== 'string' || !URL.canParse(url)) return false;
-  const { hostname, protocol } = new URL(url);
-  return protocol === 'https:' || (protocol === 'http:' && isLoopback(hostname));
 }
 
 async function verify(
