@@ -1,3 +1,4 @@
+import { networkInterfaces } from 'node:os';
 import { noopLogger } from 'decoraft/internal/base';
 import { startNode } from 'decoraft/server';
 import { execFile } from 'node:child_process';
@@ -34,11 +35,11 @@ describe('environment variables', () => {
   });
 
   it.each([
-    [{ PEERS: 'host=db-0:1,b=db-1:1' }, '0.0.0.0:1', undefined],
+    [{ PEERS: 'host=db-0:1,b=db-1:1' }, '[::]:1', undefined],
     [{ PEERS: 'host=[fd00::1]:1' }, '[fd00::1]:1', undefined],
     [{ PEERS: 'host=localhost:1' }, 'localhost:1', undefined],
     [{ PEERS: DNS }, '10.0.0.7:2200', '10.0.0.7:2200'],
-    [{ PEERS: DNS, ADVERTISE: 'db-0:2200' }, '0.0.0.0:2200', 'db-0:2200'],
+    [{ PEERS: DNS, ADVERTISE: 'db-0:2200' }, '[::]:2200', 'db-0:2200'],
     [{ LISTEN: '0.0.0.0:2104' }, '0.0.0.0:2104', '10.0.0.7:2104'],
   ])('%o listen on %s and advertise %s', (variables, ...expected) => {
     const { advertise, listen } = place(variables);
@@ -54,6 +55,30 @@ describe('environment variables', () => {
     [{ ID: 'c#2' }, 'c#2'],
   ])('%o are refused with a reason', (variables, message) => {
     expect(() => place(variables, {}, ['10.0.0.7', '10.1.0.7'])).toThrow(message);
+  });
+
+  it.each([
+    [['fd00::7'], '[fd00::7]:2200'],
+    [['fd00::7', '10.0.0.7'], '10.0.0.7:2200'],
+  ])('with the addresses %o advertise %s', (addresses, address) => {
+    expect(place({ PEERS: DNS }, {}, addresses)).toMatchObject({ listen: address, advertise: address });
+  });
+
+  it('make a node with a host name reachable in each family that the host has', async () => {
+    const node = await startNode({
+      id: 'a',
+      dataDir: ':memory:',
+      peers: 'a=db-a.test:0',
+      machines: {},
+      insecure: true,
+    });
+    onTestFinished(() => node.close());
+    const port = node.address.split(':').at(-1);
+    const hasIpv6 = Object.values(networkInterfaces())
+      .flat()
+      .some((each) => each?.address === '::1');
+    for (const host of hasIpv6 ? ['127.0.0.1', '[::1]'] : ['127.0.0.1'])
+      expect((await fetch(`http://${host}:${port}/livez`)).status).toBe(200);
   });
 
   it('are enough for startNode', async () => {

@@ -61,7 +61,9 @@ class Body {
 }
 
 export function getRemoteAddress({ socket }: Pick<IncomingMessage, 'socket'>): string {
-  return formatAddress({ host: socket.remoteAddress ?? 'unknown', port: socket.remotePort ?? 0 });
+  // A socket that listens on `::` reports IPv4 clients as mapped IPv6 addresses.
+  const host = socket.remoteAddress?.replace(/^::ffff:(?=\d+\.)/, '') ?? 'unknown';
+  return formatAddress({ host, port: socket.remotePort ?? 0 });
 }
 
 export class NodeRequest implements ApiRequest {

@@ -309,7 +309,11 @@ async function listenOn(server: Server, host: string, port: number): Promise<voi
   const listening = createDeferred<void>();
   server.once('error', listening.reject);
   // Workers of `node:cluster` would otherwise share the port, and each would answer as the same node.
-  server.listen({ host, port, backlog: BACKLOG, exclusive: true }, listening.resolve);
+  // Without a host, Node binds `::` for both families, or `0.0.0.0` if the kernel has no IPv6.
+  server.listen(
+    { host: host === '::' ? undefined : host, port, backlog: BACKLOG, exclusive: true },
+    listening.resolve,
+  );
   try {
     await listening.promise;
   } catch (cause) {

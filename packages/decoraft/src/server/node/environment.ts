@@ -18,7 +18,7 @@ export interface Placement {
 export interface Environment {
   readonly variables: Readonly<Record<string, string | undefined>>;
   readonly hostName: string;
-  /** Lists its IPv4 addresses other than loopback. */
+  /** Lists the IP addresses at which other hosts may reach it: neither loopback nor link-local IPv6. */
   readonly listAddresses: () => readonly string[];
 }
 
@@ -31,7 +31,7 @@ export function readEnvironment(): Environment {
     listAddresses: () =>
       Object.values(networkInterfaces())
         .flatMap((addresses) => addresses ?? [])
-        .filter(({ family, internal }) => family === 'IPv4' && !internal)
+        .filter(({ internal, scopeid }) => !internal && !scopeid)
         .map(({ address }) => address),
   };
 }
@@ -55,7 +55,7 @@ export function resolvePlacement(options: Partial<Placement>, environment: Envir
   if (advertise !== undefined) splitAddress(advertise, 'advertise (DECORAFT_ADVERTISE)');
   const parsed = peers === undefined ? undefined : parsePeers(peers);
   const listed = parsed && findListedAddress(parsed, id);
-  const bound = listen ?? (parsed && !parsed.list ? `0.0.0.0:${parsed.port}` : undefined);
+  const bound = listen ?? (parsed && !parsed.list ? `[::]:${parsed.port}` : undefined);
   const address = advertise ?? listed ?? toReachable(bound ?? SINGLE_NODE_ADDRESS, environment);
   return {
     id,
@@ -66,25 +66,29 @@ export function resolvePlacement(options: Partial<Placement>, environment: Envir
   };
 }
 
-/** Replaces a wildcard by the only address of this host. */
+/** Replaces a wildcard by the only address of this host. Prefers IPv4, like the lookup of peers. */
 function toReachable(listen: string, { listAddresses }: Environment): string {
   if (!isWildcard(listen)) return listen;
-  const addresses = listAddresses();
-  const { port } = splitAddress(listen, 'listen');
-  if (addresses.length === 1) return `${addresses[0]}:${port}`;
+  const { host, port } = splitAddress(listen, 'listen');
+  const all = listAddresses();
+  const ipv4 = all.filter((address) => !address.includes(':'));
+  const usesIpv4 = ipv4.length > 0 || host === '0.0.0.0';
+  const addresses = usesIpv4 ? ipv4 : all;
+  if (addresses.length === 1) return formatAddress({ host: addresses[0]!, port });
+  const family = usesIpv4 ? 'IPv4' : 'IP';
   throw new DecoraftError(
     'InvalidArgument',
-    `cannot choose this node's address among the host's IPv4 addresses (${addresses.join(', ') || 'none'}); ` +
+    `cannot choose this node's address among the host's ${family} addresses (${addresses.join(', ') || 'none'}); ` +
       'set advertise (DECORAFT_ADVERTISE) to the host:port at which the other nodes reach it',
   );
 }
 
 /**
  * Replaces a host name by all interfaces: the name may not resolve yet, or resolve to loopback on its own
- * host.
+ * host. `::` accepts both IPv6 and IPv4, and only IPv4 on a host without IPv6.
  */
 function toBindable(address: string): string {
   const { host, port } = splitAddress(address, 'the address of this node');
   const isName = !isLoopback(host) && !/^[\d.]+$|:/.test(host);
-  return isName ? formatAddress({ host: '0.0.0.0', port }) : address;
+  return isName ? formatAddress({ host: '::', port }) : address;
 }
