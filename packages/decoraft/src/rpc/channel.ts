@@ -139,6 +139,12 @@ export interface Channel {
   /** Whether new calls would be sent. False once the channel is closed or the server is shutting down. */
   readonly isOpen: boolean;
   /**
+   * An estimate of the server's wall clock, in whole milliseconds since 1970.
+   *
+   * @internal
+   */
+  readonly serverTimeMs?: number | undefined;
+  /**
    * Whether a call with `maxTimeoutMs` has timed out after a second or more without any message from the
    * server, or a probe has had no response, and no message has arrived since.
    */

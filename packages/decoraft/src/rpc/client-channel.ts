@@ -84,6 +84,7 @@ export class ClientChannel implements Channel, ChannelLoad {
   readonly #metadata: ChannelOptions['metadata'];
   readonly #streamWindowBytes: number;
   readonly #clock: Clock;
+  readonly #openedMs: number;
   readonly #batcher: FrameBatcher;
   readonly #received: FrameCounter = { count: 0 };
   readonly #deadlines: DeadlineTimer;
@@ -112,6 +113,7 @@ export class ClientChannel implements Channel, ChannelLoad {
     this.#limits = negotiateLimits(limits, hello);
     this.#streamWindowBytes = limits.streamWindowBytes;
     this.#clock = clock;
+    this.#openedMs = clock.monotonicMs();
     this.#receivedMs = clock.monotonicMs();
     this.#metadata = metadata;
     this.#batcher = new FrameBatcher(connection, () => this.drained());
@@ -128,6 +130,11 @@ export class ClientChannel implements Channel, ChannelLoad {
       onDead: (silentMs) => this.#fail(CloseCode.policyViolation, `the server was silent for ${silentMs} ms`),
     });
     this.#scheduleRenewal(hello.expiresInMs);
+  }
+
+  get serverTimeMs(): number | undefined {
+    const { timeMs } = this.#options.hello;
+    return timeMs && timeMs + Math.floor(this.#clock.monotonicMs() - this.#openedMs);
   }
 
   get bufferedBytes(): number {

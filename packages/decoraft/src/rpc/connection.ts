@@ -105,6 +105,13 @@ export interface DialOptions {
    * @internal
    */
   readonly ringBytes?: number | undefined;
+  /**
+   * The message that the caller will send first. A transport may send it with its own handshake, once it has
+   * verified the server. It must then skip the first `send`, and deliver no message before that call.
+   *
+   * @internal
+   */
+  readonly firstMessage?: Uint8Array | undefined;
   /** Cancels the attempt. Ignored once `dial` has resolved. */
   readonly signal: AbortSignal;
 }

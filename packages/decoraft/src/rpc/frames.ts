@@ -15,7 +15,7 @@ import { decodeValue, encodeValue } from './values.js';
  * A message contains one or more frames. All numbers are little-endian:
  *
  *     frame    length u32 (of everything after it) · kind u8 · [number u16] · request ID u32 · body
- *     hello    magic u32 · version u16 · limits · [token] · [its life u32]: see {@link writeHello}
+ *     hello    magic u32 · version u16 · limits · [token] · [its life u32] · [time u53]: see {@link writeHello}
  *     call, open, send, gather, converse
  *              flags u8 · service u32 · method u32 · [remaining milliseconds u32] · [metadata] · [credit u32] · payload
  *     reply, item, fail, refuse, silence
@@ -337,6 +337,7 @@ const PROTOCOL_VERSION = 2;
  */
 const HAS_TOKEN = 1;
 const HAS_EXPIRY = 2;
+const HAS_TIME = 4;
 
 /** A client renews its token with another hello, and the server responds with one. */
 interface HelloAuthentication {
@@ -344,6 +345,8 @@ interface HelloAuthentication {
   readonly token?: string | undefined;
   /** Sent by servers: the remaining life of the token. */
   readonly expiresInMs?: number | undefined;
+  /** Sent by servers: their wall clock, in milliseconds since 1970. */
+  readonly timeMs?: number | undefined;
 }
 
 /** Limits that each side announces in its first message. */
@@ -356,7 +359,7 @@ export interface Hello extends HelloAuthentication {
 export function writeHello(
   sink: FrameSink,
   limits: RpcLimits,
-  { expiresInMs, token }: HelloAuthentication = {},
+  { expiresInMs, timeMs, token }: HelloAuthentication = {},
 ): void {
   const body = new ByteWriter()
     .u32(MAGIC)
@@ -366,7 +369,8 @@ export function writeHello(
     .u32(limits.maxStreams);
   if (token) body.text(token);
   if (expiresInMs) body.u32(Math.min(Math.ceil(expiresInMs), MAX_U32 - 1));
-  const features = (token ? HAS_TOKEN : 0) | (expiresInMs ? HAS_EXPIRY : 0);
+  if (timeMs) body.u53(Math.max(0, Math.floor(timeMs)));
+  const features = (token ? HAS_TOKEN : 0) | (expiresInMs ? HAS_EXPIRY : 0) | (timeMs ? HAS_TIME : 0);
   writePayload(sink, 'hello', features, body.finish());
 }
 
@@ -395,6 +399,7 @@ export function decodeHello(frame: HelloFrame): Hello {
     maxStreams: reader.u32(),
     ...(frame.features & HAS_TOKEN ? { token: reader.text() } : {}),
     ...(frame.features & HAS_EXPIRY ? { expiresInMs: reader.u32() } : {}),
+    ...(frame.features & HAS_TIME ? { timeMs: reader.u53() } : {}),
   };
   reader.end();
   return hello;

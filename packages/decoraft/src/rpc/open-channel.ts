@@ -1,5 +1,6 @@
 import {
   ByteReader,
+  ByteWriter,
   createDeferred,
   DecoraftError,
   getErrorMessageWithoutCode,
@@ -8,7 +9,7 @@ import {
 } from '../base/index.js';
 import type { Channel, ChannelOptions } from './channel.js';
 import { ClientChannel, createCancelledError } from './client-channel.js';
-import { type Connection, type ConnectionEvents, FrameBatcher } from './connection.js';
+import type { Connection, ConnectionEvents } from './connection.js';
 import { resolveToken } from './credentials.js';
 import { CloseCode, decodeError, readFrame, readHello, writeHello } from './frames.js';
 import { resolveLimits } from './limits.js';
@@ -75,11 +76,17 @@ export async function openChannel(address: string, options: ChannelOptions = {})
       const token = options.token === undefined ? undefined : await resolveToken(options.token);
       const credentials =
         (secret ?? tls ?? token ?? pin) === undefined ? undefined : { secret, tls, token, pin };
-      connection = await transport.dial(target, events, { credentials, limits, signal: dialing.signal });
+      const hello = new ByteWriter();
+      writeHello({ reserve: () => hello }, limits, { token });
+      const firstMessage = hello.finish();
+      connection = await transport.dial(target, events, {
+        credentials,
+        firstMessage,
+        limits,
+        signal: dialing.signal,
+      });
       if (isCancelled) return connection.close(CloseCode.normal, 'cancelled');
-      const batcher = new FrameBatcher(connection);
-      writeHello(batcher, limits, { token });
-      batcher.flush();
+      connection.send(firstMessage);
     } catch (error) {
       cancel(DecoraftError.from(error));
     }

@@ -51,7 +51,7 @@ export interface WebSocketOptions {
 export type PrepareSocket = (
   url: URL,
   credentials: DialCredentials | undefined,
-  options: { readonly isUrl: boolean } & Pick<DialOptions, 'ringBytes' | 'signal'>,
+  options: { readonly isUrl: boolean } & Pick<DialOptions, 'firstMessage' | 'ringBytes' | 'signal'>,
 ) => Promise<object>;
 
 export type WebSocketConstructor = new (
@@ -103,7 +103,7 @@ export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
   const { shortcut = options.WebSocket === undefined, WebSocket: Constructor = PlatformWebSocket } = options;
   return {
     async dial(address, events, dialOptions) {
-      const { credentials, limits, ringBytes, signal } = dialOptions;
+      const { credentials, firstMessage, limits, ringBytes, signal } = dialOptions;
       const needsTls = (credentials?.secret ?? credentials?.tls ?? credentials?.pin) !== undefined;
       if (shortcut && !needsTls && findLocalServer(address)) {
         // Asynchronous, like a real network. The server may close meanwhile.
@@ -128,6 +128,7 @@ export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
         const socket = needsSocket
           ? await prepareSocket(new URL(url), isPlain ? undefined : credentials, {
               isUrl: url === address,
+              firstMessage,
               ringBytes,
               signal,
             })
@@ -165,7 +166,9 @@ function isRefused(thrown: unknown): boolean {
 
 function toUrl(address: string, hasCredentials: boolean): string {
   if (/^wss?:\/\//.test(address)) return address;
-  const parsed = parseAddress(address);
+  const { host, port } = parseAddress(address);
+  // A node dials the address on which it listens. `[::]` includes IPv4, which also works where IPv6 is off.
+  const parsed = { host: host === '::' ? '0.0.0.0' : host, port };
   // Browsers do not trust the cluster's authority, and a node accepts plain text on loopback.
   const isLocalPage = getPageOrigin()?.startsWith('http:') && isLoopback(parsed.host);
   return `${hasCredentials && !isLocalPage ? 'wss' : 'ws'}://${formatAddress(parsed)}`;

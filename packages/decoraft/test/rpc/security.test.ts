@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { WebSocket } from 'ws';
+import { WebSocket, WebSocketServer } from 'ws';
 import { DecoraftError, VirtualClock } from '../../src/base/index.js';
 import {
   callFunction,
@@ -364,6 +364,21 @@ describe('tokens', () => {
     expect((await channel.closed).message).toContain('other roles');
   });
 
+  it('sends its hello before the upgrade to a verified node, and only once', async () => {
+    const { address } = await serve();
+    const { handleUpgrade } = WebSocketServer.prototype as { handleUpgrade: (...args: unknown[]) => void };
+    const spy = vi.spyOn(WebSocketServer.prototype, 'handleUpgrade');
+    onTestFinished(() => spy.mockRestore());
+    // Withholds the upgrade until the hello has arrived.
+    spy.mockImplementation(function (this: WebSocketServer, request, socket, head, done) {
+      const upgrade = () => handleUpgrade.call(this, request, socket, head, done);
+      if (head.length > 0) upgrade();
+      else socket.once('readable', upgrade);
+    });
+    expect(await who(open(address, { token: await tokenFor('ada') }))).toMatchObject({ id: 'ada' });
+    expect(spy).toHaveBeenCalledOnce();
+  });
+
   it('accepts OpenID Connect tokens of its issuer and audience only', async () => {
     const { privateKey, publicKey } = await generateKeyPair('ES256');
     const keys = [await exportJWK(publicKey)];
@@ -376,7 +391,7 @@ describe('tokens', () => {
     await once(provider.listen(0, '127.0.0.1'), 'listening');
     onTestFinished(() => void provider.close());
     const issuer: string = `http://127.0.0.1:${(provider.address() as AddressInfo).port}`;
-    const { pinned } = await serve({ auth: { issuer, audience: 'app', rolesClaim: 'realm.roles' } });
+    const { clock, pinned } = await serve({ auth: { issuer, audience: 'app', rolesClaim: 'realm.roles' } });
     const exp = Date.now() / 1_000 + 3_600;
     const signIn = async (claims: Record<string, unknown>, key = privateKey) => {
       const payload: JWTPayload = {
@@ -393,6 +408,7 @@ describe('tokens', () => {
     };
     await expect(signIn({})).rejects.toThrow('Unavailable: cannot fetch the keys');
     status = 200;
+    clock.advance(2_000);
     await expect.poll(() => signIn({}), POLL).toEqual({ id: 'ada', roles: ['editor'] });
     await expect(signIn({ aud: 'other' })).rejects.toThrow('claim aud');
     await expect(signIn({ iss: 'https://other' })).rejects.toThrow('claim iss');

@@ -37,6 +37,12 @@ interface TlsProfile {
 const MAX_CACHED = 256;
 const profiles = new Map<string, Promise<TlsProfile>>();
 const handshakes = new ClientHandshakeQueue();
+const nodeSockets = new WeakSet<TLSSocket>();
+
+/** Whether the server of a socket from {@link connectTls} holds the cluster's secret, and so is not a proxy. */
+export function endsAtNode(socket: TLSSocket): boolean {
+  return nodeSockets.has(socket);
+}
 
 interface Target extends HostAndPort {
   readonly ringBytes?: number | undefined;
@@ -190,6 +196,8 @@ async function handshake(
   );
   if (onSession) socket.on('session', onSession);
   await waitFor(socket, 'secureConnect', target);
+  const { servername = '' } = options;
+  if (servername.endsWith(INTERNAL_DOMAIN) && servername !== MUTUAL_SERVER_NAME) nodeSockets.add(socket);
   return socket;
 }
 

@@ -341,7 +341,7 @@ export class ServerConnection implements ConnectionEvents {
     writeHello(
       this.#batcher,
       { ...limits, maxMessageBytes: this.#maxMessageBytes, maxStreams },
-      { expiresInMs },
+      { expiresInMs, timeMs: clock.now() },
     );
     this.#batcher.flush();
   }
