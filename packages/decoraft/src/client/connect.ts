@@ -77,6 +77,7 @@ export interface ConnectOptions extends ClientCredentials {
   readonly limits?: Partial<ConnectionLimits>;
   readonly logger?: Logger;
   readonly clock?: Clock;
+  /** For tests. Two clients of one cluster must not draw the same numbers: they identify new sessions. */
   readonly random?: Random;
   /** Aborts connecting: `connect` rejects with the signal's reason. Has no effect once connected. */
   readonly signal?: AbortSignal;

@@ -90,7 +90,28 @@ export interface OpenSessionProposal {
   readonly timeoutMs: number;
   /** See `ConnectOptions.reservedSession`. */
   readonly isReserved?: boolean;
+  /** The reply to a repeated ticket has the ID of the ticket's session as its value. */
+  readonly ticket?: SessionTicket | undefined;
+  /** Needs a ticket. The leader logs these commands as the next entry, and adds their replies to its response. */
+  readonly first?: FirstCommands | undefined;
 }
+
+/** Identifies a request to open a session, across its attempts. */
+export interface SessionTicket {
+  /** By the wall clock of a node: that of a client may be far off. */
+  readonly issuedAtMs: number;
+  readonly nonce: number;
+}
+
+/** The commands of a new session, from sequence number 1. */
+interface FirstCommands {
+  /** The cluster that the client has seen; 0 if none. No other cluster runs the commands. */
+  readonly cluster: number;
+  readonly calls: readonly Call[];
+}
+
+/** The most commands that travel with the opening of a session. Admission counts them as one. */
+export const MAX_FIRST_CALLS = 16;
 
 interface CloseSessionProposal {
   readonly kind: 'close-session';
@@ -289,10 +310,10 @@ export function encodeClientProposal(proposal: ClientProposal): Uint8Array {
       writeOrigin(writer, proposal.origin);
       return writer.u32(proposal.machine).u32(proposal.operation).raw(proposal.args).finish();
     case 'open-session':
-      return writer
-        .u32(proposal.timeoutMs)
-        .u8(proposal.isReserved ? 1 : 0)
-        .finish();
+      writer.u32(proposal.timeoutMs).u8(proposal.isReserved ? 1 : 0);
+      if (proposal.ticket) writer.u53(proposal.ticket.issuedAtMs).u53(proposal.ticket.nonce);
+      if (proposal.first) writeCalls(writer.u32(proposal.first.cluster), proposal.first.calls);
+      return writer.finish();
     case 'close-session':
       return writer.u53(proposal.session).finish();
     case 'unsubscribe':
@@ -398,6 +419,8 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
         kind,
         timeoutMs: reader.u32(),
         ...(reader.u8() === 1 && { isReserved: true }),
+        ...(reader.remaining > 0 && { ticket: { issuedAtMs: reader.u53(), nonce: reader.u53() } }),
+        ...(reader.remaining > 0 && { first: { cluster: reader.u32(), calls: readCalls(reader) } }),
       };
     case 'close-session':
       return { kind, session: reader.u53() as SessionId };

@@ -1,8 +1,10 @@
 import {
+  afterEventLoopTurn,
   createRefusal,
   DeadlineTimer,
   DecoraftError,
   type ErrorCode,
+  hasCode,
   onAbort,
   type Resolvers,
   WaitQueue,
@@ -11,6 +13,7 @@ import {
   type ClientProposal,
   encodeClientProposal,
   GROUP_METHOD,
+  type OpenSessionProposal,
   type Reply,
   type RequestId,
   type SessionId,
@@ -30,6 +33,7 @@ import {
 import type { CallOptions } from '../connection/options.js';
 import { isAboveQuota, type RetryAttempt, retryCall } from '../connection/retry.js';
 import { CommandPipeline } from './command-pipeline.js';
+import { FirstBatch } from './first-batch.js';
 import { type InFlightLimits, InFlightWindow } from './in-flight-window.js';
 import { createCommandError, PendingCommand, type PendingCommandOptions } from './pending-command.js';
 import { type OnSessionExpired, type SessionExpired, SessionManager } from './session.js';
@@ -58,6 +62,7 @@ export class CommandExecutor {
   readonly #pending = new WaitQueue<PendingCommand>();
   /** Pending commands that were never sent, in call order. */
   readonly #queue = new WaitQueue<PendingCommand>();
+  readonly #firstBatch: FirstBatch;
   readonly #deadlines: DeadlineTimer;
   /** Sends the commands of the open session, if any. */
   #pipeline: CommandPipeline | undefined;
@@ -69,12 +74,13 @@ export class CommandExecutor {
     const { onSessionExpired: onExpired, ports, sessionTimeoutMs: timeoutMs } = options;
     this.#options = options;
     this.#window = new InFlightWindow(options.window);
+    this.#firstBatch = new FirstBatch(options, this.#queue, this.#window);
     this.#sessions = new SessionManager({
       timeoutMs,
       onExpired,
       isReserved: options.reservedSession ?? false,
       root: options.root && options.root.#sessions,
-      propose: (payload) => this.#propose(payload),
+      propose: (proposal) => this.#proposeOpening(proposal),
     });
     this.#sessions.onExpired(({ error }) => this.#expire(error));
     this.#deadlines = new DeadlineTimer(ports.clock, (nowMs) => this.#rejectExpired(nowMs));
@@ -185,8 +191,7 @@ export class CommandExecutor {
     const session = this.#sessions.release();
     this.#pipeline = undefined;
     if (session === undefined || !this.#options.nodes.isConnected) return;
-    const payload = encodeClientProposal({ kind: 'close-session', session });
-    await this.#proposeOnce(payload, { timeoutMs, signal: undefined, number: 0 });
+    await this.#proposeOnce({ kind: 'close-session', session }, { timeoutMs, signal: undefined, number: 0 });
   }
 
   #getClosedError(command: PendingCommand): DecoraftError | undefined {
@@ -227,13 +232,16 @@ export class CommandExecutor {
   async #tryOpenSession(): Promise<void> {
     try {
       const session = await this.#sessions.open();
-      if (this.#sessions.session === session) this.#pipeline = this.#createPipeline(session);
+      if (this.#sessions.session !== session) return;
+      this.#pipeline = this.#createPipeline(session);
+      const sent = this.#firstBatch.take();
+      if (sent) this.#pipeline.adopt(sent);
     } catch (thrown) {
       const error = DecoraftError.from(thrown);
       const isTemporary = isTemporaryFailure(error);
       for (const command of this.#queue.toArray()) {
         if (isTemporary) command.lastError = error;
-        else this.#cancel(command, error);
+        else this.#cancel(command, command.mayBeApplied ? command.createFailedError(error) : error);
       }
     }
   }
@@ -254,6 +262,7 @@ export class CommandExecutor {
     const pipeline = this.#pipeline;
     this.#pipeline = undefined;
     pipeline?.expire(error);
+    this.#abandonFirstBatch(error);
     if (this.#sessions.expired) {
       for (const command of this.#queue.toArray()) this.#cancel(command, command.createExpiredError(error));
     } else if (this.#queue.size > 0) {
@@ -294,26 +303,48 @@ export class CommandExecutor {
     this.#deadlines.stop();
   }
 
-  #propose(payload: Uint8Array): Promise<Reply> {
+  /** If the group refuses the ticket of the first batch, opens a session without one. */
+  async #proposeOpening(proposal: OpenSessionProposal): Promise<Reply> {
+    // The first batch takes all commands of this turn.
+    await new Promise<void>((resolve) => afterEventLoopTurn(resolve));
+    try {
+      const reply = await this.#propose(proposal);
+      const error = getReplyError(reply);
+      if (error?.code !== 'SessionExpired') return reply;
+      this.#abandonFirstBatch(error);
+    } catch (thrown) {
+      const error = DecoraftError.from(thrown);
+      if (!hasCode(error.code === 'Indeterminate' ? error.cause : error, 'SessionExpired')) throw thrown;
+      this.#abandonFirstBatch(error);
+    }
+    return this.#propose(proposal);
+  }
+
+  /** Rejects the commands that may have run in a session that this client cannot use. */
+  #abandonFirstBatch(error: DecoraftError): void {
+    for (const command of this.#firstBatch.take()?.commands ?? []) {
+      if (!command.isSettled) this.#cancel(command, command.createFailedError(error));
+    }
+  }
+
+  #propose(proposal: OpenSessionProposal): Promise<Reply> {
     return retryCall(
       this.#options.ports,
       {},
-      (attempt) => this.#proposeOnce(payload, attempt),
+      (attempt) => this.#proposeOnce(proposal, attempt),
       (outcome) => createCommandError('open session', {}, outcome),
     );
   }
 
-  async #proposeOnce(payload: Uint8Array, attempt: RetryAttempt): Promise<Reply> {
+  async #proposeOnce(proposal: ClientProposal, attempt: RetryAttempt): Promise<Reply> {
     const { nodes, seen } = this.#options;
     const routing = routeToLeader(nodes, attempt.number, attempt.signal);
     const route = await awaitRoute(this.#options, attempt, routing);
-    const { cluster, leaderAddress, replies } = await callGroup(
-      this.#options,
-      route,
-      PROPOSE,
-      payload,
-      attempt,
-    );
+    const send = (sent: ClientProposal) =>
+      callGroup(this.#options, route, PROPOSE, encodeClientProposal(sent), attempt);
+    const sending =
+      proposal.kind === 'open-session' ? this.#firstBatch.open(proposal, route, send) : send(proposal);
+    const { cluster, leaderAddress, replies } = await sending;
     const reply = replies[0]!;
     nodes.noteLeader(leaderAddress ?? route.address);
     seen.note({ cluster, index: reply.index });

@@ -32,6 +32,7 @@ import {
   isOverloaded,
   isTransient,
 } from '../connection/retry.js';
+import type { SentBatch } from './first-batch.js';
 import type { InFlightWindow } from './in-flight-window.js';
 import type { PendingCommand } from './pending-command.js';
 
@@ -116,6 +117,20 @@ export class CommandPipeline {
     const route = nodes.connectedLeader;
     if (route) this.#sendQueued(route);
     else this.#recover(this.#sentUpTo + 1);
+  }
+
+  /** Continues after the commands that have travelled with the opening of the session. Must be the first call. */
+  adopt({ commands, response, route }: SentBatch): void {
+    for (const [at, command] of commands.entries()) {
+      this.#options.queue.remove(command.queueEntry!);
+      command.sequence = ++this.#lastSequence;
+      command.mayHaveHappened = !response?.replies[at];
+      if (response) command.inFlight++;
+      if (command.isSettled) this.#cancelled.add(command.sequence);
+      else this.#pending.set(command.sequence, command);
+    }
+    if (response) this.#handleResponse(commands, 0, response, route);
+    this.#sentUpTo = this.#acknowledged;
   }
 
   /** Cancels a command: it is never sent again, and later ones do not wait for it. */

@@ -1,5 +1,5 @@
 import { DecoraftError, EventEmitter, getErrorMessageWithoutCode } from '../../base/index.js';
-import { encodeClientProposal, type Reply, type SessionId } from '../../protocol/index.js';
+import type { OpenSessionProposal, Reply, SessionId } from '../../protocol/index.js';
 import { getReplyValue } from '../connection/group-call.js';
 import { isTransient } from '../connection/retry.js';
 
@@ -27,7 +27,7 @@ export interface SessionManagerOptions {
   /** For the child of a split group: it numbers its requests itself, but in the session of the root. */
   readonly root?: SessionManager | undefined;
   /** Commits a proposal outside any session, with retries. */
-  readonly propose: (payload: Uint8Array) => Promise<Reply>;
+  readonly propose: (proposal: OpenSessionProposal) => Promise<Reply>;
 }
 
 type State =
@@ -126,11 +126,11 @@ export class SessionManager {
   async #requestSession(): Promise<SessionId> {
     const { isReserved, propose, root, timeoutMs } = this.#options;
     if (root) return root.open();
-    const proposal = encodeClientProposal({ kind: 'open-session', timeoutMs, isReserved });
+    const proposal = { kind: 'open-session', timeoutMs, isReserved } as const;
     const reply = await propose(proposal).catch((cause: unknown) => {
       const { code, data: details } = DecoraftError.from(cause);
       if (code === 'ClusterMismatch') throw cause;
-      // Whether or not the session was opened, the command that needs it was not sent.
+      // Whether or not the session was opened, its commands track their own attempts.
       const isTransientFailure = code === 'Indeterminate' || code === 'Cancelled' || isTransient(cause);
       const data = { ...(details as object | undefined), appended: false };
       if (isTransientFailure && code !== 'Overloaded') {
@@ -142,7 +142,6 @@ export class SessionManager {
         data,
       });
     });
-    getReplyValue(reply);
-    return reply.index as SessionId;
+    return (getReplyValue(reply) ?? reply.index) as SessionId;
   }
 }

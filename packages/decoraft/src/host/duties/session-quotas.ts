@@ -42,6 +42,8 @@ export interface UserProposal {
   readonly proposal: Proposal;
   readonly account: Account;
   readonly context: CallContext;
+  /** See `CommandRequest.isOpening`. */
+  readonly isOpening?: boolean | undefined;
 }
 
 type Append = (proposal: Proposal) => Promise<Applied>;
@@ -73,7 +75,7 @@ export class SessionQuotas {
     const count = Math.max(1, getCalls(proposal).length);
     account.acquire('commands', count);
     try {
-      if (findNoEffect(node.replica, proposal)) {
+      if (!request.isOpening && findNoEffect(node.replica, proposal)) {
         // A new leader must first apply the entries of its predecessors.
         await node.reads.linearize('round', context);
         assertOwnSession(node.replica, getSession(proposal), context);
@@ -97,6 +99,8 @@ export class SessionQuotas {
     const own = replica.sessions.ofPrincipal(account.id);
     if (proposal.kind === 'open-session') {
       const timeoutMs = Math.min(proposal.timeoutMs, account.quotas.sessionTimeoutMs);
+      // The session of a repeat is already counted.
+      if (replica.tickets.isRepeat(proposal)) return append({ ...proposal, timeoutMs });
       const held = own.length + replica.sessions.countHeld(account.id);
       return this.#hold(request, 'sessions', { amount: 1, held }, () => {
         account.spend(SESSION_WORK_MS);
@@ -106,7 +110,7 @@ export class SessionQuotas {
     if (proposal.kind !== 'command' && proposal.kind !== 'subscribe') return append(proposal);
     const { origin } = proposal;
     // A retry only fetches replies that are already kept.
-    if (origin.sequence + count - 1 <= replica.sessions.get(origin.session)!.lastApplied)
+    if (origin.sequence + count - 1 <= (replica.sessions.get(origin.session)?.lastApplied ?? 0))
       return append(proposal);
     this.#checkKeptBytes(request, own, origin);
     if (proposal.kind === 'command') return append(proposal);

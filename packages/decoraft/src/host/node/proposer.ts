@@ -68,6 +68,13 @@ export class Proposer {
     return this.proposeStamped(encodeProposal(proposal));
   }
 
+  /** Passes the queued proposals to the core now. Returns the last index of the log. */
+  flush(): number {
+    const { proposals, raft } = this.#options;
+    if (proposals.hasQueued) proposals.flush(raft);
+    return raft.status().lastIndex;
+  }
+
   /** Appends an entry as it is. */
   proposeData(data: Uint8Array): Promise<Applied> {
     const { isStopped, proposals, turnSoon } = this.#options;

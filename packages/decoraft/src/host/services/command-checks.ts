@@ -1,4 +1,4 @@
-import { createRefusal, DecoraftError } from '../../base/index.js';
+import { type Clock, createRefusal, DecoraftError } from '../../base/index.js';
 import {
   type Call,
   getCalls,
@@ -42,6 +42,9 @@ const LEADER_ONLY: ReadonlySet<Proposal['kind']> = new Set([
   'verdict',
 ]);
 
+/** Allows for the difference between the wall clocks of two nodes. */
+const MAX_TICKET_LEAD_MS = 10_000;
+
 /** A client's proposal, as the leader has received it. */
 export interface CommandRequest {
   readonly node: RaftNode;
@@ -49,6 +52,8 @@ export interface CommandRequest {
   readonly proposal: Proposal;
   /** The encoding of {@link proposal}. */
   readonly payload: Uint8Array;
+  /** Whether the entry directly before this one opens its session, which the replica therefore lacks. */
+  readonly isOpening?: boolean;
 }
 
 /** The result of the checks of calls so far. */
@@ -79,6 +84,7 @@ export interface CommandChecks {
 interface Parts {
   /** The name of the group. */
   readonly group: string;
+  readonly clock: Clock;
   readonly disk: Pick<DiskStatus, 'isFull'>;
   readonly space: Pick<SpaceQuota, 'count' | 'findRefusal' | 'isRationed' | 'takeRation'>;
   readonly quotas: Pick<SessionQuotas, 'admit'>;
@@ -95,6 +101,7 @@ export function listCommandChecks(parts: Parts): CommandChecks {
       checkKind,
       checkOwnership,
       checkSession,
+      checkTicket(parts),
       checkBatchBytes,
       sampleSpace(parts),
     ],
@@ -127,6 +134,17 @@ function checkOwnership({ node, proposal }: CommandRequest): void {
 
 function checkSession({ context, node, proposal }: CommandRequest): void {
   assertOwnSession(node.replica, getSession(proposal), context);
+}
+
+/** Many tickets from the future would make the group refuse those of honest clients: see `SessionTickets`. */
+function checkTicket({ clock }: Parts): RequestCheck {
+  return ({ context, node, proposal }) => {
+    if (proposal.kind !== 'open-session' || !proposal.ticket || !context.caller?.account) return;
+    const leadMs = proposal.ticket.issuedAtMs - clock.now();
+    if (leadMs <= MAX_TICKET_LEAD_MS || node.replica.tickets.isRepeat(proposal)) return;
+    const message = `the request to open a session is ${leadMs} ms ahead of the leader's clock`;
+    throw createRefusal('SessionExpired', `${message}; synchronise the clocks of the nodes`);
+  };
 }
 
 /** Bounds the work of one request: the limits of a call would otherwise multiply. */
@@ -213,10 +231,12 @@ function reject(findings: Findings, call: Call, error: unknown): void {
 
 function checkQuotas({ quotas }: Parts): AppendCheck {
   return (next) => (request, proposal) => {
-    const { context, node } = request;
+    const { context, isOpening, node } = request;
     const account = context.caller?.account;
     if (!account) return next(request, proposal);
-    return quotas.admit({ node, proposal, account, context }, (admitted) => next(request, admitted));
+    return quotas.admit({ node, proposal, account, context, isOpening }, (admitted) =>
+      next(request, admitted),
+    );
   };
 }
 
@@ -224,6 +244,7 @@ function checkQuotas({ quotas }: Parts): AppendCheck {
 function keepSessionAlive({ group, sessions }: Parts): AppendCheck {
   return (next) => (request, proposal) => {
     const { context, node } = request;
+    if (request.isOpening) return next(request, proposal);
     if ('origin' in proposal && !findConsumerRefusal(node.replica, proposal.origin.session, context, group))
       sessions.touch(proposal.origin.session);
     return next(request, proposal);

@@ -14,9 +14,12 @@ import {
   encodeResponse,
   getCalls,
   GROUP_METHOD,
+  MAX_FIRST_CALLS,
   NOT_LOGGED,
+  type OpenSessionProposal,
   type Proposal,
   type Reply,
+  type SessionId,
 } from '../../protocol/index.js';
 import { type CallContext, type ConnectionInfo, encodeValue } from '../../rpc/index.js';
 import type { Applied } from '../../state-machine/index.js';
@@ -90,9 +93,62 @@ export class CommandService implements Duty {
     checkRequestBytes(payload.length, this.#options.maxMessageBytes);
     const request = { node, context: call, proposal: decodeProposal(payload), payload };
     for (const check of this.#options.checks.request) check(request);
+    if (request.proposal.kind === 'open-session' && request.proposal.first)
+      return this.#openWithCommands(request, request.proposal);
     const { checked, rejections } = this.#checkCalls(request);
     if (rejections) return this.#proposeValidPart(request, rejections);
     return respond(node, call.connection, this.#append(request, checked));
+  }
+
+  /**
+   * Appends the opening of a session and its first commands as neighbouring entries, which commit together. The ID
+   * of a session is the index of its entry. If that entry opens no session, the commands find none, and do not
+   * run. No log can contain the commands after another entry (§5.3).
+   */
+  async #openWithCommands(
+    request: CommandRequest,
+    { first, ...opening }: OpenSessionProposal,
+  ): Promise<Uint8Array> {
+    const { context, node } = request;
+    const { calls, cluster } = first!;
+    const session = (node.proposer.flush() + 1) as SessionId;
+    const applying = this.#append(request, opening);
+    const isAppended = node.proposer.flush() === session;
+    const mayRun =
+      isAppended && calls.length <= MAX_FIRST_CALLS && (cluster === 0 || cluster === node.cluster);
+    const running = mayRun ? this.#appendFirst(request, session, calls) : undefined;
+    const [opened, ran] = await Promise.all([applying, running]);
+    const isNew = opened.outcome.kind === 'value' && opened.outcome.value.length === 0;
+    const own = ran ? (ran.replies ?? [ran]) : refuseCalls(calls.slice(0, 1), new Map());
+    // After a repeated ticket, the client fetches the replies from the earlier session.
+    const replies = isNew ? [opened, ...own] : [opened];
+    const response = { cluster: node.cluster, leaderAddress: undefined, replies };
+    return encodeResponse(response, 'command', context.connection.maxResultBytes);
+  }
+
+  /**
+   * Runs all checks, and appends synchronously. Resolves with `undefined` if any command was refused: the client
+   * then sends them in the usual way, which reports the reason or adapts the call.
+   */
+  async #appendFirst(
+    { context, node }: CommandRequest,
+    session: SessionId,
+    calls: readonly Call[],
+  ): Promise<Applied | undefined> {
+    const proposal = { kind: 'command', origin: { session, sequence: 1, acknowledged: 0 }, calls } as const;
+    const request = { node, context, proposal, payload: encodeProposal(proposal), isOpening: true };
+    let isAppended = false;
+    try {
+      for (const check of this.#options.checks.request) check(request);
+      const { checked, rejections } = this.#checkCalls(request);
+      if (rejections) return undefined;
+      const applying = this.#append(request, checked);
+      isAppended = node.proposer.flush() > session;
+      return await applying;
+    } catch (thrown) {
+      if (isAppended) throw thrown;
+      return undefined;
+    }
   }
 
   /**

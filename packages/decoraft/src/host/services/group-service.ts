@@ -92,6 +92,7 @@ export class GroupService implements Service {
     const repairs = new RepairService(host);
     const checks = listCommandChecks({
       group: host.group,
+      clock: ports.clock,
       disk,
       space,
       quotas,

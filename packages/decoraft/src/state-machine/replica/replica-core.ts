@@ -14,6 +14,7 @@ import {
   getSession,
   type MachineHash,
   MAY_HAVE_MOVED,
+  type OpenSessionProposal,
   type Outcome,
   type Proposal,
   type Reply,
@@ -658,15 +659,22 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     return { index, term, outcome: toErrorOutcome(this.codec, thrown) };
   }
 
+  #openSession(id: SessionId, proposal: OpenSessionProposal): Outcome {
+    for (const feature of this.features.all) {
+      const earlier = feature.findSession?.(proposal);
+      if (earlier !== undefined) return { kind: 'value', value: this.codec.encode(earlier) };
+    }
+    const session = this.sessions.open(id, proposal, this.#principal);
+    for (const feature of this.features.all) feature.sessionOpened?.(session, proposal);
+    return EMPTY_OUTCOME;
+  }
+
   *#execute(proposal: Exclude<Proposal, CommandProposal>, entry: LogEntry): PausableWork<Reply> {
     const { index, term } = entry;
     const reply = (outcome: Outcome): Reply => ({ index, term, outcome });
     switch (proposal.kind) {
-      case 'open-session': {
-        const session = this.sessions.open(index as SessionId, proposal, this.#principal);
-        for (const feature of this.features.all) feature.sessionOpened?.(session);
-        return reply(EMPTY_OUTCOME);
-      }
+      case 'open-session':
+        return reply(this.#openSession(index as SessionId, proposal));
       case 'close-session':
         return reply(yield* this.#endSessions([proposal.session]));
       case 'expire-sessions':
