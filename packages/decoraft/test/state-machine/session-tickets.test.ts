@@ -1,14 +1,13 @@
 import { expect, it } from 'vitest';
 import type { SessionId } from '../../src/protocol/index.js';
-import { SessionTickets } from '../../src/state-machine/features/tickets/session-tickets.js';
-import type { Session } from '../../src/state-machine/replica/sessions.js';
+import { SessionTickets } from '../../src/state-machine/replica/session-tickets.js';
 
 const opening = (issuedAtMs: number) =>
   ({ kind: 'open-session', timeoutMs: 5_000, ticket: { issuedAtMs, nonce: 7 } }) as const;
 
 it('refuses the tickets that it has dropped, and keeps those of open sessions, also in a snapshot', () => {
   const first = new SessionTickets();
-  for (let id = 1; id <= 5_000; id++) first.sessionOpened({ id } as Session, opening(id));
+  for (let id = 1; id <= 5_000; id++) first.record(id as SessionId, opening(id));
   for (let id = 2; id < 5_000; id++) first.sessionRemoved(id as SessionId);
   const restored = new SessionTickets();
   restored.section.decode(first.section.save(), undefined as never)();

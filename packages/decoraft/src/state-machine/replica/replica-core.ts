@@ -55,6 +55,7 @@ import { Messages } from './messages/messages.js';
 import { Pausable, type PausableWork } from './pausable.js';
 import { UserQuotas } from './quotas/user-quotas.js';
 import { type Feature, Features } from './seams.js';
+import { SessionTickets } from './session-tickets.js';
 import { AgreedLimits, Sessions } from './sessions.js';
 import { decodeMachines, viewMachines } from './snapshot/machine-snapshots.js';
 import { encodeHead, type ReplicaSnapshotHeader, withoutErrorTexts } from './snapshot/replica-snapshot.js';
@@ -121,6 +122,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly calls = new UserCalls();
 
   // The replicated state.
+  readonly tickets = new SessionTickets();
   readonly limits = new AgreedLimits();
   readonly sessions = new Sessions(this.limits, (user) => this.quotas.mayRun(user, 'releases'));
   readonly timers = new Timers(this.limits, (machine) => this.messages.takesTimers(machine));
@@ -139,6 +141,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.messages.section,
     this.quotas.section,
     this.calls.section,
+    this.tickets.section,
   ];
 
   // The code that reads and changes it.
@@ -660,12 +663,11 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   }
 
   #openSession(id: SessionId, proposal: OpenSessionProposal): Outcome {
-    for (const feature of this.features.all) {
-      const earlier = feature.findSession?.(proposal);
-      if (earlier !== undefined) return { kind: 'value', value: this.codec.encode(earlier) };
-    }
+    const earlier = this.tickets.findSession(proposal);
+    if (earlier !== undefined) return { kind: 'value', value: this.codec.encode(earlier) };
     const session = this.sessions.open(id, proposal, this.#principal);
-    for (const feature of this.features.all) feature.sessionOpened?.(session, proposal);
+    this.tickets.record(id, proposal);
+    for (const feature of this.features.all) feature.sessionOpened?.(session);
     return EMPTY_OUTCOME;
   }
 
@@ -759,6 +761,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       this.effects.addNotices([{ kind: 'session-over', session: session.id }]);
       if (!(yield* this.commands.endSession(session, left))) return;
       this.sessions.removeEnded(session.id);
+      this.tickets.sessionRemoved(session.id);
       for (const feature of this.features.all) feature.sessionRemoved?.(session.id);
       left -= WORK_PER_SESSION;
     }

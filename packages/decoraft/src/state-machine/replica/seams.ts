@@ -8,7 +8,6 @@ import type {
   ChildGroup,
   MachineId,
   Operation,
-  OpenSessionProposal,
   Outcome,
   Proposal,
   SessionId,
@@ -52,9 +51,7 @@ export interface Feature {
   host?(machine: VersionedMachine): Instances | undefined;
   /** Called after a snapshot. Throws `SchemaMismatch` if this build cannot continue from it, which stops the node. */
   restored?(): void;
-  /** Returns the session that an earlier copy of the proposal has opened. Throws to refuse the proposal. */
-  findSession?(proposal: OpenSessionProposal): SessionId | undefined;
-  sessionOpened?(session: Session, proposal: OpenSessionProposal): void;
+  sessionOpened?(session: Session): void;
   /** Called when an ended session has released everything that it held. */
   sessionRemoved?(id: SessionId): void;
   /** Limits, activated versions or the events that a sink takes may have changed. */

@@ -1,8 +1,6 @@
-import { ByteReader, ByteWriter, createRefusal, Heap } from '../../../base/index.js';
-import type { OpenSessionProposal, SessionId, SessionTicket } from '../../../protocol/index.js';
-import type { Feature } from '../../replica/seams.js';
-import type { Session } from '../../replica/sessions.js';
-import type { Section, SectionData } from '../../replica/snapshot/sections.js';
+import { ByteReader, ByteWriter, createRefusal, Heap } from '../../base/index.js';
+import type { OpenSessionProposal, SessionId, SessionTicket } from '../../protocol/index.js';
+import type { Section, SectionData } from './snapshot/sections.js';
 
 /** How many tickets are kept after their sessions. A change needs a new `SEMANTICS_VERSION`. */
 const MAX_ENDED_TICKETS = 4_096;
@@ -19,7 +17,7 @@ interface UsedTicket extends SessionTicket {
  * tickets that are as old. So a wrong clock can cause a refusal, but never a second session. (Liskov, Shrira
  * and Wroclawski: "Efficient at-most-once messages based on synchronized clocks".)
  */
-export class SessionTickets implements Feature {
+export class SessionTickets {
   /** In the order of their sessions. */
   readonly #used = new Map<string, UsedTicket>();
   readonly #alive = new Map<SessionId, UsedTicket>();
@@ -39,6 +37,7 @@ export class SessionTickets implements Feature {
     return ticket !== undefined && this.#used.has(toKey(ticket));
   }
 
+  /** Returns the session of a repeated proposal. @throws DecoraftError `SessionExpired` if it is too old. */
   findSession({ ticket }: OpenSessionProposal): SessionId | undefined {
     if (!ticket) return undefined;
     const used = this.#used.get(toKey(ticket));
@@ -47,7 +46,7 @@ export class SessionTickets implements Feature {
     throw createRefusal('SessionExpired', `${message}; open another one`);
   }
 
-  sessionOpened({ id }: Session, { ticket }: OpenSessionProposal): void {
+  record(id: SessionId, { ticket }: OpenSessionProposal): void {
     if (ticket) this.#add({ ...ticket, session: id }, true);
   }
 
