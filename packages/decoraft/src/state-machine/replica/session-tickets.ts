@@ -1,4 +1,4 @@
-import { ByteReader, ByteWriter, createRefusal, Heap } from '../../base/index.js';
+import { ByteReader, ByteWriter, createRefusal, Heap, NO_BYTES } from '../../base/index.js';
 import type { OpenSessionProposal, SessionId, SessionTicket } from '../../protocol/index.js';
 import type { Section, SectionData } from './snapshot/sections.js';
 
@@ -78,10 +78,10 @@ export class SessionTickets {
   }
 
   #decode(data: SectionData | undefined): () => void {
-    const reader = data && new ByteReader(data.head);
-    const droppedUpToMs = reader?.u53() ?? 0;
+    const reader = new ByteReader(data?.head ?? NO_BYTES);
+    const droppedUpToMs = data ? reader.u53() : 0;
     const saved: { used: UsedTicket; isAlive: boolean }[] = [];
-    while (reader?.remaining) {
+    while (reader.remaining > 0) {
       const used = { issuedAtMs: reader.u53(), nonce: reader.u53(), session: reader.u53() as SessionId };
       saved.push({ used, isAlive: reader.u8() === 1 });
     }
