@@ -4,22 +4,57 @@
  */
 import { Agent, request } from 'node:http';
 import { createInterface } from 'node:readline';
-import { connect } from 'decoraft/client';
+import { type CallOptions, connect } from 'decoraft/client';
 import { KeyValueClient } from '../../examples/key-value/src/generated/key-value.client.js';
 import { RawClient } from '../rpc/raw.js';
 import type { Load } from './rig.js';
 
 type Write = (ordinal: number) => Promise<unknown>;
 
+const PATIENT = { timeoutMs: 60_000 };
 const KEYS = 1_000;
 const VALUE = 'x'.repeat(256);
 const [protocol = '', ...addresses] = process.argv.slice(2);
 
+const secret = process.env['DECORAFT_SECRET'];
+
+async function connectUsers(options: CallOptions = {}) {
+  return new KeyValueClient(await connect(addresses, { secret }), 'users').with(options);
+}
+
+/** Returns an operation that ends with the next call of the listener. */
+async function awaitNext(listen: (listener: () => void) => unknown): Promise<Write> {
+  let notify: (() => void) | undefined;
+  await listen(() => notify?.());
+  return () => new Promise<void>((resolve) => (notify = resolve));
+}
+
 /** Each function opens one connection. */
 const PROTOCOLS: Record<string, () => Promise<Write>> = {
   async decoraft() {
-    const users = new KeyValueClient(await connect(addresses), 'users');
+    const users = await connectUsers();
     return (ordinal) => users.set(`key-${ordinal % KEYS}`, VALUE);
+  },
+  async command() {
+    const users = await connectUsers(PATIENT);
+    return (ordinal) => users.set('key', String(ordinal));
+  },
+  connect: async () => async () => {
+    const cluster = await connect(addresses, { secret });
+    await new KeyValueClient(cluster, 'users').set('key', VALUE);
+    void cluster.close();
+  },
+  async 'linearizable query'() {
+    const users = await connectUsers({ ...PATIENT, consistency: 'linearizable' });
+    return () => users.get('key');
+  },
+  async subscriber() {
+    const users = await connectUsers();
+    return awaitNext((listener) => users.onInserted(listener));
+  },
+  async 'live query'() {
+    const users = await connectUsers();
+    return awaitNext((listener) => users.live.get('key').subscribe(listener));
   },
   async skeleton() {
     const client = await RawClient.connect(`ws://${addresses[0]}`);

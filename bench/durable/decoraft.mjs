@@ -6,6 +6,7 @@ import { KeyValue } from '../../examples/key-value/dist/generated/operations.js'
 const [section, options] = process.argv.slice(2);
 const SECTIONS = {
   commands: () => ({ machines: { users: new KeyValue() } }),
+  roles: () => SECTIONS.commands(),
   entities: () => ({ machines: { counter: entities(Counter) }, http: true }),
   async workflows() {
     const { Booking, Till, Venue } = await import('../state/generated/operations.js');
@@ -17,4 +18,6 @@ const SECTIONS = {
   },
 };
 const content = await SECTIONS[section]();
-await startNode({ ...JSON.parse(options), ...content, insecure: true });
+const node = await startNode({ ...JSON.parse(options), ...content, insecure: true });
+// For `hosts.ts`. A scrape of the metrics would wait for a silent peer.
+if (section === 'roles') setInterval(() => console.log(node.raft.isLeader ? 'leader' : 'follower'), 25);

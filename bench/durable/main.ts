@@ -12,12 +12,12 @@ import { getProgramPath, TYPESCRIPT_FLAGS } from '../support/processes.js';
 
 const HELP = `npm run bench -- [${Object.keys(SECTIONS).join('] [')}] [--rounds=5] [--scale=1]
 
-Measures the named sections, or all in about ten minutes, and rewrites their tables and plots in
+Measures the named sections, or all in about twenty minutes, and rewrites their tables and plots in
 docs/reference/performance.md. Installs the other systems below bench/durable/:
-etcd needs \`go\`, and Restate needs Linux with \`unshare\` and \`ip\`.
+etcd needs \`go\`, and Restate needs Linux with \`unshare\` and \`ip\`. Sick hosts need \`strace\`.
 
   --rounds  Each figure is the median of this many rounds.
-  --scale   Multiplies all durations, except those of the fail-over.`;
+  --scale   Multiplies all durations, except those of fail-over, sick hosts and round trips.`;
 
 const computer = `Node ${process.versions.node}, ${availableParallelism()} cores, initial load ${loadavg()[0]!.toFixed(1)}`;
 const plan: Plan = { ...parseOptionsOrExit(), computer, versions: {} };

@@ -1,7 +1,7 @@
 import { execSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 
-/** Tables by the name of their plot. A row has its cells by heading. */
+/** Tables by the name of their plot, or of a comment `table: NAME`. A row has its cells by heading. */
 export type Tables = Record<string, Record<string, string>[]>;
 
 const ROOT = new URL('../../', import.meta.url);
@@ -11,7 +11,9 @@ const PAGE = 'docs/reference/performance.md';
 export function recordTables(tables: Tables, conditions: readonly string[]): void {
   let page = readFileSync(new URL(PAGE, ROOT), 'utf8');
   for (const [plot, rows] of Object.entries(tables)) {
-    const old = new RegExp(String.raw`(?<=\(plots/${plot}\.svg\)\n\n)(\|.*\n)+\nMeasured with .*`);
+    const old = new RegExp(
+      String.raw`(?<=(?:\(plots/${plot}\.svg\)|<!-- table: ${plot} -->)\n\n)(\|.*\n)+\nMeasured with .*`,
+    );
     if (!old.test(page)) throw new Error(`${PAGE} must show ${plot}.svg, a table and "Measured with …"`);
     const headings = Object.keys(rows[0]!);
     const lines = [headings, headings.map((_, at) => (at === 0 ? '---' : '--:')), ...rows.map(Object.values)];

@@ -50,8 +50,8 @@ export class Rig implements AsyncDisposable {
   }
 
   /** Starts a program like `client.ts`, and returns a function that runs a load in it. */
-  startClient(command: Command): (load: Load) => Promise<Sample> {
-    const client = this.start(command);
+  startClient(command: Command, variables?: Record<string, string>): (load: Load) => Promise<Sample> {
+    const client = this.start(command, variables);
     const lines = createInterface(client.stdout)[Symbol.asyncIterator]();
     return async (load) => {
       client.stdin.write(`${JSON.stringify(load)}\n`);

@@ -14,7 +14,11 @@ export interface Plan {
 }
 
 const { computer, rounds, scale, sections, versions } = JSON.parse(process.argv[2]!) as Plan;
-for (const section of sections.map((name) => SECTIONS[name]!)) report(section, await measure(section));
+for (const section of sections.map((name) => SECTIONS[name]!)) {
+  const obstacle = section.findObstacle?.();
+  if (obstacle) console.error(`${section.title} cannot run, so the page keeps its old figures: ${obstacle}.`);
+  else report(section, await measure(section));
+}
 
 /** Returns the figures of each system by round. Systems alternate, so that a slow minute affects them all. */
 async function measure(section: Section): Promise<Map<System, Figures[]>> {
@@ -36,7 +40,7 @@ async function measure(section: Section): Promise<Map<System, Figures[]>> {
 
 function report(section: Section, results: Map<System, Figures[]>): void {
   const tables = section.tabulate((system, step, figure) => {
-    const values = results.get(system)!.map((figures) => figures[step]![figure]);
+    const values = results.get(system)!.map((figures) => figures[step]![figure]!);
     return values.length > 0 ? median(values) : Number.NaN;
   });
   for (const rows of Object.values(tables)) console.table(rows);

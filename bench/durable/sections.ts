@@ -1,5 +1,16 @@
 /** The load of each section, which is the same for all of its systems, and its tables. */
 import { setTimeout as pause } from 'node:timers/promises';
+import {
+  FAR_MS,
+  findStraceObstacle,
+  listCallers,
+  MAX_WAIT_MS,
+  measureTrips,
+  measureWaits,
+  NEAR_MS,
+  NEW_LEADER,
+  TRIP_STEPS,
+} from './hosts.js';
 import type { Tables } from './page.js';
 import { type Load, Rig, type Sample } from './rig.js';
 import {
@@ -15,13 +26,15 @@ import {
 } from './systems.js';
 
 /** The results of one round, by step. */
-export type Figures = Record<string, Sample>;
+export type Figures = Record<string, Partial<Sample>>;
 type GetMedian = (system: System, step: string, figure: keyof Sample) => number;
 type Loads = Record<string, Load & { readonly warmUpMs: number }>;
 
 export interface Section {
   readonly title: string;
   readonly systems: readonly System[];
+  /** Returns the reason why this computer cannot run the section, if there is one. */
+  findObstacle?(): string | undefined;
   /** Runs one round, in new processes with empty disks. */
   measure(system: System, scale: number): Promise<Figures>;
   tabulate(getMedian: GetMedian): Tables;
@@ -120,7 +133,52 @@ const workflows: Section = {
   }),
 };
 
-export const SECTIONS: Record<string, Section> = { commands, 'fail-over': failOver, entities, workflows };
+const sickHosts: Section = {
+  title: 'Sick hosts',
+  systems: [decoraft, etcd],
+  findObstacle: findStraceObstacle,
+  measure: measureWaits,
+  tabulate: (get) => ({
+    'sick-hosts': sickHosts.systems.flatMap((system) =>
+      [NEW_LEADER, ...listCallers(system)].map((caller) => {
+        const toCell = (fault: string): string => {
+          const waitMs = get(system, `${fault} ${caller}`, 'maxMs');
+          return `${waitMs >= MAX_WAIT_MS ? 'over ' : ''}${format(waitMs / 1_000, 2)} s`;
+        };
+        return {
+          'Longest wait': `${system.name}: ${caller}`,
+          'Host is silent': toCell('host'),
+          'Disk hangs': toCell('disk'),
+        };
+      }),
+    ),
+  }),
+};
+
+const roundTrips: Section = {
+  title: 'Round trips',
+  systems: [decoraft, etcd],
+  measure: measureTrips,
+  tabulate: (get) => ({
+    'round-trips': Object.keys(TRIP_STEPS).map((step) => ({
+      'Round trips': step,
+      ...toCells(roundTrips, (system) => {
+        const addedMs =
+          get(system, `${step} ${FAR_MS}`, 'p50Ms') - get(system, `${step} ${NEAR_MS}`, 'p50Ms');
+        return (addedMs / (FAR_MS - NEAR_MS)).toFixed(1);
+      }),
+    })),
+  }),
+};
+
+export const SECTIONS: Record<string, Section> = {
+  commands,
+  'fail-over': failOver,
+  'sick-hosts': sickHosts,
+  'round-trips': roundTrips,
+  entities,
+  workflows,
+};
 
 async function runLoads(system: System, steps: Loads, scale: number): Promise<Figures> {
   await using rig = new Rig();

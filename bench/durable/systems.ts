@@ -16,9 +16,9 @@ export interface System {
 
 const NODE = process.execPath;
 const TSX = [NODE, ...TYPESCRIPT_FLAGS] as const;
-const CLIENT = [...TSX, 'client.ts'] as const;
-const ETCD = join(import.meta.dirname, '.tools/etcd');
-const ETCD_CLIENT = `${ETCD}-client`;
+export const CLIENT = [...TSX, 'client.ts'] as const;
+export const ETCD = join(import.meta.dirname, '.tools/etcd');
+export const ETCD_CLIENT = `${ETCD}-client`;
 const COUNTERS = 100;
 const require = createRequire(import.meta.url);
 

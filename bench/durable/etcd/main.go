@@ -1,8 +1,9 @@
-// The equivalent of ../client.ts with etcd's official client: etcd-client [-retry=DURATION] URL.
+// The equivalent of ../client.ts with etcd's official client: etcd-client [-retry=DURATION] [-caller=KIND] URL….
 package main
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"flag"
 	"fmt"
@@ -21,6 +22,8 @@ const keys = 1000
 var (
 	value   = strings.Repeat("x", 256)
 	retry   = flag.Duration("retry", 0, "repeat a write that fails or takes this long")
+	caller  = flag.String("caller", "command", "or connect, linearizable query, subscriber")
+	events  etcd.WatchChan
 	started atomic.Int64
 )
 
@@ -33,7 +36,7 @@ func main() {
 	}
 	for input := json.NewDecoder(os.Stdin); input.Decode(&load) == nil; {
 		for len(clients) < load.Connections {
-			clients = append(clients, must(etcd.NewFromURL(flag.Arg(0))))
+			clients = append(clients, connect())
 		}
 		latenciesMs := make([][]float64, load.Callers)
 		start := time.Now()
@@ -42,7 +45,7 @@ func main() {
 			callers.Go(func() {
 				for latenciesMs[at] == nil || msSince(start) < load.DurationMs {
 					sent := time.Now()
-					write(clients[at%load.Connections], fmt.Sprint("key-", started.Add(1)%keys))
+					call(clients[at%load.Connections], fmt.Sprint("key-", started.Add(1)%keys))
 					latenciesMs[at] = append(latenciesMs[at], msSince(sent))
 				}
 			})
@@ -53,15 +56,44 @@ func main() {
 	}
 }
 
-func write(client *etcd.Client, key string) {
+func connect() *etcd.Client {
+	config := etcd.Config{Endpoints: flag.Args()}
+	if strings.HasPrefix(flag.Arg(0), "https:") {
+		// The nodes have signed their own certificates.
+		config.TLS = &tls.Config{InsecureSkipVerify: true}
+	}
+	return must(etcd.New(config))
+}
+
+func call(client *etcd.Client, key string) {
+	switch *caller {
+	case "connect":
+		fresh := connect()
+		must(fresh.Put(context.Background(), key, value))
+		go fresh.Close()
+	case "linearizable query":
+		repeat(func(attempt context.Context) (any, error) { return client.Get(attempt, key) })
+	case "subscriber":
+		if events == nil {
+			events = client.Watch(context.Background(), "key", etcd.WithPrefix())
+		}
+		if _, isOpen := <-events; !isOpen {
+			panic("the watch has ended")
+		}
+	default:
+		repeat(func(attempt context.Context) (any, error) { return client.Put(attempt, key, value) })
+	}
+}
+
+func repeat(request func(context.Context) (any, error)) {
 	if *retry == 0 {
-		must(client.Put(context.Background(), key, value))
+		must(request(context.Background()))
 		return
 	}
 	attempt, cancel := context.WithTimeout(context.Background(), *retry)
 	defer cancel()
-	if _, err := client.Put(attempt, key, value); err != nil {
-		write(client, key)
+	if _, err := request(attempt); err != nil {
+		repeat(request)
 	}
 }
 
