@@ -37,11 +37,7 @@ describe('the keys of a provider', () => {
     provider.ids.push('new');
     expect(await find('new')).toBe('Unavailable');
     clock.advance(2_000);
-    expect(await Promise.all(['forged', 'new', 'forged'].map(find))).toEqual([
-      UNKNOWN,
-      'found',
-      UNKNOWN,
-    ]);
+    expect(await Promise.all(['forged', 'new', 'forged'].map(find))).toEqual([UNKNOWN, 'found', UNKNOWN]);
     expect(provider.fetches).toBe(2);
   });
 

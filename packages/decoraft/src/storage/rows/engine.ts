@@ -49,21 +49,24 @@ export function loadEngine(): Promise<OpenEngine> {
 async function load(): Promise<OpenEngine> {
   // Node.js never repeats an import that has failed.
   while (!canOpen(ENGINE_DESCRIPTORS)) await sleep(systemClock, LOAD_RETRY_MS);
-  const share = Math.floor(getDescriptorLimit() / 8);
-  const limits = share < DEFAULT_OPEN_FILES ? { maxOpenFiles: share } : {};
   try {
     const { RocksDatabase: engine } = (await import(
       /* webpackIgnore: true */ /* @vite-ignore */ PACKAGE
     )) as { RocksDatabase: typeof RocksDatabase };
     // Parallel validation would allocate 2.5 MiB of locks for each group.
     engine.config({ occValidation: 'serial', writeBufferManagerSize: WRITE_BUFFER_BYTES });
-    return (path, options) => engine.open(path, { ...OPTIONS, ...limits, ...options });
+    return (path, options) => engine.open(path, { ...getOptions(), ...options });
   } catch (cause) {
     // npm skips both on Node.js 20 unless they are named. Saved, the binary would break other platforms.
     const command = `npm install --no-save ${PACKAGE}@${VERSION} ${PACKAGE}-${getPlatform()}@${VERSION}`;
     const message = `entities and tables need RocksDB, which did not load: ${getErrorMessage(cause)}; run \`${command}\``;
     throw new DecoraftError('Unimplemented', message, { cause });
   }
+}
+
+function getOptions(): RocksDatabaseOptions {
+  const share = Math.floor(getDescriptorLimit() / 8);
+  return share < DEFAULT_OPEN_FILES ? { ...OPTIONS, maxOpenFiles: share } : OPTIONS;
 }
 
 const CREATING_THREAD = `
@@ -80,7 +83,7 @@ import(url).then(({ RocksDatabase }) => {
  */
 export async function createOnThread(path: string, open: () => void): Promise<void> {
   const workerData = {
-    options: { ...OPTIONS, keyEncoder: undefined },
+    options: { ...getOptions(), keyEncoder: undefined },
     path,
     url: import.meta.resolve(PACKAGE),
   };

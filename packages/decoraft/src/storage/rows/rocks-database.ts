@@ -20,7 +20,7 @@ import {
 import { canOpen, fillReserve, isShortage, releaseSpare } from '../../descriptors/index.js';
 import { corrupted, ifExists, isCorrupted, toStorageError } from '../errors.js';
 import { copyRows } from './copy-rows.js';
-import { ENGINE_DESCRIPTORS, type createOnThread, type OpenEngine } from './engine.js';
+import { createOnThread, ENGINE_DESCRIPTORS, type OpenEngine } from './engine.js';
 import { Gaps } from './gaps.js';
 import type { RowDirectory } from './row-directory.js';
 import { isTableFile, measureRowFile, verifyRowFiles } from './row-files.js';
@@ -127,9 +127,8 @@ export class RocksRows implements RowDatabase {
   }
 
   write(changes: readonly RowChange[]): boolean {
-    if (this.#replacing || performance.now!this.#database && this.#directory.getFlushMs() > SLOW_FLUSH_MS) this.#creation ??= this.#create();
-    if (this.#isCreating) return false;
-    if (performance.now() < this.#retryAtMs) return false;
+    if (!this.#database && this.#directory.getFlushMs() > SLOW_FLUSH_MS) this.#creation ??= this.#create();
+    if (this.#isCreating || this.#replacing || performance.now() < this.#retryAtMs) return false;
     fillReserve();
     try {
       const database = (this.#database ??= this.#open(this.#createFolder()));
