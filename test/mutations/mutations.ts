@@ -6,6 +6,7 @@ import { CONTAINMENT } from './list/containment.js';
 import { DESCRIPTORS } from './list/descriptors.js';
 import { DETERMINISM } from './list/determinism.js';
 import { ELECTIONS } from './list/elections.js';
+import { HEALTH } from './list/health.js';
 import { INDEXES } from './list/indexes.js';
 import { LOG } from './list/log.js';
 import { MEMBERSHIP } from './list/membership.js';
@@ -29,6 +30,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...PLACEMENT,
   ...SPLITS,
   ...ROLLBACKS,
+  ...HEALTH,
   ...TABLES,
   ...ACCEPTED_WORK,
   ...USERS,

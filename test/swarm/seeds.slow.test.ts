@@ -69,6 +69,17 @@ test.each(seeds(1))('workflows and sagas keep their books: seed %i', (seed) =>
   expectNoViolation(seed, 'workflows sagas durationMs=2000', 'transfer snapshot'),
 );
 
+test.each(['hung-disk', 'slow-disk', 'silent-host'])(
+  'the healthy majority serves despite a %s',
+  async (fault) => {
+    const tasks: unknown[] = [];
+    const focus = `single-machine ${fault} nodes=3 clients=3 thinkMs=150 durationMs=2000`;
+    const swarm = new Swarm(SEED, focus, ({ detail, kind }) => kind === 'maintenance' && tasks.push(detail));
+    expect((await swarm.run()).violation).toBeUndefined();
+    expect(tasks).toEqual([expect.stringContaining('serve despite')]);
+  },
+);
+
 test('the books of sagas balance through bugs, repairs, limits and expiry', { tags: 'long' }, async () => {
   const focus = `sagas overrun runExpiry upgrades history=1 upgradeAtMs=3000 restartShare=1
     nodes=3 clients=5 thinkMs=40 durationMs=3500 snapshotEntries=200 transfer`;

@@ -2,11 +2,13 @@ import type { Random } from '../base/index.js';
 import type { SimulatedCluster } from './cluster.js';
 import { shuffled } from './faults/fault.js';
 import type { FaultKind } from './faults/weights.js';
+import type { Undo } from './network.js';
 import type { Operator } from './operator.js';
 import type { Deployment } from './options.js';
 import type { Progress } from './progress.js';
 import { choose } from './scheduler.js';
 import type { SimulatedClient } from './simulated-client.js';
+import type { SimulatedNode } from './simulated-node.js';
 import type { World } from './world.js';
 
 export interface MaintenanceOptions {
@@ -32,6 +34,16 @@ const MIN_VOTERS = 3;
 const IDLE_MS = 500;
 /** Time after a deployment, in which a leader finds out that all members have the new build. */
 const DEPLOYED_MS = 5_000;
+/** A leader with such flushes would still answer its clients in time, but must hand over. */
+const SLOW_FLUSH_MS = 2_000;
+/** The time after which no node reports the delays of an earlier fault. */
+const RECOVERY_MS = 4_000;
+const LEADER_SHARE = 0.75;
+
+function slowDown({ disk }: SimulatedNode): Undo {
+  disk.extraFlushMs = SLOW_FLUSH_MS;
+  return () => void (disk.extraFlushMs = 0);
+}
 
 /**
  * Routine operations on a healthy group in quiet periods. They cannot fail without a bug, so the strictest
@@ -48,6 +60,12 @@ export class Maintenance {
       { needs: ['kill'], run: () => this.#restartInTurn() },
       { needs: ['transfer', 'replace'], run: () => this.#handOverWhileReplacing() },
       { needs: ['remove', 'kill'], run: () => this.#restartMajorityAfterRemoval() },
+      { needs: ['hung-disk'], run: () => this.#serveDespite('a hung disk', ({ disk }) => disk.hang()) },
+      { needs: ['slow-disk'], run: () => this.#serveDespite('a slow disk', slowDown) },
+      {
+        needs: ['silent-host'],
+        run: () => this.#serveDespite('a silent host', (node) => this.#silence(node)),
+      },
     ];
   }
 
@@ -165,6 +183,26 @@ export class Maintenance {
     await progress.checkMajority();
     cluster.startAll();
     await progress.check();
+  }
+
+  /** Keeps one fault on one node, usually the leader, until the others have served every client. */
+  async #serveDespite(what: string, begin: (node: SimulatedNode) => Undo | undefined): Promise<void> {
+    const { clients, cluster, progress, random, until, world } = this.#options;
+    await this.#pauseClients();
+    const recoveredMs = world.nowMs + RECOVERY_MS;
+    await progress.checkHealth();
+    await until(() => world.nowMs >= recoveredMs);
+    const node = (random() < LEADER_SHARE ? cluster.leader : undefined) ?? choose(random, cluster.nodes);
+    this.#note(`serve despite ${what} of ${node.id}`);
+    const heal = begin(node);
+    for (const client of clients) client.resume();
+    await progress.checkWithout(node);
+    heal?.();
+    await progress.check();
+  }
+
+  #silence({ id }: SimulatedNode): Undo {
+    return this.#options.world.network.links.cut((from, to) => from === id || to === id);
   }
 
   /** Waits until the operator's requests are completed or rejected. */

@@ -37,10 +37,12 @@ interface Damage {
   mend(): void;
 }
 
-/** The disk of one simulated machine. It survives process restarts, and can be slow, full or broken. */
+/** The disk of one simulated machine. It survives process restarts, and can be slow, hung, full or broken. */
 export class NodeDisk {
   /** Factor by which operations take longer. */
   slowness = 1;
+  /** Milliseconds that each flush takes in addition. */
+  extraFlushMs = 0;
   /** Whether a fault has ever changed stored data. */
   wasDamaged = false;
   /** Whether the process cannot open files. Open files keep working. */
@@ -48,6 +50,8 @@ export class NodeDisk {
   readonly #disk: SimulatedDisk;
   readonly #random: Random;
   #failsNextFlush = false;
+  /** The operations that wait while the disk hangs. */
+  #hung: (() => void)[] | undefined;
   /** Damage that no process has read yet. */
   readonly #unnoticed: Damage[] = [];
 
@@ -77,6 +81,17 @@ export class NodeDisk {
   /** Makes the next flush fail. Its data may be lost. */
   failNextFlush(): void {
     this.#failsNextFlush = true;
+  }
+
+  /** Lets no operation end until the returned function is called; `undefined` if the disk hangs already. */
+  hang(): (() => void) | undefined {
+    if (this.#hung) return undefined;
+    const hung: (() => void)[] = [];
+    this.#hung = hung;
+    return () => {
+      if (this.#hung === hung) this.#hung = undefined;
+      for (const resume of hung.splice(0)) resume();
+    };
   }
 
   /** Returns the disk for one process, with simulated durations. */
@@ -164,8 +179,13 @@ export class NodeDisk {
   #wait(process: SimulatedProcess, operation: DiskOperation): Promise<void> | undefined {
     const cost = COST_MS[operation];
     if (!cost) return undefined;
-    const durationMs = millisecondsBetween(this.#random, ...cost) * this.slowness;
-    return new Promise((resolve) => void process.schedule(durationMs, operation, resolve));
+    const extraMs = operation === 'fdatasync' || operation === 'fsyncDirectory' ? this.extraFlushMs : 0;
+    const durationMs = millisecondsBetween(this.#random, ...cost) * this.slowness + extraMs;
+    return new Promise((resolve) => {
+      const run = (): void => void process.schedule(durationMs, operation, resolve);
+      if (this.#hung) this.#hung.push(run);
+      else run();
+    });
   }
 }
 

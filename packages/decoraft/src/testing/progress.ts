@@ -11,13 +11,24 @@ import { PLACED_GROUP, type SimulatedNode } from './simulated-node.js';
 import type { World } from './world.js';
 
 /** Steps that must succeed without faults, each within its own limit. */
-type ProgressStep = 'leader' | 'command' | 'event' | 'subscription' | 'membership' | 'placement' | 'catch-up';
+type ProgressStep =
+  | 'leader'
+  | 'successor'
+  | 'health'
+  | 'command'
+  | 'event'
+  | 'subscription'
+  | 'membership'
+  | 'placement'
+  | 'catch-up';
 
 type Limits = Readonly<Record<ProgressStep, number>>;
 
 /** In election timeouts. */
 const LIMITS: Limits = {
   leader: 12,
+  successor: 12,
+  health: 80,
   command: 20,
   event: 20,
   subscription: 20,
@@ -40,6 +51,8 @@ const MIN_LIMIT_MS: Partial<Limits> = {
 
 const EXPECTED: Readonly<Record<ProgressStep, string>> = {
   leader: 'there is no leader',
+  successor: 'no healthy node took over',
+  health: 'a node with a working disk did not recover',
   command: 'a new command of a client did not commit',
   event: 'the event of a committed command did not reach its subscriber',
   subscription: 'no leader serves a subscription',
@@ -98,6 +111,24 @@ export class Progress {
     await this.#checkClients(sinceMs, LIMITS, monitors);
   }
 
+  /** Call after all faults have ended. No node may stay sick. */
+  async checkHealth(): Promise<void> {
+    const { cluster, world } = this.#options;
+    await this.#within(world.nowMs, LIMITS, 'health', () =>
+      cluster.nodes.every(({ raft }) => !raft?.groupStatus.node?.health.isSick),
+    );
+  }
+
+  /** Call while one voter of a healthy group is sick or silent. The others must take over, and serve the clients. */
+  async checkWithout(lost: SimulatedNode): Promise<void> {
+    const { cluster, world } = this.#options;
+    const monitors = this.#probe(lost);
+    await this.#checkClients(world.nowMs, LIMITS, monitors);
+    // A bad disk only shows when there is something to write.
+    if (monitors.length === 0) return;
+    await this.#within(world.nowMs, LIMITS, 'successor', () => (cluster.leader ?? lost) !== lost);
+  }
+
   /**
    * Call after a healthy leader has transferred its leadership. The group must not need an election timeout.
    */
@@ -118,9 +149,9 @@ export class Progress {
   }
 
   /** Sends a new command through every client that was given the address of a running node. */
-  #probe(): readonly ClientMonitor[] {
+  #probe(lost?: SimulatedNode): readonly ClientMonitor[] {
     const { clients, cluster } = this.#options;
-    const running = cluster.nodes.filter((node) => !cluster.isHeldDown(node));
+    const running = cluster.nodes.filter((node) => !cluster.isHeldDown(node)).filter((node) => node !== lost);
     const reaching = clients.filter(({ addresses }) =>
       running.some(({ address }) => addresses.includes(address)),
     );

@@ -13,6 +13,15 @@ export const slowDisk: Fault = (context) => {
   return () => void (node.disk.slowness = 1);
 };
 
+/** No operation of a disk ends, while the process continues to send heartbeats. */
+export const hungDisk: Fault = (context) => pickNode(context)?.disk.hang();
+
+/** A host vanishes for nodes and clients alike, and closes no connection. */
+export const silentHost: Fault = (context) => {
+  const node = pickNode(context);
+  return node && context.world.network.links.cut((from, to) => from === node.id || to === node.id);
+};
+
 /** Fills the disk. The node stops or waits until there is space again. */
 export const diskFull: Fault = (context) => {
   const node = pickNode(context);

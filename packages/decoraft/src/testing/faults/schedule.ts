@@ -17,6 +17,7 @@ import {
   duplicateStorm,
   flapping,
   flushError,
+  hungDisk,
   isolation,
   join,
   noDescriptors,
@@ -27,6 +28,7 @@ import {
   remove,
   reorderStorm,
   replace,
+  silentHost,
   slowDisk,
   slowLink,
   snapshot,
@@ -70,6 +72,8 @@ const FAULTS: Readonly<Record<FaultKind, FaultDefinition>> = {
   transfer: { begin: transfer, weight: 3, durationMs: [0, 1] },
   snapshot: { begin: snapshot, weight: 3, durationMs: [0, 1] },
   'no-descriptors': { begin: noDescriptors, weight: 1, durationMs: [200, 4_000] },
+  'hung-disk': { begin: hungDisk, weight: 2, durationMs: [500, 8_000] },
+  'silent-host': { begin: silentHost, weight: 1, durationMs: [2_000, 10_000] },
 };
 
 /** In a fixed order, because schedules are drawn from it. */

@@ -26,7 +26,9 @@ export type FaultKind =
   | 'remove'
   | 'replace'
   | 'transfer'
-  | 'snapshot';
+  | 'snapshot'
+  | 'hung-disk'
+  | 'silent-host';
 
 /** Relative frequency of each kind. Omitted kinds have their default. */
 export type FaultWeights = Partial<Readonly<Record<FaultKind, number>>>;
