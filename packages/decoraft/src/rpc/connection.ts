@@ -14,6 +14,9 @@ import type { RpcLimits } from './limits.js';
 import { PartSender } from './parts.js';
 import type { Seat } from './security/seats.js';
 
+/** The header of a WebSocket's upgrade request that carries `DialOptions.firstMessage`, in Base64. */
+export const FIRST_MESSAGE_HEADER = 'decoraft-first-message';
+
 /**
  * A connection that carries whole messages in order, in both directions. Implemented over WebSockets and in
  * memory; both pass the same contract tests.
@@ -21,6 +24,12 @@ import type { Seat } from './security/seats.js';
 export interface Connection {
   /** Bytes passed to {@link send} that have not been sent yet. */
   readonly bufferedBytes: number;
+  /**
+   * Whether `DialOptions.firstMessage` has travelled with the handshake, so that the caller must not send it.
+   *
+   * @internal
+   */
+  readonly hasSentFirstMessage?: boolean;
   /** Set if {@link send} reports when it has written a message, so that its buffer can be reused. */
   readonly buffers?: Pick<BufferPool, 'take' | 'prepareReturn'> | undefined;
   /**
@@ -107,7 +116,7 @@ export interface DialOptions {
   readonly ringBytes?: number | undefined;
   /**
    * The message that the caller will send first. A transport may send it with its own handshake, once it has
-   * verified the server. It must then skip the first `send`, and deliver no message before that call.
+   * verified the server. The response may then arrive before `dial` has resolved.
    *
    * @internal
    */

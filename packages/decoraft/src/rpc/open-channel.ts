@@ -36,6 +36,8 @@ export async function openChannel(address: string, options: ChannelOptions = {})
   let connection: Connection | undefined;
   let channel: ClientChannel | undefined;
   let isCancelled = false;
+  /** The messages that have arrived before `dial` has resolved. */
+  const earlyMessages: Uint8Array[] = [];
 
   const cancel = (error: DecoraftError) => {
     isCancelled = true;
@@ -44,8 +46,8 @@ export async function openChannel(address: string, options: ChannelOptions = {})
     connection?.close(CloseCode.normal, error.message);
   };
   const handleHello = (message: Uint8Array) => {
+    if (!connection) return void earlyMessages.push(message);
     try {
-      if (!connection) throw new DecoraftError('Unavailable', 'it sent a message before the client');
       const frame = readFrame(new ByteReader(message));
       if (frame.kind === 'refuse') return cancel(decodeError(frame));
       channel = new ClientChannel({ ...options, connection, hello: readHello(message), limits, clock });
@@ -86,7 +88,8 @@ export async function openChannel(address: string, options: ChannelOptions = {})
         signal: dialing.signal,
       });
       if (isCancelled) return connection.close(CloseCode.normal, 'cancelled');
-      connection.send(firstMessage);
+      if (!connection.hasSentFirstMessage) connection.send(firstMessage);
+      for (const message of earlyMessages.splice(0)) events.message(message);
     } catch (error) {
       cancel(DecoraftError.from(error));
     }

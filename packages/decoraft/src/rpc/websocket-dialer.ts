@@ -47,7 +47,10 @@ export interface WebSocketOptions {
   readonly closeTimeout: number;
 }
 
-/** Returns the options that make a WebSocket use a special socket: with credentials, one with verified TLS. */
+/**
+ * Returns the options that make a WebSocket use a special socket: with credentials, one with verified TLS. They
+ * include `headers` if the upgrade request carries the first message, which saves a round trip.
+ */
 export type PrepareSocket = (
   url: URL,
   credentials: DialCredentials | undefined,
@@ -133,12 +136,13 @@ export function webSocketDialer(options: WebSocketDialerOptions = {}): Dialer {
               signal,
             })
           : {};
-        return await open(
+        const connection = await open(
           new Constructor(url, [], { ...webSocketOptions(limits), ...socket }),
           url,
           events,
           dialOptions,
         );
+        return Object.assign(connection, { hasSentFirstMessage: 'headers' in socket });
       } catch (cause) {
         if (cause instanceof DecoraftError) throw cause;
         if (getErrorMessage(cause).endsWith('response: 426')) {

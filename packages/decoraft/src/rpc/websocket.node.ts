@@ -1,4 +1,4 @@
-import type { ClientRequest } from 'node:http';
+import { FIRST_MESSAGE_HEADER } from './connection.js';
 import { connect } from 'node:net';
 import { WebSocket } from 'ws';
 import { BufferPool } from './buffer-pool.js';
@@ -14,51 +14,13 @@ import type { PrepareSocket, WebSocketConstructor, WebSocketOptions } from './we
  * choose them anyway.
  */
 class UnmaskedWebSocket extends WebSocket {
-  constructor(url: string, protocols: string[], { earlyMessage, ...options }: NodeWebSocketOptions) {
-    super(url, protocols, {
-      ...options,
-      generateMask: (mask) => void mask.writeInt32LE(0),
-      ...(earlyMessage && {
-        finishRequest: (request: ClientRequest) => endWithMessage(request, earlyMessage),
-      }),
-    });
-    if (!earlyMessage) return;
-    // Hides the method for one call.
-    this.send = () => void Reflect.deleteProperty(this, 'send');
-    // The response to the message may be in the same packet as the upgrade, before `dial` has resolved.
-    this.once('open', () => {
-      this.pause();
-      setImmediate(() => this.resume());
-    });
+  constructor(url: string, protocols: string[], options: WebSocketOptions) {
+    super(url, protocols, { ...options, generateMask: (mask) => void mask.writeInt32LE(0) });
   }
 }
 
-interface NodeWebSocketOptions extends WebSocketOptions {
-  /** Sent directly after the upgrade request, in place of the first `send`. */
-  readonly earlyMessage?: Uint8Array | undefined;
-}
-
-const FINAL_BINARY_FRAME = 0x82;
-const MASKED = 0x80;
-/** In place of a length: the next two bytes contain it. */
-const LONG_LENGTH = 126;
-const MAX_EARLY_BYTES = 0xffff;
-
-/**
- * Sends a message without waiting for the upgrade, which saves a round trip. RFC 6455 does not allow that, and
- * a proxy may drop the message. So the other side must be a node.
- */
-function endWithMessage(request: ClientRequest, message: Uint8Array): void {
-  const { length } = message;
-  const lengthBytes =
-    length < LONG_LENGTH ? [MASKED | length] : [MASKED | LONG_LENGTH, length >> 8, length & 0xff];
-  const mask = [0, 0, 0, 0];
-  const frame = Buffer.concat([Uint8Array.of(FINAL_BINARY_FRAME, ...lengthBytes, ...mask), message]);
-  request.end(() => request.socket?.write(frame));
-}
-
-/** Bun and Deno have HTTP clients of their own, which do not share their socket. */
-const IS_NODE = !process.versions['bun'] && !process.versions['deno'];
+/** Stays far below the 16 KiB of headers that a Node.js server accepts. */
+const MAX_HEADER_MESSAGE_BYTES = 4_096;
 
 export const PlatformWebSocket: WebSocketConstructor | undefined = UnmaskedWebSocket;
 
@@ -77,7 +39,9 @@ export const prepareSocket: PrepareSocket = async (
     return { createConnection: () => connectWithRing(ringBytes, (ring) => connect({ ...address, ...ring })) };
   const { connectTls, endsAtNode } = await (clientTls ??= import('./security/client-tls.js'));
   const socket = await connectTls({ ...address, ringBytes, signal }, credentials, isUrl);
-  const isEarly =
-    IS_NODE && !ringBytes && endsAtNode(socket) && (firstMessage?.length ?? 0) <= MAX_EARLY_BYTES;
-  return { createConnection: () => socket, earlyMessage: isEarly ? firstMessage : undefined };
+  // The message may contain a token, and proxies log headers.
+  if (!firstMessage || firstMessage.length > MAX_HEADER_MESSAGE_BYTES || !endsAtNode(socket))
+    return { createConnection: () => socket };
+  const headers = { [FIRST_MESSAGE_HEADER]: Buffer.from(firstMessage).toString('base64') };
+  return { createConnection: () => socket, headers };
 };

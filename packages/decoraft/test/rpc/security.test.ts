@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connect as connectTls, createServer as createTlsServer } from 'node:tls';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { WebSocket, WebSocketServer } from 'ws';
+import { WebSocket } from 'ws';
 import { DecoraftError, VirtualClock } from '../../src/base/index.js';
 import {
   callFunction,
@@ -364,19 +364,15 @@ describe('tokens', () => {
     expect((await channel.closed).message).toContain('other roles');
   });
 
-  it('sends its hello before the upgrade to a verified node, and only once', async () => {
+  it('sends its hello with the upgrade to a verified node, and not again', async () => {
     const { address } = await serve();
-    const { handleUpgrade } = WebSocketServer.prototype as { handleUpgrade: (...args: unknown[]) => void };
-    const spy = vi.spyOn(WebSocketServer.prototype, 'handleUpgrade');
-    onTestFinished(() => spy.mockRestore());
-    // Withholds the upgrade until the hello has arrived.
-    spy.mockImplementation(function (this: WebSocketServer, request, socket, head, done) {
-      const upgrade = () => handleUpgrade.call(this, request, socket, head, done);
-      if (head.length > 0) upgrade();
-      else socket.once('readable', upgrade);
-    });
-    expect(await who(open(address, { token: await tokenFor('ada') }))).toMatchObject({ id: 'ada' });
-    expect(spy).toHaveBeenCalledOnce();
+    const send = vi.spyOn(WebSocket.prototype, 'send');
+    onTestFinished(() => send.mockRestore());
+    const token = await tokenFor('ada');
+    expect(await who(open(address, { token }))).toMatchObject({ id: 'ada' });
+    const messages = send.mock.calls.map(([message]) => Buffer.from(message as Uint8Array));
+    expect(messages).not.toEqual([]);
+    expect(messages.filter((message) => message.includes(token))).toEqual([]);
   });
 
   it('accepts OpenID Connect tokens of its issuer and audience only', async () => {

@@ -23,6 +23,7 @@ import {
   type BoundListener,
   type ClientCertificate,
   type ConnectionEvents,
+  FIRST_MESSAGE_HEADER,
   formatAddress,
   isLoopback,
   type Listener,
@@ -156,6 +157,9 @@ export function webSocketListener(options: WebSocketListenerOptions): Listener {
             (connection) => accept(Object.assign(connection, security, { seat: findSeat?.(request.socket) })),
             options,
           );
+          const firstMessage = request.headers[FIRST_MESSAGE_HEADER];
+          if (typeof firstMessage === 'string')
+            webSocket.emit('message', Buffer.from(firstMessage, 'base64'), true);
         });
       });
       await listenOn(server, host, port);
