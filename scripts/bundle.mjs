@@ -24,9 +24,12 @@ const STAMP = join(DIST, 'unexported/inputs.sha256');
 const CHUNKS = {
   base: /^(?:base|protocol)\/index/,
   client: /^entries\/(?:generated-)?client/,
+  // Machines and certificates both need it, and a client with a secret should not load the machines.
+  reflection: /node_modules\/reflect-metadata/,
   machines: /^entries\/(?:index|generated-server)/,
   membership: /^entries\/(?:membership|sharding)/,
   tls: /^rpc\/security\/client-tls/,
+  certificates: /^rpc\/security\/certificates/,
   server: /^entries\/server/,
   testing: /^entries\/testing/,
 };
@@ -38,11 +41,13 @@ const CHUNKS = {
 const LIBRARIES = [
   '@noble/ciphers',
   '@noble/hashes',
-  '@peculiar/utils',
+  ...readdirSync(join(ROOT, 'node_modules/@peculiar')).map((name) => `@peculiar/${name}`),
   'asn1js',
   'eventemitter3',
   'reflect-metadata',
   'sorted-btree',
+  'tslib',
+  'tsyringe',
   'valibot',
 ];
 /** Includes built-in modules, but not a path with a drive letter. */

@@ -103,7 +103,7 @@ export async function generateReference() {
 
 export async function bundleSimulator() {
   const standIns = { path: join(SITE, 'simulator/node-modules.cjs') };
-  const filter = /^(node:|(ws|jose|asn1js|fs-native-extensions)$)/;
+  const filter = /^(node:|(ws|jose|@peculiar\/x509|fs-native-extensions)$)/;
   await build({
     entryPoints: [join(SITE, 'simulator/worker.ts')],
     outfile: join(PAGES, 'public/simulator.js'),

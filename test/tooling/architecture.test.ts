@@ -146,8 +146,9 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   '@harperfast/rocksdb-js': ['storage'],
   'sorted-btree': ['rows'],
   msgpackr: ['rpc'],
-  'reflect-metadata': ['state-machine'],
-  asn1js: ['rpc'],
+  // The certificate library needs it too.
+  'reflect-metadata': ['state-machine', 'rpc'],
+  '@peculiar/x509': ['rpc'],
   react: ['react'],
   '@noble/ciphers': ['state-machine'],
   '@noble/hashes': ['rows'],
@@ -188,7 +189,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:os': ['cli', 'storage', 'server'],
   'node:path': ['sandbox', 'project', 'storage', 'codegen', 'cli', 'entries'],
   'node:url': ['project', 'storage', 'archive', 'replay', 'codegen', 'cli', 'entries'],
-  'node:util': ['cli', 'rpc', 'storage'],
+  'node:util': ['cli', 'storage'],
   'node:module': ['project', 'codegen', 'storage', 'cli', 'entries'],
   // Runs `git show` to read released lock files, `npx` to fetch the CLI, and `flock`.
   'node:child_process': ['cli', 'entries', 'storage'],

@@ -32,7 +32,7 @@ const MAX_ROW_STALL = 4;
 const DESCRIPTIONS: Readonly<Record<Symptom, string>> = {
   'slow-log': 'its disk hangs, or is much slower than those of the other nodes',
   'stalled-rows': 'its disk accepts no rows, so it cannot apply entries',
-  'full-disk': 'its disk is full',
+  'full-disk': 'its disk is full, or it can open no file',
 };
 
 interface PeerHealth extends HealthReport {
