@@ -170,11 +170,19 @@ export class MachineUpgradeCoordinator implements Duty {
     if (!node.isLeader) return;
     this.#resetRetry();
     this.#waiting = [];
-    if (isNewGroup(node) || this.#hasDueUpgrades(node, this.#used)) this.#firstRounds ??= createDeferred();
-    // Two rounds, because the first may precede the replay of the log.
-    void this.#startRound(node)
-      .then(() => (node.isLeader ? this.#startRound(node) : undefined))
-      .then(() => this.#admitCommands());
+    // Any difference counts: one that could wait for its first use may become urgent by an entry that is not applied yet.
+    const allMachines = new Set(Array.from(node.replica.machines.runnable(), ({ id }) => id));
+    if (isNewGroup(node) || this.#hasDueUpgrades(node, allMachines)) this.#firstRounds ??= createDeferred();
+    void this.#runFirstRounds(node);
+  }
+
+  /** Runs two rounds, because the first may precede the replay of the log. Never rejects. */
+  async #runFirstRounds(node: RaftNode): Promise<void> {
+    await this.#startRound(node);
+    if (this.#firstRounds && node.isLeader && !node.containment.hasAppliedInherited)
+      await node.reads.linearize('round', { isAwaited: true }).catch(() => undefined);
+    if (node.isLeader) await this.#startRound(node);
+    this.#admitCommands();
   }
 
   /**
