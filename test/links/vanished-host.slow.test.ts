@@ -116,7 +116,8 @@ test('a slow link, a busy follower and a change of the leader cause no probe and
 });
 
 test('a report does not end the streams of a node that the client reaches', async () => {
-  const { addresses, cluster, connect, from } = await startRig();
+  // A node without a leader would soon end its live queries by itself.
+  const { addresses, cluster, connect, from } = await startRig({ maxLeaderlessMs: 60_000 });
   const { client, links } = await connect({}, [addresses.c, addresses.a]);
   await cluster.pass(100);
   const sent = countFrames(links);

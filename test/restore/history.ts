@@ -57,7 +57,7 @@ async function recordHistory() {
   bucket.isDown = true;
   let account: typeof Account | typeof CentAccount = Account;
   const cluster = await VirtualCluster.start(
-    { snapshotEntries: 40, stateCheckEntries: 25 },
+    { snapshotEntries: 40, stateCheckEntries: 20 },
     {
       machines: () => createMachines(undefined, account).machines,
       groups: ['orders'],

@@ -145,7 +145,9 @@ describe('three nodes', () => {
 
   it('return the first reply to a retry, although the schema would refuse it now', async () => {
     const links = new FaultyLinks(cluster.network, cluster.clock);
-    const cutOff = new AccountsClient(await cluster.connect({ transport: links }), 'accounts');
+    const client = await cluster.connect({ transport: links });
+    await cluster.during(client.renewSession());
+    const cutOff = new AccountsClient(client, 'accounts');
     const leader = cluster.address(await cluster.leader());
     probing.validate = (value) => {
       links.silence(leader);
@@ -175,6 +177,8 @@ describe('a node with authentication', () => {
   const signIn = async (...roles: string[]) => {
     const token = await cluster.createToken('ada', ...roles);
     const { client } = await cluster.connect({ token });
+    // A refused command that has travelled with the opening of its session is sent, and checked, again.
+    await client.renewSession();
     return { accounts: new AccountsClient(client, 'accounts'), mailer: new MailerClient(client, 'mailer') };
   };
 

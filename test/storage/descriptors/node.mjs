@@ -8,6 +8,7 @@ const machines = { counters: entities(Counter) };
 const settings = { snapshotEntries: 10 };
 const node = await startNode({ id: 'a', dataDir, peers: { a: address }, secret, machines, settings });
 const actions = { free, leak, snapshot: () => node.raft.takeSnapshot().then(() => 'saved', String) };
-process.on('message', async ([action, count]) => process.send([await actions[action](count)]));
+const respond = async ([action, count]) => process.send([await actions[action](count)]);
+process.on('message', (message) => void respond(message));
 process.on('disconnect', () => process.exit());
 process.send([]);

@@ -150,21 +150,31 @@ export class Progress {
 
   /** Sends a new command through every client that was given the address of a running node. */
   #probe(lost?: SimulatedNode): readonly ClientMonitor[] {
+    const monitors = this.#listReaching(lost);
+    for (const monitor of monitors) monitor.probe();
+    return monitors;
+  }
+
+  #listReaching(lost?: SimulatedNode): readonly ClientMonitor[] {
     const { clients, cluster } = this.#options;
     const running = cluster.nodes.filter((node) => !cluster.isHeldDown(node)).filter((node) => node !== lost);
     const reaching = clients.filter(({ addresses }) =>
       running.some(({ address }) => addresses.includes(address)),
     );
-    const monitors = reaching.map(({ monitor }) => monitor);
-    for (const monitor of monitors) monitor.probe();
-    return monitors;
+    return reaching.map(({ monitor }) => monitor);
   }
 
-  async #checkClients(sinceMs: number, limits: Limits, monitors: readonly ClientMonitor[]): Promise<void> {
-    await this.#within(sinceMs, limits, 'command', () => monitors.every(({ hasCommitted }) => hasCommitted));
-    await this.#within(sinceMs, limits, 'event', () => monitors.every(({ hasReceived }) => hasReceived));
+  async #checkClients(sinceMs: number, limits: Limits, probed: readonly ClientMonitor[]): Promise<void> {
+    // A removal that was pending at the probe may since have taken the only node of a tied client.
+    const listMonitors = () => this.#listReaching().filter((monitor) => probed.includes(monitor));
+    await this.#within(sinceMs, limits, 'command', () =>
+      listMonitors().every(({ hasCommitted }) => hasCommitted),
+    );
+    await this.#within(sinceMs, limits, 'event', () =>
+      listMonitors().every(({ hasReceived }) => hasReceived),
+    );
     await this.#within(sinceMs, limits, 'subscription', () =>
-      monitors.every(({ hasLiveSubscriptions }) => hasLiveSubscriptions),
+      listMonitors().every(({ hasLiveSubscriptions }) => hasLiveSubscriptions),
     );
     this.clientRecoveryMs = Math.max(this.clientRecoveryMs, Math.round(this.#getElapsedMs(sinceMs)));
   }
