@@ -116,7 +116,8 @@ async function measureFault(system: System, fault: 'host' | 'disk') {
 }
 
 function hangDisk(rig: Rig, host: Host): void {
-  const flushes = 'fsync,fdatasync';
+  // Decoraft's log is open with `O_DSYNC`, so its writes include their flushes.
+  const flushes = 'fsync,fdatasync,pwrite64,pwritev';
   rig.start([
     'strace',
     '-f',
