@@ -1,4 +1,4 @@
-import { DecoraftError, type NextStep, sleep } from '../base/index.js';
+import { DecoraftError, hasCode, type NextStep, sleep } from '../base/index.js';
 import {
   type Cluster,
   type Interceptor,
@@ -190,6 +190,8 @@ export class ClientMonitor {
       try {
         if (this.#client) await this.#send(new ProgressProbeClient(this.#client), number);
       } catch (error) {
+        // A client whose only node was removed closes with its probe still pending.
+        if (hasCode(error, 'Cancelled')) return;
         if (!isExpected(error)) throw error;
         if (error.code === 'SessionExpired') {
           this.#sessionEnded = error;
