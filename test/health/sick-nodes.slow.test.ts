@@ -58,6 +58,18 @@ describe('a leader', () => {
     },
   );
 
+  it('whose disk hangs hands over although a follower waits for its snapshot', async () => {
+    const world = await startMonitored({ snapshotEntries: 10, snapshotTailEntries: 1 });
+    const { cluster, counter, disk, follower, leader } = world;
+    await cluster.stopNode(follower);
+    for (let count = 0; count < 40; count++) await cluster.during(counter.add(1));
+    await cluster.pass(2_000);
+    disk(leader).stall();
+    const starting = cluster.startNode(follower);
+    expect(await measureMs(cluster, counter.add(1))).toBeLessThan(1_500);
+    await starting;
+  });
+
   it('whose disk is only slow hands over, and stays sick in an idle group', async () => {
     const world = await startMonitored({ quiesceIdleGroups: true });
     const { cluster, counter, disk, leader } = world;

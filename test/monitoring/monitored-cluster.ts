@@ -29,7 +29,10 @@ class TroubledDisk {
       const file = await disk.open(path, mode);
       return {
         size: () => file.size(),
-        read: (target, position) => file.read(target, position),
+        read: async (target, position) => {
+          await this.#stall?.promise;
+          return file.read(target, position);
+        },
         write: (bytes, position) => file.write(bytes, position),
         close: () => file.close(),
         fdatasync: async () => {

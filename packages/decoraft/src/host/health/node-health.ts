@@ -167,12 +167,14 @@ export class NodeHealth {
     return isSerious && this.#areOthersAhead() ? 'slow-log' : undefined;
   }
 
-  /** Whether the group has stored entries without this node. Peers that have nothing to write only seem faster. */
+  /** Whether a peer has stored entries before this node. Peers that have nothing to write only seem faster. */
   #areOthersAhead(): boolean {
     const { node } = this.#options;
     if (!node.isLeader) return this.#leaderIndex > node.replica.appliedIndex;
-    const { commit, progress } = node.status();
-    return progress.some(({ id, match }) => id === node.id && match < commit);
+    // One voter is enough: the rest of the majority may be waiting for a snapshot from this very disk.
+    const { progress } = node.status();
+    const storedIndex = progress.find(({ id }) => id === node.id)?.match ?? Infinity;
+    return progress.some(({ id, match }) => match > storedIndex && node.voters.includes(id));
   }
 
   #handleSymptom(symptom: Symptom): void {
