@@ -70,6 +70,22 @@ describe('a leader', () => {
     await starting;
   });
 
+  it('whose disk hangs hands over with the vote of a follower that is still recovering', async () => {
+    const { cluster, counter, disk, follower, leader, other } = await startMonitored();
+    // Each relapse doubles the time for which the follower stays sick.
+    for (let count = 0; count < 3; count++) {
+      await cluster.until('the follower is well', () => !isSick(cluster, follower));
+      disk(follower).stall();
+      await cluster.during(counter.add(1));
+      await cluster.until('the follower is sick', () => isSick(cluster, follower));
+      disk(follower).resume();
+    }
+    await cluster.pass(5_000, 50);
+    disk(leader).stall();
+    expect(await measureMs(cluster, counter.add(1))).toBeLessThan(1_000);
+    expect([cluster.node(other).isLeader, isSick(cluster, follower)]).toEqual([true, true]);
+  });
+
   it('whose disk is only slow hands over, and stays sick in an idle group', async () => {
     const world = await startMonitored({ quiesceIdleGroups: true });
     const { cluster, counter, disk, leader } = world;

@@ -198,19 +198,30 @@ export class NodeHealth {
 
   async #maybeHandOver(symptom: Symptom): Promise<void> {
     const { logger, pacer, service, transfer } = this.#options;
-    const successors = this.#listSuccessors();
+    const [successor] = this.#listSuccessors();
+    if (!successor) return;
     // A node that cannot write its log cannot vote, so the others must be a majority without it.
-    const neededCount = symptom === 'slow-log' ? this.#quorum : 1;
-    if (successors.length < neededCount || pacer?.hasTurn(service) === false) return;
+    if (symptom === 'slow-log' && this.#countVotes(successor) < this.#quorum) return;
+    if (pacer?.hasTurn(service) === false) return;
     this.#isHandingOver = true;
     try {
-      await transfer(successors[0]!.id);
+      await transfer(successor.id);
     } catch (thrown) {
       const reason = getErrorMessage(thrown);
       logger.log('debug', 'no voter has taken over from this sick leader; retrying', { reason });
     } finally {
       this.#isHandingOver = false;
     }
+  }
+
+  /** Counts the other voters that can store a vote. A sick voter can if its log keeps up with the successor's. */
+  #countVotes(successor: PeerStatus): number {
+    const { configuration, progress } = this.#options.node.status();
+    const canVote = ({ id, match }: PeerStatus): boolean => {
+      const condition = this.getCondition(id);
+      return condition === 'well' || (condition === 'sick' && match >= successor.match);
+    };
+    return progress.filter((peer) => configuration.voters.includes(peer.id) && canVote(peer)).length;
   }
 
   /** Returns the other voters that are well, the longest log first. */
