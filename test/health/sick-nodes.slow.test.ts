@@ -154,6 +154,27 @@ describe('a leader', () => {
 });
 
 describe('a sick follower', () => {
+  it('whose disk hangs loses its placed replicas, like a node that is down', async () => {
+    const { cluster } = await startMonitored(
+      {},
+      { groups: ['placed'], placement: { replaceAfterMs: 1_000 } },
+    );
+    const counter = new CounterClient(await cluster.connect({ group: 'placed' }), 'counter');
+    await cluster.during(counter.add(1));
+    await cluster.joinNode('d');
+    await cluster.pass(1_000);
+    const id = IDS.find((other) => !cluster.node(other, 'placed').isLeader)!;
+    const log = cluster.node(id, 'placed').groupStatus.log!;
+    const append = log.append.bind(log);
+    const resumed = createDeferred<void>();
+    onTestFinished(() => resumed.resolve());
+    vi.spyOn(log, 'append').mockImplementation((batch) => append(batch).then(() => resumed.promise));
+    await cluster.during(counter.add(1));
+    await cluster.pass(12_000, 50);
+    const members = cluster.node('d', 'placed').members.map((member) => member.id);
+    expect(members.toSorted()).toEqual([...IDS.filter((other) => other !== id), 'd']);
+  });
+
   it('lets the others campaign first, but leads if only its log can win', async () => {
     const { cluster, counter, disk, follower, leader, other } = await startMonitored();
     disk(follower).flushMs = 400;

@@ -32,6 +32,7 @@ const STEP_MS = 10;
 const STEPS_LIMIT = 20_000;
 
 export interface VirtualOptions {
+  readonly placement?: NodeDescription['placement'];
   /** Creates the counter of a group on a node. */
   readonly machine?: () => Counter;
   /** Machines of the main group in addition to the counter, by name. */
@@ -277,6 +278,7 @@ export class VirtualCluster {
         ),
       }),
       settings: this.settings,
+      ...(this.#options.placement && { placement: this.#options.placement }),
       backup: this.#options.backup?.(id),
       ...(rpcLimits && { limits: rpcLimits(id) }),
       ...(limits && { groupLimits: limits(id) }),

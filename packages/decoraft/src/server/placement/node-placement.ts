@@ -35,6 +35,8 @@ const ROUND_MS = 250;
 const SAMPLE_ROUNDS = 20;
 const REPORT_TIMEOUT_MS = 3_000;
 const CHANGE_TIMEOUT_MS = 25_000;
+/** A node whose log has waited this long for one write counts as down. */
+const HUNG_MS = 5_000;
 /** Longer than a restart or a rolling update of one node. */
 const DEFAULT_REPLACE_AFTER_MS = 300_000;
 
@@ -102,8 +104,11 @@ export class NodePlacement implements PlacementHost {
     server.register(PLACEMENT_NAME, new PlacementService(this));
   }
 
+  /** @throws DecoraftError `Unavailable` while the disk hangs, so that the coordinator counts this node as down. */
   get label(): NodeLabel {
     const { main, placement } = this.#options;
+    if ([main.groupStatus, ...this.#replicas.running.values()].some(isHung))
+      throw createRefusal('Unavailable', `the disk of node ${main.id} hangs; repair it, or replace the node`);
     return { id: main.id, zone: placement.zone ?? '' };
   }
 
@@ -147,8 +152,9 @@ export class NodePlacement implements PlacementHost {
 
   /** Resolves when {@link listServed} has all groups that exist. Rejects with `Unavailable`. */
   async catchUp(): Promise<void> {
+    const { id } = this.#options.main;
     const refuse = (): DecoraftError =>
-      createRefusal('Unavailable', `node ${this.label.id} may lack groups until it has caught up; retry`);
+      createRefusal('Unavailable', `node ${id} may lack groups until it has caught up; retry`);
     const catchingUp = this.#view.catchUp().catch(() => Promise.reject(refuse()));
     await withTimeout(this.#options.ports.clock, REPORT_TIMEOUT_MS, catchingUp, refuse);
   }
@@ -325,4 +331,9 @@ export class NodePlacement implements PlacementHost {
         this.#takeSample(replica),
       ]);
   }
+}
+
+/** A full disk does not count: moving its replicas could fill the other disks too. */
+function isHung({ isDiskFull, node }: GroupStatus): boolean {
+  return !isDiskFull && (node?.health.stalledMs ?? 0) >= HUNG_MS;
 }
