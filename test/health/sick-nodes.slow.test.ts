@@ -1,4 +1,5 @@
 import { createDeferred, VirtualClock } from 'decoraft/internal/base';
+import { ClusterAdmin } from 'decoraft/server';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { IDS, type MonitoredCluster, startMonitored } from '../monitoring/monitored-cluster.js';
@@ -57,6 +58,17 @@ describe('a leader', () => {
       expect(await cluster.leader()).toBe(leader);
     },
   );
+
+  it('whose disk hangs is refused at once as the target of a transfer', async () => {
+    const { cluster, counter, disk, leader } = await startMonitored();
+    disk(leader).stall();
+    await cluster.during(counter.add(1));
+    const addresses = IDS.map((id) => cluster.address(id));
+    const admin = new ClusterAdmin({ addresses, clock: cluster.clock, transport: cluster.network });
+    onTestFinished(() => admin.close());
+    const refused = expect(admin.transferLeadership(leader)).rejects.toThrow('is full or slow');
+    expect(await measureMs(cluster, refused)).toBeLessThan(1_000);
+  });
 
   it('whose disk hangs hands over although a follower waits for its snapshot', async () => {
     const world = await startMonitored({ snapshotEntries: 10, snapshotTailEntries: 1 });

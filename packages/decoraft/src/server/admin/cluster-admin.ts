@@ -417,8 +417,10 @@ function assertMajorityRemains({ nodes, view }: ClusterSurvey, id: string): void
   );
 }
 
-/** Commands pause during each attempt, so none is made for a node that is down. */
+/** Commands pause during each attempt, so none is made for a node that is down or sick. */
 function assertCanLead({ nodes, view }: ClusterSurvey, id: string): void {
+  if (nodes.some(({ info }) => info?.id === id && info.isSick))
+    throw new DecoraftError('Unavailable', `the disk of ${id} is full or slow; choose another voter`);
   const voters = view.members.filter(({ role }) => role === 'voter').map((voter) => voter.id);
   const able = voters.filter((voter) => nodes.some(({ info }) => info?.id === voter));
   if (able.includes(id)) return;
