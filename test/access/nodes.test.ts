@@ -64,7 +64,12 @@ function collect(stream: AsyncIterable<unknown>): readonly unknown[] {
 
 describe('an entity with an owner', () => {
   it('refuses other users in every way, but takes their messages', async () => {
-    const [ada, eve, worker] = await Promise.all([signIn('ada'), signIn('eve'), signIn('worker', 'backend')]);
+    const [ada, eve, worker] = await Promise.all([
+      signIn('ada'),
+      // These are roles of the application, which mean nothing to the cluster.
+      signIn('eve', 'admin', 'backend'),
+      signIn('worker', 'decoraft:backend'),
+    ]);
     const stolen = eve.pouches.get('ada');
     for (const call of [() => stolen.pay('eve'), () => stolen.get(), () => stolen.onCredit(() => undefined)])
       await expect(call()).rejects.toMatchObject(DENIED);
@@ -83,7 +88,7 @@ describe('an entity with an owner', () => {
   });
 
   it('has an internal command that even an administrator can neither see nor call', async () => {
-    const { client, pouches, request } = await signIn('root', 'admin');
+    const { client, pouches, request } = await signIn('root', 'decoraft:admin');
     expect(pouches.get('root')).not.toHaveProperty('credit');
     await expect(Forger.entities(client, 'pouches').get('root').credit()).rejects.toThrow(
       'credit is internal',

@@ -7,10 +7,10 @@ const ROUND_TRIP_MS = 200;
 
 describe('the first command of a client', () => {
   it.each([
-    { to: ['a'], token: 'admin', trips: 3 },
-    { to: ['a'], token: 'backend', trips: 3 },
-    { to: ['b'], token: 'backend', trips: 4 },
-    { to: ['b', 'c', 'a'], token: 'backend', trips: 4 },
+    { to: ['a'], token: 'decoraft:admin', trips: 3 },
+    { to: ['a'], token: 'decoraft:backend', trips: 3 },
+    { to: ['b'], token: 'decoraft:backend', trips: 4 },
+    { to: ['b', 'c', 'a'], token: 'decoraft:backend', trips: 4 },
   ])('needs $trips round trips with its hello, as $token at $to', async ({ to, token, trips }) => {
     const { cluster, connect, links } = await start();
     links.delayMs = ROUND_TRIP_MS / 2;
@@ -23,7 +23,7 @@ describe('the first command of a client', () => {
 
   it('runs once if the leader is lost with the response, also at the quota of sessions', async () => {
     const { cluster, connect, links, read } = await start();
-    const { counter } = await connect('backend');
+    const { counter } = await connect('decoraft:backend');
     links.holds = 'responses';
     const adding = counter.add(1);
     await cluster.pass(200);
@@ -35,7 +35,7 @@ describe('the first command of a client', () => {
 
   it('does not run again after its session has expired', async () => {
     const { cluster, connect, links, read } = await start();
-    const { counter } = await connect('backend');
+    const { counter } = await connect('decoraft:backend');
     links.holds = 'responses';
     const adding = counter.add(1).catch((error: unknown) => error);
     await cluster.pass(12_000, 50);
@@ -46,7 +46,7 @@ describe('the first command of a client', () => {
 
   it('does not run again if its first attempt arrives after the client has closed', async () => {
     const { cluster, connect, links, read } = await start();
-    const { client, counter } = await connect('backend');
+    const { client, counter } = await connect('decoraft:backend');
     links.holds = 'requests';
     const adding = counter.add(1);
     await cluster.pass(100);
@@ -60,7 +60,7 @@ describe('the first command of a client', () => {
 
   it('is indeterminate if it times out without a response', async () => {
     const { cluster, connect, links } = await start();
-    const { counter } = await connect('backend');
+    const { counter } = await connect('decoraft:backend');
     links.holds = 'responses';
     await expect(cluster.during(counter.with({ timeoutMs: 500 }).add(1))).rejects.toThrow('Indeterminate');
     links.holds = undefined;
@@ -76,7 +76,7 @@ describe('the first command of a client', () => {
 
   it('runs although the clock of its node is far ahead', async () => {
     const { cluster, connect } = await start(60_000);
-    const { counter } = await connect('backend', ['b']);
+    const { counter } = await connect('decoraft:backend', ['b']);
     expect(await cluster.during(counter.add(1))).toBe(1);
   });
 });
@@ -130,7 +130,7 @@ async function start(leadOfBMs = 0) {
   onTestFinished(() => cluster.close());
   for (const id of ['a', 'b', 'c']) {
     await cluster.startNode(id, {
-      auth: ({ token = '' }) => ({ id: token, roles: [token] }),
+      auth: ({ token = '' }) => ({ id: `user:${token}`, roles: [token] }),
       quotas: { sessions: 1 },
     });
   }
@@ -145,6 +145,6 @@ async function start(leadOfBMs = 0) {
     return { client, counter: new CounterClient(client, 'counter').with({ timeoutMs: 60_000 }) };
   };
   const read = async () =>
-    cluster.during(new CounterClient(await cluster.connect({ token: 'admin' }), 'counter').add(0));
+    cluster.during(new CounterClient(await cluster.connect({ token: 'decoraft:admin' }), 'counter').add(0));
   return { cluster, connect, links, read };
 }

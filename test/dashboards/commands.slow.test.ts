@@ -154,7 +154,7 @@ it('names the mistake and the choices', async () => {
     expect(await decoraft(line)).toMatch(expected);
   }
   vi.stubEnv('DECORAFT_SECRET', undefined);
-  vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'worker', roles: ['backend'] }));
+  vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'worker', roles: ['decoraft:backend'] }));
   expect(await decoraft('cron')).toMatch(/^1: .*PermissionDenied/);
 });
 
@@ -180,7 +180,7 @@ it('shows and changes the runs of a workflow in the parts of a split group', asy
   expect(await decoraft(`${child} runs ${MOVES}`)).toMatch(/0\. sleep +failed/);
 
   await expect(scripts.get(MOVES).result()).rejects.toThrow('an operator');
-  vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'ada', roles: ['admin'] }));
+  vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'ada', roles: ['decoraft:admin'] }));
   vi.stubEnv('DECORAFT_SECRET', undefined);
   expect(await decoraft(`runs restart scripts ${MOVES} --step 0 --force`)).toMatch(/^0: .*done/);
   expect(await decoraft(`runs show scripts ${MOVES}`)).toMatch(/0\. sleep +discarded/);

@@ -142,7 +142,7 @@ attack('guide/timers.md: Leases', 'a user cannot take or end a lease', () => {
 });
 
 attack('guide/indexes.md: Order', 'a user lists only its own orders, and changes none', () => {
-  const orders = open(entities(printed.Order), user('root', 'admin'));
+  const orders = open(entities(printed.Order), user('root', 'decoraft:admin'));
   for (const customer of ['eve', 'evelyn']) orders.get(customer).place(customer, 100);
   orders.$principal = user('eve');
   expect(orders.byCustomer({ prefix: ['eve'], limit: 9 }).items).toMatchObject([{ entity: 'eve' }]);
@@ -176,7 +176,7 @@ attack(
     const script = `${code.replaceAll(/^import .*|^export |\b!/gm, '')} POST(request)`;
     const request = new Request('http://app.example?id=root', {
       method: 'POST',
-      body: '{"roles":["admin"]}',
+      body: '{"roles":["decoraft:admin"]}',
     });
     const globals = { request, Response, process: { env: {} }, createToken: JSON.stringify };
     const post = (id?: string): Promise<Response> =>

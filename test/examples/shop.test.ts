@@ -13,7 +13,7 @@ import {
 } from '../../examples/shop/src/generated/operations.js';
 import { FakeProvider } from '../../examples/shop/src/payment-server.js';
 
-const OPERATOR = { id: 'root', roles: ['admin'] };
+const OPERATOR = { id: 'root', roles: ['decoraft:admin'] };
 const ADA = { id: 'ada', roles: [] };
 const EVE = { id: 'eve', roles: [] };
 const SEATS = ['A1', 'G2'];

@@ -29,7 +29,7 @@ async function start(options: Partial<NodeOptions> = {}) {
   return { cluster, admin, signIn, ledger: new LedgerClient(admin, 'ledger') };
 }
 
-it('creating, consuming and deleting need the role backend and that of each event', async () => {
+it('creating, consuming and deleting need the role decoraft:backend and that of each event', async () => {
   const { admin, signIn } = await start();
   const tryAll = async (...roles: string[]) => {
     const client = await signIn(...roles);
@@ -39,14 +39,15 @@ it('creating, consuming and deleting need the role backend and that of each even
     const direct = client.subscribe({ machine: SUBSCRIPTIONS_NAME, operation: CONSUME_NAMED.id, name, args });
     return [await getCode(direct.ready), await getCode(bookings.create()), await getCode(bookings.delete())];
   };
-  expect(await tryAll('backend')).toEqual([DENIED, DENIED, DENIED]);
+  expect(await tryAll('decoraft:backend')).toEqual([DENIED, DENIED, DENIED]);
   expect((await admin.info()).versions).not.toHaveProperty([SUBSCRIPTIONS_NAME]);
   await subscribeToBookings(admin).create();
-  for (const role of ['clerk', 'backend']) expect(await tryAll(role)).toEqual([DENIED, DENIED, DENIED]);
+  for (const role of ['clerk', 'decoraft:backend'])
+    expect(await tryAll(role)).toEqual([DENIED, DENIED, DENIED]);
   expect(await getCode(listNamedSubscriptions(await signIn('clerk')))).toBe(DENIED);
-  expect(await listNamedSubscriptions(await signIn('backend'))).toMatchObject([{ consumers: 0 }]);
-  expect(await tryAll('backend', 'clerk')).toEqual(['ok', 'ok', 'ok']);
-  const ledger = new LedgerClient(await signIn('backend', 'clerk'), 'ledger');
+  expect(await listNamedSubscriptions(await signIn('decoraft:backend'))).toMatchObject([{ consumers: 0 }]);
+  expect(await tryAll('decoraft:backend', 'clerk')).toEqual(['ok', 'ok', 'ok']);
+  const ledger = new LedgerClient(await signIn('decoraft:backend', 'clerk'), 'ledger');
   const audits = new NamedSubscription(ledger, {
     name: 'a',
     events: ['onBooked', 'onAudited'],
@@ -73,7 +74,7 @@ it('authorize decides on the subscription, and on the arguments of each event', 
     authorize: (_principal, { args }) => args[0] !== 'private',
     roles: { 'decoraft.subscriptions.delete': [] },
   });
-  const ledgers = LedgerClient.entities(await signIn('backend', 'clerk'), 'ledgers');
+  const ledgers = LedgerClient.entities(await signIn('decoraft:backend', 'clerk'), 'ledgers');
   const subscribe = (name: string) =>
     new NamedSubscription(ledgers, { name, events: ['onBooked'], whenFull: 'end' });
   expect(await getCode(subscribe('private').create())).toBe(DENIED);
@@ -117,7 +118,7 @@ it(
       const positions = [{ subscription: index as SubscriptionId, position: { index: 1e9, ordinal: 0 } }];
       return { session, acknowledgement: encodeSessionPositions({ session, positions }) };
     };
-    const [strong, weak] = [await open('eve', 'backend', 'clerk'), await open('eve', 'clerk')];
+    const [strong, weak] = [await open('eve', 'decoraft:backend', 'clerk'), await open('eve', 'clerk')];
     const [active, standby] = [await subscribe(strong), await subscribe(strong)];
     await strong.call(GROUP_METHOD.keepAlive, standby.acknowledgement);
     expect(await getCode(weak.call(GROUP_METHOD.keepAlive, active.acknowledgement))).toBe(DENIED);
@@ -134,7 +135,7 @@ it(
 
 it('the backlog does not count towards the quota of a consumer', async () => {
   const { admin, ledger, signIn } = await start({ quotas: { keptBytes: 100_000 } });
-  const client = await signIn('backend', 'clerk');
+  const client = await signIn('decoraft:backend', 'clerk');
   consumeBookings(client, { handle: () => Promise.reject(new Error('down')) });
   await expect.poll(() => listNamedSubscriptions(admin), POLL).toMatchObject([{ consumers: 1 }]);
   // The leader counts the events of a user only after it has published enough to ordinary subscribers.

@@ -59,7 +59,7 @@ it(
 
     const { http } = cluster.nodes.get('a')!;
     const [backend, guest] = await Promise.all([
-      cluster.createToken('shop', 'backend'),
+      cluster.createToken('shop', 'decoraft:backend'),
       cluster.createToken('eve'),
     ]);
     const request = (path: string, token: string, body?: unknown, more = {}) =>

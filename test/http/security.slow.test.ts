@@ -62,7 +62,7 @@ it.each(['a', 'b'])('node %s has the documented permissions', async (node) => {
     ['`openapi.json`', 'openapi.json'],
     ['built-in service', 'decoraft.health/check', {}],
   ];
-  const admin = await cluster.createToken('root', 'admin');
+  const admin = await cluster.createToken('root', 'decoraft:admin');
   const columns: readonly (readonly [Headers, string])[] = [
     [{}, 'tea'],
     [as('eve:guest'), 'tea'],

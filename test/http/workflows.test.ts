@@ -91,7 +91,7 @@ it('a request counts towards the quotas until it disconnects, and the run contin
 
 it('only an operator pauses and terminates a run, and a request waits through the pause', async () => {
   const { ada, signIn } = await start();
-  const admin = await signIn('root', 'admin');
+  const admin = await signIn('root', 'decoraft:admin');
   await ada('scripts/1/start', WAIT);
   expect(await ada('scripts/1/args')).toEqual(WAIT.instructions);
   expect(await ada('scripts/1/manage', { action: 'pause' })).toMatchObject({ status: 403 });
@@ -114,7 +114,7 @@ it('a node that stops ends the wait', async () => {
 });
 
 it('the document has both with the type of the result, and no member with $', async () => {
-  const admin = await (await start()).signIn('root', 'admin');
+  const admin = await (await start()).signIn('root', 'decoraft:admin');
   const { paths } = (await admin('openapi.json')) as { paths: object };
   const base = '/api/purchases/{entity}/';
   expect(Object.keys(paths).filter((path) => path.startsWith(base))).toEqual(

@@ -14,7 +14,7 @@ import { describe, expect, it } from 'vitest';
 import { createCall, GroupLog } from '../split/group-log.js';
 
 const DEPOTS = machineId('depots');
-const BACKEND = { id: 'backend', roles: ['admin'] };
+const BACKEND = { id: 'backend', roles: ['decoraft:admin'] };
 const NONE = { pending: 0, waiting: 0, failed: 0 };
 
 describe('work that can never fit', () => {

@@ -140,7 +140,7 @@ it('explains missing rights, and changes nothing through the addresses of two cl
   for (const line of ['add a', 'remove a', 'transfer', 'upgrades hold', 'get counter.current']) {
     await eventually(line).toMatch(/^1: .*PermissionDenied.*required role/s);
   }
-  vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'ada', roles: ['admin'] }));
+  vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'ada', roles: ['decoraft:admin'] }));
   await eventually('call counter.add 0').toBe('0: 0');
 });
 
@@ -185,7 +185,7 @@ it('shows the call for which a restarted node waits, only to administrators, and
     monitorToken: 'probe',
   };
   const first = await startOne(options);
-  const token = await createToken({ secret, id: 'ada', roles: ['backend'] });
+  const token = await createToken({ secret, id: 'ada', roles: ['decoraft:backend'] });
   const client = await connect([first.address], { token, sessionTimeoutMs: 600_000 });
   await new CounterClient(client, 'counter', { timeoutMs: 60_000 }).add(13);
   await first.close();
@@ -205,7 +205,7 @@ it('shows the call for which a restarted node waits, only to administrators, and
   }
   expect(await (await fetch(`http://${address}/readyz`)).text()).toBe('ok\n');
 
-  vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'eve', roles: ['admin'] }));
+  vi.stubEnv('DECORAFT_TOKEN', await createToken({ secret, id: 'eve', roles: ['decoraft:admin'] }));
   await eventually('faults').toMatch(/^1: main waits.*counter.add\(13\).*at recurse/s);
   await eventually('skip 1 --force').toMatch(/^1: .*does not wait for a decision on entry 1/);
   await eventually(`skip ${index}`).toMatch(/^2: .*pass --force.*counter.add\(13\).*loses data/s);

@@ -23,7 +23,7 @@ async function decoraft(line: string, ...more: string[]): Promise<string> {
 beforeEach(async () => {
   cluster = new SecureCluster();
   await cluster.startAll(createCode(), ['a']);
-  token = await cluster.createToken('ada', 'admin');
+  token = await cluster.createToken('ada', 'decoraft:admin');
   vi.stubGlobal('createCode', createCode);
   vi.stubEnv('DECORAFT_TOKEN', token);
   vi.stubEnv('DECORAFT_ADDRESSES', cluster.peers['a']);
@@ -45,7 +45,7 @@ it('only an administrator edits, calls and pauses, and the logs have the name', 
     operation: operationId('divide'),
     args: [2],
   });
-  for (const roles of [[], ['backend']]) {
+  for (const roles of [[], ['decoraft:backend']]) {
     const other = await cluster.createToken('eve', ...roles);
     const { client } = await cluster.connect({ token: other });
     for (const each of [edit, call])

@@ -203,7 +203,11 @@ it(
     const secret = createSecret();
     let isExpiring = false;
     // Without a pin, the token reaches this function. It expires only after the first value has arrived.
-    const auth = () => ({ id: 'ada', roles: ['backend'], expiresAtMs: isExpiring ? 0 : Date.now() + 2_000 });
+    const auth = () => ({
+      id: 'ada',
+      roles: ['decoraft:backend'],
+      expiresAtMs: isExpiring ? 0 : Date.now() + 2_000,
+    });
     const options = { id: 'a', dataDir: ':memory:', peers: await freePeers(['a']), logger: noopLogger };
     const { address } = later(
       await startNode({ ...options, secret, auth, machines: { users: new KeyValue() } }),

@@ -49,7 +49,7 @@ it('an operator lists the victims of a release, and repairs them after a split a
       });
     }
   }
-  async function decoraft(line: string, roles = ['admin']): Promise<string> {
+  async function decoraft(line: string, roles = ['decoraft:admin']): Promise<string> {
     await untilUploaded();
     workspace.write('.env', `DECORAFT_TOKEN=${await createToken({ secret, id: 'olga', roles })}`);
     const { code, errors, output } = await workspace.run(...line.split(' '));

@@ -212,14 +212,19 @@ describe('a node with authentication', () => {
     expect(probing.values).toEqual([' root', 'a', 'b', ' hello ']);
   });
 
-  it.each(['user', 'admin'])('checks the arguments and stream items of a service: %s', async (role) => {
-    const { mailer } = await signIn(role);
-    const { issues } = await getError(() => mailer.greet('a', ''));
-    expect(issues?.[0]?.path).toEqual(['user']);
-    expect(await mailer.list(stream('ADA', 'BO'), '+')).toBe('ada+bo');
-    expect((await getError(() => mailer.list(stream('ADA'), ''))).issues?.[0]?.path).toEqual(['separator']);
-    expect((await getError(() => mailer.list(stream('ADA', 'B'), '+'))).message).toContain('item 2 of users');
-  });
+  it.each(['user', 'decoraft:admin'])(
+    'checks the arguments and stream items of a service: %s',
+    async (role) => {
+      const { mailer } = await signIn(role);
+      const { issues } = await getError(() => mailer.greet('a', ''));
+      expect(issues?.[0]?.path).toEqual(['user']);
+      expect(await mailer.list(stream('ADA', 'BO'), '+')).toBe('ada+bo');
+      expect((await getError(() => mailer.list(stream('ADA'), ''))).issues?.[0]?.path).toEqual(['separator']);
+      expect((await getError(() => mailer.list(stream('ADA', 'B'), '+'))).message).toContain(
+        'item 2 of users',
+      );
+    },
+  );
 });
 
 async function* stream(...items: string[]): AsyncGenerator<string> {

@@ -305,5 +305,5 @@ it.each([
   await expect.poll(() => held.size, POLL).toBeLessThanOrEqual(maxHeld);
   const [probe] = await once(get(`http://${address}/livez`, { agent: false }), 'response');
   expect(probe.resume().statusCode).toBe(200);
-  await dial(address, await cluster.createToken('root', 'admin'));
+  await dial(address, await cluster.createToken('root', 'decoraft:admin'));
 });

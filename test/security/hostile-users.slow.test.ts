@@ -146,7 +146,7 @@ describe('a user may call', () => {
     await new ReplicatedMapClient(editor.client, 'map', PATIENT).set('key', 1);
     expect(await map.with({ consistency: 'linearizable' }).get('key')).toBe(1);
     await expect(map.set('key', 2)).rejects.toThrow('it needs the role editor');
-    await expect(editor.profiles.take(1)).rejects.toThrow('it needs the role admin');
+    await expect(editor.profiles.take(1)).rejects.toThrow('it needs the role decoraft:admin');
     await expect(editor.profiles.report({ op: 'is', value: '' })).rejects.toThrow('the role analyst');
     expect(await guest.profiles.show('nobody')).toBe('null');
   });
@@ -206,7 +206,7 @@ describe('the work of a request', () => {
   it('ends early for numbers that collide as the keys of a Set, in machines and services', async () => {
     const { dial } = await start();
     const colliding = new Set(Array.from({ length: 1_100 }, (_, at) => BigInt(at) << 64n));
-    const [user, admin] = [await dial(), await dial('root', 'admin')];
+    const [user, admin] = [await dial(), await dial('root', 'decoraft:admin')];
     const call = toCall('profiles', 'take', colliding);
     const propose = async (caller: RawUser) =>
       caller.propose({ kind: 'command', origin: firstOf(await caller.openSession()), calls: [call] });
@@ -413,7 +413,7 @@ describe('one user cannot take', () => {
       socket.write('GET / HTTP/1.1\r\n');
     }
     expect((await fetch(`http://${address}/livez`)).status).toBe(200);
-    await dial('root', 'admin');
+    await dial('root', 'decoraft:admin');
     await users[1]!.openSession();
   });
 
@@ -423,7 +423,7 @@ describe('one user cannot take', () => {
     await expect((await signIn('ada')).profiles.update('ada', { name })).rejects.toThrow(
       'quotas.messageBytes',
     );
-    await (await signIn('root', 'admin')).profiles.update('root', { name });
+    await (await signIn('root', 'decoraft:admin')).profiles.update('root', { name });
     const socket = await openSocket(address, await cluster.createToken('mallory'));
     socket.send(new Uint8Array(4_000_000), { fin: false });
     await once(socket, 'close');
@@ -457,9 +457,10 @@ it('no call of a page fails if it makes more at once than its quotas allow', asy
 });
 
 it('quotas can differ by principal, and invalid ones are refused at the start', async () => {
-  const quotas = ({ roles }: Principal) => (roles.includes('backend') ? 'unlimited' : { connections: 1 });
+  const quotas = ({ roles }: Principal) =>
+    roles.includes('decoraft:backend') ? 'unlimited' : { connections: 1 };
   const { dial } = await start({ quotas });
-  await Promise.all([dial('api', 'backend'), dial('api', 'backend'), dial('ada')]);
+  await Promise.all([dial('api', 'decoraft:backend'), dial('api', 'decoraft:backend'), dial('ada')]);
   await expect(dial('ada')).rejects.toThrow('quota of 1 connections');
   await expect(start({ quotas: { session: 1 } as never })).rejects.toThrow(
     'quotas: unknown option session; use',

@@ -166,7 +166,7 @@ describe('three nodes with a secret', () => {
   });
 
   it('authorise a subscription again when it resumes on another node', async () => {
-    const [{ vault }, admin] = [await signIn('eve', 'user'), await signIn('root', 'admin')];
+    const [{ vault }, admin] = [await signIn('eve', 'user'), await signIn('root', 'decoraft:admin')];
     const [kept, lost] = [vault.onWritten('kept'), vault.onWritten('lost')];
     await Promise.all([kept.ready, lost.ready]);
     const outcomes = Promise.all([kept, lost].map((events) => getCode(readFirst(events))));
@@ -218,7 +218,7 @@ describe('three nodes with a secret', () => {
     const forged = encodeMessage({ cluster: 1, disk: 1, senderAddress: address, message });
     for (const [credentials, reason] of [
       [
-        { token: await cluster.createToken('root', 'admin') },
+        { token: await cluster.createToken('root', 'decoraft:admin') },
         /"root" may not call \S+step: it needs the certificate of a node/,
       ],
       [{ transport: server.dialAsNode('c') }, /"decoraft:node:c" may not act as node "b"/],
@@ -276,8 +276,8 @@ it('every built-in method has the documented permissions for every role', async 
   const { address, server } = await cluster.findLeader();
   const callers = await Promise.all(
     [
-      { token: await cluster.createToken('eve', 'editor', 'node') },
-      { token: await cluster.createToken('root', 'admin') },
+      { token: await cluster.createToken('eve', 'editor', 'node', 'admin', 'backend') },
+      { token: await cluster.createToken('root', 'decoraft:admin') },
       { secret: cluster.secret },
       { transport: server.dialAsNode('a') },
     ].map((credentials) => open(address, credentials)),
@@ -315,10 +315,10 @@ it('every built-in method has the documented permissions for every role', async 
   for (const { prototype } of [Master, Configuration, MemberRegistry, PlacementTable]) {
     const machine = Object.create(prototype) as Vault;
     const table = getOperations(machine);
-    // `test/export` checks the one query that `backend` may call.
+    // `test/export` checks the one query that `decoraft:backend` may call.
     const operations = table.operations.filter(({ name }) => name !== 'namedSubscriptions');
     const roles = new Set(operations.map(({ name }) => String(getRoles(machine, name))));
-    expect([table.machine, ...roles]).toEqual([table.machine, 'admin']);
+    expect([table.machine, ...roles]).toEqual([table.machine, 'decoraft:admin']);
   }
   const { client } = await cluster.connect({ token: await cluster.createToken('eve', 'editor') });
   expect(await getCode(new ConfigurationClient(client, CONFIGURATION_NAME, PATIENT).sessions())).toBe(DENIED);
@@ -435,10 +435,13 @@ it('the command line creates secrets and tokens, backs up with them, and lists t
   expect(statSync(directory).mode & 0o077).toBe(0);
   const backUp = (to: string) => workspace.run('backup', '--addresses', address, '--to', to);
   expect(await backUp('one')).toMatchObject({ code: 0 });
-  workspace.write('.env', `DECORAFT_TOKEN=${await print('token', '--for', 'root', '--roles', 'admin')}`);
+  workspace.write(
+    '.env',
+    `DECORAFT_TOKEN=${await print('token', '--for', 'root', '--roles', 'decoraft:admin')}`,
+  );
   expect(await backUp('two')).toMatchObject({ code: 0 });
   workspace.write('.env', `DECORAFT_TOKEN=${token}`);
-  expect((await backUp('three')).errors).toContain('needs the role admin');
+  expect((await backUp('three')).errors).toContain('needs the role decoraft:admin');
 });
 
 it('the commands of a principal have their names and roles after a compaction', async () => {
@@ -542,7 +545,9 @@ it('ready-made machines for backends refuse the token of a user', () => {
   expect(() => testMachine(new Channels(), options).onMessage('socket.io')).toThrow(DENIED);
   expect(() => testMachine(new Channels(), options).publish('socket.io', 1)).toThrow(DENIED);
   expect(() => testMachine(new CronJobs(), options).remove('billing')).toThrow(DENIED);
-  expect(testMachine(new RateLimits(), { principal: { id: 'api', roles: ['backend'] } }).size()).toBe(0);
+  expect(
+    testMachine(new RateLimits(), { principal: { id: 'api', roles: ['decoraft:backend'] } }).size(),
+  ).toBe(0);
 });
 
 describe('principals', () => {

@@ -22,7 +22,7 @@ const createUser = (id: string, quotas: Partial<StoredQuotas> = {}): LoggedPrinc
   quotas: { ...DEFAULT_QUOTAS, ...quotas },
 });
 const ADA = createUser('ada');
-const BACKEND = { id: 'backend', roles: ['admin'] };
+const BACKEND = { id: 'backend', roles: ['decoraft:admin'] };
 const HOUR_MS = 3_600_000;
 const count = (length: number): number[] => Array.from({ length }, (_, at) => at + 1);
 

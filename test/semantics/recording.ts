@@ -53,7 +53,8 @@ export function start(options: Partial<NodeOptions>): Promise<DecoraftNode> {
   });
 }
 
-export const createWriterToken = () => createToken({ secret: SECRET, id: 'ada', roles: ['writer', 'admin'] });
+export const createWriterToken = () =>
+  createToken({ secret: SECRET, id: 'ada', roles: ['writer', 'decoraft:admin'] });
 
 export async function signIn({ address }: DecoraftNode, options?: ConnectOptions): Promise<Cluster> {
   return connect([address], { token: await createWriterToken(), connectTimeoutMs: 60_000, ...options });

@@ -184,7 +184,7 @@ describe('Files', () => {
     await expect(files.append({ hash: HASH, bytes: 1 }, 0, part)).rejects.toThrow('InvalidArgument');
   });
 
-  it('refuses a token without the role admin', async () => {
+  it('refuses a token without the role decoraft:admin', async () => {
     const secret = createSecret();
     const token = await createToken({ secret, id: 'mallory' });
     const { address, cluster } = await start({ node: { secret }, client: { token } });

@@ -45,7 +45,7 @@ beforeAll(async () => {
 afterAll(() => cluster.close().finally(() => vi.unstubAllEnvs()));
 
 it('reads the timers of entities on another node, but relays no change', async () => {
-  const { service } = await connectAs('root', 'admin');
+  const { service } = await connectAs('root', 'decoraft:admin');
   const read = async (method: string, ...args: string[]) =>
     decodeValue((await service.call('readFrom', [host, method, encodeValue(args)])) as Uint8Array);
   const timer = { name: 'rooms.post', args: `"${MOVES}", "later"` };
@@ -74,7 +74,7 @@ it('holds upgrades and ends sessions in all groups', async () => {
 });
 
 it('lets only an administrator skip an event of a part', async () => {
-  const { chat, rooms } = await connectAs('worker', 'backend', 'member');
+  const { chat, rooms } = await connectAs('worker', 'decoraft:backend', 'member');
   await new NamedSubscription(rooms, { name: 'posts', events: ['onPosted'], whenFull: 'refuse' }).create();
   await rooms.get(MOVES).post('odd');
   expect(await decoraft('subscriptions')).toContain('posts (--group chat)');

@@ -32,7 +32,7 @@ describe.runIf(process.platform === 'linux')('with a low limit of open files', (
       return receive();
     };
     const connectCounter = async () => {
-      const token = await createToken({ secret, id: 'backend', roles: ['admin'] });
+      const token = await createToken({ secret, id: 'backend', roles: ['decoraft:admin'] });
       const cluster = await connect([address], { token });
       onTestFinished(() => cluster.close());
       return CounterClient.entities(cluster, 'counters', { timeoutMs: 30_000 }).get('key');

@@ -8,7 +8,7 @@ export const drawLeaseReads = (draws: Run['draws']): boolean => draws.sometimes(
 export const HONEST_USERS = {
   principals: [
     { id: 'ada', roles: [] },
-    { id: 'backend', roles: ['admin'] },
+    { id: 'backend', roles: ['decoraft:admin'] },
   ],
   access: { defaultRoles: ['*'], authorize: ({ id }) => id === 'ada' || id === 'backend' },
 } satisfies Partial<TunedSimulationOptions>;

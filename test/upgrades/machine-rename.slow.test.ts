@@ -97,7 +97,7 @@ it('keeps the new name in a rollback, and removes the machine by that name', asy
 it.for(['rooms', 'halls'])('checks a named subscription to %s against the rules of the new name', (name) => {
   const args = encodeValue(['all', name, [operationId('onPosted')], 'end']);
   const create = { machine: machineId(SUBSCRIPTIONS_NAME), operation: operationId(CREATE_NAMED.name), args };
-  const principal = { id: 'ada', roles: ['admin'] };
+  const principal = { id: 'ada', roles: ['decoraft:admin'] };
   const targets: string[] = [];
   const checkAccess = (_roles: unknown, { target }: { readonly target: string }) => {
     targets.push(target);

@@ -100,7 +100,7 @@ describe('a page in Chromium', () => {
       await startNode({ ...options, machines: { users: new KeyValue() }, origins: [server.origin] }),
     );
     await page.evaluate(
-      `page.connect(['${scheme}${address}'], '${await createToken({ secret, id: 'ada', roles: ['backend'] })}')`,
+      `page.connect(['${scheme}${address}'], '${await createToken({ secret, id: 'ada', roles: ['decoraft:backend'] })}')`,
     );
     await page.evaluate('page.write(1, 2)');
     expect(await page.evaluate('page.read()')).toBe('2');

@@ -372,7 +372,7 @@ describe('the console in Chromium', () => {
     }`),
     ).toBeLessThan(0.01);
 
-    const token = await createToken({ secret, id: 'ada', roles: ['backend'] });
+    const token = await createToken({ secret, id: 'ada', roles: ['decoraft:backend'] });
     const cluster = later(await connect([a.address], { token }));
     const users = new KeyValueClient(cluster, 'users', PATIENT);
     const leases = new LeasesClient(cluster, 'leases', PATIENT);
@@ -524,7 +524,9 @@ describe('the console in Chromium', () => {
     const machines = { cron: new CronJobs(), locks: new Locks() };
     const { address } = await start({ machines, secret, console: 'open' });
     const signIn = async (id: string) =>
-      later(await connect([address], { token: await createToken({ secret, id, roles: ['admin'] }) }));
+      later(
+        await connect([address], { token: await createToken({ secret, id, roles: ['decoraft:admin'] }) }),
+      );
     const [ada, bob] = [await signIn('ada'), await signIn('bob')];
     let runs = 0;
     const cron = new Cron(ada, 'cron');
@@ -610,7 +612,7 @@ describe('the console in Chromium', () => {
     expect(page.console).toEqual([]);
   });
 
-  it('needs the role admin, and hides the data when the token ends', async (context) => {
+  it('needs the role decoraft:admin, and hides the data when the token ends', async (context) => {
     const chromium = chromiumFor(context);
     let isRevoked = false;
     const { address } = await start({ secret, isRevoked: () => isRevoked });
@@ -619,10 +621,10 @@ describe('the console in Chromium', () => {
     const page = later(await Page.open(chromium, url, ['--ignore-certificate-errors']));
     const { fill, press, see } = operate(page);
     expect(await text(await request(`${address}/console/token`, { 'decoraft-console': '1' }))).toBe('');
-    for (const role of ['editor', 'admin']) {
+    for (const role of ['editor', 'decoraft:admin']) {
       await fill('input', await createToken({ secret, id: 'ada', roles: [role] }));
       await press('Enter');
-      await see(role === 'admin' ? 'Healthy' : /Sign in.*"ada" may not/);
+      await see(role === 'decoraft:admin' ? 'Healthy' : /Sign in.*"ada" may not/);
     }
     expect(await page.evaluate('location.href')).toBe(url);
     isRevoked = true;

@@ -16,7 +16,7 @@ it.each([
   const { run, test } = startAs(id, function* () {
     yield* this.call(Diary, 'diaries', 'ann').write(yield* this.receive(this.approve));
   });
-  test.$principal = { id: 'root', roles: ['admin'] };
+  test.$principal = { id: 'root', roles: ['decoraft:admin'] };
   run.approve('');
   expect(run.status()).toMatchObject(status);
 });

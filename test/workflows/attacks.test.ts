@@ -107,7 +107,7 @@ it('the method run can read startedBy', () => {
   }
   defineRelease(Named);
   const { run, test } = createTest(Named);
-  test.$principal = { id: 'ann', roles: ['admin'] };
+  test.$principal = { id: 'ann', roles: ['decoraft:admin'] };
   run.start();
   expect(run.status()).toMatchObject({ result: ['ann'] });
 });
@@ -128,7 +128,7 @@ it('a signal that calls super arrives once', () => {
 it('a run without a starter does not continue as the sender of a signal', () => {
   const { run, test } = createTest();
   run.start(['receive', Infinity], ['sell', 'main']);
-  test.$principal = { id: 'root', roles: ['admin'] };
+  test.$principal = { id: 'root', roles: ['decoraft:admin'] };
   run.note('approved');
   expect(test.$receivers.halls.get('main').get('A1')).toBe('sold to decoraft:anonymous');
 });

@@ -7,7 +7,7 @@ import type { Instruction } from './shop.machine.js';
 const [ANN, BOB, ADMIN] = [
   { id: 'ann', roles: [] },
   { id: 'bob', roles: [] },
-  { id: 'root', roles: ['admin'] },
+  { id: 'root', roles: ['decoraft:admin'] },
 ];
 
 function createShop() {

@@ -304,7 +304,7 @@ function mayNameUsers(roles: Node | undefined): boolean {
   return roles
     .getElements()
     .map(findText)
-    .some((role) => role !== 'admin' && role !== 'backend');
+    .some((role) => role !== 'decoraft:admin' && role !== 'decoraft:backend');
 }
 
 /**

@@ -2,7 +2,7 @@ import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 
 export class Counter extends StateMachine {
   /** With authentication, a caller needs the secret or a token with this role. */
-  static override readonly roles = ['backend'];
+  static override readonly roles = ['decoraft:backend'];
 
   private value = 0;
 

@@ -3,7 +3,7 @@ import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 /** A replicated map from strings to strings. */
 export class KeyValue extends StateMachine {
   /** With authentication, a caller needs the secret or a token with this role. */
-  static override readonly roles = ['backend'];
+  static override readonly roles = ['decoraft:backend'];
 
   private entries = new Map<string, string>();
 

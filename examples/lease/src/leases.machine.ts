@@ -16,7 +16,7 @@ interface Held extends Lease {
 /** Leases on names. A name has one holder at a time, until the lease is released or expires. */
 export class Leases extends StateMachine {
   /** With authentication, a caller needs the secret or a token with this role. */
-  static override readonly roles = ['backend'];
+  static override readonly roles = ['decoraft:backend'];
 
   private readonly held = new Map<string, Held>();
   private lastFence = 0;

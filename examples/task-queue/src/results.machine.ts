@@ -12,7 +12,7 @@ export interface Result {
  */
 export class Results extends StateMachine {
   /** With authentication, a caller needs the secret or a token with this role. */
-  static override readonly roles = ['backend'];
+  static override readonly roles = ['decoraft:backend'];
 
   /** The latest receipt of each started task. */
   private readonly begun = new Map<number, number>();

@@ -176,7 +176,10 @@ async function startReactProject() {
     configFile: false,
     customLogger: logger,
     plugins: [
-      decoraft({ nodes: 'src/dev-nodes.ts', users: ['ada', 'grace', { id: 'sam', roles: ['backend'] }] }),
+      decoraft({
+        nodes: 'src/dev-nodes.ts',
+        users: ['ada', 'grace', { id: 'sam', roles: ['decoraft:backend'] }],
+      }),
     ],
     server: { port: 0, host: '127.0.0.1' },
     optimizeDeps: { noDiscovery: true },

@@ -82,8 +82,10 @@ function SignIn({ reason }: { reason: string | undefined }) {
     >
       <Brand />
       <h1>Sign in</h1>
-      <p>The console needs a token with the role admin. Create one with the secret of the cluster:</p>
-      <pre>npx decoraft token --for NAME --roles admin</pre>
+      <p>
+        The console needs a token with the role decoraft:admin. Create one with the secret of the cluster:
+      </p>
+      <pre>npx decoraft token --for NAME --roles decoraft:admin</pre>
       <label>
         Token
         <input type="password" autocomplete="off" ref={(input) => input?.focus()} />

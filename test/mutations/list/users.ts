@@ -27,6 +27,13 @@ export const USERS: readonly Mutation[] = [
     replace: 'id',
   },
   {
+    name: 'a provider grants the roles of the cluster',
+    test: 'packages/decoraft/test/rpc/security.test.ts',
+    file: 'packages/decoraft/src/rpc/security/role-claims.ts',
+    find: '!isReserved(name)',
+    replace: "!isReserved('')",
+  },
+  {
     name: 'the seed of an entry is constant',
     test,
     file: 'packages/decoraft/src/host/node/proposer.ts',

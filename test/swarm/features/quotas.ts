@@ -21,7 +21,7 @@ export const quotas: Feature = {
   needs: ['entities'],
   create: ({ note }) => ({
     machines: { hoards: () => entities(Hoard) },
-    security: { principals: [{ id: 'backend', roles: ['admin'] }], access: { quotas: QUOTAS } },
+    security: { principals: [{ id: 'backend', roles: ['decoraft:admin'] }], access: { quotas: QUOTAS } },
     use({ random, sleep, spawn }) {
       async function work(client: Cluster): Promise<void> {
         const sender = choose(random, RING);

@@ -20,7 +20,7 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../counter.machine.ts': '921f3c17',
+    '../counter.machine.ts': '43d1c0d7',
   },
 });
 export type Counter = Source;

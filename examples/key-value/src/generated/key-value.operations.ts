@@ -20,7 +20,7 @@ export const KeyValue: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../key-value.machine.ts': '5201de2f',
+    '../key-value.machine.ts': '7f5ca662',
   },
 });
 export type KeyValue = Source;

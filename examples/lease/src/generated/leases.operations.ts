@@ -28,7 +28,7 @@ export const Leases: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../leases.machine.ts': '5569765e',
+    '../leases.machine.ts': '6a10dd58',
   },
 });
 export type Leases = Source;

@@ -26,7 +26,7 @@ export const Results: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../results.machine.ts': '7c38222e',
+    '../results.machine.ts': '3e0bd00a',
   },
 });
 export type Results = Source;

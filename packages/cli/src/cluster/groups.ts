@@ -58,7 +58,7 @@ export async function readRoots<Item>(
   const groups = await listRoots(invocation).catch((thrown: unknown) => {
     if (!hasCode(thrown, 'PermissionDenied')) throw thrown;
     invocation.terminal.printError(
-      'Without the role admin, this covers only main; pass --group for another.',
+      'Without the role decoraft:admin, this covers only main; pass --group for another.',
     );
     return [DEFAULT_GROUP];
   });

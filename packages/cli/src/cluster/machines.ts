@@ -46,7 +46,7 @@ export const callCommand = defineClusterCommand({
   define: (command) =>
     addCallArguments(command, 'command').option(
       '--internal',
-      'Call or list internal commands. Needs the role admin, and the node logs your ID.',
+      'Call or list internal commands. Needs the role decoraft:admin, and the node logs your ID.',
     ),
   run: (invocation) =>
     withCall('cmd', invocation, async (cluster, call) => {

@@ -3,7 +3,7 @@ import { cmd, event, qry, StateMachine, sub } from 'decoraft';
 /** A replicated key-value store. Every node holds an identical copy of its fields. */
 export class KeyValue extends StateMachine {
   /** A caller needs the secret or this role, and reaches all keys. For users, see `access` of entities. */
-  static override readonly roles = ['backend'];
+  static override readonly roles = ['decoraft:backend'];
 
   private readonly items = new Map<string, string>();
 

@@ -10,7 +10,7 @@ import type { Data } from '../support/data.js';
  */
 export class Channels extends StateMachine {
   /** Callers can read and forge every message, so the token of a user is not enough. */
-  static override readonly roles: readonly string[] = ['backend'];
+  static override readonly roles: readonly string[] = ['decoraft:backend'];
 
   /** There is nothing to roll back. */
   protected static readonly $withoutRollback = true;

@@ -115,7 +115,7 @@ interface Job {
  */
 export class CronJobs extends StateMachine {
   /** Callers can redefine every job and take its runs, so the token of a user is not enough. */
-  static override readonly roles: readonly string[] = ['backend'];
+  static override readonly roles: readonly string[] = ['decoraft:backend'];
 
   /** Every command checks its conditions before its first change. */
   protected static readonly $withoutRollback = true;

@@ -160,7 +160,10 @@ export class Locks extends StateMachine {
   }
 
   /** Returns the numbers of granted and of waiting requests. Reads all requests. */
-  @qry({ roles: ['admin'] }) countRequests(): { readonly granted: number; readonly waiting: number } {
+  @qry({ roles: ['decoraft:admin'] }) countRequests(): {
+    readonly granted: number;
+    readonly waiting: number;
+  } {
     let granted = 0;
     for (const { holder } of this.requests.values()) if (holder) granted += 1;
     return { granted, waiting: this.requests.size - granted };
@@ -172,7 +175,10 @@ export class Locks extends StateMachine {
    *
    * @throws DecoraftError `InvalidArgument` for an invalid limit.
    */
-  @qry({ roles: ['admin'] }) listLocks(hasWaiting: boolean, options: ListOptions = {}): Listing<LockSummary> {
+  @qry({ roles: ['decoraft:admin'] }) listLocks(
+    hasWaiting: boolean,
+    options: ListOptions = {},
+  ): Listing<LockSummary> {
     const awaited = new Set<string>();
     for (const request of this.requests.values()) {
       if (!request.holder) for (const name of request.names) awaited.add(name);
@@ -189,7 +195,7 @@ export class Locks extends StateMachine {
   }
 
   /** Returns the holder of a lock, and the number of waiting requests. */
-  @qry({ roles: ['admin'] }) getLock(name: string): LockSummary {
+  @qry({ roles: ['decoraft:admin'] }) getLock(name: string): LockSummary {
     const holder = this.findFirst(name)?.holder;
     return { name, holder, waiting: (this.lines.get(name)?.size ?? 0) - (holder ? 1 : 0) };
   }
@@ -199,7 +205,11 @@ export class Locks extends StateMachine {
    *
    * @throws DecoraftError `InvalidArgument` unless `limit` is 1 to 1,000.
    */
-  @qry({ roles: ['admin'] }) listWaiting(name: string, skip: number, limit: number): readonly LockWaiter[] {
+  @qry({ roles: ['decoraft:admin'] }) listWaiting(
+    name: string,
+    skip: number,
+    limit: number,
+  ): readonly LockWaiter[] {
     const waiting = [...(this.lines.get(name) ?? [])]
       .flatMap((key) => this.requests.get(key) ?? [])
       .filter(({ holder }) => !holder)

@@ -62,7 +62,7 @@ const LISTED_MINUTES = 10;
  */
 export class Queues extends QueueTransitions {
   /** A consumer can read the deliveries of all queues, so the token of a user is not enough. */
-  static override readonly roles: readonly string[] = ['backend'];
+  static override readonly roles: readonly string[] = ['decoraft:backend'];
 
   /** Every command checks its conditions before its first change. */
   protected static readonly $withoutRollback = true;

@@ -52,7 +52,7 @@ interface Usage {
  */
 export class RateLimits extends StateMachine {
   /** Callers choose key and policy, so the token of a user is not enough. */
-  static override readonly roles: readonly string[] = ['backend'];
+  static override readonly roles: readonly string[] = ['decoraft:backend'];
 
   /** Every command checks its conditions before its first visible change. */
   protected static readonly $withoutRollback = true;

@@ -46,7 +46,7 @@ interface StoredEntry extends Entry {
  */
 export class ResultStore extends StateMachine {
   /** Callers can read and replace every result, so the token of a user is not enough. */
-  static override readonly roles: readonly string[] = ['backend'];
+  static override readonly roles: readonly string[] = ['decoraft:backend'];
 
   /** Every command checks its conditions before its first change. */
   protected static readonly $withoutRollback = true;

@@ -84,12 +84,15 @@ export {
 export { createSafeLogger, escapeControls, toLogText, toLogValue } from './safe-text.js';
 export {
   type Access,
+  ADMIN_ROLE,
   ANONYMOUS,
+  BACKEND_ROLE,
   type CallName,
   type CheckAccess,
   copyPrincipal,
   EVERY_USER,
   type LoggedPrincipal,
+  isReserved,
   isTrusted,
   type Principal,
   type StoredQuotas,

@@ -9,7 +9,10 @@ export interface Principal {
    * secret.
    */
   readonly id: string;
-  /** The role `admin` may call everything except the methods between nodes. */
+  /**
+   * The roles of your application, and those of the cluster: `decoraft:admin` may call everything except the
+   * methods between nodes, and `decoraft:backend` may touch every entity, whatever its `access`.
+   */
   readonly roles: readonly string[];
 }
 
@@ -48,6 +51,15 @@ export const ANONYMOUS: Principal = /* @__PURE__ */ Object.freeze({
   roles: /* @__PURE__ */ Object.freeze([]),
 });
 
+/** The role of operators, nodes and holders of the secret. */
+export const ADMIN_ROLE = 'decoraft:admin';
+
+/** The role of the application's own servers and workers. */
+export const BACKEND_ROLE = 'decoraft:backend';
+
+/** Whether an ID or a role belongs to the cluster, not to the application. */
+export const isReserved = (name: string): boolean => name.startsWith('decoraft:');
+
 /** Every log entry and every forwarded call contains a principal. */
 const MAX_PRINCIPAL_CHARACTERS = 1_024;
 
@@ -71,17 +83,26 @@ export function toPrincipal({ id, roles }: { readonly id?: unknown; readonly rol
   if (length <= MAX_PRINCIPAL_CHARACTERS) return principal;
   throw new DecoraftError(
     'InvalidArgument',
-    `the principal has ${length} characters, above the limit of ${MAX_PRINCIPAL_CHARACTERS}; use fewer roles`,
+    `the principal has ${length} characters, above the limit of ${MAX_PRINCIPAL_CHARACTERS}; use fewer roles, ` +
+      'or select those of a provider with auth.roleMapping',
   );
 }
 
 /**
- * Returns a frozen copy. @throws DecoraftError `InvalidArgument` unless `roles` is a list of non-empty
- * strings.
+ * Returns a frozen copy.
+ *
+ * @throws DecoraftError `InvalidArgument` unless `roles` is a list of non-empty strings, and for a reserved role
+ *   that does not exist.
  */
 export function toRoles(roles: unknown, what: string): readonly string[] {
-  if (Array.isArray(roles) && roles.every(isName)) return Object.freeze([...roles]);
-  throw new DecoraftError('InvalidArgument', `${what} must be a list of names, such as ['editor']`);
+  if (!Array.isArray(roles) || !roles.every(isName))
+    throw new DecoraftError('InvalidArgument', `${what} must be a list of names, such as ['editor']`);
+  const unknown = roles.find((role) => isReserved(role) && !isTrusted(role));
+  if (unknown === undefined) return Object.freeze([...roles]);
+  throw new DecoraftError(
+    'InvalidArgument',
+    `${what}: the cluster has no role ${unknown}; use ${ADMIN_ROLE}, ${BACKEND_ROLE}, or a name without that prefix`,
+  );
 }
 
 /** The role that every authenticated principal has. */
@@ -109,8 +130,8 @@ export interface RequestedCall extends CallName {
 /**
  * The callers that a method accepts.
  *
- * - A list: principals with one of these roles, if `authorize` agrees, and those with the role `admin`.
- * - `undefined`: the same with the server's `roles` or `defaultRoles`; without those, only `admin`.
+ * - A list: principals with one of these roles, if `authorize` agrees, and those with the role `decoraft:admin`.
+ * - `undefined`: the same with the server's `roles` or `defaultRoles`; without those, only `decoraft:admin`.
  * - `authenticated`: every principal, regardless of the server's rules.
  * - `node`: only connections with the certificate of a node.
  */
@@ -129,4 +150,4 @@ export interface CheckAccess {
 }
 
 /** Whether a role may touch every key, whatever the access rule of an entity or index says. */
-export const isTrusted = (role: string): boolean => role === 'admin' || role === 'backend';
+export const isTrusted = (role: string): boolean => role === ADMIN_ROLE || role === BACKEND_ROLE;

@@ -57,7 +57,8 @@ export interface ConnectOptions extends ClientCredentials {
   readonly onSessionExpired?: OnSessionExpired;
   /**
    * For the tools of operators: at its limit `sessions`, a group still opens 1,000 such sessions. Nodes, the
-   * console and the command line use them. Ignored for a principal without the role `admin`. False by default.
+   * console and the command line use them. Ignored for a principal without the role `decoraft:admin`. False
+   * by default.
    */
   readonly reservedSession?: boolean;
   /** Limits for the pending commands of this client. Beyond them, commands reject with `Overloaded`. */

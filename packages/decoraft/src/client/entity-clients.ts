@@ -47,7 +47,7 @@ export class EntityClients<Client extends object> {
 
   /**
    * Yields the keys of the existing entities, sorted by their code points. Reads them in pages of 1,000, so a
-   * key that is added or removed meanwhile may be missed. Needs the secret, or the role `backend`.
+   * key that is added or removed meanwhile may be missed. Needs the secret, or the role `decoraft:backend`.
    *
    * @param options Only keys that start with `prefix`, and that follow `after`.
    * @throws DecoraftError `InvalidArgument` for an unknown option, and for a `prefix` that is `undefined`.

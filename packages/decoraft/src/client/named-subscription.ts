@@ -80,7 +80,7 @@ export interface NamedSubscriptionOptions<Name extends string = string> {
 
 /**
  * A subscription that outlives sessions: the group keeps its events until a consumer has handled them. Needs the
- * secret, or the role `backend` and the permission for each event.
+ * secret, or the role `decoraft:backend` and the permission for each event.
  *
  * @example
  * ```ts
@@ -223,7 +223,7 @@ export class NamedSubscription<
 
 /**
  * Returns the named subscriptions of a group with their lag, sorted by name. Needs the secret, or the role
- * `backend`.
+ * `decoraft:backend`.
  */
 export function listNamedSubscriptions(
   cluster: Cluster,
@@ -247,7 +247,7 @@ export function deleteNamedSubscription(
 
 /**
  * Drops the oldest event of a subscription for good, so that its consumer continues. The leader and the consumers
- * log it. Needs the secret, or the role `admin`. Safe to repeat.
+ * log it. Needs the secret, or the role `decoraft:admin`. Safe to repeat.
  *
  * @param position From `ConfigurationClient.oldestEvent`.
  * @returns False, without a change, unless the oldest event has this position.

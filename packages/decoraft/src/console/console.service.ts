@@ -91,7 +91,7 @@ export interface ConsoleServiceOptions {
 
 /** The figures of one node, which need no leader, and the changes that the console offers. */
 export class ConsoleService extends RpcService {
-  static override readonly roles = ['admin'];
+  static override readonly roles = ['decoraft:admin'];
 
   readonly #options: ConsoleServiceOptions;
 

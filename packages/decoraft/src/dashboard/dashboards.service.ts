@@ -6,7 +6,7 @@ import { WorkflowDashboard } from './workflows/workflow-dashboard.js';
 
 /** Serves the dashboards of this node's machines. Changes nothing: callers run the commands of actions. */
 export class Dashboards extends RpcService {
-  static override readonly roles = ['admin'];
+  static override readonly roles = ['decoraft:admin'];
 
   readonly #groups: () => readonly DashboardGroup[];
 

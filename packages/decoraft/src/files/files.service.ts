@@ -25,7 +25,7 @@ const OPTIONS = is.options<Required<FilesOptions>>(
  * ```
  */
 export class Files extends RpcService {
-  static override readonly roles = ['admin'];
+  static override readonly roles = ['decoraft:admin'];
 
   readonly #store: FileStore;
 

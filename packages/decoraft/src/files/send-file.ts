@@ -52,7 +52,8 @@ const BACKOFF = { baseMs: 20, maxMs: 1_000 };
 
 /**
  * Sends a file of any size to nodes that serve `Files`, outside the log. After a lost connection, a restart
- * of the node or a failed call of this function, only the missing bytes are sent. Needs the role `admin`.
+ * of the node or a failed call of this function, only the missing bytes are sent. Needs the role
+ * `decoraft:admin`.
  *
  * @returns The SHA-256 hash in hexadecimal, when every node has verified and flushed its copy.
  * @throws DecoraftError The first failure, with the address, after all other transfers have ended:

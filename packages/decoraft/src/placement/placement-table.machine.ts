@@ -24,7 +24,7 @@ export interface Founding {
 
 /** Lists the nodes of each placed group. Lives in the group `main`, so every node has a copy. */
 export class PlacementTable extends StateMachine {
-  static override readonly roles = ['admin'];
+  static override readonly roles = ['decoraft:admin'];
   /** The others split, move and drain, which a full node needs most. */
   static override readonly commandsThatAddData = ['create'];
 

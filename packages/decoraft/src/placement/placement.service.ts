@@ -13,7 +13,7 @@ export interface PlacementHost {
 
 /** Shows and changes the placement, on any node. */
 export class PlacementService extends RpcService {
-  static override readonly roles = ['admin'];
+  static override readonly roles = ['decoraft:admin'];
 
   readonly #host: PlacementHost;
 

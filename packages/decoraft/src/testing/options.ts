@@ -136,7 +136,8 @@ export interface SimulationOptions {
   /**
    * Adds a client with a valid token that sends extreme numbers, sizes and orders to all nodes. It calls a
    * machine of its own, not yours. The other clients must still make progress, and every snapshot and backup
-   * must restore to the same state. Without `principals`, they have the role `admin`. False by default.
+   * must restore to the same state. Without `principals`, they have the role `decoraft:admin`. False by
+   * default.
    */
   readonly hostile?: boolean;
   /**

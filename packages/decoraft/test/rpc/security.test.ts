@@ -1,3 +1,4 @@
+import type { RoleClaimOptions } from '../../src/rpc/security/role-claims.js';
 import { exportJWK, generateKeyPair, type JWTPayload, SignJWT } from 'jose';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -82,6 +83,39 @@ const who = async (channel: Channel | Promise<Channel>, ...args: unknown[]) =>
 const step = async (channel: Promise<Channel>) => callFunction(await channel, 'peers', 'step', []);
 const tokenFor = (id: string, ...roles: string[]) => createToken({ secret, id, roles });
 
+/** Starts an OpenID Connect provider, and a server that trusts it. `signIn` returns the principal of a token. */
+async function serveWithProvider(options: RoleClaimOptions = {}) {
+  const { privateKey, publicKey } = await generateKeyPair('ES256');
+  const keys = [await exportJWK(publicKey)];
+  const outage = { isOn: false };
+  const provider = createServer((_request, response) =>
+    response
+      .writeHead(outage.isOn ? 500 : 200, { connection: 'close' })
+      .end(JSON.stringify({ jwks_uri: `${issuer}/keys`, keys })),
+  );
+  await once(provider.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void provider.close());
+  const issuer: string = `http://127.0.0.1:${(provider.address() as AddressInfo).port}`;
+  const { clock, pinned } = await serve({
+    auth: { issuer, audience: 'app', rolesClaim: 'realm.roles', ...options },
+  });
+  const exp = Date.now() / 1_000 + 3_600;
+  const signIn = async (claims: Record<string, unknown>, key = privateKey) => {
+    const payload: JWTPayload = {
+      iss: issuer,
+      aud: 'app',
+      sub: 'ada',
+      exp,
+      realm: { roles: ['editor'] },
+      ...claims,
+    };
+    return who(
+      open(pinned, { token: await new SignJWT(payload).setProtectedHeader({ alg: 'ES256' }).sign(key) }),
+    );
+  };
+  return { clock, exp, outage, signIn };
+}
+
 /** Writes a certificate, its key and its authority, as an operator's own tools would. */
 async function writeFiles(
   issuer: string,
@@ -125,9 +159,9 @@ describe('a secret', () => {
     expect(await who(open(address, { transport }))).toMatchObject({ id: "decoraft:node:ä'/, b" });
     expect(await step(open(address, { transport }))).toBe('stepped');
     await expect(step(open(address, { secret }))).rejects.toThrow('PermissionDenied');
-    await expect(step(open(address, { token: await tokenFor('ada', 'admin', 'node') }))).rejects.toThrow(
-      'PermissionDenied',
-    );
+    await expect(
+      step(open(address, { token: await tokenFor('ada', 'decoraft:admin', 'node') })),
+    ).rejects.toThrow('PermissionDenied');
     expect(log()).toContain('needs the certificate of a node');
   });
 
@@ -135,7 +169,7 @@ describe('a secret', () => {
     const { address, log, pinned } = await serve();
     const foreign = await createToken({ secret: otherSecret, id: 'eve' });
     const [head, , signature] = (await tokenFor('eve')).split('.');
-    const [, claims] = (await tokenFor('eve', 'admin')).split('.');
+    const [, claims] = (await tokenFor('eve', 'decoraft:admin')).split('.');
     const unsigned = Buffer.from(
       JSON.stringify({ alg: 'none', typ: 'decoraft+jwt', kid: getPin(secret) }),
     ).toString('base64url');
@@ -185,14 +219,14 @@ describe('a secret', () => {
     const both = [otherSecret, secret];
     const { address } = await serve({ secret: both });
     for (const each of both) {
-      expect(await who(open(address, { secret: each }))).toMatchObject({ roles: ['admin'] });
+      expect(await who(open(address, { secret: each }))).toMatchObject({ roles: ['decoraft:admin'] });
       expect(await who(open(address, { token: await createToken({ secret: each, id: 'ada' }) }))).toEqual({
         id: 'ada',
         roles: [],
       });
       expect(
         await who(open((await serve({ secret: each })).address, { secret: both.join(',') })),
-      ).toMatchObject({ roles: ['admin'] });
+      ).toMatchObject({ roles: ['decoraft:admin'] });
     }
   });
 });
@@ -255,7 +289,7 @@ describe('certificates', () => {
     expect(await who(open(`wss://${address}`, { tls: { ca }, token: await tokenFor('ada') }))).toMatchObject({
       id: 'ada',
     });
-    expect(await who(open(address, { secret }))).toMatchObject({ roles: ['admin'] });
+    expect(await who(open(address, { secret }))).toMatchObject({ roles: ['decoraft:admin'] });
     expect(await (await fetch(`http://${address}/livez`)).text()).toBe('ok');
     const outdated = connectTls({
       ...parseAddress(address),
@@ -376,48 +410,57 @@ describe('tokens', () => {
   });
 
   it('accepts OpenID Connect tokens of its issuer and audience only', async () => {
-    const { privateKey, publicKey } = await generateKeyPair('ES256');
-    const keys = [await exportJWK(publicKey)];
-    let status = 500;
-    const provider = createServer((_request, response) =>
-      response
-        .writeHead(status, { connection: 'close' })
-        .end(JSON.stringify({ jwks_uri: `${issuer}/keys`, keys })),
-    );
-    await once(provider.listen(0, '127.0.0.1'), 'listening');
-    onTestFinished(() => void provider.close());
-    const issuer: string = `http://127.0.0.1:${(provider.address() as AddressInfo).port}`;
-    const { clock, pinned } = await serve({ auth: { issuer, audience: 'app', rolesClaim: 'realm.roles' } });
-    const exp = Date.now() / 1_000 + 3_600;
-    const signIn = async (claims: Record<string, unknown>, key = privateKey) => {
-      const payload: JWTPayload = {
-        iss: issuer,
-        aud: 'app',
-        sub: 'ada',
-        exp,
-        realm: { roles: ['editor'] },
-        ...claims,
-      };
-      return who(
-        open(pinned, { token: await new SignJWT(payload).setProtectedHeader({ alg: 'ES256' }).sign(key) }),
-      );
-    };
+    const { clock, exp, signIn, outage } = await serveWithProvider();
+    outage.isOn = true;
     await expect(signIn({})).rejects.toThrow('Unavailable: cannot fetch the keys');
-    status = 200;
+    outage.isOn = false;
     clock.advance(2_000);
     await expect.poll(() => signIn({}), POLL).toEqual({ id: 'ada', roles: ['editor'] });
     await expect(signIn({ aud: 'other' })).rejects.toThrow('claim aud');
     await expect(signIn({ iss: 'https://other' })).rejects.toThrow('claim iss');
     await expect(signIn({ exp: undefined })).rejects.toThrow('claim exp');
     await expect(signIn({ nbf: exp })).rejects.toThrow('a clock is off');
-    await expect(signIn({ realm: { roles: 'not-admin' } })).rejects.toThrow('list of names');
+    await expect(signIn({ realm: { roles: { editor: true } } })).rejects.toThrow('list of names');
     await expect(signIn({}, (await generateKeyPair('ES256')).privateKey)).rejects.toThrow('signature');
+  });
+});
+
+describe('the roles in the token of a provider', () => {
+  it('are never those of the cluster, without a mapping', async () => {
+    const { signIn } = await serveWithProvider();
+    const roles = ['decoraft:admin', 'editor', 'decoraft:backend', 'admin'];
+    expect(await signIn({ realm: { roles } })).toEqual({ id: 'ada', roles: ['admin', 'editor'] });
+    expect(await signIn({ realm: { roles: 'decoraft:admin' } })).toEqual({ id: 'ada', roles: [] });
+  });
+
+  it('may be one name, which only a scope splits at its spaces', async () => {
+    const ofRole = await serveWithProvider({ rolesClaim: 'role' });
+    expect(await ofRole.signIn({ role: 'not admin' })).toMatchObject({ roles: ['not admin'] });
+    const ofScope = await serveWithProvider({ rolesClaim: 'scope' });
+    expect(await ofScope.signIn({ scope: 'read  write' })).toMatchObject({ roles: ['read', 'write'] });
+  });
+
+  it('are selected from hundreds of groups by a mapping', async () => {
+    const others = Array.from({ length: 400 }, () => crypto.randomUUID());
+    const groups = [...others, 'constructor', 'decoraft:backend', 'support', 'platform'];
+    const unmapped = await serveWithProvider({ rolesClaim: 'groups' });
+    await expect(unmapped.signIn({ groups })).rejects.toThrow('auth.roleMapping');
+
+    const roleMapping = { platform: ['decoraft:admin', 'staff'], support: ['staff'] };
+    const { signIn } = await serveWithProvider({ rolesClaim: 'groups', roleMapping });
+    expect(await signIn({ groups })).toEqual({ id: 'ada', roles: ['decoraft:admin', 'staff'] });
+  });
+
+  it('cannot be mapped to a misspelt role of the cluster', async () => {
+    await expect(serveWithProvider({ roleMapping: { platform: ['decoraft:root'] } })).rejects.toThrow(
+      "auth.roleMapping['platform']: the cluster has no role decoraft:root",
+    );
   });
 });
 
 describe('hostile clients', () => {
   it('cannot name another principal', async () => {
-    const metadata = { 'decoraft-principal': JSON.stringify({ id: 'ada', roles: ['admin'] }) };
+    const metadata = { 'decoraft-principal': JSON.stringify({ id: 'ada', roles: ['decoraft:admin'] }) };
     await expect(
       who(open((await serve()).address, { token: await tokenFor('eve'), metadata })),
     ).rejects.toThrow('only nodes forward calls');

@@ -15,7 +15,7 @@ export const repairCommand = defineClusterCommand({
   description:
     'Replaces the entities that `decoraft replay --save` has listed, with their tables, indexes and timers. ' +
     'Without --force, only shows the differences. Skips each key that has changed since the list was made, ' +
-    'so it is safe to repeat. Sends no message and no event. Needs the role admin. Exits with 1 if a key is left.',
+    'so it is safe to repeat. Sends no message and no event. Needs the role decoraft:admin. Exits with 1 if a key is left.',
   define: (command) =>
     command
       .argument('<plan>', 'The file of `decoraft replay --save`.')

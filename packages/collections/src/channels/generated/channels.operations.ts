@@ -15,7 +15,7 @@ export const Channels: typeof Source = defineOperations(Source, TABLE, {
   },
   isBuiltIn: true,
   sources: {
-    '../channels.machine.ts': '3b37d306',
+    '../channels.machine.ts': 'a75f91c2',
   },
 });
 export type Channels = Source;

@@ -45,7 +45,7 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
     '../../support/data.ts': 'f1ca5441',
     '../../support/listing.ts': '55ee346a',
     '../cron-dashboard.ts': '7bbba1ca',
-    '../cron-jobs.machine.ts': 'f250482f',
+    '../cron-jobs.machine.ts': '8ba85c1c',
   },
 });
 export type CronJobs = Source;

@@ -92,7 +92,7 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
     '../queue-state.ts': '702f0795',
     '../queue-transitions.ts': 'e09a423c',
     '../queues-dashboard.ts': 'b4977222',
-    '../queues.machine.ts': '926053a0',
+    '../queues.machine.ts': 'dcf6d947',
   },
 });
 export type Queues = Source;

@@ -48,7 +48,7 @@ export const ResultStore: typeof Source = defineOperations(Source, TABLE, {
     '../../support/entry-ends.ts': 'ac4b205b',
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': 'b2c6165d',
-    '../result-store.machine.ts': 'a05c29ca',
+    '../result-store.machine.ts': '13878d42',
     '../store-scopes.ts': 'cc0ad0c7',
   },
 });

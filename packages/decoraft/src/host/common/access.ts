@@ -1,9 +1,16 @@
-import { type Access, type CheckAccess, DecoraftError, InputLimit, limitInput } from '../../base/index.js';
+import {
+  type Access,
+  ADMIN_ROLE,
+  type CheckAccess,
+  DecoraftError,
+  InputLimit,
+  limitInput,
+} from '../../base/index.js';
 import { getRootGroup, GROUP_METHOD, type SessionId } from '../../protocol/index.js';
 import type { CallContext, Method } from '../../rpc/index.js';
 import type { Replica } from '../../state-machine/index.js';
 
-const ADMIN = ['admin'];
+const ADMIN = [ADMIN_ROLE];
 
 /**
  * The callers of each method of a group. Methods for all principals check each call of a machine, and the
@@ -61,7 +68,10 @@ const ACCESS_BY_NAME: ReadonlyMap<string, Access> = new Map(
   Object.entries(GROUP_METHOD).map(([key, name]) => [name, GROUP_ACCESS[key as keyof typeof GROUP_METHOD]]),
 );
 
-/** Adds the access of {@link GROUP_ACCESS} to a method of a group. Other methods need `admin` by default. */
+/**
+ * Adds the access of {@link GROUP_ACCESS} to a method of a group. Other methods need `decoraft:admin` by
+ * default.
+ */
 export function addAccess(method: Method): Method {
   return { ...method, access: ACCESS_BY_NAME.get(method.name) ?? method.access ?? ADMIN };
 }

@@ -53,7 +53,7 @@ export interface HeartbeatsOptions {
 
 /** Receives the heartbeats of members. Heartbeats only create a log entry when an offline member returns. */
 export class Heartbeats extends RpcService {
-  static override readonly roles = ['admin'];
+  static override readonly roles = ['decoraft:admin'];
 
   readonly #options: HeartbeatsOptions | undefined;
   readonly #relay: RelayHeartbeat | undefined;

@@ -29,7 +29,7 @@ import {
 
 /** Keeps members, their groups and the leader of each group, and makes all decisions about them. */
 export class MemberRegistry extends StateMachine {
-  static override readonly roles = ['admin'];
+  static override readonly roles = ['decoraft:admin'];
 
   /** Every command checks its conditions before its first change. */
   protected static readonly $withoutRollback = true;

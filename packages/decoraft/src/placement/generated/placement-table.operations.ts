@@ -39,7 +39,7 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
   },
   isBuiltIn: true,
   sources: {
-    '../placement-table.machine.ts': '98cbe3be',
+    '../placement-table.machine.ts': '3a6352b2',
     '../splits.ts': '6649591b',
   },
 });

@@ -1,4 +1,4 @@
-import type { ThrottledLogger } from '../../base/index.js';
+import { ADMIN_ROLE, type ThrottledLogger } from '../../base/index.js';
 import {
   type Access,
   assertSynchronous,
@@ -38,12 +38,12 @@ export interface AccessRules {
    * role `*` means every user.
    */
   readonly roles?: Readonly<Record<string, readonly string[]>> | undefined;
-  /** The roles of all remaining methods. By default, only the role `admin` may call those. */
+  /** The roles of all remaining methods. By default, only the role `decoraft:admin` may call those. */
   readonly defaultRoles?: readonly string[] | undefined;
   /**
    * Decides on calls of machines and services after their roles have matched, for rules that depend on
    * arguments. Must be synchronous. Any result but `true`, and any error, refuses the call with
-   * `PermissionDenied`. Not called for the role `admin`.
+   * `PermissionDenied`. Not called for the role `decoraft:admin`.
    */
   readonly authorize?: ((principal: Principal, call: RequestedCall) => boolean) | undefined;
 }
@@ -82,13 +82,13 @@ function findMissingRole(
   const roles = (byName && find(`${target}.${method}`)) ?? declared ?? find(target) ?? defaultRoles;
   if (!roles) {
     return (
-      `it declares no roles, so it is for the secret and the role admin. If users should call it, write ` +
+      `it declares no roles, so it is for the secret and the role decoraft:admin. If users should call it, write ` +
       `@${kind}({ roles: ['ROLE'] }), or pass roles: { '${target}.${method}': ['ROLE'] } to startNode; ` +
       `the role '*' means every user`
     );
   }
   if (roles.some((role) => role === EVERY_USER || principal.roles.includes(role))) return undefined;
-  return `it needs the role ${roles.join(' or ') || 'admin'}; use a token with that role`;
+  return `it needs the role ${roles.join(' or ') || ADMIN_ROLE}; use a token with that role`;
 }
 
 /** The surroundings of a caller. */
@@ -131,7 +131,7 @@ export class AuthenticatedCaller implements Caller {
     const { principal } = this;
     const { rules } = this.#scope;
     if (access === 'node') return this.node === undefined ? 'it needs the certificate of a node' : undefined;
-    if (access === 'authenticated' || principal.roles.includes('admin')) return undefined;
+    if (access === 'authenticated' || principal.roles.includes(ADMIN_ROLE)) return undefined;
     const missingRole = findMissingRole(rules, principal, access, call);
     if (missingRole !== undefined || !rules.authorize || !readArguments) return missingRole;
     const args = readArguments();

@@ -1,4 +1,4 @@
-import type { ThrottledLogger } from '../../base/index.js';
+import { ADMIN_ROLE, isReserved, type ThrottledLogger } from '../../base/index.js';
 import {
   assertSynchronous,
   type Clock,
@@ -49,6 +49,8 @@ type Authenticated = Principal & { readonly expiresAtMs?: number };
  * Identifies a client; `undefined` refuses it with `Unauthenticated`. After an error, the client receives
  * `Unavailable` and retries. Called for each connection and renewed token, and again every five seconds: the
  * connection ends unless the same principal is returned. Each call has five seconds.
+ *
+ * The function can grant the roles of the cluster, so do not return names that users can choose.
  */
 export type Authenticate = (
   credentials: Credentials,
@@ -76,7 +78,10 @@ export interface SecurityOptions extends AccessRules {
    *   without a signed token, and for sessions, which outlive tokens.
    */
   readonly isRevoked?: ((principal: Principal, token: TokenInfo | undefined) => boolean) | undefined;
-  /** The limits of each principal without the role `admin`: see `Quotas`. Use the same ones on all nodes. */
+  /**
+   * The limits of each principal without the role `decoraft:admin`: see `Quotas`. Use the same ones on all
+   * nodes.
+   */
   readonly quotas?: QuotasOption | undefined;
 }
 
@@ -107,8 +112,6 @@ export function checkSecurityOptions(options: SecurityOptions): void {
     );
   }
 }
-
-const RESERVED_PREFIX = 'decoraft:';
 
 /** Identifies the clients of one server, whatever their transport. */
 export class Authenticator {
@@ -176,7 +179,7 @@ export class Authenticator {
 
   /** Returns `undefined` if the user's function fails. Nodes cannot be revoked. */
   isRevoked(principal: Principal, token?: TokenInfo): boolean | undefined {
-    if (principal.id.startsWith(`${RESERVED_PREFIX}node:`)) return false;
+    if (principal.id.startsWith('decoraft:node:')) return false;
     try {
       return Boolean(assertSynchronous(this.#options.isRevoked?.(principal, token)));
     } catch (thrown) {
@@ -252,8 +255,8 @@ function findReservedIdentity({ uris }: VerifiedCertificate): Identity | undefin
     if (encoded === undefined) continue;
     const name = decodeURIComponent(encoded);
     const node = kind === 'cluster' ? name : undefined;
-    const id = `${RESERVED_PREFIX}${node === undefined ? 'admin' : 'node'}:${name}`;
-    return { principal: toPrincipal({ id, roles: ['admin'] }), node, expiresAtMs: Infinity };
+    const id = `decoraft:${node === undefined ? 'admin' : 'node'}:${name}`;
+    return { principal: toPrincipal({ id, roles: [ADMIN_ROLE] }), node, expiresAtMs: Infinity };
   }
   return undefined;
 }
@@ -261,8 +264,8 @@ function findReservedIdentity({ uris }: VerifiedCertificate): Identity | undefin
 function toIdentity(claims: Claims): Identity {
   try {
     const principal = toPrincipal(claims);
-    if (principal.id.startsWith(RESERVED_PREFIX))
-      throw new Error(`IDs that start with ${RESERVED_PREFIX} are reserved; choose another one`);
+    if (isReserved(principal.id))
+      throw new Error('IDs that start with decoraft: are reserved; choose another one');
     const { expiresAtMs, isLookedUp, token } = claims;
     return { principal, node: undefined, expiresAtMs: expiresAtMs ?? Infinity, token, isLookedUp };
   } catch (cause) {

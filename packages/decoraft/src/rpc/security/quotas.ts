@@ -1,8 +1,8 @@
 /**
  * # Quotas
  *
- * A user is a principal without the role `admin`. Each has one {@link Account} on a server, whatever the
- * number of its connections. The account counts three things:
+ * A user is a principal without the role `decoraft:admin`. Each has one {@link Account} on a server, whatever
+ * the number of its connections. The account counts three things:
  *
  * - Resources that the user holds. Above its quota, a request is refused with `Overloaded`.
  * - Time that the server spends on the user. Above its quota, the user's requests wait. Only those that
@@ -291,7 +291,7 @@ export class Accounts {
 
   /** Returns `undefined` for a principal without quotas. Never throws. */
   get(principal: Principal): Account | undefined {
-    const quotas = principal.roles.includes('admin') ? 'unlimited' : this.#getQuotas(principal);
+    const quotas = principal.roles.includes('decoraft:admin') ? 'unlimited' : this.#getQuotas(principal);
     if (quotas === 'unlimited') return undefined;
     const { id } = principal;
     let account = this.#accounts.get(id);

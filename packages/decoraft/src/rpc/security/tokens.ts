@@ -1,3 +1,4 @@
+import { createRolesReader, type RoleClaimOptions } from './role-claims.js';
 import type * as Jose from 'jose';
 import type { JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
 import { type Clock, DecoraftError, toPrincipal } from '../../base/index.js';
@@ -23,7 +24,7 @@ export interface TokenOptions {
   readonly secret: Secret;
   /** Becomes `principal.id`. */
   readonly id: string;
-  /** None by default. */
+  /** The roles of your application, `decoraft:backend` or `decoraft:admin`. None by default. */
   readonly roles?: readonly string[];
   /** The life of the token in milliseconds, rounded up to a second; one hour by default. */
   readonly ttlMs?: number;
@@ -84,17 +85,16 @@ export async function verifyOwnToken(
   { tokenKey }: ClusterKeys,
   nowMs: number,
 ): Promise<Claims> {
-  return toClaims(await verify(token, () => tokenKey, { algorithms: ['HS256'] }, nowMs), 'roles');
+  const payload = await verify(token, () => tokenKey, { algorithms: ['HS256'] }, nowMs);
+  return toClaims(payload, payload['roles'] ?? []);
 }
 
 /** An OpenID Connect provider. The claim `sub` of its tokens becomes `principal.id`. */
-export interface OpenIdOptions {
+export interface OpenIdOptions extends RoleClaimOptions {
   /** The `https:` URL in the claim `iss`. */
   readonly issuer: string;
   /** The value that the claim `aud` must contain. */
   readonly audience: string;
-  /** The claim that lists the roles, or a path such as `realm_access.roles`; `roles` by default. */
-  readonly rolesClaim?: string;
 }
 
 /**
@@ -104,6 +104,7 @@ export interface OpenIdOptions {
 export class OpenIdVerifier {
   readonly #options: OpenIdOptions;
   readonly #keys: ProviderKeys;
+  readonly #readRoles: (payload: JWTPayload) => string[];
 
   /** @throws DecoraftError `InvalidArgument` */
   constructor(options: OpenIdOptions, clock: Clock, warn: (message: string) => void) {
@@ -114,13 +115,15 @@ export class OpenIdVerifier {
       );
     }
     this.#options = options;
+    this.#readRoles = createRolesReader(options);
     this.#keys = new ProviderKeys(options.issuer, clock, warn);
   }
 
   /** @throws DecoraftError `Unauthenticated`; `Unavailable` if the token's key is not known yet. */
   async verify(token: string, nowMs: number): Promise<Claims> {
-    const { audience, issuer, rolesClaim = 'roles' } = this.#options;
-    return toClaims(await verify(token, this.#keys.getKey, { audience, issuer }, nowMs), rolesClaim);
+    const { audience, issuer } = this.#options;
+    const payload = await verify(token, this.#keys.getKey, { audience, issuer }, nowMs);
+    return toClaims(payload, this.#readRoles(payload));
   }
 }
 
@@ -152,11 +155,7 @@ async function verify(
   }
 }
 
-function toClaims(payload: JWTPayload, rolesClaim: string): Claims {
-  const roles =
-    payload[rolesClaim] ??
-    rolesClaim.split('.').reduce<unknown>((value, name) => Object(value)[name], payload);
-  const { exp = 0, iat, jti, sub } = payload;
+function toClaims({ exp = 0, iat, jti, sub }: JWTPayload, roles: unknown): Claims {
   const token = { id: jti, issuedAtMs: iat === undefined ? undefined : iat * 1_000 };
-  return { id: sub, roles: roles ?? [], expiresAtMs: exp * 1_000, token };
+  return { id: sub, roles, expiresAtMs: exp * 1_000, token };
 }

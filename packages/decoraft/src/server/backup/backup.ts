@@ -1,5 +1,5 @@
 import type { SnapshotHeader } from '../../archive/index.js';
-import { DecoraftError, NO_BYTES, onAbort } from '../../base/index.js';
+import { ADMIN_ROLE, DecoraftError, NO_BYTES, onAbort } from '../../base/index.js';
 import { type GroupHost, type GroupMeters, listMembers, type RaftNode } from '../../host/index.js';
 import { getNodeName, type GroupMember } from '../../protocol/index.js';
 import { type Entry, type LogStore, type StoredSnapshot, toIndex } from '../../raft/index.js';
@@ -55,19 +55,19 @@ export class BackupService implements Service {
       {
         kind: 'stream',
         name: BACKUP_METHOD,
-        access: ['admin'],
+        access: [ADMIN_ROLE],
         handle: (_, { signal }) => this.#stream(signal),
       },
       {
         kind: 'stream',
         name: BACKUP_ENTRIES_METHOD,
-        access: ['admin'],
+        access: [ADMIN_ROLE],
         handle: (payload) => this.#streamEntries(toIndex(decodeValue(payload) as number)),
       },
       {
         kind: 'unary',
         name: PLACED_GROUPS_METHOD,
-        access: ['admin'],
+        access: [ADMIN_ROLE],
         handle: () => this.#listPlacedGroups(),
       },
     ];

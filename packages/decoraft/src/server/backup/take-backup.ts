@@ -29,7 +29,7 @@ import {
 import type { ObjectStore } from '../../storage/index.js';
 import { BACKUP_ENTRIES_METHOD, BACKUP_METHOD, type BackupHeader, PLACED_GROUPS_METHOD } from './backup.js';
 
-/** A cluster with authentication requires credentials with the role `admin`. */
+/** A cluster with authentication requires credentials with the role `decoraft:admin`. */
 export interface TakeBackupOptions extends ClientCredentials {
   /** Addresses of members, `host:port`. The first that can serve a group is used. */
   readonly from: readonly string[];

@@ -1,5 +1,5 @@
 /** Serves the console of a node, and decides which browsers may open it. */
-import { DecoraftError } from '../../base/index.js';
+import { ADMIN_ROLE, DecoraftError } from '../../base/index.js';
 import { connect } from '../../client/index.js';
 import { CONSOLE_SERVICE, ConsoleService, loadPage } from '../../console/index.js';
 import { createUnreachableError } from '../../host/index.js';
@@ -53,7 +53,8 @@ export function resolveConsoleMode(options: {
       'InvalidArgument',
       `DECORAFT_CONSOLE must be true, false or open, got '${variable}'`,
     );
-  // A proxy on the same computer, such as nginx with its defaults, would pass `admin` tokens to the internet.
+  // A proxy on the same computer, such as nginx with its defaults, would pass `decoraft:admin` tokens to the
+  // internet.
   if (mode === 'open' && process.env['NODE_ENV'] === 'production') return true;
   if (mode !== 'open' || isLoopback(splitAddress(options.listen, 'listen').host)) return mode;
   throw new DecoraftError(
@@ -132,7 +133,7 @@ async function serveToken(request: HttpRequest, secret: ConsoleOptions['secret']
   const isOwnPage = isLocalRequest(request) && 'decoraft-console' in request.headers;
   const body =
     secret && isOwnPage
-      ? await createToken({ secret, id: 'console', roles: ['admin'], ttlMs: TOKEN_TTL_MS })
+      ? await createToken({ secret, id: 'console', roles: [ADMIN_ROLE], ttlMs: TOKEN_TTL_MS })
       : '';
   return { status: 200, body, headers: PRIVATE_HEADERS };
 }

@@ -36,7 +36,7 @@ export interface NodeOptions extends Omit<
    */
   readonly dataDir?: string;
   /**
-   * Whether to serve the page `/console`. With authentication, it needs a token with the role `admin`.
+   * Whether to serve the page `/console`. With authentication, it needs a token with the role `decoraft:admin`.
    * `'open'` is for development: the node must listen on loopback, and issues that token to every user of
    * this computer. Default: `DECORAFT_CONSOLE`, or true.
    */

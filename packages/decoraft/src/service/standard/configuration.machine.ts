@@ -61,7 +61,7 @@ export interface KnownGroup {
  * of its own: reads the replica of the node that replies. Registered as `CONFIGURATION_NAME` in every group.
  */
 export class Configuration extends StateMachine {
-  static override readonly roles = ['admin'];
+  static override readonly roles = ['decoraft:admin'];
 
   @derived private readonly group: KnownGroup;
 
@@ -120,7 +120,7 @@ export class Configuration extends StateMachine {
   }
 
   /** The named subscriptions of the group with their lag, sorted by name. */
-  @qry({ roles: ['backend'] }) namedSubscriptions(): readonly NamedSubscriptionRecord[] {
+  @qry({ roles: ['decoraft:backend'] }) namedSubscriptions(): readonly NamedSubscriptionRecord[] {
     return this.group.replica.named.list();
   }
 

@@ -16,7 +16,7 @@ export interface KnownMachine {
  * Registered as `MASTER_NAME` in every group.
  */
 export class Master extends StateMachine {
-  static override readonly roles = ['admin'];
+  static override readonly roles = ['decoraft:admin'];
 
   @derived private readonly registered: () => Iterable<KnownMachine>;
 

@@ -28,7 +28,7 @@ export interface ReflectionOptions {
 
 /** Describes the services and machines of a server, for tools without generated code. */
 export class Reflection extends RpcService {
-  static override readonly roles = ['admin'];
+  static override readonly roles = ['decoraft:admin'];
 
   readonly #options: ReflectionOptions;
 

@@ -21,12 +21,12 @@ export class ShardWeights extends StateMachine {
    * @param weight 0, or 0.001 to 1,000,000. Only ratios matter.
    * @returns The version that contains the weight. Unchanged if the member already had it.
    */
-  @cmd({ roles: ['admin'] }) setWeight(id: string, weight: number): number {
+  @cmd({ roles: ['decoraft:admin'] }) setWeight(id: string, weight: number): number {
     return this.setWeights([{ id, weight }]);
   }
 
   /** Sets several weights atomically. Others stay unchanged. */
-  @cmd({ roles: ['admin'] }) setWeights(weights: readonly WeightRecord[]): number {
+  @cmd({ roles: ['decoraft:admin'] }) setWeights(weights: readonly WeightRecord[]): number {
     for (const { id, weight } of weights) {
       checkId(id);
       checkWeight(weight, id);
@@ -47,7 +47,7 @@ export class ShardWeights extends StateMachine {
   }
 
   /** Resets a member to weight 1. @returns The version that contains the change. */
-  @cmd({ roles: ['admin'] }) removeWeight(id: string): number {
+  @cmd({ roles: ['decoraft:admin'] }) removeWeight(id: string): number {
     return this.weights.delete(id) ? this.changed() : this.version;
   }
 

@@ -1,4 +1,4 @@
-import { EVERY_USER, type KeyPart, type Principal, toRoles } from '../../base/index.js';
+import { BACKEND_ROLE, EVERY_USER, type KeyPart, type Principal, toRoles } from '../../base/index.js';
 import 'reflect-metadata';
 import {
   type Consistency,
@@ -10,10 +10,11 @@ import {
 
 export interface RoleOptions {
   /**
-   * The caller needs one of these roles, or `admin`; otherwise the call fails with `PermissionDenied`.
+   * The caller needs one of these roles, or `decoraft:admin`; otherwise the call fails with `PermissionDenied`.
    * `['*']` allows every authenticated user. Defaults to the roles of the overridden member, then the static
-   * `roles` of the class, then the node's `roles` and `defaultRoles`. Without any, only `admin` may call it.
-   * Timers and calls within the class are not checked, and a node without authentication checks nothing.
+   * `roles` of the class, then the node's `roles` and `defaultRoles`. Without any, only `decoraft:admin` may
+   * call it. Timers and calls within the class are not checked, and a node without authentication checks
+   * nothing.
    */
   readonly roles?: readonly string[];
 }
@@ -72,14 +73,17 @@ export type SubscriptionOptions = OperationOptions;
 export interface IndexOptions {
   /**
    * The users that may list the index, whatever the `access` of the class. By default none: only the secret and the
-   * roles `backend` and `admin` may. A refused call fails with `PermissionDenied`.
+   * roles `decoraft:backend` and `decoraft:admin` may. A refused call fails with `PermissionDenied`.
    *
    * - `'owner'`: the `prefix` of the range must begin with the ID of the user.
    * - A function: must return true for the parts of the `prefix`, which may be none.
    * - `'everybody'`: all users may list all entries.
    */
   readonly access?: 'owner' | 'everybody' | ((caller: Principal, prefix: readonly KeyPart[]) => boolean);
-  /** The caller also needs one of these roles, or `admin`. With `access`, defaults to the `roles` of the class. */
+  /**
+   * The caller also needs one of these roles, or `decoraft:admin`. With `access`, defaults to the `roles` of
+   * the class.
+   */
   readonly roles?: readonly string[];
 }
 
@@ -292,7 +296,7 @@ export function getRoles(instance: object, member: string): readonly string[] | 
     .find((each) => each.member === member && each.roles);
   const { access, name, roles } = instance.constructor as { name: string; access?: unknown; roles?: unknown };
   const indexTag = findIndexTag(instance, member);
-  if (indexTag && !indexTag.access) return tag?.roles ?? ['backend'];
+  if (indexTag && !indexTag.access) return tag?.roles ?? [BACKEND_ROLE];
   const implied = indexTag || (access !== undefined && access !== 'everybody') ? [EVERY_USER] : undefined;
   return tag?.roles ?? (roles === undefined ? implied : toRoles(roles, `${name}.roles`));
 }

@@ -174,7 +174,7 @@ export abstract class StateMachine {
    *
    * The first two make `['*']` the default of {@link roles}. Other users receive `PermissionDenied` for commands,
    * queries and events, and their open streams end with it. The steps of a workflow are checked for its starter.
-   * Timers, messages and the roles `admin` and `backend` are not checked.
+   * Timers, messages and the roles `decoraft:admin` and `decoraft:backend` are not checked.
    * Like an edit of a command, a change takes effect when the group upgrades.
    *
    * @example

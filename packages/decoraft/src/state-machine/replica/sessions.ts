@@ -1,4 +1,11 @@
-import { createRefusal, DecoraftError, Heap, type LoggedPrincipal, SequenceMap } from '../../base/index.js';
+import {
+  ADMIN_ROLE,
+  createRefusal,
+  DecoraftError,
+  Heap,
+  type LoggedPrincipal,
+  SequenceMap,
+} from '../../base/index.js';
 import {
   DEFAULT_GROUP_LIMITS,
   type GroupLimits,
@@ -90,7 +97,7 @@ export class Sessions {
   /** @throws DecoraftError `Overloaded` if the group's limit of sessions is reached. */
   open(id: SessionId, { isReserved, timeoutMs }: OpenSessionProposal, principal?: LoggedPrincipal): Session {
     const { sessions: limit } = this.#limits.current;
-    const mayUseReserve = isReserved && (principal?.roles.includes('admin') ?? true);
+    const mayUseReserve = isReserved && (principal?.roles.includes(ADMIN_ROLE) ?? true);
     if (this.#sessions.size >= limit + (mayUseReserve ? RESERVED_SESSIONS : 0)) {
       throw new DecoraftError(
         'Overloaded',

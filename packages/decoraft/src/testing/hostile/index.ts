@@ -23,7 +23,7 @@ export function addHostile(options: SimulationOptions): SimulationOptions {
     ...options,
     machines: addTarget(options.machines),
     deployments: deployments.map((each) => ({ ...each, machines: addTarget(each.machines) })),
-    principals: principals.length > 0 ? principals : [{ id: 'backend', roles: ['admin'] }],
+    principals: principals.length > 0 ? principals : [{ id: 'backend', roles: ['decoraft:admin'] }],
     access: {
       ...access,
       quotas: (principal) => {

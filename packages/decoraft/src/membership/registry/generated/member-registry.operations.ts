@@ -35,7 +35,7 @@ export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
   },
   isBuiltIn: true,
   sources: {
-    '../member-registry.machine.ts': 'da896253',
+    '../member-registry.machine.ts': '7d839a64',
     '../membership-state.ts': 'c881e963',
   },
 });

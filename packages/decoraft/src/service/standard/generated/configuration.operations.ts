@@ -15,7 +15,7 @@ export const Configuration: typeof Source = defineOperations(Source, TABLE, {
   takesArguments: true,
   isBuiltIn: true,
   sources: {
-    '../configuration.machine.ts': '24be2a29',
+    '../configuration.machine.ts': 'e9047458',
   },
 });
 export type Configuration = Source;

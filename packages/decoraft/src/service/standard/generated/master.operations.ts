@@ -15,7 +15,7 @@ export const Master: typeof Source = defineOperations(Source, TABLE, {
   takesArguments: true,
   isBuiltIn: true,
   sources: {
-    '../master.machine.ts': '92e379c7',
+    '../master.machine.ts': 'd448095a',
   },
 });
 export type Master = Source;

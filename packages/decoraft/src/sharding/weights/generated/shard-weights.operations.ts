@@ -26,7 +26,7 @@ export const ShardWeights: typeof Source = defineOperations(Source, TABLE, {
   isBuiltIn: true,
   sources: {
     '../../ring.ts': '3c747ed4',
-    '../shard-weights.machine.ts': 'cd1a91f2',
+    '../shard-weights.machine.ts': '3226791c',
   },
 });
 export type ShardWeights = Source;

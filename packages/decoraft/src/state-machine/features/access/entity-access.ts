@@ -164,7 +164,7 @@ function findRefusal(entity: Target, { kind, name }: Method, caller: Principal):
   const { instance, key } = entity;
   const access = getAccess(instance);
   if (!access || access === 'everybody' || caller.roles.some(isTrusted)) return undefined;
-  if (key === undefined) return 'the events of all keys need the role backend';
+  if (key === undefined) return 'the events of all keys need the role decoraft:backend';
   if (access === 'owner')
     return key === caller.id ? undefined : 'only its owner may; use the ID of the user as the key';
   const decide = (): unknown =>

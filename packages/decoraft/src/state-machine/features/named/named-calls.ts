@@ -26,7 +26,7 @@ import { defineOperations } from '../../replica/machines/definition.js';
 
 /** Declares the operations and their roles. Has no state. */
 export class SubscriptionsMachine extends StateMachine {
-  static override readonly roles = ['backend'];
+  static override readonly roles = ['decoraft:backend'];
   /** A full node must admit all: consuming begins with `create`, and frees memory. */
   static override readonly commandsThatAddData = [];
 
@@ -35,7 +35,7 @@ export class SubscriptionsMachine extends StateMachine {
   @cmd create(): void {}
   @cmd delete(): void {}
 
-  @cmd({ roles: ['admin'] }) skip(): void {}
+  @cmd({ roles: ['decoraft:admin'] }) skip(): void {}
 }
 
 defineOperations(SubscriptionsMachine, {

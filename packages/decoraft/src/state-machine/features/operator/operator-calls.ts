@@ -6,7 +6,13 @@
  * transactions, indexes, live queries, snapshots and splits need no code here. `value-slot.ts` finds the
  * value and checks its type.
  */
-import { type CheckAccess, DecoraftError, forbidContext, type Principal } from '../../../base/index.js';
+import {
+  ADMIN_ROLE,
+  type CheckAccess,
+  DecoraftError,
+  forbidContext,
+  type Principal,
+} from '../../../base/index.js';
 import {
   type Call,
   CALL_INTERNAL,
@@ -88,7 +94,9 @@ export class OperatorCalls implements Feature {
 
   #authorize(call: Call, checkAccess: CheckAccess | undefined): void {
     const { name: method } = getOperation('cmd', TABLE, call);
-    checkAccess?.(['admin'], { kind: 'cmd', target: OPERATOR_NAME, method }, () => this.#readArguments(call));
+    checkAccess?.([ADMIN_ROLE], { kind: 'cmd', target: OPERATOR_NAME, method }, () =>
+      this.#readArguments(call),
+    );
   }
 
   /**

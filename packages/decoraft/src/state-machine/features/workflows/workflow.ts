@@ -214,11 +214,11 @@ export abstract class Workflow extends StateMachine {
 
   /**
    * Ends the run and its children at once. No `catch` and no undo runs, and calls in flight may still have their
-   * effects. The caller needs the secret, or the role `backend`.
+   * effects. The caller needs the secret, or the role `decoraft:backend`.
    *
    * @returns False if the run had ended, or has not started.
    */
-  @cmd({ roles: ['backend'] }) terminate(): boolean {
+  @cmd({ roles: ['decoraft:backend'] }) terminate(): boolean {
     return openRun(this).terminate();
   }
 
@@ -266,7 +266,10 @@ export abstract class Workflow extends StateMachine {
     new Intervention(openRun(this)).resolveStep(step, action, outcome);
   }
 
-  /** Lists runs by their state, then by the time of their start. The caller needs the secret, or the role `backend`. */
+  /**
+   * Lists runs by their state, then by the time of their start. The caller needs the secret, or the role
+   * `decoraft:backend`.
+   */
   @index byState(): { key: [state: RunState, startedMs: number] } | undefined {
     const status = this.$run.journal?.status;
     return status && { key: [status.state, status.startedMs] };

@@ -1,4 +1,4 @@
-import { DecoraftError } from '../../../base/index.js';
+import { BACKEND_ROLE, DecoraftError } from '../../../base/index.js';
 import {
   findStaleField,
   getInputParameters,
@@ -447,5 +447,5 @@ export function getOperationRoles(
   instance: StateMachine,
   { name }: Pick<Operation, 'name'>,
 ): readonly string[] | undefined {
-  return name === LIST_KEYS.name ? ['backend'] : getRoles(instance, name);
+  return name === LIST_KEYS.name ? [BACKEND_ROLE] : getRoles(instance, name);
 }
