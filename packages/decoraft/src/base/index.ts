@@ -148,3 +148,12 @@ export {
   type Sandbox,
   withoutLimits,
 } from './sandbox.js';
+export {
+  type Claim,
+  findExcess,
+  getCeiling,
+  Ledger,
+  type LimitName,
+  LIMITS,
+  type SharedRoom,
+} from './ledger.js';
