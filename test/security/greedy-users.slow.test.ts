@@ -45,10 +45,10 @@ test('a user cannot take the last space of single machines from the others', asy
   const open = async (id: string) =>
     call((await cluster.connect({ token: await cluster.createToken(id) })).client, 'pile');
   const [ada, eve] = [await open('ada'), await open('eve')];
-  await eve.run('add', 'x'.repeat(61_000), 1);
+  await eve.run('add', 'x'.repeat(19_500), 1);
   await expect
     .poll(() => eve.run('add', 'x', 50).catch(String), POLL)
-    .toMatch(/NoSpace.*"eve" has used its share/);
+    .toMatch(/Overloaded.*"eve" has used its share/);
   await ada.run('add', 'x', 50);
   await eve.run('clear');
   await expect.poll(() => eve.run('add', 'x', 5_000).catch(String), POLL).toBeUndefined();

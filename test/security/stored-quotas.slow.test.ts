@@ -133,10 +133,10 @@ describe('holdings', () => {
     expect([log.read('a').length, log.replica.messages.status.waiting]).toEqual([30_000, 0]);
   });
 
-  test('at resultBytes, a user can repeat its idempotency keys, but add none', () => {
-    const [log, eve] = [new UserLog(), createUser('eve', { resultBytes: 500 })];
+  test('at keyBytes, a user can repeat its idempotency keys, but add none', () => {
+    const [log, eve] = [new UserLog(), createUser('eve', { storedBytes: 1_000 })];
     for (const key of ['1', '2', '1']) log.run(eve, once(key));
-    expect(() => log.run(eve, once('3'))).toThrow('resultBytes');
+    expect(() => log.run(eve, once('3'))).toThrow('quota of 500 keyBytes');
     log.run(ADA, once('3'));
   });
 });
@@ -276,7 +276,7 @@ class UserLog extends GroupLog {
     return decodeValue(this.replica.queries.run(hoard(key, 'read'))) as Contents;
   }
 
-  getUsed({ id }: LoggedPrincipal, holding: Exclude<keyof StoredQuotas, 'resultBytes'>): number {
+  getUsed({ id }: LoggedPrincipal, holding: keyof StoredQuotas): number {
     return this.replica.quotas.getUsed(id, holding);
   }
 }

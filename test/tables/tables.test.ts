@@ -293,7 +293,7 @@ it('rows count as the stored bytes of their writer', () => {
   log.principal = {
     id: 'ann',
     roles: [],
-    quotas: { entities: 9, messages: 9, resultBytes: 9, timers: 9, storedBytes: 100_000 },
+    quotas: { entities: 9, messages: 9, timers: 9, storedBytes: 100_000 },
   };
   log.session = log.append({ kind: 'open-session', timeoutMs: 5_000 }).index as SessionId;
   const add = () => log.run((self) => self.add(1, 'x'.repeat(10_000)));

@@ -55,3 +55,23 @@ it('a step above a quota waits in a stuck run, and throws if an operator discard
   log.append({ kind: 'resolve-messages', action: 'discard', selection: { state: 'waiting' } });
   expect(getStatus('1')).toMatchObject({ result: [undefined, 'Unavailable'] });
 });
+
+it('a user at more than twice its storedBytes can cancel a run', () => {
+  const { call, getStatus, log } = createGroup();
+  call(createUser('eve', {}), '1', 'start', FOREVER, FOREVER);
+  const eve = createUser('eve', {
+    storedBytes: Math.floor(log.replica.quotas.getUsed('eve', 'storedBytes') / 2.2),
+  });
+  call(eve, '1', 'cancel');
+  expect(getStatus('1')).toMatchObject({ state: 'cancelled' });
+});
+
+it('the signals of one user leave room in a run for those of another', () => {
+  const { call } = createGroup();
+  const text = 'x'.repeat(200_000);
+  call(createUser('ada', {}), '1', 'start', ['sleep', 1e6]);
+  expect(() => {
+    for (let left = 30; left > 0; left--) call(createUser('eve', {}), '1', 'note', text);
+  }).toThrow('"eve" has used its share');
+  call(createUser('bob', {}), '1', 'note', text);
+});

@@ -115,6 +115,10 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'List the sessions of each principal, or end those of one.',
     load: async () => (await import('./cluster/sessions.js')).sessionsCommand,
   },
+  usage: {
+    summary: 'List the users that store the most, or what one of them stores.',
+    load: async () => (await import('./cluster/usage.js')).usageCommand,
+  },
   subscriptions: {
     summary: 'List the named subscriptions with their lag, or delete one.',
     load: async () => (await import('./cluster/subscriptions.js')).subscriptionsCommand,

@@ -45,9 +45,23 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'room: a letter waits for itself',
     test: 'test/messages/room.test.ts',
-    file: `${MACHINE}/replica/quotas/user-quotas.ts`,
-    find: 'used - weighCall(letter)',
-    replace: 'used',
+    file: `${MACHINE}/replica/group-ledger.ts`,
+    find: 'held: held - freed',
+    replace: 'held',
+  },
+  {
+    name: 'ledger: single machines are not charged',
+    test: 'test/security/ledger.test.ts',
+    file: `${MACHINE}/replica/calls/run-command.ts`,
+    find: 'meter?.commit();',
+    replace: '',
+  },
+  {
+    name: 'ledger: a user may take all of a shared limit',
+    test: 'test/security/ledger.test.ts',
+    file: `${MACHINE}/replica/group-ledger.ts`,
+    find: 'const shared = needsShare ?',
+    replace: 'const shared = false ?',
   },
   {
     name: 'room: a full quota stops the messages of other users',

@@ -81,6 +81,7 @@ interface NamedBarrier {
 export class Barriers extends StateMachine {
   /** Every command checks its conditions before its first change. */
   protected static readonly $withoutRollback = true;
+  protected static readonly $commandsThatClaim = ['register', 'enter'];
   static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly waiters = createWaiters();

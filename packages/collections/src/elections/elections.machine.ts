@@ -70,6 +70,7 @@ export interface Campaign {
 export class Elections extends StateMachine {
   /** Every command checks its conditions before its first change. */
   protected static readonly $withoutRollback = true;
+  protected static readonly $commandsThatClaim = ['register', 'campaign', 'proclaim'];
   static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly queues = createPermitQueues();

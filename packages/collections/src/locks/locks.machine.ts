@@ -82,6 +82,7 @@ interface LockRequest {
 export class Locks extends StateMachine {
   /** Every command checks its conditions before its first change. */
   protected static readonly $withoutRollback = true;
+  protected static readonly $commandsThatClaim = ['register', 'acquire'];
   static override readonly commandsThatAddData: readonly string[] = [];
 
   static readonly dashboard = locksDashboard;

@@ -56,6 +56,7 @@ export class RateLimits extends StateMachine {
 
   /** Every command checks its conditions before its first visible change. */
   protected static readonly $withoutRollback = true;
+  protected static readonly $commandsThatClaim = ['take', 'block'];
   static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly usages = new Map<string, Usage>();

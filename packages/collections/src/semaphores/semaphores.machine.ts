@@ -64,6 +64,7 @@ export interface SemaphoreState {
 export class Semaphores extends StateMachine {
   /** Every command checks its conditions before its first change. */
   protected static readonly $withoutRollback = true;
+  protected static readonly $commandsThatClaim = ['register', 'acquire', 'setPermits'];
   static override readonly commandsThatAddData: readonly string[] = [];
 
   private readonly queues = createPermitQueues();

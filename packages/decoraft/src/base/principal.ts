@@ -20,21 +20,32 @@ export interface Principal {
 export interface StoredQuotas {
   /** Entities that the user has created. */
   readonly entities: number;
-  /** The estimated memory, in bytes, that the user has added to entities. */
+  /**
+   * The estimated size, in bytes, that the user has added to entities, runs and tables. It may add as much again
+   * to the fields of single machines, and keep half as much in idempotency keys.
+   */
   readonly storedBytes: number;
   /** Pending and failed timers; one more for each KiB of arguments. */
   readonly timers: number;
   /** Pending messages and their dead letters; one more for each KiB of arguments. */
   readonly messages: number;
-  /** Idempotency keys with their results, at about 400 bytes per key. */
-  readonly resultBytes: number;
+}
+
+/** The bytes that all users together may fill in one group. The leader derives them from its own space. */
+export interface UserRoom {
+  readonly heapBytes?: number;
+  readonly diskBytes?: number;
 }
 
 /** A principal in the log, or in the replicated state. */
 export interface LoggedPrincipal extends Principal {
   /** The quotas that the leader had for it; absent if it had none. */
-  readonly quotas?: StoredQuotas;
+  readonly quotas?: StoredQuotas & UserRoom;
 }
+
+/** Returns the ID of a user; `undefined` for a principal without quotas. */
+export const getUser = (principal: LoggedPrincipal | undefined): string | undefined =>
+  principal?.quotas && principal.id;
 
 /** Returns the ID and roles for the code of a machine, which may store or change them. */
 export function copyPrincipal({ id, roles }: Principal): Principal {

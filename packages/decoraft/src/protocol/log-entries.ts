@@ -666,8 +666,8 @@ export function writePrincipal(writer: ByteWriter, { id, quotas, roles }: Logged
   writer.text(id).u32(roles.length);
   for (const role of roles) writer.text(role);
   if (!quotas) return writer.u8(0);
-  const { entities, messages, resultBytes, storedBytes, timers } = quotas;
-  return writer.u8(1).f64(entities).f64(storedBytes).f64(timers).f64(messages).f64(resultBytes);
+  const { diskBytes = Infinity, entities, heapBytes = Infinity, messages, storedBytes, timers } = quotas;
+  return writer.u8(1).f64(entities).f64(storedBytes).f64(timers).f64(messages).f64(heapBytes).f64(diskBytes);
 }
 
 export function readPrincipal(reader: ByteReader): LoggedPrincipal {
@@ -679,7 +679,8 @@ export function readPrincipal(reader: ByteReader): LoggedPrincipal {
     storedBytes: reader.f64(),
     timers: reader.f64(),
     messages: reader.f64(),
-    resultBytes: reader.f64(),
+    heapBytes: reader.f64(),
+    diskBytes: reader.f64(),
   };
   return { id, roles, quotas };
 }

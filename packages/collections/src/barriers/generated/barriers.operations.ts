@@ -38,7 +38,7 @@ export const Barriers: typeof Source = defineOperations(Source, TABLE, {
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/wait-line.ts': 'be049659',
-    '../barriers.machine.ts': 'd0bd1942',
+    '../barriers.machine.ts': '7a2f92e9',
   },
 });
 export type Barriers = Source;

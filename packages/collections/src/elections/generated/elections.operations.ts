@@ -19,11 +19,11 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '1fbf3088e7d6',
+    id: 'b104110b160e',
     release: 1,
     fingerprint: {
-      'command campaign': 'df6a9f8048b5',
-      'command proclaim': 'bf84b34e23be',
+      'command campaign': '63c2f5bbb8e2',
+      'command proclaim': 'f71810bbfc14',
       'command register': '6b61d644a126',
       'command resign': 'a49215013f3f',
       'command unregister': '512db41c105d',
@@ -34,7 +34,7 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
   isBuiltIn: true,
   sources: {
     '../../support/wait-line.ts': 'be049659',
-    '../elections.machine.ts': '0cfcca92',
+    '../elections.machine.ts': '53e16bb9',
   },
 });
 export type Elections = Source;

@@ -19,10 +19,10 @@ export const Semaphores: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'fdca8c328378',
+    id: '51ed80fc7aac',
     release: 1,
     fingerprint: {
-      'command acquire': 'a312294460f8',
+      'command acquire': 'f475bf8acb2e',
       'command register': '6b61d644a126',
       'command release': '7aee0d86fc9f',
       'command remove': '59423e9960fa',
@@ -36,7 +36,7 @@ export const Semaphores: typeof Source = defineOperations(Source, TABLE, {
   sources: {
     '../../support/checks.ts': '8f87f340',
     '../../support/wait-line.ts': 'be049659',
-    '../semaphores.machine.ts': '7dd101dd',
+    '../semaphores.machine.ts': 'ae6ed625',
   },
 });
 export type Semaphores = Source;

@@ -2,8 +2,7 @@
  * Refuses commands that add data while any member is nearly full, like the NOSPACE alarm of etcd. The state
  * of the alarm is not replicated: full members keep reporting it, and the leader refuses before the log.
  *
- * Earlier, from the leader's own warning on, each user may only add a ration to single machines, whose state has
- * no owners that a quota could count. So a few users cannot take the rest of the space from the others.
+ * Users are stopped earlier, by their ledgers. This file only tells those how much room users have together.
  */
 import {
   ByteReader,
@@ -14,7 +13,6 @@ import {
   type Wait,
 } from '../../base/index.js';
 import { getNodeName, GROUP_METHOD } from '../../protocol/index.js';
-import type { Growth } from '../../state-machine/index.js';
 import type { HostPorts, SpaceGauge } from '../common/ports.js';
 import type { HostSettings } from '../common/settings.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -23,8 +21,8 @@ import type { Duty } from './duty.js';
 
 /** The part of a quota above which the node warns. */
 const WARNING_FRACTION = 0.75;
-/** The part of a quota that one user may add above the warning. */
-const RATION_FRACTION = 1 / 256;
+/** The heap of a node without data. */
+const EMPTY_HEAP_BYTES = 32 * 2 ** 20;
 /** Leaves room for growth between two measurements. Fast writers can still exceed a small limit. */
 const SNAPSHOT_FRACTION = 0.8;
 /** The part of a quota by which a size must have grown before it is measured again. */
@@ -128,8 +126,6 @@ export class SpaceQuota implements Duty {
   #report: { readonly member: string; readonly description: string; readonly endMs: number } | undefined;
   #isReporting = false;
   #unsampledBytes = 0;
-  /** The bytes that each user has added to single machines since this node became nearly full. */
-  readonly #rations = new Map<string, number>();
 
   constructor(options: SpaceQuotaOptions) {
     const { ports, settings } = options;
@@ -198,21 +194,6 @@ export class SpaceQuota implements Duty {
     );
   }
 
-  get isRationed(): boolean {
-    return this.#resources.some(({ isNearlyFull }) => isNearlyFull);
-  }
-
-  /** Counts growth while {@link isRationed}. Returns an error instead if it exceeds the user's ration. */
-  takeRation(user: string, { bytes, reason }: Growth): DecoraftError | undefined {
-    const total = (this.#rations.get(user) ?? 0) + bytes;
-    const scarce = this.#resources.find(
-      (each) => each.isNearlyFull && total > RATION_FRACTION * each.quotaBytes,
-    );
-    if (!scarce) return void this.#rations.set(user, total);
-    const problem = `${JSON.stringify(user)} has used its share of a leader that is nearly full`;
-    return createRefusal('NoSpace', `${reason}, but ${problem}: ${scarce.description}`);
-  }
-
   #findFull(): Resource | undefined {
     return this.#resources.find(({ isFull }) => isFull);
   }
@@ -221,6 +202,30 @@ export class SpaceQuota implements Duty {
     this.#unsampledBytes = 0;
     for (const each of this.#resources)
       each.sample(each.resource === 'snapshot' ? node.snapshots.gauge : this.#options.ports[each.resource]);
-    if (!this.isRationed) this.#rations.clear();
+    this.#updateUserRoom(node);
+  }
+
+  leadershipChanged(node: RaftNode): void {
+    this.#updateUserRoom(node);
+  }
+
+  #updateUserRoom({ proposer, replica: { quotas } }: RaftNode): void {
+    let heapBytes = Infinity;
+    let diskBytes = Infinity;
+    for (const { isNearlyFull, quotaBytes, resource, usedBytes } of this.#resources) {
+      // Backends and other groups fill the node too. From the warning on, users get half of the rest.
+      const restBytes = isNearlyFull ? Math.max(0, quotaBytes - usedBytes) / 2 : Infinity;
+      const isInMemory = resource === 'heap' || resource === 'memory';
+      const dataBytes = isInMemory ? Math.max(quotaBytes - EMPTY_HEAP_BYTES, quotaBytes / 4) : quotaBytes;
+      // Single machines take space on disk too.
+      heapBytes = Math.min(heapBytes, dataBytes / 2, quotas.getTotal('machineBytes') + restBytes);
+      if (isInMemory) continue;
+      diskBytes = Math.min(
+        diskBytes,
+        WARNING_FRACTION * dataBytes,
+        quotas.getTotal('storedBytes') + restBytes,
+      );
+    }
+    proposer.userRoom = { heapBytes: Math.floor(heapBytes), diskBytes: Math.floor(diskBytes) };
   }
 }

@@ -1,4 +1,4 @@
-import { getErrorMessage, type Logger } from '../../base/index.js';
+import { getErrorMessage, type Logger, type StoredQuotas, type UserRoom } from '../../base/index.js';
 import {
   encodeMembershipUpdate,
   encodeProposal,
@@ -32,6 +32,8 @@ interface ProposerOptions {
 
 /** Appends the entries of a leader, and waits until they have been applied here. */
 export class Proposer {
+  /** Logged with the quotas of each user. `SpaceQuota` keeps it up to date. */
+  userRoom: UserRoom = {};
   readonly #options: ProposerOptions;
 
   constructor(options: ProposerOptions) {
@@ -47,7 +49,11 @@ export class Proposer {
    */
   proposeStamped(proposal: Uint8Array, caller?: Pick<Caller, 'account' | 'principal'>): Promise<Applied> {
     const principal = caller?.account
-      ? { id: caller.principal.id, roles: caller.principal.roles, quotas: caller.account.quotas }
+      ? {
+          id: caller.principal.id,
+          roles: caller.principal.roles,
+          quotas: this.#addRoom(caller.account.quotas),
+        }
       : caller?.principal;
     const { logClock, node, ports } = this.#options;
     const { appliedIndex } = node.replica;
@@ -122,5 +128,10 @@ export class Proposer {
       return;
     }
     throw createNotLeaderError(node);
+  }
+
+  #addRoom({ entities, messages, storedBytes, timers }: StoredQuotas): StoredQuotas & UserRoom {
+    const { diskBytes = Infinity, heapBytes = Infinity } = this.userRoom;
+    return { entities, messages, storedBytes, timers, heapBytes, diskBytes };
   }
 }

@@ -43,7 +43,7 @@ export class RaftNode implements NodeView {
   readonly members: MemberDirectory;
   readonly driver: Pick<NodeDriver, 'fail' | 'start' | 'step' | 'stop'>;
   readonly leadership: Omit<Leadership, 'stop' | 'update'>;
-  readonly proposer: Pick<Proposer, 'flush' | 'proposeOwn' | 'proposeStamped'>;
+  readonly proposer: Pick<Proposer, 'flush' | 'proposeOwn' | 'proposeStamped' | 'userRoom'>;
   readonly reads: Pick<LinearizableReads, 'linearize'>;
   readonly events: EventDelivery;
   readonly snapshots: NodeSnapshots;

@@ -86,7 +86,7 @@ interface Parts {
   readonly group: string;
   readonly clock: Clock;
   readonly disk: Pick<DiskStatus, 'isFull'>;
-  readonly space: Pick<SpaceQuota, 'count' | 'findRefusal' | 'isRationed' | 'takeRation'>;
+  readonly space: Pick<SpaceQuota, 'count' | 'findRefusal'>;
   readonly quotas: Pick<SessionQuotas, 'admit'>;
   readonly sessions: Pick<SessionKeeper, 'touch'>;
   readonly sequencer: SessionSequencer;
@@ -200,12 +200,11 @@ function checkQuarantine({ sequencer }: Parts): CallCheck {
   };
 }
 
-/** While a member is full, rejects the calls that add data. Shortly before, rations those of users. */
+/** While a member is full, rejects the calls that add data. */
 function checkSpace({ sequencer, space }: Parts): CallCheck {
   return ({ context, node, proposal }, findings) => {
     const refuse = space.findRefusal(node);
-    const user = context.caller?.account;
-    if (!(refuse ?? (user && space.isRationed)) || findings.checked.kind !== 'command') return;
+    if (!refuse || findings.checked.kind !== 'command') return;
     const { calls, origin } = findings.checked;
     const { replica } = node;
     const logged = sequencer.getLast(origin, replica.sessions.get(origin.session)?.lastApplied ?? 0);
@@ -215,12 +214,10 @@ function checkSpace({ sequencer, space }: Parts): CallCheck {
       const { machine } = replica.keys.unwrap(calls[at]!);
       // An operator must be able to repair a full group, and to free its space.
       if (machine === OPERATOR_MACHINE) continue;
-      if (!refuse && replica.entities.stores.has(machine)) continue;
       const growth = measure(context, () =>
         findGrowth(replica, calls[at]!, origin.session, context.caller?.principal),
       );
-      const refusal = growth && (refuse?.(growth.reason) ?? space.takeRation(user!.id, growth));
-      if (refusal) reject(findings, call, refusal);
+      if (growth) reject(findings, call, refuse(growth.reason));
     }
   };
 }

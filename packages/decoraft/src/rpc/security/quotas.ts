@@ -75,7 +75,6 @@ export const DEFAULT_QUOTAS: Quotas = {
   storedBytes: 8 << 20,
   timers: 1_000,
   messages: 1_000,
-  resultBytes: 4 << 20,
 };
 
 /** Commands and other proposals of one user that are not applied yet. Its client retries further ones. */

@@ -17,9 +17,13 @@ import type {
   SessionsQuestion,
   SubscriptionCounts,
   SubscriptionsQuestion,
+  UsageList,
+  UsageRecord,
 } from './records.js';
 
 const PAGE_LIMIT = 1_000;
+const HOLDINGS = ['storedBytes', 'machineBytes', 'keyBytes', 'entities', 'timers', 'messages'] as const;
+const USERS_PER_HOLDING = 20;
 
 interface KnownSession {
   readonly id: SessionId;
@@ -46,6 +50,10 @@ export interface KnownReplica {
   readonly named: {
     list(): readonly NamedSubscriptionRecord[];
     describeOldest(name: string): OldestEventRecord | undefined;
+  };
+  readonly quotas: {
+    getUsed(user: string, holding: (typeof HOLDINGS)[number]): number;
+    listUsers(): { readonly users: Iterable<string>; readonly isComplete: boolean };
   };
   readonly limits: { readonly current: GroupLimits };
 }
@@ -132,6 +140,26 @@ export class Configuration extends StateMachine {
   /** Current limits of the group for its clients' state: the agreed ones, and defaults for all others. */
   @qry limits(): GroupLimits {
     return this.group.replica.limits.current;
+  }
+
+  /** The ledger of one user; by default, those of the 20 users that hold the most of each limit. */
+  @qry usage(principal?: string): UsageList {
+    if (principal !== undefined) return { users: [this.toUsage(principal)], isComplete: true };
+    const { isComplete, users } = this.group.replica.quotas.listUsers();
+    const records = Array.from(users, (user) => this.toUsage(user));
+    const largest = HOLDINGS.flatMap((holding) =>
+      records
+        .filter((record) => record[holding] > 0)
+        .toSorted((left, right) => right[holding] - left[holding])
+        .slice(0, USERS_PER_HOLDING),
+    );
+    return { users: [...new Set(largest)], isComplete };
+  }
+
+  private toUsage(principal: string): UsageRecord {
+    const { quotas } = this.group.replica;
+    const amounts = HOLDINGS.map((holding) => [holding, quotas.getUsed(principal, holding)]);
+    return { principal, ...Object.fromEntries(amounts) } as UsageRecord;
   }
 
   private toRecord({ id, principal, replies, replyBytes, timeoutMs }: KnownSession): SessionRecord {

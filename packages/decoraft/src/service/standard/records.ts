@@ -147,3 +147,20 @@ export const HEALTH_SERVICE = 'decoraft.health';
 
 /** Name of the built-in service that describes what is registered on a node. */
 export const REFLECTION_SERVICE = 'decoraft.reflection';
+
+/** The amounts that one group keeps for a user. Each field has the name of the limit that it counts for. */
+export interface UsageRecord {
+  readonly principal: string;
+  readonly entities: number;
+  readonly storedBytes: number;
+  readonly machineBytes: number;
+  readonly keyBytes: number;
+  readonly timers: number;
+  readonly messages: number;
+}
+
+export interface UsageList {
+  readonly users: readonly UsageRecord[];
+  /** False if a machine has 10,000 users or more. The list has then compared only that many of them. */
+  readonly isComplete: boolean;
+}

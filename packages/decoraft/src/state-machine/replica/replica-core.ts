@@ -53,7 +53,7 @@ import { Upgrades } from './machines/upgrades.js';
 import type { Project, VersionedMachine } from './machines/versioned-machine.js';
 import { Messages } from './messages/messages.js';
 import { Pausable, type PausableWork } from './pausable.js';
-import { UserQuotas } from './quotas/user-quotas.js';
+import { GroupLedger } from './group-ledger.js';
 import { type Feature, Features } from './seams.js';
 import { SessionTickets } from './session-tickets.js';
 import { AgreedLimits, Sessions } from './sessions.js';
@@ -127,7 +127,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly sessions = new Sessions(this.limits, (user) => this.quotas.mayRun(user, 'releases'));
   readonly timers = new Timers(this.limits, (machine) => this.messages.takesTimers(machine));
   readonly messages: Messages = new Messages(this);
-  readonly quotas: UserQuotas = new UserQuotas(this);
+  readonly quotas: GroupLedger = new GroupLedger(this);
   readonly tables: TableStores = new TableStores(this);
   readonly indexes: EntityIndexes = new EntityIndexes(this);
   readonly machines: MachineRegistry;

@@ -23,6 +23,8 @@ import type { PausableWork } from './pausable.js';
 import type { Session } from './sessions.js';
 import type { Section } from './snapshot/sections.js';
 import type { VersionedMachine } from './machines/versioned-machine.js';
+import type { Holding } from './shortage.js';
+import type { TransactionCheck } from '../state/undo-log.js';
 
 /**
  * Behaviour that the core of a replica also works without, so every member is optional. Hooks are synchronous.
@@ -167,6 +169,20 @@ export interface Guard {
   changed(instance: RegisteredMachine): void;
 }
 
+/** Keeps data for users, and reports the amounts to the ledger of the group. */
+export interface Holder {
+  getUsed(user: string, holding: Holding): number;
+  /** Returns the sum over all users. */
+  getTotal(holding: Holding): number;
+  listUsers(): Iterable<string>;
+}
+
+/** Charges the data that one command adds. */
+export interface CommandMeter extends TransactionCheck {
+  /** Called after the command has succeeded, before its rows are stored. */
+  commit(): void;
+}
+
 /** Looks for mistakes in commands, on this node only. */
 export interface CommandVerifier {
   /** Returns or throws what `perform(run)` does. May call `perform` again with a copy of the machine. */
@@ -191,6 +207,12 @@ export class Features {
    * snapshots, and calls `Messages.wakeResumed` after a removal.
    */
   readonly pausedMachines = new Set<MachineId>();
+  /** A feature that keeps data for users adds itself here. */
+  readonly holders: Holder[] = [];
+  /** Set by the feature that charges commands, and called before each. Throws `ShortageError` to refuse it. */
+  openMeter:
+    | ((method: string, argumentBytes: number, run: CommandRun) => CommandMeter | undefined)
+    | undefined;
   guard: Guard | undefined;
   commandVerifier: CommandVerifier | undefined;
   queryVerifier: QueryVerifier | undefined;

@@ -8,9 +8,9 @@
  * - Any other command fits later. A client receives `Overloaded`, and a message or timer waits with its {@link Need}.
  *
  * A need has the arguments of the check that has failed. So the group can repeat that check without running the
- * command, and runs the command again only after the check has passed: see `messages/needs.ts`.
+ * command, and runs the command again only after the check has passed: see `messages/capacity.ts`.
  */
-import { DecoraftError, type StoredQuotas } from '../../base/index.js';
+import { DecoraftError } from '../../base/index.js';
 import type { MachineId } from '../../protocol/index.js';
 
 /** The condition that a message or timer waits for. Part of the replicated state, which stores it as JSON. */
@@ -35,13 +35,23 @@ export type Need =
   /** Other code. `missing` is set if the command sends to a machine that the group has not activated. */
   | { readonly kind: 'release'; readonly missing?: MachineId };
 
-/** Room for `added` more of a user's holding. `limit` is the quota that the last attempt has used. */
+/** The limits that a group counts for each user across all its machines: see `LIMITS`. */
+export type Holding = 'entities' | 'storedBytes' | 'machineBytes' | 'keyBytes' | 'timers' | 'messages';
+
+/** The holdings of one user in some entities. */
+export type Usage = Record<'entities' | 'storedBytes' | 'timers', number>;
+
+/** Room for `added` more in the ledger of a user, under the limits that the last attempt has used. */
 export interface QuotaNeed {
   readonly kind: 'quota';
   readonly user: string;
-  readonly holding: Exclude<keyof StoredQuotas, 'resultBytes'>;
+  readonly holding: Holding | 'dueTimers' | 'entityTimers' | 'machineTimers';
   readonly added: number;
-  readonly limit: number;
+  /** The user's own quota. JSON stores Infinity as `null`. */
+  readonly limit: number | null;
+  /** The room of all users together, stored in the same way. */
+  readonly room: number | null;
+  readonly overdraft: number;
 }
 
 /** The result of a check that has found no room. Plain data, because one command may fail a check many times. */

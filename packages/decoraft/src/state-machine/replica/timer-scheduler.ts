@@ -1,4 +1,10 @@
-import { DecoraftError, getErrorMessageWithoutCode, NO_BYTES, withoutQuotas } from '../../base/index.js';
+import {
+  DecoraftError,
+  getErrorMessageWithoutCode,
+  getUser,
+  NO_BYTES,
+  withoutQuotas,
+} from '../../base/index.js';
 import {
   type Call,
   checkArguments,
@@ -12,11 +18,10 @@ import {
 import type { RequestedTimer, TimerScheduler, ValueCodec } from '../api/machine.js';
 import type { CommandPosition, CommandRun } from './calls/running-command.js';
 import { demand, noteShortage } from './calls/transient-errors.js';
-import type { Address, Delivery, NewMessage } from './messages/delivery.js';
+import { type Address, type Delivery, type NewMessage, weighCall } from './messages/delivery.js';
 import type { CallTable, RegisteredMachine } from './machines/registration.js';
 import type { Timer, Timers, TimerStore } from './timers.js';
-import { getUser, type Holding, weighCall } from './quotas/holdings.js';
-import type { Shortage } from './shortage.js';
+import type { QuotaNeed, Shortage } from './shortage.js';
 
 /** A machine that receives a message, in this group or in another. */
 export interface Receiver extends CallTable, Pick<RegisteredMachine, 'id'> {
@@ -34,9 +39,15 @@ export interface SchedulingGroup {
   /** @throws DecoraftError `NotFound` if an operator has removed the machine. */
   readonly assertNotRemoved: (name: string) => void;
   readonly messages: Delivery;
-  /** See `UserQuotas.findShortage`. */
+  /** See `GroupLedger`. */
   readonly quotas: {
-    findShortage(command: CommandPosition, holding: Holding, added: number): Shortage | undefined;
+    findShortage(
+      command: CommandPosition,
+      holding: QuotaNeed['holding'],
+      added: number,
+      store?: TimerStore,
+    ): Shortage | undefined;
+    findDebt(command: CommandPosition, messageWeight: number): Shortage | undefined;
   };
   /** Returns the command that is running. */
   readonly getRun: () => CommandRun;
@@ -88,9 +99,16 @@ export class MachineTimerScheduler implements TimerScheduler {
     const call = this.#createCall(this.#machine, key, request);
     const uncommitted = this.#added.length - (this.#cancelled?.size ?? 0);
     noteShortage(run, this.#own.findShortage(uncommitted, position.cause, isReserved ? id : undefined));
-    if (principal?.quotas)
-      noteShortage(run, quotas.findShortage(position, 'timers', this.#timerWeight + weighCall(call)));
-    if (principal?.quotas) this.#timerWeight += weighCall(call);
+    if (principal?.quotas) {
+      const weight = this.#timerWeight + weighCall(call);
+      const place = key === undefined ? 'machineTimers' : 'entityTimers';
+      noteShortage(
+        run,
+        quotas.findShortage(position, 'timers', weight) ??
+          quotas.findShortage(position, place, weight, this.#own),
+      );
+      this.#timerWeight = weight;
+    }
     this.#added.push({ ...call, dueMs: nowMs + delayMs, ...(principal && { principal }) });
     return (this.#own.getNextId(id) + this.#added.length - 1) as TimerId;
   }
@@ -166,6 +184,8 @@ export class MachineTimerScheduler implements TimerScheduler {
     const weight = this.#messageWeight + weighCall(message);
     noteShortage(run, messages.findShortage(message, uncommitted, position.cause));
     noteShortage(run, quotas.findShortage(position, 'messages', weight));
+    if (position.principal?.quotas && run.machine.isTransactional)
+      run.position.debt ??= quotas.findDebt(position, weight);
     this.#messageWeight = weight;
     // After a shortage, the command only continues to be measured, so its arguments need not take memory.
     this.#messages.push(run.position.shortage ? { ...message, args: NO_BYTES } : message);

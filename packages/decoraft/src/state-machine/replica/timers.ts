@@ -1,13 +1,12 @@
-import { assertInvariant, Heap, type LoggedPrincipal } from '../../base/index.js';
+import { assertInvariant, Heap, Ledger, type LoggedPrincipal, type SharedRoom } from '../../base/index.js';
 import {
   DEFAULT_GROUP_LIMITS,
   type MachineId,
   type OperationId,
   type TimerId,
 } from '../../protocol/index.js';
-import { type CommandCause, getAllowance } from './messages/delivery.js';
+import { type CommandCause, countCall, getAllowance } from './messages/delivery.js';
 import type { AgreedLimits } from './sessions.js';
-import { CallsByUser } from './quotas/holdings.js';
 import type { Shortage } from './shortage.js';
 
 /** A queue is rebuilt when more cancelled timers than this, and more than are waiting, are left in it. */
@@ -30,7 +29,7 @@ export interface Timer {
 }
 
 /** Holds the timers of a machine: {@link Timers}, or an entity. */
-export type TimerStore = Pick<Timers, 'add' | 'cancel' | 'find' | 'findShortage' | 'getNextId'>;
+export type TimerStore = Pick<Timers, 'add' | 'cancel' | 'find' | 'findShortage' | 'getNextId' | 'getRoom'>;
 
 /** The pending timers of a machine. */
 export interface PendingMachineTimers {
@@ -53,7 +52,7 @@ interface DueTogether {
  * so they fire on every replica at the same entry.
  */
 export class Timers {
-  byUser = new CallsByUser();
+  byUser = new Ledger();
   readonly #limits: AgreedLimits;
   readonly #mayFire: (machine: MachineId) => boolean;
   readonly #byMachine = new Map<MachineId, Schedule>();
@@ -109,13 +108,19 @@ export class Timers {
     };
   }
 
+  /** Returns the room for timers here, and the part of it that a user holds. */
+  getRoom(user: string): SharedRoom & { readonly held: number } {
+    const used = Math.max(this.#count, this.byUser.total);
+    return { limit: this.#limits.current.timers, used, held: this.byUser.get(user) };
+  }
+
   add(timer: Omit<Timer, 'id'>): TimerId {
     const schedule = this.#getSchedule(timer.machine);
     const id = schedule.nextId;
     schedule.nextId = (id + 1) as TimerId;
     schedule.insert({ ...timer, id });
     this.#count += 1;
-    this.byUser.count(timer, 1);
+    countCall(this.byUser, timer, 1);
     return id;
   }
 
@@ -125,7 +130,7 @@ export class Timers {
     if (!timer) return false;
     this.#getSchedule(machine).remove(id);
     this.#count -= 1;
-    this.byUser.count(timer, -1);
+    countCall(this.byUser, timer, -1);
     return true;
   }
 
@@ -169,12 +174,12 @@ export class Timers {
   restore(all: readonly PendingMachineTimers[]): void {
     this.#byMachine.clear();
     this.#count = 0;
-    this.byUser = new CallsByUser();
+    this.byUser = new Ledger();
     for (const { machine, nextId, waiting } of all) {
       const schedule = this.#getSchedule(machine);
       schedule.nextId = nextId;
       for (const timer of waiting) schedule.insert(timer);
-      for (const timer of waiting) this.byUser.count(timer, 1);
+      for (const timer of waiting) countCall(this.byUser, timer, 1);
       this.#count += schedule.waiting.size;
     }
   }

@@ -28,16 +28,54 @@ export function weighState(state: object): number {
   const objects = new Set([state]);
   let bytes = 0;
   for (const object of objects) {
-    if (Array.isArray(object)) bytes += OBJECT_BYTES;
-    else if (ArrayBuffer.isView(object)) bytes += NATIVE_BYTES + object.byteLength;
-    else if (getKind(object) !== 'plain') bytes += getShallowBytes(object);
-    else bytes += Object.keys(object).reduce((sum, key) => sum + key.length, OBJECT_BYTES);
+    bytes += weighObject(object);
     for (const part of getParts(object)) {
       if (isReference(part)) objects.add(part);
       bytes += isReference(part) ? SLOT_BYTES : getShallowBytes(part);
     }
   }
   return bytes;
+}
+
+/** Returns the part of {@link weighState} for an object without its values. */
+export function weighObject(object: object): number {
+  if (Array.isArray(object)) return OBJECT_BYTES;
+  if (ArrayBuffer.isView(object)) return NATIVE_BYTES + object.byteLength;
+  if (getKind(object) !== 'plain') return getShallowBytes(object);
+  return Object.keys(object).reduce((sum, key) => sum + key.length, OBJECT_BYTES);
+}
+
+/** The size of a state, and the number of values in it. */
+export interface Weight {
+  readonly bytes: number;
+  readonly values: number;
+}
+
+const VALUES_PER_STEP = 4_096;
+/** A Set has at most 2^24 elements. */
+const OBJECTS_PER_SET = 2 ** 22;
+
+/** Like {@link weighState}, for a state of any size. The state must not change between the steps. */
+export function* weighInSteps(state: object): Generator<undefined, Weight> {
+  const sets = [new Set([state])];
+  const visit = (object: object): number => {
+    if (sets.at(-1)!.size >= OBJECTS_PER_SET) sets.push(new Set());
+    if (!sets.some((objects) => objects.has(object))) sets.at(-1)!.add(object);
+    return SLOT_BYTES;
+  };
+  let bytes = 0;
+  let values = 0;
+  for (const objects of sets) {
+    for (const object of objects) {
+      bytes += weighObject(object);
+      for (const part of getParts(object)) {
+        bytes += isReference(part) ? visit(part) : getShallowBytes(part);
+        values += 1;
+        if (values % VALUES_PER_STEP === 0) yield;
+      }
+    }
+  }
+  return { bytes, values };
 }
 
 /** Returns the size of everything that the properties of an object reach. Calls no getter. */

@@ -216,6 +216,8 @@ export const ALL_KEYS = Symbol('decoraft.allKeys');
 export interface AccessObserver {
   read(target: object, key: unknown): void;
   write(target: object, key: unknown): void;
+  /** In addition to {@link write}, receives the elements that leave an array, and those that enter it. */
+  replace?(removed: readonly unknown[], added: readonly unknown[]): void;
   /** Receives a date or binary data, which have no proxies. */
   expose(value: object): void;
 }

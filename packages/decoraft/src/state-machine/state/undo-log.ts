@@ -41,6 +41,17 @@ export const ABORTED = new Error('the undo log cannot record this command, which
 /** The errors of native functions that received a proxy. */
 const PROXY_REJECTED = /on proxy:|incompatible receiver|could not be cloned|private (?:member|field)/;
 
+/** Decides whether the changes of a command may stay. */
+export interface TransactionCheck {
+  readonly observer: AccessObserver | undefined;
+  /** Whether the command must run without an undo log. */
+  readonly needsCheckpoint: boolean;
+  /** Called before a run without an undo log. */
+  beforeCheckpoint(): void;
+  /** Called after the command, with its undo log if it has one. Throws to roll the command back. */
+  verify(log?: UndoLog): void;
+}
+
 export class UndoLog implements Owner {
   /** Whether something could not be recorded. Then the command must run again. */
   isAborted = false;
@@ -425,11 +436,16 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
     const tail = target.slice(start);
     // An invalid length throws and changes nothing.
     if (Number.isInteger(start) && start >= 0) this.log.onRollback(() => replaceTail(target, start, tail));
+    this.log.observer?.replace?.(
+      key === 'length' ? tail : readElement(target, key),
+      key === 'length' ? [] : [value],
+    );
     super.set(target, key, value, receiver);
     return target.length < MAX_VALUE_ITEMS || target.length <= start + 1 || this.log.refuse(SPARSE_ARRAY);
   }
 
   override deleteProperty(target: unknown[], key: string | symbol): boolean {
+    this.log.observer?.replace?.(readElement(target, key), []);
     this.save(key);
     return Reflect.deleteProperty(target, key);
   }
@@ -440,12 +456,16 @@ class ArrayHandler extends ObjectHandler<unknown[]> {
     const from = start < 0 ? Math.max(0, target.length + start) : Math.min(start, target.length);
     const stored = items.map((item) => log.store(item, target));
     const removed = target.slice(from, from + Math.max(0, Math.trunc(count) || 0));
+    log.observer?.replace?.(removed, items);
     const keptCount = target.length - from - removed.length;
     log.onRollback(() => replaceTail(target, from, removed.concat(target.slice(target.length - keptCount))));
     target.splice(from, removed.length, ...stored);
     return removed.map((item) => log.wrap(item));
   }
 }
+
+const readElement = (array: unknown[], key: string | symbol): readonly unknown[] =>
+  Object.hasOwn(array, key) ? [Reflect.get(array, key)] : [];
 
 type Method<Self> = (self: Self, ...args: unknown[]) => unknown;
 
@@ -471,6 +491,7 @@ function replaceMethods<Self>(
 const ARRAY_METHODS = replaceMethods<ArrayHandler>(Array.prototype, {
   push: ({ log, target }, ...items) => {
     log.observer?.write(target, ALL_KEYS);
+    log.observer?.replace?.([], items);
     const { length } = target;
     log.onRollback(() => (target.length = length));
     for (const item of items) target.push(log.store(item, target));

@@ -27,7 +27,6 @@ export const HOSTILE_QUOTAS = {
   storedBytes: 2_000,
   timers: 20,
   messages: 10,
-  resultBytes: 20_000,
 } as const satisfies Partial<Quotas>;
 
 const GROUP = serviceId(groupServiceName(DEFAULT_GROUP));

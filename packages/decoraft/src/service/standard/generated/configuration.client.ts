@@ -10,6 +10,7 @@ import type {
   SessionsQuestion,
   SubscriptionCounts,
   SubscriptionsQuestion,
+  UsageList,
 } from '../records.js';
 import { TABLE } from './configuration.table.js';
 
@@ -72,10 +73,18 @@ export class ConfigurationClient extends MachineClient {
     return this.query('limits', []);
   }
 
+  /**
+   * The ledger of one user; by default, those of the 20 users that hold the most of each limit.
+   * @see {@link Configuration.usage}
+   */
+  usage(principal?: string): Promise<UsageList> {
+    return this.query('usage', [principal]);
+  }
+
   /** The queries as live queries: the current value, then each change. */
   get live(): LiveQueries<
     ConfigurationClient,
-    'members' | 'sessions' | 'subscriptions' | 'namedSubscriptions' | 'oldestEvent' | 'limits'
+    'members' | 'sessions' | 'subscriptions' | 'namedSubscriptions' | 'oldestEvent' | 'limits' | 'usage'
   > {
     return this.liveQueries({
       members: 'session',
@@ -84,6 +93,7 @@ export class ConfigurationClient extends MachineClient {
       namedSubscriptions: 'session',
       oldestEvent: 'session',
       limits: 'session',
+      usage: 'session',
     });
   }
 }

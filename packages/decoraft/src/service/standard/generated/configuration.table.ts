@@ -10,6 +10,7 @@ qry subscriptions(question?: SubscriptionsQuestion): SubscriptionCounts
 qry namedSubscriptions(): NamedSubscriptionRecord[]
 qry oldestEvent(subscription: string): OldestEventRecord | undefined
 qry limits(): GroupLimits
+qry usage(principal?: string): UsageList
 type EventSubscriptions = { machine: string; event: string; count: number }
 type GroupLimits = { sessions: number; cachedReplies: number; cachedReplyBytes: number; subscriptions: number;
   pendingEvents: number; pendingEventBytes: number; timers: number; messages: number; messageBytes: number }
@@ -25,5 +26,8 @@ type SessionsPage = { count: number; sessions: SessionRecord[]; hasMore: boolean
 type SessionsQuestion = { after?: number; principal?: string; limit?: number }
 type SubscriptionCounts = { count: number; events: EventSubscriptions[] }
 type SubscriptionsQuestion = { session?: number }
+type UsageList = { users: UsageRecord[]; isComplete: boolean }
+type UsageRecord = { principal: string; entities: number; storedBytes: number; machineBytes: number;
+  keyBytes: number; timers: number; messages: number }
 type WhenFull = "refuse" | "end"
 `;

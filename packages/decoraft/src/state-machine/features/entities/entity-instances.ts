@@ -5,11 +5,11 @@ import type { Execute, Instances } from '../../replica/machines/instances.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { OpenTables } from '../../replica/tables/open-tables.js';
-import { RUNS_PER_TURN } from '../../replica/quotas/holdings.js';
 import type { EntityStore } from './entity-store.js';
 import { NO_ENTRIES } from '../../replica/indexes/stored-entries.js';
 import type { Entity } from './entity.js';
-import { MeteredCommand } from './usage.js';
+import { MeteredCommand } from './meter.js';
+import { RUNS_PER_TURN } from '../../replica/group-ledger.js';
 
 /** A machine with one instance per key. */
 export function createEntityInstances(
@@ -26,6 +26,8 @@ export function createEntityInstances(
   ): CommandExecution {
     const machine = store.wake(entity);
     const { hasHooks, header } = entity;
+    const session =
+      machine.instance.sessionEnded && position.cause !== 'session-end' ? position.session : undefined;
     const metered =
       (header.meter ?? position.principal?.quotas) &&
       new MeteredCommand({
@@ -35,6 +37,7 @@ export function createEntityInstances(
         version: store.version,
         position,
         argumentBytes: args.length,
+        addsSession: session !== undefined && !header.sessions.includes(session),
       });
     const { indexer } = store;
     const { entries: before } = header;
@@ -57,8 +60,6 @@ export function createEntityInstances(
     };
     try {
       const execution = execute({ machine, name, where, observer, run, inspect, verify }, args, position);
-      const session =
-        machine.instance.sessionEnded && position.cause !== 'session-end' ? position.session : undefined;
       store.commit(entity, { session, argumentBytes: args.length, isDestroyed: execution.isDestroyed });
       return execution;
     } catch (thrown) {
@@ -79,6 +80,10 @@ export function createEntityInstances(
       listKeys: (prefix, after) => store.listKeys(prefix, after),
       getBytes: (key) => store.getBytes(key) + (tables.open({ ...store.machine, key })?.bytes ?? 0),
       getUsage: (user) => store.getUsage(user),
+      get userBytes() {
+        return store.userBytes;
+      },
+      listUsers: (limit) => store.listUsers(limit),
       getTimers: (key) => store.load(key),
     },
     read: (key) => store.read(key),

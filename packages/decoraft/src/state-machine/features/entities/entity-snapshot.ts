@@ -21,10 +21,17 @@ export interface EntitiesHead {
   /** The number of entities by the version of their records. */
   readonly counts: ReadonlyMap<number, number>;
   readonly timerCount: number;
+  /** The `storedBytes` of all users together. */
+  readonly userBytes: number;
   readonly migration: Migration | undefined;
 }
 
-export const NO_ENTITIES: EntitiesHead = { counts: new Map(), timerCount: 0, migration: undefined };
+export const NO_ENTITIES: EntitiesHead = {
+  counts: new Map(),
+  timerCount: 0,
+  userBytes: 0,
+  migration: undefined,
+};
 
 export function encodeEntitiesHead(head: EntitiesHead, name: string): MachineStateSource {
   const counts = [...head.counts]

@@ -8,7 +8,7 @@
  * - `entity.ts`, `entity-cache.ts`: recently used entities, whose rows are written when they leave the cache,
  *   or when a snapshot needs them.
  * - `footprint.ts`: the memory of one entity in the cache.
- * - `meter.ts`, `usage.ts`: the share of each user in an entity, for its quotas.
+ * - `meter.ts`: the share of each user in an entity, for its quotas.
  * - `indexer.ts`: its entries in the indexes that the class declares.
  * - `entity-snapshot.ts`: the counts that a snapshot has in addition to the rows.
  *
@@ -18,7 +18,7 @@
  *
  * Calls, events and live queries are those of a single machine, with the key as the first argument.
  */
-import { DecoraftError, getErrorMessageWithoutCode, rethrowFault } from '../../../base/index.js';
+import { DecoraftError, getErrorMessageWithoutCode, getUser, rethrowFault } from '../../../base/index.js';
 import { checkEntityKey, MAX_LISTED_KEYS, type SessionId } from '../../../protocol/index.js';
 import type { MachineRows } from '../../../rows/index.js';
 import { CallFailed, type UserCall, type UserCalls } from '../../replica/calls/user-calls.js';
@@ -28,7 +28,6 @@ import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { VersionedMachine } from '../../replica/machines/versioned-machine.js';
 import type { PausableWork } from '../../replica/pausable.js';
 import type { Ownership } from '../../replica/seams.js';
-import type { Usage } from '../../replica/quotas/holdings.js';
 import type { TableStores } from '../../replica/tables/table-stores.js';
 import type { Timer } from '../../replica/timers.js';
 import { reportBug } from '../../state/bugs.js';
@@ -40,6 +39,7 @@ import { decodeEntitiesHead, encodeEntitiesHead, type Migration, NO_ENTITIES } f
 import type { MachineIndexes } from '../../replica/indexes/machine-indexes.js';
 import { decodeRecord, type EndedSession, type EntityHeader } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
+import type { Usage } from '../../replica/shortage.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
 const LARGE_BYTES = 1_000_000;
@@ -49,6 +49,8 @@ const LARGE_BYTES = 1_000_000;
  */
 const SLOW_SWEEP = { keysPerStep: 20, intervalMs: 100 };
 const FAST_SWEEP = { keysPerStep: 100, intervalMs: 20 };
+/** The delay of the due timers of a user for which the heap has no room. Also part of the semantics. */
+const POSTPONE_MS = 10_000;
 const MAX_FAILURE_LENGTH = 500;
 
 /** An entity whose size deserves a warning. */
@@ -280,6 +282,14 @@ export class EntityStore {
     return this.#rows.getUsage(user);
   }
 
+  get userBytes(): number {
+    return this.#rows.userBytes;
+  }
+
+  listUsers(limit: number): readonly string[] {
+    return this.#rows.listUsers(limit);
+  }
+
   /** Returns the size of a record. */
   getBytes(key: string): number {
     return this.readRecord(key)?.length ?? 0;
@@ -347,8 +357,16 @@ export class EntityStore {
     });
   }
 
-  /** Like `Timers.takeDue`. Entities take turns by their earliest due time, then by key. */
-  *takeDue(timeMs: number, limit: number): Generator<Timer & { readonly key: string }, void> {
+  /**
+   * Like `Timers.takeDue`. Entities take turns by their earliest due time, then by key.
+   *
+   * @param hasRoom Without room for a timer, those of its user are postponed, so that all others pass them.
+   */
+  *takeDue(
+    timeMs: number,
+    limit: number,
+    hasRoom: (principal: Timer['principal']) => boolean,
+  ): Generator<Timer & { readonly key: string }, void> {
     if (this.#rows.nextDueMs > timeMs) return;
     const { id: machine } = this.machine;
     let left = limit;
@@ -358,10 +376,28 @@ export class EntityStore {
       const due = this.load(key).header.timers.filter(({ dueMs }) => dueMs <= timeMs);
       for (const timer of due.toSorted((one, other) => one.dueMs - other.dueMs).slice(0, left)) {
         left -= 1;
+        if (!hasRoom(timer.principal)) {
+          this.#postpone(this.load(key), getUser(timer.principal), timeMs + POSTPONE_MS);
+          break;
+        }
         if (this.takeTimer(this.load(key), timer.id)) yield { ...timer, machine, key };
       }
     }
     this.#rows.listDue(timeMs, 1);
+  }
+
+  /** Keeps the order of the user's timers: those with equal due times fire in the order of the list. */
+  #postpone(entity: Entity, user: string | undefined, dueMs: number): void {
+    if (!entity.exists) return;
+    this.prepareChange(entity);
+    const { header } = entity;
+    header.timers = header.timers
+      .toSorted((one, other) => one.dueMs - other.dueMs)
+      .map((timer) =>
+        getUser(timer.principal) === user && timer.dueMs < dueMs ? { ...timer, dueMs } : timer,
+      );
+    header.changedAt = this.#options.getIndex();
+    this.#markChanged(entity);
   }
 
   /** Returns the first entities that have run a command of this session. */
@@ -421,17 +457,25 @@ export class EntityStore {
 
   /** Returns the state in addition to the rows, for a snapshot. */
   openView(): MachineStateSource {
-    const head = { counts: this.#counts, timerCount: this.timerCount, migration: this.#migration };
+    const head = {
+      counts: this.#counts,
+      timerCount: this.timerCount,
+      userBytes: this.userBytes,
+      migration: this.#migration,
+    };
     return encodeEntitiesHead(head, this.machine.name);
   }
 
   /** See `Instances.decode`. Throws `SchemaMismatch` unless this build can wake all entities. */
   decode(stored: MachineDecoder | undefined, active: RegisteredMachine): () => void {
-    const { counts, migration, timerCount } = stored ? decodeEntitiesHead(stored, active.name) : NO_ENTITIES;
+    const { counts, migration, timerCount, userBytes } = stored
+      ? decodeEntitiesHead(stored, active.name)
+      : NO_ENTITIES;
     this.#options.machine.getMigrations({ version: Math.min(...counts.keys()) }, active);
     return () => {
       this.#cache.clear();
       this.#rows.timerCount = timerCount;
+      this.#rows.userBytes = userBytes;
       this.#counts = new Map(counts);
       this.#migration = migration;
     };

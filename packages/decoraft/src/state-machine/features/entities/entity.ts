@@ -1,8 +1,8 @@
-import { assertInvariant, runUserCode } from '../../../base/index.js';
+import { assertInvariant, getUser, runUserCode } from '../../../base/index.js';
 import type { MachineId, TimerId } from '../../../protocol/index.js';
 import type { DeferredRow } from '../../../rows/index.js';
 import { setKey, type StateMachine } from '../../api/machine.js';
-import { type CommandCause, getAllowance } from '../../replica/messages/delivery.js';
+import { type CommandCause, getAllowance, weighCall } from '../../replica/messages/delivery.js';
 import type { RunnableVersion } from '../../replica/machines/machine-versions.js';
 import { listDeletedFields, migrateState, type StoredFields } from '../../replica/machines/migration.js';
 import { copyMachine, type RegisteredMachine } from '../../replica/machines/registration.js';
@@ -186,6 +186,16 @@ export class Entity implements TimerStore {
     if (this.header.timers.length + uncommitted < allowance) return undefined;
     const message = `entity ${this.key} has reached its limit of ${MAX_TIMERS} pending timers; keep due times in a field, and one timer for the earliest`;
     return { need: { kind: 'timers', uncommitted }, isTooLarge: uncommitted >= allowance, message };
+  }
+
+  getRoom(user: string): ReturnType<TimerStore['getRoom']> {
+    const room = { limit: MAX_TIMERS, used: 0, held: 0 };
+    for (const timer of this.header.timers) {
+      const owner = getUser(timer.principal);
+      room.used += owner === undefined ? 1 : weighCall(timer);
+      if (owner === user) room.held += weighCall(timer);
+    }
+    return room;
   }
 
   getNextId(): TimerId {

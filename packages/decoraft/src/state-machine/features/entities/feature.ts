@@ -71,10 +71,10 @@ export class EntityStores implements Feature {
   }
 
   *runDue(limit: number, isIdle: boolean): PausableWork {
-    const { calls, messages, time } = this.#core;
+    const { calls, messages, quotas, time } = this.#core;
     for (const [machine, store] of this.stores) {
       if (!messages.takesTimers(machine)) continue;
-      for (const timer of store.takeDue(time, limit)) {
+      for (const timer of store.takeDue(time, limit, (principal) => quotas.takesTimer(principal))) {
         yield* calls.step(() => messages.fire(timer, timer.key));
         yield;
       }

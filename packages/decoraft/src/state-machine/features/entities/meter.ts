@@ -5,8 +5,14 @@
  *
  * The numbers in this file are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
-import type { ByteReader, ByteWriter } from '../../../base/index.js';
+import { type ByteReader, type ByteWriter, getUser } from '../../../base/index.js';
 import { readMany } from '../../../protocol/index.js';
+import type { CommandPosition } from '../../replica/calls/running-command.js';
+import type { OpenTables } from '../../replica/tables/open-tables.js';
+import type { GroupLedger } from '../../replica/group-ledger.js';
+import { type Shortage, ShortageError, type Usage } from '../../replica/shortage.js';
+import { weighCall } from '../../replica/messages/delivery.js';
+import type { Timer } from '../../replica/timers.js';
 
 /** Stands for all principals without quotas. */
 export const NO_USER = '';
@@ -35,27 +41,27 @@ export interface Meter {
   readonly writes: readonly Share[];
 }
 
-export interface Measurement extends Pick<Meter, 'timeMs' | 'version'> {
+interface Measurement extends Pick<Meter, 'timeMs' | 'version'> {
   readonly bytes: number;
   /** Pays for the growth beyond all allowances. */
   readonly payer: string;
 }
 
-export function createMeter(creator: string, version: number): Meter {
+function createMeter(creator: string, version: number): Meter {
   return { creator, version, timeMs: 0, shares: [], writes: [] };
 }
 
-export function addWrite(meter: Meter, user: string, argumentBytes: number): Meter {
+function addWrite(meter: Meter, user: string, argumentBytes: number): Meter {
   return { ...meter, writes: [...meter.writes, [user, COMMAND_BYTES + ARGUMENT_FACTOR * argumentBytes]] };
 }
 
-export function needsMeasurement({ shares, timeMs, writes }: Meter, nowMs: number): boolean {
+function needsMeasurement({ shares, timeMs, writes }: Meter, nowMs: number): boolean {
   if (nowMs - timeMs >= MAX_UNMEASURED_MS) return true;
   return sumBytes(writes) >= Math.min(UNMEASURED_FRACTION * sumBytes(shares), MAX_UNMEASURED_BYTES);
 }
 
 /** Charges growth to the recent writers. Freed bytes relieve them first, and then the oldest shares. */
-export function addMeasurement(meter: Meter, { bytes, payer, timeMs, version }: Measurement): Meter {
+function addMeasurement(meter: Meter, { bytes, payer, timeMs, version }: Measurement): Meter {
   const { writes } = meter;
   const growth = bytes - sumBytes(meter.shares);
   const measured = { ...meter, version, timeMs, writes: [] };
@@ -74,8 +80,7 @@ export function addMeasurement(meter: Meter, { bytes, payer, timeMs, version }: 
   return { ...measured, shares: [...shares].filter(([, share]) => share > 0) };
 }
 
-export const sumBytes = (shares: readonly Share[]): number =>
-  shares.reduce((sum, [, bytes]) => sum + bytes, 0);
+const sumBytes = (shares: readonly Share[]): number => shares.reduce((sum, [, bytes]) => sum + bytes, 0);
 
 export function writeMeter(writer: ByteWriter, meter: Meter): void {
   writer.text(meter.creator).u32(meter.version).f64(meter.timeMs);
@@ -94,4 +99,110 @@ export function readMeter(reader: ByteReader): Meter {
     shares: readShares(),
     writes: readShares(),
   };
+}
+
+/** Above this part of `storedBytes`, each command is measured. */
+const EXACT_FRACTION = 0.5;
+
+/** The parts of an entity's header that count for users. */
+interface Counted {
+  readonly meter: Meter | undefined;
+  readonly timers: readonly Pick<Timer, 'args' | 'principal'>[];
+}
+
+/** The members of `Entity` that a command's meter uses. That class imports this file. */
+interface MeteredEntity {
+  readonly header: Counted;
+  readonly exists: boolean;
+  machine: unknown;
+  keepState(): void;
+  measure(): number;
+  isLargerThan(bytes: number): boolean;
+}
+
+/** Returns the changes of usage between two headers of an entity, by user. */
+export function compareUsage(before: Counted, after: Counted): readonly (readonly [string, Usage])[] {
+  const changes = new Map<string, Usage>();
+  const add = (user: string | undefined, holding: keyof Usage, amount: number): void => {
+    if (!user) return;
+    if (!changes.has(user)) changes.set(user, { entities: 0, storedBytes: 0, timers: 0 });
+    changes.get(user)![holding] += amount;
+  };
+  const count = ({ meter, timers }: Counted, other: Counted, sign: 1 | -1): void => {
+    add(meter?.creator, 'entities', sign);
+    if (meter && meter.shares !== other.meter?.shares)
+      for (const [user, bytes] of meter.shares) add(user, 'storedBytes', sign * bytes);
+    if (timers !== other.timers)
+      for (const timer of timers) add(getUser(timer.principal), 'timers', sign * weighCall(timer));
+  };
+  count(before, after, -1);
+  count(after, before, 1);
+  return [...changes].filter(([, change]) => Object.values(change).some(Boolean));
+}
+
+interface MeteredOptions {
+  readonly quotas: GroupLedger;
+  /** Must be awake. */
+  readonly entity: MeteredEntity;
+  readonly tables: OpenTables | undefined;
+  readonly version: number;
+  readonly position: CommandPosition;
+  readonly argumentBytes: number;
+  /** Whether the command makes the end of one more session call `sessionEnded()`. */
+  readonly addsSession: boolean;
+}
+
+/** A command of a user, or on an entity that a user has written. Create it before the command runs. */
+export class MeteredCommand {
+  readonly #options: MeteredOptions;
+  readonly #user: string;
+  /** Whether the fields from before the command are known, so that it can be refused afterwards. */
+  readonly #isExact: boolean;
+  /** Set if the command must free space, because the ends of the user's sessions have added too much. */
+  readonly #debt: Shortage | undefined;
+  meter: Meter;
+
+  constructor(options: MeteredOptions) {
+    const { argumentBytes, entity, position, quotas, version } = options;
+    const { meter } = entity.header;
+    this.#options = options;
+    this.#user = getUser(position.principal) ?? NO_USER;
+    this.#debt = options.addsSession ? quotas.findDebt(position) : undefined;
+    this.#isExact =
+      !entity.exists ||
+      this.#debt !== undefined ||
+      quotas.getFraction(position.principal, 'storedBytes', argumentBytes) > EXACT_FRACTION;
+    this.meter = meter ?? createMeter(entity.exists ? NO_USER : this.#user, version);
+    if (!entity.exists) return;
+    if (this.#isExact) entity.keepState();
+    // The writer pays neither for earlier commands nor for a migration.
+    if (meter?.version !== version || (this.#isExact && meter.writes.length > 0))
+      this.#measure(NO_USER, options.tables?.bytes);
+  }
+
+  /** Updates {@link meter} after the command. @throws ShortageError The entity has its earlier fields then. */
+  verify(tableBytes = 0): void {
+    const { argumentBytes, entity, position, quotas } = this.#options;
+    const { shares } = this.meter;
+    this.meter = addWrite(this.meter, this.#user, argumentBytes);
+    const allowedBytes = sumBytes(shares) + sumBytes(this.meter.writes) - tableBytes;
+    if (this.#isExact || needsMeasurement(this.meter, position.time) || entity.isLargerThan(allowedBytes))
+      this.#measure(this.#user, tableBytes);
+    if (!this.#isExact) return;
+    const addedBytes = sumBytes(this.meter.shares) - sumBytes(shares);
+    const shortage =
+      quotas.findShortage(position, 'storedBytes', addedBytes) ??
+      quotas.findShortage(position, 'entities', Number(!entity.exists)) ??
+      (addedBytes < 0 ? undefined : this.#debt);
+    if (!shortage) return;
+    entity.machine = undefined;
+    throw new ShortageError(shortage);
+  }
+
+  #measure(payer: string, tableBytes = 0): void {
+    const { entity, position, version } = this.#options;
+    // A user near its quota must gain the space that the next command frees, whatever its caller.
+    const timeMs = this.#isExact ? 0 : position.time;
+    this.meter = addMeasurement(this.meter, { bytes: entity.measure() + tableBytes, payer, timeMs, version });
+  }
 }

@@ -15,11 +15,11 @@ import {
   type MachineRows,
   toPrefixRange,
 } from '../../../rows/index.js';
-import type { Usage } from '../../replica/quotas/holdings.js';
 import type { MachineIndexes } from '../../replica/indexes/machine-indexes.js';
 import { NO_ENTRIES } from '../../replica/indexes/stored-entries.js';
 import { type EntityHeader, getNextDueMs } from './record.js';
-import { compareUsage } from './usage.js';
+import { compareUsage } from './meter.js';
+import type { Usage } from '../../replica/shortage.js';
 
 // The first byte of each row's key. The key of the entity, or the ID of the user, comes last.
 const RECORD = '\x01';
@@ -31,6 +31,7 @@ const USAGE = '\x05';
 const NUMBERED_PREFIX_BYTES = 9;
 /** The key of a row is limited, so a hash stands for the rest of a longer ID. */
 const MAX_USER_BYTES = 256;
+const USAGE_BYTES = 24;
 
 const numberBytes = new Uint8Array(8);
 const numberView = new DataView(numberBytes.buffer);
@@ -52,6 +53,8 @@ export class EntityRows {
   /** No timer is due before this time. Too early after a timer was cancelled, until {@link listDue}. */
   nextDueMs = Infinity;
   timerCount = 0;
+  /** The `storedBytes` of all users together. */
+  userBytes = 0;
 
   constructor(rows: MachineRows, indexer: MachineIndexes) {
     this.#rows = rows;
@@ -66,6 +69,16 @@ export class EntityRows {
     const value = this.#rows.get(toUserRow(user));
     const reader = value && new ByteReader(value);
     return { entities: reader?.u53() ?? 0, storedBytes: reader?.u53() ?? 0, timers: reader?.u53() ?? 0 };
+  }
+
+  listUsers(limit: number): readonly string[] {
+    return this.#rows
+      .list(toPrefixRange(USAGE), limit)
+      .map(([row, value]) =>
+        row.length > MAX_USER_BYTES
+          ? new ByteReader(value.subarray(USAGE_BYTES)).text()
+          : decodeText(row.slice(1)),
+      );
   }
 
   set(key: string, record: Uint8Array): void {
@@ -131,13 +144,16 @@ export class EntityRows {
   }
 
   #addUsage(user: string, change: Usage): void {
+    this.userBytes += change.storedBytes;
     const { entities, storedBytes, timers } = this.getUsage(user);
     const sums = [entities + change.entities, storedBytes + change.storedBytes, timers + change.timers];
-    if (!sums.some(Boolean)) return this.#rows.delete(toUserRow(user));
-    this.#rows.set(
-      toUserRow(user),
-      sums.reduce((writer, sum) => writer.u53(sum), new ByteWriter(24)).finish(),
-    );
+    const row = toUserRow(user);
+    if (!sums.some(Boolean)) return this.#rows.delete(row);
+    const writer = new ByteWriter(USAGE_BYTES);
+    for (const sum of sums) writer.u53(sum);
+    // The key of this row has only a part of the ID.
+    if (row.length > MAX_USER_BYTES) writer.text(user);
+    this.#rows.set(row, writer.finish());
   }
 
   #move(index: RowKey, key: string, from: readonly number[], to: readonly number[]): void {

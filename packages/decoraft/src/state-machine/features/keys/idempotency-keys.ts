@@ -2,7 +2,14 @@
  * The outcomes of commands with idempotency keys: see `keyed-calls.ts` of `protocol/`. The fields and numbers
  * in this file are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
-import { bytesToKey, createRefusal, DecoraftError, keyToBytes } from '../../../base/index.js';
+import {
+  bytesToKey,
+  createRefusal,
+  DecoraftError,
+  findExcess,
+  keyToBytes,
+  type LoggedPrincipal,
+} from '../../../base/index.js';
 import { type KeyedCall, ONCE, type Outcome } from '../../../protocol/index.js';
 import { cmd } from '../../api/decorators.js';
 import { StateMachine, type ValueCodec } from '../../api/machine.js';
@@ -14,6 +21,8 @@ const MIN_AGE_MS = 5 * 60_000;
 const MAX_BYTES = 128 * 2 ** 20;
 /** With less room than this, the keys of other principals are removed too. */
 const LOW_BYTES = MAX_BYTES / 16;
+/** The same, when users have filled this part of their room. */
+const CROWDED_FRACTION = 0.9;
 const MAX_RESULT_BYTES = 16_384;
 /** The memory of a key in addition to its texts. */
 const KEY_BYTES = 256;
@@ -22,6 +31,8 @@ const MAX_REMOVALS = 128;
 
 export interface Kept {
   readonly principal: string;
+  /** Whether the principal had quotas. */
+  readonly isOfUser: boolean;
   readonly key: string;
   /** Identifies the operation and its arguments. */
   readonly request: string;
@@ -44,10 +55,10 @@ interface Owner {
 export interface KeyedCommand extends KeyedCall {
   readonly principal: string;
   readonly time: number;
-  readonly quotaBytes: number;
+  readonly quotas: LoggedPrincipal['quotas'];
 }
 
-/** Keeps each key for a day if there is room. A principal never holds more than is free, or its quota. */
+/** Keeps each key for a day if there is room. A principal never holds more than is free. */
 export class IdempotencyKeys extends StateMachine {
   /** By number, which rises with the time. */
   private kept = new Map<number, Kept>();
@@ -55,6 +66,8 @@ export class IdempotencyKeys extends StateMachine {
   private numbers = new Map<string, number>();
   private owners = new Map<string, Owner>();
   private bytes = 0;
+  /** The part of {@link bytes} that users hold. */
+  userBytes = 0;
   /** No key has a lower number. */
   private oldest = 0;
   private count = 0;
@@ -63,15 +76,18 @@ export class IdempotencyKeys extends StateMachine {
   @cmd once(): void {}
 
   /** Removes some keys that have expired, or whose room is needed. */
-  makeRoom({ principal, quotaBytes, time }: KeyedCommand): void {
+  makeRoom(command: KeyedCommand): void {
+    const { principal, time } = command;
     for (let left = MAX_REMOVALS; left > 0 && this.oldest < this.count; left--) {
       const oldest = this.kept.get(this.oldest);
-      const ageMs = MAX_BYTES - this.bytes < LOW_BYTES ? MIN_AGE_MS : MAX_AGE_MS;
+      const isLow =
+        MAX_BYTES - this.bytes < LOW_BYTES || this.userBytes > CROWDED_FRACTION * getUserRoom(command);
+      const ageMs = isLow ? MIN_AGE_MS : MAX_AGE_MS;
       if (oldest && time - oldest.time < ageMs) break;
       if (oldest) this.removeOldest(oldest.principal);
       this.oldest += 1;
     }
-    for (let left = MAX_REMOVALS; left > 0 && this.isFull(principal, quotaBytes); left--) {
+    for (let left = MAX_REMOVALS; left > 0 && this.findProblem(command) !== undefined; left--) {
       if (this.getWaitMs(principal, time) > 0) break;
       this.removeOldest(principal);
     }
@@ -88,13 +104,14 @@ export class IdempotencyKeys extends StateMachine {
    *   `Overloaded` if there is no room for a new key.
    */
   find(command: KeyedCommand, codec: ValueCodec): Outcome | undefined {
-    const { key, principal, quotaBytes, time } = command;
+    const { key, principal, time } = command;
     const kept = this.kept.get(this.numbers.get(getId(command)) ?? -1);
-    if (!kept && !this.isFull(principal, quotaBytes)) return undefined;
     if (!kept) {
+      const problem = this.findProblem(command);
+      if (problem === undefined) return undefined;
       const retryAfterMs = Math.max(1, this.getWaitMs(principal, time));
-      const message = `${JSON.stringify(principal)} has used its share of the idempotency keys (quotas.resultBytes); retry in ${retryAfterMs} ms`;
-      throw createRefusal('Overloaded', message, { quota: 'resultBytes', retryAfterMs });
+      const message = `no room for more idempotency keys, so retry in ${retryAfterMs} ms: ${problem}`;
+      throw createRefusal('Overloaded', message, { quota: 'keyBytes', retryAfterMs });
     }
     const first = `the first command with the idempotency key ${JSON.stringify(key)}`;
     if (kept.request !== getRequest(command)) {
@@ -117,7 +134,16 @@ export class IdempotencyKeys extends StateMachine {
   keep(command: KeyedCommand, outcome: Outcome, codec: ValueCodec): void {
     if (outcome.kind === 'error' && ['SchemaMismatch', 'Overloaded', 'Moved'].includes(outcome.code)) return;
     const { key, principal, time } = command;
-    this.insert({ principal, key, request: getRequest(command), time, ...reduce(outcome, codec), next: -1 });
+    const isOfUser = command.quotas !== undefined;
+    this.insert({
+      principal,
+      isOfUser,
+      key,
+      request: getRequest(command),
+      time,
+      ...reduce(outcome, codec),
+      next: -1,
+    });
   }
 
   /** Returns the keys among `limit` numbers from `first` on, and the number after them. */
@@ -148,10 +174,27 @@ export class IdempotencyKeys extends StateMachine {
     this.kept.set(number, kept);
     this.numbers.set(getId(kept), number);
     this.bytes += bytes;
+    if (kept.isOfUser) this.userBytes += bytes;
   }
 
-  private isFull(principal: string, quotaBytes: number): boolean {
-    return (this.owners.get(principal)?.bytes ?? 0) >= Math.min(quotaBytes, MAX_BYTES - this.bytes);
+  getBytes(principal: string): number {
+    return this.owners.get(principal)?.bytes ?? 0;
+  }
+
+  listOwners(): Iterable<string> {
+    return this.owners.keys();
+  }
+
+  /** Returns the reason why the principal may add no key, if there is one. */
+  private findProblem(command: KeyedCommand): string | undefined {
+    const { principal: user, quotas } = command;
+    const held = this.getBytes(user);
+    if (held >= MAX_BYTES - this.bytes) return `${JSON.stringify(user)} has used its share`;
+    if (!quotas) return undefined;
+    const shared = { limit: getUserRoom(command), used: this.userBytes };
+    // The size of the result is not known yet, so the last key may exceed the limit.
+    return findExcess({ user, name: 'keyBytes', held, added: 1, quota: quotas.storedBytes / 2, shared })
+      ?.message;
   }
 
   /** Returns the time until the oldest key of a principal may be removed. */
@@ -166,6 +209,7 @@ export class IdempotencyKeys extends StateMachine {
     this.kept.delete(owner.first);
     this.numbers.delete(getId(kept));
     this.bytes -= countBytes(kept);
+    if (kept.isOfUser) this.userBytes -= countBytes(kept);
     owner.bytes -= countBytes(kept);
     owner.first = kept.next;
     if (owner.bytes === 0) this.owners.delete(principal);
@@ -173,6 +217,10 @@ export class IdempotencyKeys extends StateMachine {
 }
 
 defineOperations(IdempotencyKeys, { format: 1, machine: 'IdempotencyKeys', operations: [ONCE], types: {} });
+
+/** Returns the bytes that all users may fill. Keys take up to twice their counted size in the heap. */
+const getUserRoom = ({ quotas }: KeyedCommand): number =>
+  Math.min(MAX_BYTES, Math.ceil((quotas?.heapBytes ?? Infinity) / 4));
 
 const getId = ({ key, principal }: Pick<Kept, 'key' | 'principal'>): string =>
   `${principal.length}/${principal}${key}`;

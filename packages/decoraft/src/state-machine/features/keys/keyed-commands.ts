@@ -14,7 +14,7 @@ import type { CommandPosition } from '../../replica/calls/running-command.js';
 import { SUSPENDED, toErrorOutcome } from '../../replica/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
-import type { CheckContext, Feature, SystemCalls } from '../../replica/seams.js';
+import type { CheckContext, Feature, Holder, SystemCalls } from '../../replica/seams.js';
 import { IdempotencyKeys } from './idempotency-keys.js';
 
 /** Runs the commands that have an idempotency key. */
@@ -26,6 +26,11 @@ export class KeyedCommands implements Feature {
     check: (call, context) => this.#check(call, context),
     findFirstUse: (call, checkAccess) => this.#core.checker.findFirstUse(this.unwrap(call), checkAccess),
   };
+  readonly #holder: Holder = {
+    getUsed: (user, holding) => (holding === 'keyBytes' ? this.state.getBytes(user) : 0),
+    getTotal: (holding) => (holding === 'keyBytes' ? this.state.userBytes : 0),
+    listUsers: () => this.state.listOwners(),
+  };
   readonly #core: ReplicaCore;
   /** The position of a suspended command. It has made room, and must not remove further keys when it starts again. */
   #suspended: CommandPosition | undefined;
@@ -33,6 +38,7 @@ export class KeyedCommands implements Feature {
   constructor(core: ReplicaCore) {
     this.#core = core;
     core.register(KEYS_NAME, this.state);
+    core.features.holders.push(this.#holder);
   }
 
   /** Returns the command that a keyed call carries, or any other call itself. Throws for a malformed one. */
@@ -58,8 +64,8 @@ export class KeyedCommands implements Feature {
     try {
       dispatcher.resolve('cmd', call);
       const keyed = readKeyedCall(call, codec);
-      const quotaBytes = principal?.quotas?.resultBytes ?? Infinity;
-      const command = { ...keyed, quotaBytes, principal: (principal ?? ANONYMOUS).id, time: position.time };
+      const quotas = principal?.quotas;
+      const command = { ...keyed, quotas, principal: (principal ?? ANONYMOUS).id, time: position.time };
       const isResumed =
         this.#suspended?.index === position.index && this.#suspended.ordinal === position.ordinal;
       if (!isResumed) this.change((keys) => keys.makeRoom(command), position);

@@ -1,7 +1,7 @@
 /**
  * Estimates how many bytes a command adds to the fields of a machine, without encoding the state. The undo log reports
  * each write before it happens, so the estimate only has to compare the values that were overwritten with those that
- * have replaced them. `trial.ts` is the only user.
+ * have replaced them. `machine-meters.ts` charges the result to users, so it is part of the log's semantics.
  *
  * Under an undo log, a command sees each object that existed before it through a proxy, and its own new objects
  * directly. This file uses that difference to tell old data from new data.
@@ -16,6 +16,7 @@ import {
   type Properties,
 } from '../../state/object-graph.js';
 import { type UndoLog, unwrap } from '../../state/undo-log.js';
+import { getShallowBytes, weighObject } from '../../state/memory.js';
 
 /** The estimated size of any value by itself. The characters of a string and the parts of an object are added. */
 const VALUE_BYTES = 16;
@@ -36,8 +37,8 @@ export class GrowthObserver implements AccessObserver {
   readonly #fieldsBefore: Properties;
   /** For each changed object, map or set, the entries that it had before the command, under the changed keys. */
   readonly #entriesBefore = new Map<object, Map<unknown, Entry>>();
-  /** For each changed array, a copy of its elements before the command. */
-  readonly #arraysBefore = new Map<unknown[], readonly unknown[]>();
+  /** The elements that have entered or left any array. */
+  readonly #elements: Changes = { added: [], removed: [] };
   /** The maps and sets that the command has cleared. */
   readonly #cleared = new Set<object>();
 
@@ -52,27 +53,29 @@ export class GrowthObserver implements AccessObserver {
 
   /** Saves the content that the command is about to overwrite. Only the first write to each place matters. */
   write(target: object, key: unknown): void {
-    if (Array.isArray(target)) this.#saveArray(target);
-    else if (key === ALL_KEYS) this.#cleared.add(target);
+    if (Array.isArray(target)) return;
+    if (key === ALL_KEYS) this.#cleared.add(target);
     else this.#saveEntry(target, key);
   }
 
+  replace(removed: readonly unknown[], added: readonly unknown[]): void {
+    removed.forEach((element) => this.#elements.removed.push(element));
+    added.forEach((element) => this.#elements.added.push(element));
+  }
+
   /**
-   * Returns the estimated number of bytes that the command adds; 0 if it removes at least as much. Must be called after
+   * Returns the estimated number of bytes that the command adds, less those that it frees. Must be called after
    * the command, and before the rollback.
    *
    * @param otherData Values that the command stores outside of the fields, such as the arguments of its timers.
+   * @param maxFreedBytes Limits a negative result.
    */
-  countBytes(log: UndoLog, otherData: readonly unknown[]): number {
-    const changes: Changes = { added: [...otherData], removed: [...this.#cleared] };
+  countBytes(log: UndoLog, otherData: readonly unknown[], maxFreedBytes = 0): number {
+    const { added, removed } = this.#elements;
+    const changes: Changes = { added: [...otherData, ...added], removed: [...this.#cleared, ...removed] };
     this.#collectFieldChanges(log, changes);
     this.#collectEntryChanges(log, changes);
-    this.#collectArrayChanges(log, changes);
-    return countNetBytes(changes);
-  }
-
-  #saveArray(array: unknown[]): void {
-    if (!this.#arraysBefore.has(array)) this.#arraysBefore.set(array, array.slice());
+    return countNetBytes(changes, maxFreedBytes);
   }
 
   #saveEntry(target: object, key: unknown): void {
@@ -104,26 +107,25 @@ export class GrowthObserver implements AccessObserver {
       }
     }
   }
-
-  #collectArrayChanges(log: UndoLog, { added, removed }: Changes): void {
-    for (const [after, before] of this.#arraysBefore) {
-      removed.push(getChangedPart(before, after));
-      // Wrapping marks the elements that existed before the command, so that moving them does not count as growth.
-      added.push(getChangedPart(after, before).map((element) => log.wrap(element)));
-    }
-  }
 }
 
-/** Returns the size of the added values minus that of the removed values, but at least 0. */
-function countNetBytes({ added, removed }: Changes): number {
+/** Returns the size of the added values minus that of the removed values. */
+function countNetBytes({ added, removed }: Changes, maxFreedBytes: number): number {
   // Both walks share this set. So an object that was removed in one place and added in another frees no bytes.
   const seen = new Set<unknown>();
   let bytes = 0;
-  for (const size of listSizes(added, seen)) bytes += size;
+  // A new object counts in each place that receives it, because its removal will count in each place too.
+  const sizes = new Map<unknown, number>();
+  for (const value of added) {
+    let valueBytes = sizes.get(value) ?? 0;
+    if (valueBytes === 0) for (const size of listSizes([value], seen)) valueBytes += size;
+    if (isReference(value)) sizes.set(value, valueBytes);
+    bytes += valueBytes;
+  }
   for (const size of listSizes(removed, seen)) {
     bytes -= size;
     // Stopping here keeps the work in proportion to the added data, even if the command removes a huge collection.
-    if (bytes < 0) return 0;
+    if (bytes + maxFreedBytes <= 0) return 0 - maxFreedBytes;
   }
   return bytes;
 }
@@ -133,18 +135,6 @@ function readEntry(target: object, key: unknown): Entry {
   if (target instanceof Set) return target.has(key) ? [key] : [];
   const name = key as PropertyKey;
   return Object.hasOwn(target, name) ? [name, Reflect.get(target, name)] : [];
-}
-
-/** Returns `list` without the elements at its start and at its end that it has in common with `other`. */
-function getChangedPart(list: readonly unknown[], other: readonly unknown[]): readonly unknown[] {
-  const shorterLength = Math.min(list.length, other.length);
-  let prefixLength = 0;
-  while (prefixLength < shorterLength && list[prefixLength] === other[prefixLength]) prefixLength += 1;
-  const maxSuffixLength = shorterLength - prefixLength;
-  let suffixLength = 0;
-  while (suffixLength < maxSuffixLength && list.at(-1 - suffixLength) === other.at(-1 - suffixLength))
-    suffixLength += 1;
-  return list.slice(prefixLength, list.length - suffixLength);
 }
 
 /**
@@ -161,23 +151,19 @@ function* listSizes(roots: Iterable<unknown>, seen: Set<unknown>): Generator<num
       continue;
     }
     const value = unwrap(next.value);
-    yield VALUE_BYTES + (typeof value === 'string' ? value.length : 0);
+    yield isReference(value) ? VALUE_BYTES : getShallowBytes(value);
     if (!isReference(value) || seen.has(value)) continue;
     seen.add(value);
     const isProxy = value !== next.value;
     if (isProxy) continue;
     const kind = getKind(value);
-    if (kind === 'binary') yield (value as ArrayBuffer).byteLength;
-    else if (kind === 'collection' || Array.isArray(value)) stack.push(listParts(value as Collection));
-    else if (kind === 'plain' || kind === 'instance') stack.push(listProperties(value));
+    yield weighObject(value);
+    if (kind === 'collection' || Array.isArray(value)) stack.push(listParts(value as Collection));
+    else if (kind === 'plain' || kind === 'instance') stack.push(Object.values(value).values());
   }
 }
 
 function* listParts(collection: Collection | readonly unknown[]): Generator {
   if (collection instanceof Map) yield* collection.keys();
   yield* collection.values();
-}
-
-function* listProperties(object: object): Generator {
-  for (const key of Object.keys(object)) yield* [key, Reflect.get(object, key)];
 }

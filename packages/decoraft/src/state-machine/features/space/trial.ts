@@ -2,7 +2,7 @@
  * # Space
  *
  * When a node is nearly out of disk space or memory, the leader refuses commands that add data. It must still accept
- * all other commands, or the application could never delete anything to recover. This folder finds out which sort a
+ * all other commands, or the application could never delete anything to recover. This file finds out which sort a
  * command is, before the command enters the log. It is only used while space is short, by
  * `host/services/command-checks.ts`.
  *
@@ -33,27 +33,21 @@ import { GrowthObserver } from './growth.js';
 /** Thrown after the command of a trial has returned, because an undo log only rolls back a function that throws. */
 const TRIAL_ENDED = new Error('the trial run has ended');
 
-/** If the growth of a command was not measured, its estimate is the size of its arguments plus this number. */
-const UNMEASURED_BYTES = 256;
-
 /** Describes a command that adds data, or may add data. */
 export interface Growth {
   /** Names the command, for the error that refuses it. */
   readonly reason: string;
-  /** An estimate of the added bytes. */
-  readonly bytes: number;
 }
 
 /** The result of one approach to finding out whether a command adds data. */
 type Finding =
   | { readonly kind: 'adds-nothing' }
-  | { readonly kind: 'adds-measured'; readonly bytes: number }
-  | { readonly kind: 'adds-unmeasured' }
+  | { readonly kind: 'adds-data' }
   /** The approach does not work for this command. */
   | { readonly kind: 'unknown' };
 
 const ADDS_NOTHING: Finding = { kind: 'adds-nothing' };
-const ADDS_UNMEASURED: Finding = { kind: 'adds-unmeasured' };
+const ADDS_DATA: Finding = { kind: 'adds-data' };
 const UNKNOWN: Finding = { kind: 'unknown' };
 
 /** A command that is examined, with the position that it would have as the next entry. */
@@ -83,18 +77,14 @@ export function findGrowth(
   const bound = dispatcher.resolve('cmd', command);
   const position = commands.peekPosition(session, principal);
   const finding = examine({ core: replica, bound, args: command.args, position });
-  const unmeasuredBytes = UNMEASURED_BYTES + command.args.length;
   switch (finding.kind) {
     case 'adds-nothing':
       return undefined;
-    case 'adds-measured':
-      return { reason: `${bound.where} adds data`, bytes: finding.bytes };
-    case 'adds-unmeasured':
-      return { reason: `${bound.where} adds data`, bytes: unmeasuredBytes };
+    case 'adds-data':
+      return { reason: `${bound.where} adds data` };
     case 'unknown':
       return {
         reason: `${bound.where} may add data (its class can list its commandsThatAddData)`,
-        bytes: unmeasuredBytes,
       };
     default:
       return unreachable(finding);
@@ -128,8 +118,8 @@ function examineInPlace(candidate: Candidate): Finding {
   // must enter the log even if it adds data, because its reply tells the client the new group of the key.
   const createsEntity = instances.keys?.exists(key) === false;
   const isDeclaredToAdd = bound.machine.addsData.get(bound.own.name);
-  if (isDeclaredToAdd !== undefined) return isDeclaredToAdd || createsEntity ? ADDS_UNMEASURED : ADDS_NOTHING;
-  if (!bound.machine.isTransactional) return createsEntity ? ADDS_UNMEASURED : UNKNOWN;
+  if (isDeclaredToAdd !== undefined) return isDeclaredToAdd || createsEntity ? ADDS_DATA : ADDS_NOTHING;
+  if (!bound.machine.isTransactional) return createsEntity ? ADDS_DATA : UNKNOWN;
   const machine = instances.read(key);
   // A trial must not run a command that the access rule refuses: its result could tell the caller about the entity.
   if (instances.keys && position.principal)
@@ -149,9 +139,9 @@ function tryWithUndoLog(candidate: Candidate, machine: RunnableVersion, createsE
   const measure = (): Finding => {
     const { isDestroyed } = core.commands.attempt(bound, args, { machine, timers, tables, position });
     if (isDestroyed) return ADDS_NOTHING;
-    if (createsEntity) return ADDS_UNMEASURED;
+    if (createsEntity) return ADDS_DATA;
     const bytes = growth.countBytes(log, timers.requestedArguments) + countRowGrowth(tables);
-    return bytes > 0 ? { kind: 'adds-measured', bytes } : ADDS_NOTHING;
+    return bytes > 0 ? ADDS_DATA : ADDS_NOTHING;
   };
   // If the command throws, the finding keeps this value.
   let finding = ADDS_NOTHING;
@@ -180,7 +170,7 @@ function tryOnCopy({ args, bound, core, position }: Candidate): Finding {
   if (isDestroyed) return ADDS_NOTHING;
   const timerBytes = timers.requestedArguments.reduce((sum, { length }) => sum + length, 0);
   const bytesAfter = encodeMachineState(machine).length + timerBytes + countRowGrowth(tables);
-  return bytesAfter > bytesBefore ? ADDS_UNMEASURED : ADDS_NOTHING;
+  return bytesAfter > bytesBefore ? ADDS_DATA : ADDS_NOTHING;
 }
 
 /** Returns the bytes that the command has added to the rows of tables. Negative if it has removed more. */

@@ -5,7 +5,7 @@
  * signal, and send the run a message that calls `advance`. So no bug of the workflow can roll back the record of
  * a charge. Events that arrive together share one such message.
  */
-import { ANONYMOUS, type LoggedPrincipal } from '../../../base/index.js';
+import { ANONYMOUS, getUser, type LoggedPrincipal } from '../../../base/index.js';
 import { canonicalKey, type EndStatus, hasEnded, type RunError } from '../../../protocol/index.js';
 import { hashString } from '../../../rows/index.js';
 import type { RunningCommand } from '../../replica/calls/running-command.js';
@@ -120,7 +120,8 @@ export class Run {
   /** Keeps the result of a `@signal` method until the workflow receives it. */
   signal(name: string, result: unknown): void {
     const { journal } = this.record;
-    keepSignal(this.record, name, this.codec.encode(result, `the signal ${name}`), this.#nowMs);
+    const user = getUser(this.command.run.position.principal);
+    keepSignal(this.record, name, this.codec.encode(result, `the signal ${name}`), this.#nowMs, user);
     if (journal) this.#requestAdvance(journal);
     else this.#timer.expireAfter(this.#retentionMs);
   }
@@ -129,6 +130,7 @@ export class Run {
   cancel(): boolean {
     const journal = this.#findOpenJournal();
     if (journal && !journal.order.includes('cancel')) {
+      this.command.run.position.cleanup = 'begins';
       journal.order.push('cancel');
       this.#requestAdvance(journal);
     }
@@ -139,6 +141,7 @@ export class Run {
   terminate(): boolean {
     const journal = this.#findOpenJournal();
     if (!journal) return false;
+    this.command.run.position.cleanup = 'begins';
     for (const step of journal.steps) this.stopChild(journal, step, 'terminate');
     this.#end(journal, { state: 'terminated', ...this.#getTimes(journal), error: { ...TERMINATED } });
     return true;
@@ -155,6 +158,7 @@ export class Run {
     const journal = this.#findOpenJournal();
     if (journal?.parent?.uuid !== parentUuid) return;
     journal.parent.hasCancelled = true;
+    this.command.run.position.cleanup = 'begins';
     if (how === 'terminate') return void this.terminate();
     // A parent cancels only once. That must also reach a child which has caught another caller's cancellation.
     journal.order.push('cancel');
@@ -191,6 +195,9 @@ export class Run {
   #findOpenJournal(): Journal | undefined {
     const { journal } = this.record;
     if (!journal && !this.#timer.isSet) this.command.destroy();
+    // A cancelled run must reach its end, although its user may have no room for the last steps.
+    const { position } = this.command.run;
+    if (position.principal?.quotas && journal?.order.includes('cancel')) position.cleanup ??= 'continues';
     return journal && !hasEnded(journal.status) ? journal : undefined;
   }
 

@@ -1,5 +1,5 @@
 /** The signals that a run keeps until its workflow receives them. */
-import { assertInvariant } from '../../../base/index.js';
+import { assertInvariant, findExcess } from '../../../base/index.js';
 import { createRejection } from './journal-codec.js';
 import { type Encoded, MAX_BYTES, MAX_STEPS } from './journal.js';
 
@@ -7,6 +7,8 @@ import { type Encoded, MAX_BYTES, MAX_STEPS } from './journal.js';
 export interface KeptSignal {
   readonly value: Encoded;
   readonly timeMs: number;
+  /** The sender, if it has quotas. */
+  readonly user?: string;
   /** Numbers the signals of all names in the order of their arrival. */
   readonly sequence: number;
 }
@@ -18,10 +20,19 @@ export interface SignalRecord {
   signalCount: number;
 }
 
-/** Refuses a signal only if one journal could not receive it after those that its queue has already. */
-export function keepSignal(record: SignalRecord, name: string, value: Encoded, timeMs: number): void {
+/**
+ * Refuses a signal if one journal could not receive it after those that its queue has already, or if its user has
+ * taken its share of the queue.
+ */
+export function keepSignal(
+  record: SignalRecord,
+  name: string,
+  value: Encoded,
+  timeMs: number,
+  user: string | undefined,
+): void {
   const queue = findQueue(record, name);
-  const signal = { value, timeMs, sequence: record.signalCount };
+  const signal = { value, timeMs, sequence: record.signalCount, ...(user !== undefined && { user }) };
   record.signalCount += 1;
   if (!queue) return void record.queues.push({ name, signals: [signal], bytes: value.length });
   if (queue.signals.length >= MAX_STEPS || queue.bytes + value.length > MAX_BYTES)
@@ -29,8 +40,28 @@ export function keepSignal(record: SignalRecord, name: string, value: Encoded, t
       'too-many-signals',
       `the run has not received ${queue.signals.length} earlier signals ${name}; retry later`,
     );
+  if (user !== undefined) assertShare(queue.signals, signal, user);
   queue.signals.push(signal);
   queue.bytes += value.length;
+}
+
+/** A large signal counts as several, so that one share covers both limits of a queue. */
+const weighSignal = ({ value }: KeptSignal): number => 1 + Math.floor((value.length * MAX_STEPS) / MAX_BYTES);
+
+function assertShare(queued: readonly KeptSignal[], signal: KeptSignal, user: string): void {
+  const shared = { limit: MAX_STEPS, used: 0 };
+  let held = 0;
+  for (const other of queued) {
+    const weight = weighSignal(other);
+    shared.used += weight;
+    if (other.user === user) held += weight;
+  }
+  const excess = findExcess({ user, name: 'signals', held, added: weighSignal(signal), shared });
+  if (excess)
+    throw createRejection(
+      'too-many-signals',
+      `${JSON.stringify(user)} has used its share of the signals that wait in this run; retry later`,
+    );
 }
 
 export function peekSignal(record: SignalRecord, name: string): KeptSignal | undefined {

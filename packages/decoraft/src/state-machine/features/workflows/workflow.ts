@@ -5,7 +5,7 @@
  * `Run`. Other instances only exist for one replay: the user's `run` method executes on them, and uses the protected
  * methods to create steps (see `workflow-instance.ts`).
  */
-import { areEqualBytes, DecoraftError, type Principal } from '../../../base/index.js';
+import { areEqualBytes, DecoraftError, getUser, type Principal } from '../../../base/index.js';
 import { hasEnded, type RunState, type RunStatus } from '../../../protocol/index.js';
 import {
   cmd,
@@ -20,7 +20,6 @@ import {
 } from '../../api/decorators.js';
 import { getRunning, StateMachine } from '../../api/machine.js';
 import type { RunningCommand } from '../../replica/calls/running-command.js';
-import { getUser } from '../../replica/quotas/holdings.js';
 import { Intervention } from './intervention.js';
 import type { Journal } from './journal.js';
 import { createRunRecord, Run } from './run.js';

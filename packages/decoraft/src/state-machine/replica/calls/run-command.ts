@@ -23,8 +23,8 @@ import type { MachineRegistry } from '../machines/machine-registry.js';
 import type { RunnableVersion } from '../machines/machine-versions.js';
 import { copyMachine, type RegisteredMachine } from '../machines/registration.js';
 import type { PausableWork } from '../pausable.js';
-import type { UserQuotas } from '../quotas/user-quotas.js';
-import type { Features } from '../seams.js';
+import type { GroupLedger } from '../group-ledger.js';
+import type { CommandMeter, Features } from '../seams.js';
 import type { Session } from '../sessions.js';
 import { ShortageError } from '../shortage.js';
 import type { MachineViews } from '../snapshot/replica-view.js';
@@ -80,7 +80,7 @@ export interface CommandRunnerOptions {
   readonly subscriptions: Subscriptions;
   readonly timers: Timers;
   readonly messages: Delivery;
-  readonly quotas: UserQuotas;
+  readonly quotas: GroupLedger;
   readonly tables: TableStores;
   readonly effects: ApplyEffects;
   readonly listeners: CommandListeners;
@@ -280,6 +280,8 @@ export class CommandRunner {
       run: (self) => codec.encode(callSessionEnded(self, session, limit) ? 'more' : undefined),
     };
     const position = this.nextPosition(session, principal, 'session-end');
+    // A single machine receives the end of every session, so no earlier command could have been refused instead.
+    if (key === undefined && machine.isTransactional) position.cleanup = 'continues';
     try {
       const { result } = quotas.runDeferred(principal, 'releases', () =>
         machines.getInstances(machine.id).change(key, this.execute, method, NO_BYTES, position),
@@ -361,6 +363,8 @@ export class CommandRunner {
       messages.cancelTimers({ machine: machine.id, key: machine.key });
       tables.destroy(machine);
     }
+    // The letters of this instance may wait for a quota that no longer applies to them.
+    if (position.cleanup === 'begins') messages.wake({ machine: machine.id, key: machine.key });
     for (const event of execution.notifications) {
       const at = { index: position.index, ordinal: event.ordinal };
       effects.addNotices(subscriptions.publish(event.key, at, event.value));
@@ -378,19 +382,23 @@ export class CommandRunner {
   ): CommandExecution {
     const { machine, name, observer } = method;
     const { isTransactional, timers } = machine;
-    const { commandVerifier } = this.#options.features;
+    const { commandVerifier, openMeter } = this.#options.features;
     const firstOrdinal = position.ordinals.next;
     const tables = this.#options.tables.open(machine);
     const run = { machine, timers, tables, position };
     machine.pending.reset(machine.instance);
+    const meter = openMeter?.(name, args.length, run);
     observer?.started();
     try {
       // Only the user's code needs the check, which copies the state.
       const execution =
         commandVerifier && !isSystemMachine(machine.id)
-          ? commandVerifier.run(name, run, (each) => this.#protectFields(method, args, each, observers))
-          : this.#protectFields(method, args, run, observers);
+          ? commandVerifier.run(name, run, (each) =>
+              this.#protectFields(method, args, each, observers, meter),
+            )
+          : this.#protectFields(method, args, run, observers, meter);
       if (!execution.isDestroyed) method.verify?.(tables);
+      meter?.commit();
       tables?.commit();
       observer?.ended(false);
       this.afterChange?.({
@@ -420,6 +428,7 @@ export class CommandRunner {
     args: Uint8Array,
     run: CommandRun,
     observers: ChangeObservers,
+    meter: CommandMeter | undefined,
   ): CommandExecution {
     const { machine } = method;
     const isCopy = run.machine !== machine;
@@ -436,7 +445,7 @@ export class CommandRunner {
         throw thrown === ABORTED ? thrown : detachError(this.#options.codec, thrown);
       }
     };
-    return runTransaction(machine, method.name, attempt, observers);
+    return runTransaction(machine, method.name, attempt, observers, meter);
   }
 
   /** Calls the method with its context. Neither rolls back nor publishes. */
@@ -461,6 +470,8 @@ export class CommandRunner {
       const { isDestroyed, notifications } = running;
       // The result may have run code of the user, such as a getter.
       rethrowFault();
+      // A user above its quota must be able to destroy an entity, even if that notifies another.
+      if (run.position.debt && !isDestroyed) run.position.shortage ??= run.position.debt;
       // Both checks follow the method, so that it cannot catch their errors.
       const obstacle = findObstacle(run.position);
       if (obstacle) throw obstacle;

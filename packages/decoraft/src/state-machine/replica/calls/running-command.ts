@@ -27,6 +27,13 @@ export interface CommandPosition {
   transientError: DecoraftError | undefined;
   /** Set if the group has no room for the messages or timers of the command. */
   shortage?: Shortage;
+  /** Set if the command sends messages for a user above its quotas: see `GroupLedger.findDebt`. */
+  debt?: Shortage | undefined;
+  /**
+   * Set by a command that must add a little in order to free more. No quota refuses the one that `begins` a
+   * cleanup, so it must be small, and happen once per instance.
+   */
+  cleanup?: 'begins' | 'continues';
   /** Set if the command runs for a message or a timer. */
   message?: Partial<Message>;
 }

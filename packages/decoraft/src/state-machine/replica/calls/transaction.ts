@@ -14,7 +14,7 @@ import {
   resetMachineState,
 } from '../../state/machine-state.js';
 import { type AccessObserver, Checkpoint } from '../../state/object-graph.js';
-import { UndoLog } from '../../state/undo-log.js';
+import { type TransactionCheck, UndoLog } from '../../state/undo-log.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { CopyOnWrite } from '../snapshot/replica-view.js';
 import type { WriteSet } from './live-queries.js';
@@ -38,10 +38,22 @@ export function runTransaction<Result>(
   method: string,
   attempt: () => Result,
   { views, writes }: ChangeObservers = {},
+  check?: TransactionCheck,
 ): Result {
-  const log = new UndoLog(machine, writes && views ? combineObservers(writes, views) : (writes ?? views));
+  const local = writes && views ? combineObservers(writes, views) : (writes ?? views);
+  const metering = check?.observer;
+  const log = new UndoLog(
+    machine,
+    local && metering ? combineObservers(local, metering) : (local ?? metering),
+  );
   try {
-    return log.run(attempt);
+    if (check?.needsCheckpoint) log.abort();
+    if (!check) return log.run(attempt);
+    return log.run(() => {
+      const result = attempt();
+      if (!log.isAborted) check.verify(log);
+      return result;
+    });
   } catch (thrown) {
     if (!log.isAborted) throw thrown;
     rethrowFault();
@@ -50,7 +62,8 @@ export function runTransaction<Result>(
     if (writes) writes.isComplete = !log.isAborted || log.fault !== undefined;
   }
   views?.settle();
-  return runWithCheckpoint(machine, method, attempt);
+  check?.beforeCheckpoint();
+  return runWithCheckpoint(machine, method, attempt, check);
 }
 
 /** Runs a command again whose changes the undo log could not record. Costs two copies of the state. */
@@ -58,6 +71,7 @@ function runWithCheckpoint<Result>(
   machine: RegisteredMachine,
   method: string,
   attempt: () => Result,
+  check: TransactionCheck | undefined,
 ): Result {
   machine.onGrowth?.(Infinity);
   const checkpoint = new Checkpoint(machine.instance);
@@ -65,6 +79,7 @@ function runWithCheckpoint<Result>(
   rethrowFault();
   try {
     const result = attempt();
+    check?.verify();
     adoptState(machine, `${machine.name}.${method}`);
     return result;
   } catch (thrown) {
@@ -95,6 +110,7 @@ export function combineObservers(...observers: readonly AccessObserver[]): Acces
   return {
     read() {},
     write: (target, key) => observers.forEach((observer) => observer.write(target, key)),
+    replace: (removed, added) => observers.forEach((observer) => observer.replace?.(removed, added)),
     expose: (value) => observers.forEach((observer) => observer.expose(value)),
   };
 }

@@ -2,11 +2,11 @@ import type { MachineDecoder } from '../../state/machine-decoder.js';
 import type { BoundOperation, CommandMethod } from '../calls/operation.js';
 import type { CommandExecution, CommandPosition } from '../calls/running-command.js';
 import type { PausableWork } from '../pausable.js';
-import type { Usage } from '../quotas/holdings.js';
 import type { Session } from '../sessions.js';
 import type { MachineView } from '../snapshot/replica-view.js';
 import type { ActivatedOperations, RunnableVersion } from './machine-versions.js';
 import type { TimerStore } from '../timers.js';
+import type { Usage } from '../shortage.js';
 
 /** Runs a method on its instance, as a transaction. Throws what the method throws. */
 export type Execute = (
@@ -28,6 +28,10 @@ export interface InstanceKeys {
   readonly getBytes: (key: string) => number;
   /** Returns how much of its quotas a user has filled with these instances. */
   getUsage(user: string): Usage;
+  /** The `storedBytes` of all users together. */
+  readonly userBytes: number;
+  /** Returns the first users that have any usage. */
+  listUsers(limit: number): readonly string[];
   /** Returns the timers of an instance, without running its code. Throws like {@link exists}. */
   getTimers(key: string): TimerStore;
 }

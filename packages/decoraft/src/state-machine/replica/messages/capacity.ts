@@ -1,17 +1,22 @@
 /**
- * Decides whether a command may send another message.
+ * Decides whether a command may send another message, and whether a waiting one can run again.
  *
  * A client can repeat a refused command, so clients stop first: at the limits `messages` and `messageBytes`. The
  * command of a message or timer has no client to repeat it, and must wait if it is refused. If all such commands
  * waited for room, none would free any. So they may fill a multiple of the limit, in stages: the senders that are
  * most likely a bug stop first, and leave room for the others.
  */
+import { unreachable } from '../../../base/index.js';
 import { DEFAULT_GROUP_LIMITS } from '../../../protocol/index.js';
 import type { ReplicaContext } from '../replica-context.js';
-import type { Shortage } from '../shortage.js';
+import type { Need, Shortage } from '../shortage.js';
 import type { Address, Backlog, Message } from './delivery.js';
 import { tally, weigh } from './message.js';
 import type { MessageState } from './message-state.js';
+import type { GroupLedger } from '../group-ledger.js';
+import type { Features } from '../seams.js';
+import type { TableStores } from '../tables/table-stores.js';
+import type { Timers } from '../timers.js';
 
 /**
  * The total size of pending messages at which each kind of sender is refused, in multiples of the limit `messageBytes`.
@@ -58,10 +63,14 @@ export class Capacity {
     this.#owner = owner;
   }
 
-  /** The part of the room for dead letters that is used: 1 is full. */
+  /**
+   * The part of the room for dead letters that is used: 1 is full. Those of users do not count, because their
+   * ledgers limit them, and they must not stop the letters of other callers.
+   */
   get deadLetterFraction(): number {
-    const { failed } = this.#owner.state;
-    return (weigh(failed) + failed.count * MAX_ERROR_LENGTH) / this.#budgetBytes;
+    const { failed, failedOfUsers } = this.#owner.state;
+    const errorBytes = (failed.count - failedOfUsers.count) * MAX_ERROR_LENGTH;
+    return (weigh(failed) - weigh(failedOfUsers) + errorBytes) / this.#budgetBytes;
   }
 
   /**
@@ -207,4 +216,47 @@ function tooLarge(problem: string, limit: Limit): Excess {
 
 function toShortage(excess: Excess, { key, machine }: Address, { bytes, count }: Backlog): Shortage {
   return { ...excess, need: { kind: 'messages', machine, key, count, bytes } };
+}
+
+/** The parts of a replica that have limited room. */
+export interface Resources extends ReplicaContext {
+  readonly features: Pick<Features, 'ownership' | 'pausedMachines' | 'sinks'>;
+  readonly messages: { readonly capacity: Capacity };
+  readonly quotas: GroupLedger;
+  readonly tables: TableStores;
+  readonly timers: Timers;
+}
+
+/**
+ * Repeats the check that has stopped a message or timer. Each case must agree with that check: a stricter case would
+ * leave the letter waiting, and a weaker one would run it again and again.
+ */
+export function isMet(core: Resources, need: Need, message: Message): boolean {
+  const { capacity } = core.messages;
+  const { key, machine } = message;
+  const findEntityTimers = () =>
+    key === undefined ? undefined : core.machines.getInstances(machine).keys?.getTimers(key);
+  switch (need.kind) {
+    case 'messages':
+      return !capacity.checkAccepted(message, need, need);
+    case 'timers':
+      return !(findEntityTimers() ?? core.timers).findShortage(need.uncommitted, 'message', need.reservedFor);
+    case 'quota':
+      return core.quotas.hasRoom(
+        need,
+        message,
+        need.holding === 'entityTimers' ? findEntityTimers() : undefined,
+      );
+    case 'events':
+      return !core.features.sinks.some((sink) => sink.isFull(need.queue));
+    case 'dead-letter':
+      return capacity.deadLetterFraction < need.maxFraction;
+    case 'index':
+      return !core.tables.isRewriting(machine, key);
+    case 'release':
+      // Only an attempt shows what other code does, so an upgrade calls `Messages.wakeAll`.
+      return false;
+    default:
+      return unreachable(need);
+  }
 }

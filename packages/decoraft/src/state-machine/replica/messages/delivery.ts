@@ -1,7 +1,7 @@
 /**
  * The types that messages share with the commands that send and receive them. For an overview, see `messages.ts`.
  */
-import type { LoggedPrincipal } from '../../../base/index.js';
+import { getUser, type Ledger, type LoggedPrincipal } from '../../../base/index.js';
 import type { Call, MachineId, MessageError, TimerId } from '../../../protocol/index.js';
 import type { Shortage } from '../shortage.js';
 
@@ -85,6 +85,8 @@ export interface Delivery {
   findShortage(receiver: Address, uncommitted: Backlog, cause: CommandCause): Shortage | undefined;
   /** Accepts the messages of a command that has succeeded. */
   send(messages: readonly NewMessage[], sender: Address): void;
+  /** Retries the messages and timers that wait for this receiver. */
+  wake(receiver: Address): void;
   /** Returns a timer that is due but has not run yet. Its owner can still cancel it. */
   findTimer(owner: Address, id: TimerId): Message | undefined;
   /** Removes a timer that is due but has not run yet; without an ID, all such timers of the owner. */
@@ -102,4 +104,19 @@ const OVERDRAFT = 4;
 export function getAllowance(cause: CommandCause, limit: number, defaultLimit = limit): number {
   if (cause === 'client') return limit;
   return cause === 'session-end' ? Infinity : OVERDRAFT * Math.max(limit, defaultLimit);
+}
+
+/** A timer or message. */
+interface DeferredCall {
+  readonly args: Uint8Array;
+  readonly principal?: LoggedPrincipal | undefined;
+}
+
+/** In the ledger of its user, a call counts once more for each KiB of its arguments. */
+export const weighCall = ({ args }: DeferredCall): number => 1 + (args.length >> 10);
+
+/** Charges a call to the user that has caused it, or relieves that user. */
+export function countCall(ledger: Ledger, call: DeferredCall, change: 1 | -1): void {
+  const user = getUser(call.principal);
+  if (user !== undefined) ledger.add(user, change * weighCall(call));
 }

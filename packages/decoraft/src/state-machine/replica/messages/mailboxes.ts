@@ -14,14 +14,15 @@
  */
 import {
   assertInvariant,
+  getUser,
+  Ledger,
   type LoggedPrincipal,
   WaitQueue,
   type WaitQueueEntry,
 } from '../../../base/index.js';
 import type { MachineId, MessageError, TimerId } from '../../../protocol/index.js';
-import { CallsByUser, getUser } from '../quotas/holdings.js';
 import type { Need } from '../shortage.js';
-import type { Address, Backlog, Message } from './delivery.js';
+import { type Address, type Backlog, countCall, type Message } from './delivery.js';
 import { type Aside, getKind, type Letter, tally } from './message.js';
 
 const PAUSED: MessageError = {
@@ -95,7 +96,7 @@ export class Mailboxes {
   /** The mailboxes that wait for the turn of a user, by its ID. No queue in this map is empty. */
   readonly held = new Map<string, WaitQueue<Mailbox>>();
   /** The letters of each user, for its quotas. `MessageState` also counts the dead letters here. */
-  readonly byUser = { message: new CallsByUser(), timer: new CallsByUser() };
+  readonly byUser = { message: new Ledger(), timer: new Ledger() };
   /** The letters in all mailboxes. */
   readonly total: Backlog = { count: 0, bytes: 0 };
   /**
@@ -112,6 +113,8 @@ export class Mailboxes {
   /** The messages that other messages have sent, by the ID of each chain. */
   readonly #chains = new Map<number, Backlog>();
   readonly #timerCounts = new Map<MachineId, number>();
+  /** The part of those timers that no ledger limits. */
+  readonly #timerCountsWithoutUser = new Map<MachineId, number>();
   /** The number of letters that are set aside. It is usually 0, which spares {@link findEarlier} a lookup. */
   #asideCount = 0;
 
@@ -129,6 +132,11 @@ export class Mailboxes {
   /** Returns the number of due timers of a machine, or of all its entities, that have not run yet. */
   countTimers(machine: MachineId): number {
     return this.#timerCounts.get(machine) ?? 0;
+  }
+
+  /** Like {@link countTimers}, without the timers of users. */
+  countTimersWithoutUser(machine: MachineId): number {
+    return this.#timerCountsWithoutUser.get(machine) ?? 0;
   }
 
   /** Returns the letters for these machines, without those in {@link exempt}. */
@@ -318,8 +326,10 @@ export class Mailboxes {
     tally(mailbox, message, change);
     tally(this.total, message, change);
     if (timer !== undefined) this.#timerCounts.set(machine, this.countTimers(machine) + change);
+    if (timer !== undefined && !message.principal?.quotas)
+      this.#timerCountsWithoutUser.set(machine, this.countTimersWithoutUser(machine) + change);
     if (aside) this.#asideCount += change;
-    this.byUser[getKind(message)].count(message, change);
+    countCall(this.byUser[getKind(message)], message, change);
     const mayWaitForQuota = timer === undefined ? aside === 'user' : message.principal?.quotas !== undefined;
     if (hops > 0 || mayWaitForQuota) tally(this.exempt, message, change);
     else tally(this.#getCounted(machine), message, change);

@@ -8,7 +8,7 @@ import { PIECE_BYTES } from '../../state/state-source.js';
 import type { Need } from '../shortage.js';
 import { assertUncorrupted } from '../snapshot/replica-snapshot.js';
 import type { SectionData } from '../snapshot/sections.js';
-import type { Backlog } from './delivery.js';
+import { type Backlog, countCall } from './delivery.js';
 import { type Mailbox, Mailboxes } from './mailboxes.js';
 import { getKind, type Letter, readMessage, tally, writeMessage } from './message.js';
 
@@ -40,6 +40,8 @@ export class MessageState {
   readonly deadLetters = new Map<number, StoppedLetter>();
   /** The number and size of the dead letters. */
   readonly failed: Backlog = { count: 0, bytes: 0 };
+  /** The part of {@link failed} that counts in the ledgers of users. */
+  readonly failedOfUsers: Backlog = { count: 0, bytes: 0 };
 
   /** Reads the result of {@link save}. Throws for invalid data. */
   static decode({ chunks = [], head }: SectionData): MessageState {
@@ -95,7 +97,8 @@ export class MessageState {
   /** A dead letter still counts towards the quota of its user, until an operator retries or discards it. */
   #tallyDeadLetter({ message }: Letter, change: 1 | -1): void {
     tally(this.failed, message, change);
-    this.mailboxes.byUser[getKind(message)].count(message, change);
+    if (message.principal?.quotas) tally(this.failedOfUsers, message, change);
+    countCall(this.mailboxes.byUser[getKind(message)], message, change);
   }
 
   /** @param waiting The waiting mailboxes that have been read so far, by the IDs of their first letters. */

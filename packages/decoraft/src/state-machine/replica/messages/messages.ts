@@ -12,7 +12,7 @@
  * 2. The command lacks something, such as room in a queue. The letter **waits**, and so do the later letters in
  *    its mailbox, which keeps their order. It runs again when its need is met: see `../shortage.ts`.
  * 3. The user that has caused the letter has used up its share of time. The letter is **held** until that user's
- *    next turn: see `quotas/user-quotas.ts`. It only delays later messages of the same sender.
+ *    next turn: see `../group-ledger.ts`. It only delays later messages of the same sender.
  * 4. The command throws, or can never fit. The letter becomes a **dead letter**, which stays until an operator retries or discards
  *    it. If there is no room for another dead letter, it waits instead.
  *
@@ -27,7 +27,7 @@
  * - `delivery.ts`: the types of a message and of its outcome. `message.ts` has its size and encoding.
  * - `mailboxes.ts`: the order in which letters run.
  * - This file: accepts letters, runs them, and acts on their outcomes.
- * - `capacity.ts`: the limits on sending. `needs.ts`: the end of a wait.
+ * - `capacity.ts`: the limits on sending, and the end of a wait.
  * - `message-state.ts`: snapshots. `selection.ts`: the lists for operators.
  *
  * The numbers in this folder are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
@@ -46,7 +46,7 @@ import type { PausableWork } from '../pausable.js';
 import { type Need, type Shortage, ShortageError } from '../shortage.js';
 import type { Section } from '../snapshot/sections.js';
 import type { Timer } from '../timers.js';
-import { Capacity, MAX_ERROR_LENGTH } from './capacity.js';
+import { Capacity, isMet, MAX_ERROR_LENGTH, type Resources } from './capacity.js';
 import type {
   Address,
   Backlog,
@@ -61,7 +61,6 @@ import type {
 import type { Mailbox } from './mailboxes.js';
 import { getKind, type Letter } from './message.js';
 import { MessageState } from './message-state.js';
-import { isMet, type Resources } from './needs.js';
 import { createFilter, formatCommand, listMessages, shorten } from './selection.js';
 
 /**
@@ -73,7 +72,10 @@ const RUNS_PER_ADDED = 100;
 const MAX_RUNS = 4_000;
 /** After this many hops, a chain continues at the next entry. So an endless chain cannot delay the commands of clients. */
 const HOPS_PER_ENTRY = 16;
-/** The most due timers of one machine in the mailboxes, which are in the heap. Further timers stay with their owners, which may be on disk. */
+/**
+ * The most due timers of one machine in the mailboxes, which are in the heap. Further timers stay with their
+ * owners, which may be on disk. The timers of users have their own limit: see `GroupLedger.takesTimer`.
+ */
 const MAX_WAITING_TIMERS = 50_000;
 /** A machine without rollback may fill this multiple of the room for dead letters: see `Messages.#attempt`. */
 const RESERVE_WITHOUT_ROLLBACK = 2;
@@ -189,7 +191,7 @@ export class Messages implements Delivery {
   /** Whether {@link fire} accepts more timers of a machine. Until it does, they stay with their owners. */
   takesTimers(machine: MachineId): boolean {
     if (this.#core.features.pausedMachines.has(machine)) return false;
-    return this.state.mailboxes.countTimers(machine) < MAX_WAITING_TIMERS;
+    return this.state.mailboxes.countTimersWithoutUser(machine) < MAX_WAITING_TIMERS;
   }
 
   /**
@@ -263,6 +265,14 @@ export class Messages implements Delivery {
   wakeAll(): void {
     const { mailboxes } = this.state;
     for (const mailbox of mailboxes.waiting.toArray()) mailboxes.requeue(mailbox);
+  }
+
+  wake({ key, machine }: Address): void {
+    const { mailboxes } = this.state;
+    for (const mailbox of mailboxes.waiting.toArray()) {
+      const { message } = mailbox.first;
+      if (message.machine === machine && message.key === key) mailboxes.requeue(mailbox);
+    }
   }
 
   /** Lets the mailboxes of the machines run again that are no longer paused. */

@@ -1,0 +1,330 @@
+/**
+ * Divides the size of each single machine among the users that have written it, for their ledgers.
+ *
+ * The size of rows is always known. The fields may be as large as the heap, so they take two steps:
+ *
+ * 1. Each command is charged an estimate at once. The undo log shows what it has added or freed: see
+ *    `growth.ts`. If replicas could disagree about that, the estimate is the size of its arguments.
+ * 2. After many commands, or some time, the whole state is weighed, and the recent writers share the error.
+ *
+ * A machine that no user has written has no meter, and pays nothing for this. The numbers in this file are
+ * part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
+ */
+import { ByteReader, ByteWriter, getUser, Ledger } from '../../../base/index.js';
+import { isSystemMachine, type MachineId, readMany } from '../../../protocol/index.js';
+import type { CommandRun } from '../../replica/calls/running-command.js';
+import { SUSPENDED } from '../../replica/entry-result.js';
+import type { GroupLedger } from '../../replica/group-ledger.js';
+import type { RegisteredMachine } from '../../replica/machines/registration.js';
+import { claimsRoom } from '../../replica/machines/without-rollback.js';
+import type { PausableWork } from '../../replica/pausable.js';
+import type { ReplicaCore } from '../../replica/replica-core.js';
+import type { CommandMeter, Feature, Holder } from '../../replica/seams.js';
+import { type Holding, ShortageError } from '../../replica/shortage.js';
+import type { Section, SectionData } from '../../replica/snapshot/sections.js';
+import { encodeMachineState, getFields } from '../../state/machine-state.js';
+import { type Weight, weighInSteps, weighState } from '../../state/memory.js';
+import type { UndoLog } from '../../state/undo-log.js';
+import { NO_USER } from '../entities/meter.js';
+import { GrowthObserver } from './growth.js';
+
+/** The estimate for a command that is not observed, in addition to its arguments. */
+const COMMAND_BYTES = 128;
+/** Each command pays for weighing this many values, so that its cost does not grow with the state. */
+const VALUES_PER_COMMAND = 4;
+const MIN_COMMANDS = 64;
+/** Without enough commands, a changed machine is weighed at this pace: about a thousandth of the time. */
+const VALUES_PER_MS = 10;
+const MIN_PAUSE_MS = 1_000;
+/** The pace while a user is near its limit, and may be waiting for the room that another caller has freed. */
+const URGENT_VALUES_PER_MS = 100;
+/** The assumed size of a state whose `snapshot()` has failed, so that the next attempt comes late. */
+const VALUES_AFTER_FAILURE = 100_000_000;
+/** Encoding this many bytes takes about as long as weighing one value. */
+const ENCODED_BYTES_PER_VALUE = 64;
+const USERS_PER_CHUNK = 256;
+
+const NUMBERS = ['version', 'bytes', 'values', 'timeMs', 'commands', 'urgentBytes'] as const;
+const LEDGERS = ['fields', 'rows', 'writes'] as const;
+
+/** The replicated state for one machine. Its ledgers count all principals without quotas as `NO_USER`. */
+class MachineMeter {
+  readonly fields = new Ledger();
+  readonly rows = new Ledger();
+  /** The size of each caller's commands since the last weighing. */
+  writes = new Ledger();
+  /** The version of the machine at the last weighing; -1 before the first. */
+  version = -1;
+  /** The size of the fields at that time, plus all estimates since. */
+  bytes = 0;
+  values = 0;
+  timeMs = 0;
+  commands = 0;
+  /** The total of {@link fields} when a user last came near its limit; 0 after half of that was freed. */
+  urgentBytes = 0;
+
+  /** The log time of the next weighing. */
+  get dueMs(): number {
+    const { commands, timeMs, values } = this;
+    if (commands === 0) return Infinity;
+    if (commands >= MIN_COMMANDS + values / VALUES_PER_COMMAND) return timeMs;
+    if (this.urgentBytes > 0) return timeMs + Math.floor(values / URGENT_VALUES_PER_MS);
+    return timeMs + MIN_PAUSE_MS + Math.floor(values / VALUES_PER_MS);
+  }
+
+  /** Divides the difference between the real size and the estimates among the recent writers. */
+  correct(errorBytes: number, wasObserved: boolean): void {
+    const { fields, writes } = this;
+    // The commands of users were observed, so this growth comes from the other callers.
+    if (errorBytes > 0 && wasObserved && writes.get(NO_USER) > 0) return void fields.add(NO_USER, errorBytes);
+    const rate = Math.max(-1, errorBytes / writes.total);
+    let left = errorBytes;
+    for (const [user, weight] of writes.entries()) left -= fields.add(user, Math.trunc(rate * weight));
+    relieve(fields, relieve(fields, -left, writes), fields);
+  }
+}
+
+/** Takes bytes from the shares of the users in `order`, the earliest first. Returns the rest. */
+function relieve(shares: Ledger, bytes: number, order: Ledger): number {
+  let left = bytes;
+  for (const [user] of order.entries()) {
+    if (left <= 0) break;
+    left += shares.add(user, -left);
+  }
+  return left;
+}
+
+/** Whether the undo log sees only changes of the state. Other fields may differ between replicas. */
+function isObservable({ derived, instance, isTransactional }: RegisteredMachine): boolean {
+  return isTransactional && derived.names.size === 0 && !instance.snapshot;
+}
+
+/** Runs `snapshot()` if the machine has it, so it must be part of a call. */
+function weighAtOnce(machine: RegisteredMachine): number {
+  return machine.instance.snapshot ? encodeMachineState(machine).length : weighState(getFields(machine));
+}
+
+interface ChargeOptions {
+  readonly quotas: GroupLedger;
+  readonly meters: Map<MachineId, MachineMeter>;
+  readonly method: string;
+  readonly argumentBytes: number;
+  readonly run: CommandRun;
+}
+
+/** The charge for one command. It changes no meter before {@link commit}. */
+class Charge implements CommandMeter {
+  readonly observer: GrowthObserver | undefined;
+  readonly needsCheckpoint: boolean = false;
+  readonly #options: ChargeOptions;
+  readonly #user: string;
+  readonly #rowBytesBefore: number;
+  #fieldBytesBefore: number | undefined;
+  #addedBytes = 0;
+
+  /** @throws ShortageError If the class declares that the command adds data, and the user has no room. */
+  constructor(options: ChargeOptions) {
+    const { argumentBytes, method, quotas, run } = options;
+    const { machine, position } = run;
+    this.#options = options;
+    this.#user = getUser(position.principal) ?? NO_USER;
+    this.#rowBytesBefore = run.tables?.bytes ?? 0;
+    if (isObservable(machine)) {
+      const quota = position.principal?.quotas?.storedBytes;
+      if (quota === undefined) return;
+      // An object that is removed in one place may remain in another. If that has misled the observer for
+      // long, only the whole state shows whether a command adds data.
+      this.needsCheckpoint = quotas.getUsed(this.#user, 'machineBytes') > 2.5 * quota;
+      this.observer = new GrowthObserver(machine.instance);
+      return;
+    }
+    const addsData = claimsRoom(machine.instance, method) || machine.addsData.get(method);
+    if (!(addsData ?? machine.isTransactional)) return;
+    this.#addedBytes = COMMAND_BYTES + argumentBytes;
+    const shortage = quotas.findShortage(position, 'machineBytes', this.#addedBytes);
+    if (shortage && addsData) throw new ShortageError(shortage);
+    // The command may be the one that frees space.
+    this.needsCheckpoint = shortage !== undefined;
+  }
+
+  beforeCheckpoint(): void {
+    if (this.needsCheckpoint || this.observer)
+      this.#fieldBytesBefore = weighAtOnce(this.#options.run.machine);
+  }
+
+  verify(log?: UndoLog): void {
+    const { meters, quotas, run } = this.#options;
+    const { machine, position } = run;
+    if (this.#fieldBytesBefore !== undefined) {
+      this.#addedBytes = weighAtOnce(machine) - this.#fieldBytesBefore;
+    } else if (log && this.observer) {
+      const ownBytes = meters.get(machine.id)?.fields.get(this.#user);
+      this.#addedBytes = this.observer.countBytes(log, [], ownBytes);
+    }
+    const shortage =
+      quotas.findShortage(position, 'machineBytes', this.#addedBytes) ??
+      quotas.findShortage(position, 'storedBytes', this.#addedRowBytes);
+    if (!shortage) return;
+    position.shortage = shortage;
+    throw new ShortageError(shortage);
+  }
+
+  commit(): void {
+    const { argumentBytes, meters, quotas, run } = this.#options;
+    const { machine, position } = run;
+    const addedBytes = this.#addedBytes;
+    const rowBytes = this.#addedRowBytes;
+    let meter = meters.get(machine.id);
+    if (!meter) {
+      if (addedBytes <= 0 && rowBytes <= 0) return;
+      meter = new MachineMeter();
+      meters.set(machine.id, meter);
+    }
+    meter.commands += 1;
+    meter.writes.add(this.#user, Math.max(COMMAND_BYTES + argumentBytes, Math.abs(addedBytes)));
+    meter.bytes += meter.fields.add(this.#user, addedBytes);
+    if (rowBytes !== 0) relieve(meter.rows, meter.rows.add(this.#user, rowBytes) - rowBytes, meter.rows);
+    if (addedBytes > 0 && quotas.getFraction(position.principal, 'machineBytes', 0) > 0.5)
+      meter.urgentBytes = meter.fields.total;
+  }
+
+  get #addedRowBytes(): number {
+    return (this.#options.run.tables?.bytes ?? 0) - this.#rowBytesBefore;
+  }
+}
+
+export class MachineMeters implements Feature {
+  readonly section: Section = {
+    name: 'meters',
+    save: () => this.#save(),
+    decode: (data) => {
+      const meters = data ? decodeMeters(data) : new Map<MachineId, MachineMeter>();
+      return () => (this.#meters = meters);
+    },
+    convertForRestore: (head) => head,
+  };
+  readonly #holder: Holder = {
+    getUsed: (user, holding) => this.#sum(holding, (shares) => shares.get(user)),
+    getTotal: (holding) => this.#sum(holding, (shares) => shares.total - shares.get(NO_USER)),
+    listUsers: () => this.#listUsers(),
+  };
+  readonly #core: ReplicaCore;
+  #meters = new Map<MachineId, MachineMeter>();
+
+  constructor(core: ReplicaCore) {
+    this.#core = core;
+    core.features.holders.push(this.#holder);
+    core.features.openMeter = this.#openMeter;
+  }
+
+  readonly #openMeter = (
+    method: string,
+    argumentBytes: number,
+    run: CommandRun,
+  ): CommandMeter | undefined => {
+    const { machine, position } = run;
+    const meters = this.#meters;
+    if (machine.key !== undefined || !(position.principal?.quotas ?? meters.has(machine.id)))
+      return undefined;
+    if (isSystemMachine(machine.id)) return undefined;
+    return new Charge({ quotas: this.#core.quotas, meters, method, argumentBytes, run });
+  };
+
+  get nextDueMs(): number {
+    let dueMs = Infinity;
+    for (const meter of this.#meters.values()) dueMs = Math.min(dueMs, meter.dueMs);
+    // A time in the past would make the leader append an entry at once. The next command is early enough.
+    return Math.max(dueMs, this.#core.time);
+  }
+
+  *runDue(): PausableWork {
+    const { calls, machines, messages, time } = this.#core;
+    for (const [id, meter] of this.#meters) {
+      if (meter.dueMs > time) continue;
+      const machine = machines.getInstances(id).read(undefined);
+      const version = machines.activations.of(id)?.activated.version ?? machine.version;
+      const { bytes, values } = yield* machine.instance.snapshot
+        ? calls.step(() => this.#weighSnapshot(machine, meter))
+        : weighInSteps(getFields(machine));
+      // Users pay neither for the data from before their first command nor for a migration.
+      const errorBytes = bytes - meter.bytes;
+      meter.correct(version === meter.version ? errorBytes : Math.min(0, errorBytes), isObservable(machine));
+      Object.assign(meter, { version, bytes, values, timeMs: time, commands: 0, writes: new Ledger() });
+      if (2 * meter.fields.total < meter.urgentBytes) meter.urgentBytes = 0;
+      messages.noteChange();
+    }
+  }
+
+  machineRemoved(machine: MachineId): void {
+    this.#meters.delete(machine);
+  }
+
+  #weighSnapshot(machine: RegisteredMachine, meter: MachineMeter): Weight {
+    const call = { machine, method: `${machine.name}.snapshot` };
+    try {
+      const bytes = this.#core.calls.runLogged(call, () => weighAtOnce(machine));
+      return { bytes, values: Math.ceil(bytes / ENCODED_BYTES_PER_VALUE) };
+    } catch (thrown) {
+      if (thrown === SUSPENDED) throw thrown;
+      // The hook has reported its error, or a verdict has. The estimates stay.
+      return { bytes: meter.bytes, values: VALUES_AFTER_FAILURE };
+    }
+  }
+
+  #sum(holding: Holding, read: (shares: Ledger) => number): number {
+    if (holding !== 'machineBytes' && holding !== 'storedBytes') return 0;
+    let sum = 0;
+    for (const { fields, rows } of this.#meters.values())
+      sum += read(holding === 'storedBytes' ? rows : fields);
+    return sum;
+  }
+
+  *#listUsers(): Iterable<string> {
+    for (const shares of [...this.#meters.values()].flatMap(({ fields, rows }) => [fields, rows]))
+      for (const [user] of shares.entries()) if (user !== NO_USER) yield user;
+  }
+
+  #save(): SectionData | undefined {
+    if (this.#meters.size === 0) return undefined;
+    const head = new ByteWriter().u32(this.#meters.size);
+    for (const [id, meter] of this.#meters) {
+      head.u32(id);
+      for (const name of NUMBERS) head.f64(meter[name]);
+    }
+    // The snapshot reads the chunks while later entries change the ledgers, so they are copied now.
+    const copies = listLedgers(this.#meters).map((ledger) => [...ledger.entries()]);
+    function* writeChunks(): Iterable<Uint8Array> {
+      for (const [number, entries] of copies.entries()) {
+        for (let at = 0; at < entries.length; at += USERS_PER_CHUNK) {
+          const writer = new ByteWriter().u32(number);
+          for (const [user, bytes] of entries.slice(at, at + USERS_PER_CHUNK)) writer.text(user).u53(bytes);
+          yield writer.finish();
+        }
+      }
+    }
+    return { head: head.finish(), chunks: writeChunks() };
+  }
+}
+
+function listLedgers(meters: ReadonlyMap<MachineId, MachineMeter>): readonly Ledger[] {
+  return [...meters.values()].flatMap((meter) => LEDGERS.map((name) => meter[name]));
+}
+
+function decodeMeters({ chunks = [], head }: SectionData): Map<MachineId, MachineMeter> {
+  const headReader = new ByteReader(head);
+  const readMeter = () => {
+    const id = headReader.u32() as MachineId;
+    const meter = new MachineMeter();
+    for (const name of NUMBERS) meter[name] = headReader.f64();
+    return [id, meter] as const;
+  };
+  const meters = new Map(readMany(headReader, readMeter));
+  headReader.end();
+  const ledgers = listLedgers(meters);
+  for (const chunk of chunks) {
+    const reader = new ByteReader(chunk);
+    const ledger = ledgers[reader.u32()]!;
+    while (reader.remaining > 0) ledger.add(reader.text(), reader.u53());
+  }
+  return meters;
+}

@@ -1,0 +1,329 @@
+/**
+ * # The ledger of a group
+ *
+ * The leader logs the quotas of a user with its principal, which timers, messages and sessions inherit. So all
+ * replicas decide alike, whatever their options.
+ *
+ * **Holdings** are counted where they are stored, like an index, so the counts follow them through snapshots,
+ * splits and restores. This file adds them up, and applies the rule of `base/ledger.ts`.
+ *
+ * **Time** differs between replicas, so they count runs. After `RUNS_PER_TURN` of them, the deferred work of a
+ * user waits for a turn: an entry that `host/duties/user-work.ts` appends when the user's time is paid for.
+ *
+ * The numbers in this file are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
+ */
+import {
+  ByteReader,
+  ByteWriter,
+  type Claim,
+  findExcess,
+  getCeiling,
+  getUser,
+  LIMITS,
+  type LoggedPrincipal,
+  type SharedRoom,
+} from '../../base/index.js';
+import { readMany, readPrincipal, writePrincipal } from '../../protocol/index.js';
+import type { CommandPosition } from './calls/running-command.js';
+import { SUSPENDED } from './entry-result.js';
+import { type Message, weighCall } from './messages/delivery.js';
+import { getKind } from './messages/message.js';
+import type { MessageState } from './messages/message-state.js';
+import type { ReplicaContext } from './replica-context.js';
+import type { Sessions } from './sessions.js';
+import type { Holding, QuotaNeed, Shortage } from './shortage.js';
+import type { Section, SectionData } from './snapshot/sections.js';
+import type { Timers, TimerStore } from './timers.js';
+import type { Features } from './seams.js';
+
+/** The runs of each kind of deferred work between two turns of a user. */
+export const RUNS_PER_TURN = 32;
+
+/** The part of a quota that each cause may fill. Accepted work needs room to finish: see `getAllowance`. */
+const STOPS_AT = { client: 1, message: 2, timer: 2 } as const;
+/** The same for a command that cleans up, which must still run after accepted work has filled its part. */
+const CLEANUP_STOPS_AT = 4;
+
+/** The most heap that a message or timer takes for each time that it counts, even as a dead letter. */
+const CALL_BYTES = 2_048;
+/** A user whose data is above its quota may still have this many small messages, which may delete data. */
+const MESSAGES_ABOVE_QUOTA = 16;
+/** A list for operators looks at this many users of each store. */
+const MAX_SCANNED_USERS = 10_000;
+
+/** The parts of a command that decide about its limits. */
+type Claimant = Pick<CommandPosition, 'cause' | 'cleanup' | 'principal'>;
+
+/**
+ * The kinds of work that a user causes for later. `calls` are its timers and messages. `releases` are the runs of
+ * `sessionEnded()`: they count separately, because a user with endless timers would otherwise keep its locks.
+ */
+type DeferredWork = 'calls' | 'releases';
+
+/** The deferred work of a user since its last turn. */
+export interface UserRuns extends Record<DeferredWork, number> {
+  readonly principal: LoggedPrincipal;
+}
+
+interface Core extends ReplicaContext {
+  readonly features: Pick<Features, 'holders' | 'ownership' | 'pausedMachines'>;
+  readonly sessions: Sessions;
+  readonly timers: Timers;
+  readonly messages: { readonly state: MessageState; readonly running: Message | undefined };
+}
+
+export class GroupLedger {
+  readonly section: Section = {
+    name: 'quotas',
+    save: () => this.#save(),
+    decode: (data) => this.#decode(data),
+    convertForRestore: (head) => head,
+  };
+  /** The users whose deferred work has run since their last turn, or waits for the next. By ID. */
+  readonly active = new Map<string, UserRuns>();
+  /** The part of {@link active} that needs a turn soon, the earliest first. Only a hint for the leader. */
+  readonly urgent = new Set<UserRuns>();
+  /** Called when the replica begins to work for another user, or for none. Must not throw. */
+  onPayer: ((user: LoggedPrincipal | undefined) => void) | undefined;
+  readonly #core: Core;
+  #payer: LoggedPrincipal | undefined;
+
+  constructor(core: Core) {
+    this.#core = core;
+  }
+
+  /** Whether deferred work of the principal may run now. Otherwise it must wait for the user's turn. */
+  mayRun(principal: LoggedPrincipal | undefined, kind: DeferredWork): boolean {
+    return !principal?.quotas || (this.active.get(principal.id)?.[kind] ?? 0) < RUNS_PER_TURN;
+  }
+
+  /** Stops the timers and messages of a user until its turn. */
+  hold(user: LoggedPrincipal): void {
+    this.#count(user, 'calls', RUNS_PER_TURN);
+  }
+
+  /** Runs a timer, a message or `sessionEnded()` at the expense of the principal that has caused it. */
+  runDeferred<Result>(
+    principal: LoggedPrincipal | undefined,
+    kind: DeferredWork,
+    work: () => Result,
+  ): Result {
+    const before = this.#payer;
+    let isSuspended = false;
+    this.bill(principal);
+    try {
+      return work();
+    } catch (thrown) {
+      isSuspended = thrown === SUSPENDED;
+      throw thrown;
+    } finally {
+      // A suspended run starts again, and must count once.
+      if (principal?.quotas && !isSuspended) this.#count(principal, kind, 1);
+      this.bill(before);
+    }
+  }
+
+  /** Names the principal that pays for the time from now on. Has no influence on the state. */
+  bill(principal: LoggedPrincipal | undefined): void {
+    const payer = principal?.quotas && principal;
+    if (payer !== this.#payer) this.onPayer?.(payer);
+    this.#payer = payer;
+  }
+
+  /** Returns how much the group keeps for a user. */
+  getUsed(user: string, holding: Holding): number {
+    const { features, machines, messages, timers } = this.#core;
+    const { byUser } = messages.state.mailboxes;
+    if (holding === 'messages') return byUser.message.get(user);
+    let used = holding === 'timers' ? timers.byUser.get(user) + byUser.timer.get(user) : 0;
+    for (const holder of features.holders) used += holder.getUsed(user, holding);
+    if (holding === 'machineBytes' || holding === 'keyBytes') return used;
+    for (const keys of machines.keyed) used += keys.getUsage(user)[holding];
+    return used;
+  }
+
+  /** Returns how much all users together hold of the room that they share. */
+  getTotal(holding: Exclude<Holding, 'entities' | 'timers'>): number {
+    const { features, machines, messages } = this.#core;
+    if (holding === 'messages') return messages.state.mailboxes.byUser.message.total;
+    let total = 0;
+    for (const holder of features.holders) total += holder.getTotal(holding);
+    if (holding === 'storedBytes') for (const keys of machines.keyed) total += keys.userBytes;
+    return total;
+  }
+
+  /** Returns the users that hold anything, for operators. A store with very many contributes only its first. */
+  listUsers(): { readonly users: ReadonlySet<string>; readonly isComplete: boolean } {
+    const { features, machines, messages, timers } = this.#core;
+    const ledgers = [timers.byUser, ...Object.values(messages.state.mailboxes.byUser)];
+    const lists = [
+      ...ledgers.map((ledger) => Array.from(ledger.entries(), ([user]) => user)),
+      ...features.holders.map((holder) => [...holder.listUsers()]),
+      ...Array.from(machines.keyed, (keys) => keys.listUsers(MAX_SCANNED_USERS)),
+    ];
+    return {
+      users: new Set(lists.flatMap((list) => list.slice(0, MAX_SCANNED_USERS))),
+      isComplete: lists.every((list) => list.length < MAX_SCANNED_USERS),
+    };
+  }
+
+  /** Returns the part of its limit that the principal would fill with `added` more: 1 is full. */
+  getFraction(principal: LoggedPrincipal | undefined, holding: Holding, added: number): number {
+    if (!principal?.quotas) return 0;
+    const claim = this.#toClaim(this.#createNeed(principal, holding, added));
+    return (claim.held + added) / getCeiling(claim);
+  }
+
+  /**
+   * Checks whether the running command may add this much.
+   *
+   * @param store For `entityTimers` and `machineTimers`, the owner of the timers.
+   */
+  findShortage(
+    { cause, cleanup, principal }: Claimant,
+    holding: QuotaNeed['holding'],
+    added: number,
+    store?: TimerStore,
+  ): Shortage | undefined {
+    if (!principal?.quotas || added <= 0 || cleanup === 'begins') return undefined;
+    // A refusal would leave the session's locks taken. `findDebt` stops the user before that is necessary.
+    if (cause === 'session-end' && !cleanup) return undefined;
+    const overdraft = cause === 'session-end' || cleanup ? CLEANUP_STOPS_AT : STOPS_AT[cause];
+    return this.#check(this.#createNeed(principal, holding, added, overdraft), store);
+  }
+
+  /**
+   * Checks whether deferred work has taken a user so far above its limits that it may cause no more.
+   *
+   * @param messageWeight The messages of the running command; without it, the work is `sessionEnded()`.
+   */
+  findDebt({ cause, cleanup, principal }: Claimant, messageWeight?: number): Shortage | undefined {
+    if (!principal?.quotas || cause !== 'client' || cleanup) return undefined;
+    const overdraft = messageWeight === undefined ? CLEANUP_STOPS_AT : 1;
+    const check = (holding: Holding) => this.#check(this.#createNeed(principal, holding, 0, overdraft));
+    if (messageWeight === undefined) return check('storedBytes') ?? check('timers') ?? check('messages');
+    const mayDelete = messageWeight + this.getUsed(principal.id, 'messages') <= MESSAGES_ABOVE_QUOTA;
+    return check('entities') ?? (mayDelete ? undefined : (check('storedBytes') ?? check('machineBytes')));
+  }
+
+  /** Whether a due timer of this principal may leave its entity on disk, and wait in the heap if it must. */
+  takesTimer(principal: LoggedPrincipal | undefined): boolean {
+    if (!principal?.quotas || this.#core.messages.state.mailboxes.byUser.timer.get(principal.id) === 0)
+      return true;
+    return !this.#check(this.#createNeed(principal, 'dueTimers', 1));
+  }
+
+  /** Repeats {@link findShortage} for a message or timer that waits. */
+  hasRoom(need: QuotaNeed, letter: Message, store: TimerStore | undefined): boolean {
+    const { added, holding, overdraft, user } = need;
+    const ofEntry = this.#core.principal;
+    const current = ofEntry?.id === user ? this.#createNeed(ofEntry, holding, added, overdraft) : need;
+    return !findExcess(this.#toClaim(current, letter, store));
+  }
+
+  #check(need: QuotaNeed, store?: TimerStore): Shortage | undefined {
+    const excess = findExcess(this.#toClaim(need, this.#core.messages.running, store));
+    return excess && { ...excess, need };
+  }
+
+  /** Prefers the quotas in the current entry, if it is the user's: deferred work has inherited older ones. */
+  #createNeed(
+    principal: LoggedPrincipal,
+    holding: QuotaNeed['holding'],
+    added: number,
+    overdraft = 1,
+  ): QuotaNeed {
+    const ofEntry = this.#core.principal;
+    const { id: user, quotas } = ofEntry?.id === principal.id ? ofEntry : principal;
+    const row = LIMITS[holding];
+    const limit = ('setting' in row ? quotas?.[row.setting] : null) ?? null;
+    const room = (holding === 'storedBytes' ? quotas?.diskBytes : quotas?.heapBytes) ?? null;
+    return { kind: 'quota', user, holding, added, limit, room, overdraft };
+  }
+
+  /** @param letter The message or timer that makes the claim. */
+  #toClaim(need: QuotaNeed, letter?: Message, store?: TimerStore): Claim {
+    const { added, holding: name, overdraft, user } = need;
+    const { held, limit, used } = this.#readRoom(need, store);
+    // A letter frees its own room when it succeeds. If it counted, it could wait for itself.
+    const isOwn = letter && getUser(letter.principal) === user && name === `${getKind(letter)}s`;
+    const freed = isOwn && this.#core.messages.state.mailboxes.isStored(letter) ? weighCall(letter) : 0;
+    // A share shrinks when other users arrive. That must stop neither a cleanup nor a message that only
+    // replaces itself.
+    const needsShare = overdraft < CLEANUP_STOPS_AT && (freed === 0 || added > freed);
+    const shared = needsShare ? { limit, used: used - freed } : undefined;
+    return { user, name, added, held: held - freed, quota: need.limit ?? Infinity, overdraft, shared };
+  }
+
+  /** Returns the room that all users share, and the part of it that one of them holds. */
+  #readRoom({ holding, room, user }: QuotaNeed, store?: TimerStore): SharedRoom & { readonly held: number } {
+    const { limits, messages, timers } = this.#core;
+    const roomBytes = room ?? Infinity;
+    const maxCalls = Math.ceil(Math.min(limits.current.messageBytes, 2 * roomBytes) / CALL_BYTES);
+    const due = messages.state.mailboxes.byUser.timer;
+    switch (holding) {
+      case 'entities':
+      case 'timers':
+        return { held: this.getUsed(user, holding), used: 0, limit: Infinity };
+      case 'entityTimers':
+        return store!.getRoom(user);
+      case 'machineTimers': {
+        // Due timers count too: they leave their machine, but not the heap.
+        const { held, limit, used } = timers.getRoom(user);
+        const ofOthers = used - timers.byUser.total;
+        const maxTimers = Math.min(limit, ofOthers + Math.ceil(roomBytes / CALL_BYTES));
+        return { held: held + due.get(user), used: used + due.total, limit: maxTimers };
+      }
+      case 'dueTimers':
+        return { held: due.get(user), used: due.total, limit: maxCalls / 4 };
+      default: {
+        const limit = holding === 'messages' ? Math.min(limits.current.messages, maxCalls) : roomBytes;
+        return { held: this.getUsed(user, holding), used: this.getTotal(holding), limit };
+      }
+    }
+  }
+
+  #count(principal: LoggedPrincipal, kind: DeferredWork, runs: number): void {
+    const user = this.active.get(principal.id) ?? { principal, calls: 0, releases: 0 };
+    user[kind] = Math.min(user[kind] + runs, RUNS_PER_TURN);
+    this.active.set(principal.id, user);
+    // Early, so that a user within its quota seldom waits.
+    if (2 * user[kind] >= RUNS_PER_TURN || this.#core.messages.state.mailboxes.held.has(principal.id))
+      this.urgent.add(user);
+  }
+
+  /** Applies the turn of a user: its deferred work may run again. */
+  beginTurn(id: string): void {
+    const { messages, sessions } = this.#core;
+    const user = this.active.get(id);
+    if (!user) return;
+    this.active.delete(id);
+    this.urgent.delete(user);
+    sessions.resume(id);
+    if (messages.state.mailboxes.resume(id, RUNS_PER_TURN)) this.#count(user.principal, 'calls', 0);
+  }
+
+  #save(): SectionData | undefined {
+    if (this.active.size === 0) return undefined;
+    const writer = new ByteWriter().u32(this.active.size);
+    for (const { calls, principal, releases } of this.active.values())
+      writePrincipal(writer, principal).u8(calls).u8(releases);
+    return { head: writer.finish() };
+  }
+
+  #decode(data: SectionData | undefined): () => void {
+    const reader = data && new ByteReader(data.head);
+    const active = reader
+      ? readMany(reader, () => [readPrincipal(reader), reader.u8(), reader.u8()] as const)
+      : [];
+    reader?.end();
+    return () => {
+      this.active.clear();
+      this.urgent.clear();
+      for (const [principal, calls, releases] of active) {
+        this.#count(principal, 'calls', calls);
+        this.#count(principal, 'releases', releases);
+      }
+    };
+  }
+}

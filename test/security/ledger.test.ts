@@ -1,0 +1,187 @@
+import { ReplicatedMap } from '@decoraft/collections';
+import { cmd, derived, StateMachine, table } from 'decoraft';
+import type { LoggedPrincipal } from 'decoraft/internal/base';
+import { type Call, KEYS_MACHINE, machineId, toKeyedArguments } from 'decoraft/internal/protocol';
+import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
+import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
+import { defineOperations, Replica } from 'decoraft/internal/state-machine';
+import { entities } from 'decoraft/server';
+import { describe, expect, test } from 'vitest';
+import { createCall, GroupLog } from '../split/group-log.js';
+import { type Contents, Hoard, Pile } from './hoard.js';
+
+class Plain extends StateMachine {
+  protected items = new Map<string, { text: string }>();
+  protected last: { text: string } | undefined = undefined;
+
+  @cmd set(key: string, text: string): void {
+    this.last = { text };
+    this.items.set(key, this.last);
+  }
+
+  @cmd delete(key: string): void {
+    this.items.delete(key);
+  }
+}
+
+class Cached extends Plain {
+  @derived protected cache: string[] = [];
+
+  override restored(): void {}
+}
+
+class Hooked extends Plain {
+  override snapshot(): unknown {
+    return this.items;
+  }
+
+  override restore(state: unknown): void {
+    this.items = state as typeof this.items;
+  }
+}
+
+class Rows extends StateMachine {
+  private readonly items = table<string, string>();
+
+  @cmd set(key: string, text: string): void {
+    this.items.set(key, text);
+  }
+
+  @cmd delete(key: string): void {
+    this.items.delete(key);
+  }
+}
+
+class Courier extends StateMachine {
+  static override readonly access = 'everybody';
+
+  @cmd carry(machine: string, key: string, text: string): void {
+    this.send(Plain, machine).set(key, text);
+  }
+}
+
+for (const Class of [Plain, Cached, Hooked, Rows])
+  defineOperations(
+    Class,
+    `\nmachine ${Class.name}\ncmd set(key: string, text: string): void\ncmd delete(key: string): void\n`,
+  );
+defineOperations(Courier, '\nmachine Courier\ncmd carry(machine: string, key: string, text: string): void\n');
+
+const BACKEND = { id: 'backend', roles: [] };
+const HOUR_MS = 3_600_000;
+const TEXT = 'x'.repeat(2_000);
+
+const createUser = (id: string, quotas: Partial<LoggedPrincipal['quotas']> = {}): LoggedPrincipal => ({
+  id,
+  roles: [],
+  quotas: { ...DEFAULT_QUOTAS, ...quotas },
+});
+const to = (machine: string, name: string, ...args: unknown[]): Call =>
+  createCall(name, args, machineId(machine));
+
+describe.each(['plain', 'cached', 'hooked', 'rows', 'map'])('the single machine %s', (name) => {
+  const limit = name === 'rows' ? 'storedBytes' : 'machineBytes';
+  const eve = createUser('eve', { storedBytes: 20_000, messages: 10 });
+
+  test.each([eve, BACKEND])('stops a user at its quota, and no other, until $id deletes data', (cleaner) => {
+    const log = new UserLog();
+    const accepted = log.press(eve, limit, (at) => to(name, 'set', `${at}`, TEXT));
+    expect(accepted).toBeOneOf([8, 9]);
+    log.replica.restore(log.replica.snapshot());
+    expect(() => log.run(eve, to(name, 'set', 'more', TEXT))).toThrow(limit);
+    log.run(createUser('ada'), to(name, 'set', 'ada', TEXT));
+    for (const key of ['0', '1', '2']) log.run(cleaner, to(name, 'delete', key));
+    log.run(eve, to(name, 'set', 'more', TEXT));
+  });
+
+  test('charges messages, which wait at twice the quota, and run when there is room', () => {
+    const log = new UserLog();
+    log.press(eve, 'messages', (at) => to('couriers', 'carry', 'eve', name, `${at}`, TEXT));
+    expect(log.replica.quotas.getUsed('eve', limit)).toBeLessThanOrEqual(41_000);
+    log.run(createUser('ada'), to('couriers', 'carry', 'eve', name, 'ada', TEXT));
+    expect(log.replica.quotas.getUsed('ada', limit)).toBeGreaterThan(TEXT.length);
+    for (let at = 0; at < 8; at++) log.run(BACKEND, to(name, 'delete', `${at}`));
+    expect(log.replica.messages.status.pending).toBe(0);
+  });
+
+  test('does not charge a user again for a value that it overwrites', () => {
+    const log = new UserLog();
+    for (let left = 30; left > 0; left--) log.run(eve, to(name, 'set', 'same', TEXT));
+    expect(log.replica.quotas.getUsed('eve', limit)).toBeLessThan(12_000);
+  });
+
+  test('charges the same on a replica that is restored after each command', () => {
+    const logs = [new UserLog(), new UserLog()] as const;
+    for (let at = 0; at < 12; at++) {
+      const call = at % 4 === 3 ? to(name, 'delete', `${at - 2}`) : to(name, 'set', `${at}`, TEXT);
+      for (const log of logs) log.run(at % 5 === 2 ? BACKEND : eve, call);
+      logs[1].replica.restore(logs[1].replica.snapshot());
+    }
+    expect(logs[1].replica.stateHash()).toBe(logs[0].replica.stateHash());
+  });
+});
+
+const once = (key: string): Call =>
+  createCall('once', toKeyedArguments({ key, fingerprint: '', call: to('pile', 'clear') }), KEYS_MACHINE);
+
+test.each<[string, (id: string) => Call]>([
+  ['entityTimers', () => to('hoards', 'addLater', 'room', HOUR_MS, 'x'.repeat(1_100), 1)],
+  ['machineTimers', () => to('pile', 'addLater', HOUR_MS, '', 1)],
+  ['messages', () => to('pile', 'post', 'closed', 1)],
+  ['keyBytes', once],
+  ['machineBytes', () => to('pile', 'add', 'x', 1_000)],
+  ['storedBytes', (id) => to('hoards', 'add', id, 'x', 100)],
+])('twenty greedy users leave another user some of the %s', (limit, createWork) => {
+  const log = new UserLog();
+  const room = { heapBytes: 300_000, diskBytes: 150_000 };
+  for (let user = 0; user < 20; user++)
+    log.press(createUser(`eve${user}`, room), new RegExp(`share of all \\d+ ${limit}`), (at) =>
+      createWork(`${user}/${at}`),
+    );
+  log.run(createUser('ada', room), createWork('ada'));
+  expect(log.replica.quotas.listUsers().users.size).toBe(21);
+});
+
+test('timers that wait for their users stay on disk, and those of another user pass them', () => {
+  const log = new UserLog();
+  const quotas = { heapBytes: 160_000, storedBytes: 10_000 };
+  for (let user = 0; user < 5; user++) {
+    const timers = Array.from({ length: 30 }, () => to('hoards', 'addLater', `${user}`, 0, 'x', 15_000));
+    log.run(createUser(`eve${user}`, quotas), ...timers);
+  }
+  log.run(createUser('ada', quotas), to('hoards', 'addLater', '4', 0, 'x', 7));
+  const { entities: stores, messages, queries } = log.replica;
+  expect((decodeValue(queries.run(to('hoards', 'read', '4'))) as Contents).length).toBe(15_007);
+  expect(messages.status.pending).toBeLessThan(40);
+  expect(messages.status.pending + stores.timerCount).toBe(5 * 29);
+});
+
+class UserLog extends GroupLog {
+  constructor() {
+    const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+    for (const Class of [Plain, Cached, Hooked, Rows, Pile])
+      replica.register(Class.name.toLowerCase(), new Class());
+    replica.register('map', new ReplicatedMap());
+    replica.register('couriers', entities(Courier));
+    replica.register('hoards', entities(Hoard));
+    super(undefined, undefined, replica);
+  }
+
+  /** Runs commands, and then gives their user a turn. */
+  run(principal: LoggedPrincipal, ...calls: readonly Call[]): void {
+    const { sessions } = this.replica;
+    const { id, lastApplied } = sessions.ofPrincipal(principal.id)[0] ?? sessions.get(this.open(principal))!;
+    const origin = { session: id, sequence: lastApplied + 1, acknowledged: lastApplied };
+    this.append({ kind: 'command', origin, calls }, principal);
+    this.append({ kind: 'user-turns', users: [principal.id] }, principal);
+  }
+
+  /** Runs commands until one is refused with this text. Returns the number of the others. */
+  press(user: LoggedPrincipal, refusal: string | RegExp, createWork: (at: number) => Call): number {
+    let accepted = 0;
+    expect(() => {
+      for (; accepted < 500; accepted++) this.run(user, createWork(accepted));
+    }).toThrow(refusal);
+    return accepted;
+  }
+}
