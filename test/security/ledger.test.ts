@@ -1,7 +1,14 @@
 import { ReplicatedMap } from '@decoraft/collections';
 import { cmd, derived, StateMachine, table } from 'decoraft';
 import type { LoggedPrincipal } from 'decoraft/internal/base';
-import { type Call, KEYS_MACHINE, machineId, toKeyedArguments } from 'decoraft/internal/protocol';
+import {
+  type Call,
+  encodeProposal,
+  encodeTimestampedProposal,
+  KEYS_MACHINE,
+  machineId,
+  toKeyedArguments,
+} from 'decoraft/internal/protocol';
 import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { defineOperations, Replica } from 'decoraft/internal/state-machine';
@@ -101,6 +108,7 @@ describe.each(['plain', 'cached', 'hooked', 'rows', 'map'])('the single machine 
     log.run(createUser('ada'), to('couriers', 'carry', 'eve', name, 'ada', TEXT));
     expect(log.replica.quotas.getUsed('ada', limit)).toBeGreaterThan(TEXT.length);
     for (let at = 0; at < 8; at++) log.run(BACKEND, to(name, 'delete', `${at}`));
+    log.append({ kind: 'user-turns', users: ['eve'] }, eve);
     expect(log.replica.messages.status.pending).toBe(0);
   });
 
@@ -167,13 +175,15 @@ class UserLog extends GroupLog {
     super(undefined, undefined, replica);
   }
 
-  /** Runs commands, and then gives their user a turn. */
+  /** Runs commands, gives their user a turn, and lets 20 ms pass. */
   run(principal: LoggedPrincipal, ...calls: readonly Call[]): void {
     const { sessions } = this.replica;
     const { id, lastApplied } = sessions.ofPrincipal(principal.id)[0] ?? sessions.get(this.open(principal))!;
     const origin = { session: id, sequence: lastApplied + 1, acknowledged: lastApplied };
     this.append({ kind: 'command', origin, calls }, principal);
     this.append({ kind: 'user-turns', users: [principal.id] }, principal);
+    const data = encodeTimestampedProposal(this.replica.time + 20, encodeProposal({ kind: 'advance-time' }));
+    this.replica.apply({ index: this.replica.appliedIndex + 1, term: 1, data });
   }
 
   /** Runs commands until one is refused with this text. Returns the number of the others. */

@@ -64,7 +64,7 @@ it('splits from the command line, which then shows, calls and backs up the parts
       /^0: .*KEYS.*chat .* 50 %.*chat--2 .* 25 %.*main--3 +a +a +- +50 %.*main is split, and holds 0 %/s,
     );
 
-  for (const line of ['status', 'members', 'sessions'])
+  for (const line of ['status', 'members', 'sessions', 'usage'])
     expect(await decoraft(`${line} --group chat--2`)).toMatch(/^0: /);
   for (const line of ['upgrades hold', 'sessions ada --end', 'subscriptions'])
     expect(await decoraft(`${line} --group chat--2`)).toMatch(/^[12]: .*use the group chat\b/);

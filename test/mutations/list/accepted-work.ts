@@ -67,7 +67,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     name: 'room: a full quota stops the messages of other users',
     test: 'test/messages/room.test.ts',
     file: `${MACHINE}/replica/messages/messages.ts`,
-    find: "need.kind === 'quota' && hasOtherUsers",
+    find: 'isOfUser && hasOtherUsers',
     replace: 'false',
   },
   {

@@ -56,6 +56,7 @@ import {
 export class ReplicatedMap extends StateMachine {
   /** Every command checks its conditions before its first change. */
   protected static readonly $withoutRollback = true;
+  protected static readonly $commandsThatClaim = ['watch'];
   static override readonly commandsThatAddData: readonly string[] = ['set', 'compareAndSet', 'setIfVersion'];
 
   static readonly dashboard = createDashboard<ReplicatedMap>({

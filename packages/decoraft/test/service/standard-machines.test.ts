@@ -41,6 +41,7 @@ function createGroup(sessions: number, lostId = 0): KnownGroup {
       machines: { registered: () => [known] },
       sessions: { alive: () => all.filter(({ timeoutMs }) => timeoutMs > 0), ofPrincipal: () => [] },
       limits: { current: DEFAULT_GROUP_LIMITS },
+      quotas: { getUsed: () => 0, listUsers: () => ({ users: [], isComplete: true }) },
       named: { list: () => [], describeOldest: () => undefined },
       subscriptions: {
         ofSession: (session) => (session === 10 ? [{ pendingCount: 2 }, { pendingCount: 3 }] : []),

@@ -56,7 +56,7 @@ export const ReplicatedMap: typeof Source = defineOperations(Source, TABLE, {
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': 'b2c6165d',
     '../map-index.ts': '5fb654b8',
-    '../replicated-map.machine.ts': 'e499055e',
+    '../replicated-map.machine.ts': 'db598ad3',
   },
 });
 export type ReplicatedMap = Source;

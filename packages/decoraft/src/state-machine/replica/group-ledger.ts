@@ -277,7 +277,7 @@ export class GroupLedger {
       case 'dueTimers':
         return { held: due.get(user), used: due.total, limit: maxCalls / 4 };
       default: {
-        const limit = holding === 'messages' ? Math.min(limits.current.messages, maxCalls) : roomBytes;
+        const limit = holding === 'messages' ? maxCalls : roomBytes;
         return { held: this.getUsed(user, holding), used: this.getTotal(holding), limit };
       }
     }

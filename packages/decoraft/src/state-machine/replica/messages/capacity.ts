@@ -6,7 +6,7 @@
  * waited for room, none would free any. So they may fill a multiple of the limit, in stages: the senders that are
  * most likely a bug stop first, and leave room for the others.
  */
-import { unreachable } from '../../../base/index.js';
+import { findExcess, getUser, unreachable } from '../../../base/index.js';
 import { DEFAULT_GROUP_LIMITS } from '../../../protocol/index.js';
 import type { ReplicaContext } from '../replica-context.js';
 import type { Need, Shortage } from '../shortage.js';
@@ -64,13 +64,15 @@ export class Capacity {
   }
 
   /**
-   * The part of the room for dead letters that is used: 1 is full. Those of users do not count, because their
-   * ledgers limit them, and they must not stop the letters of other callers.
+   * Returns the part of the room for dead letters that is used, as it counts for this letter: 1 is full. Those of
+   * users do not count, because their ledgers limit them, and they must not stop the letters of other callers.
    */
-  get deadLetterFraction(): number {
-    const { failed, failedOfUsers } = this.#owner.state;
-    const errorBytes = (failed.count - failedOfUsers.count) * MAX_ERROR_LENGTH;
-    return (weigh(failed) - weigh(failedOfUsers) + errorBytes) / this.#budgetBytes;
+  getDeadLetterFraction({ principal }: Message): number {
+    const { failed, failedOfUsers, mailboxes } = this.#owner.state;
+    // No ledger refuses the messages that arrive from another part of a split group.
+    const isAboveQuota =
+      principal?.quotas && mailboxes.byUser.message.get(principal.id) > principal.quotas.messages;
+    return (weighDead(failed) - (isAboveQuota ? 0 : weighDead(failedOfUsers))) / this.#budgetBytes;
   }
 
   /**
@@ -105,6 +107,14 @@ export class Capacity {
     if (queued.count + added.count > maxCount) {
       const target = neighbour ? `the group ${neighbour}` : 'this group';
       return noRoom(`more than ${maxCount} messages would wait for ${target}`, 'messages');
+    }
+
+    const user = getUser(this.#core.principal);
+    if (user !== undefined && neighbour === undefined) {
+      const held = mailboxes.countedByUser.get(user);
+      const shared = { limit: maxCount, used: queued.count };
+      const excess = findExcess({ user, name: 'messages', held, added: added.count, shared });
+      if (excess) return excess;
     }
 
     const totalBytes = this.#totalBytes + weigh(added);
@@ -202,6 +212,8 @@ export class Capacity {
   }
 }
 
+const weighDead = (letters: Backlog): number => weigh(letters) + letters.count * MAX_ERROR_LENGTH;
+
 type Limit = 'messageBytes' | 'messages';
 type Excess = Omit<Shortage, 'need'>;
 
@@ -250,7 +262,7 @@ export function isMet(core: Resources, need: Need, message: Message): boolean {
     case 'events':
       return !core.features.sinks.some((sink) => sink.isFull(need.queue));
     case 'dead-letter':
-      return capacity.deadLetterFraction < need.maxFraction;
+      return capacity.getDeadLetterFraction(message) < need.maxFraction;
     case 'index':
       return !core.tables.isRewriting(machine, key);
     case 'release':

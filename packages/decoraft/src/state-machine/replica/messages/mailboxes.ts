@@ -106,6 +106,8 @@ export class Mailboxes {
   readonly exempt: Backlog = { count: 0, bytes: 0 };
   /** The rest of {@link total}, by the machine of the receiver. */
   readonly #countedByMachine = new Map<MachineId, Backlog>();
+  /** The number of those letters, by user. */
+  readonly countedByUser = new Ledger();
   /** See {@link getMailboxName}. */
   readonly #byName = new Map<string, Mailbox>();
   /** The due timers by the address of their owner, which can still cancel them. */
@@ -331,7 +333,9 @@ export class Mailboxes {
     if (aside) this.#asideCount += change;
     countCall(this.byUser[getKind(message)], message, change);
     const mayWaitForQuota = timer === undefined ? aside === 'user' : message.principal?.quotas !== undefined;
-    if (hops > 0 || mayWaitForQuota) tally(this.exempt, message, change);
+    const isExempt = hops > 0 || mayWaitForQuota;
+    if (!isExempt && message.principal?.quotas) this.countedByUser.add(message.principal.id, change);
+    if (isExempt) tally(this.exempt, message, change);
     else tally(this.#getCounted(machine), message, change);
     if (hops === 0) return;
     const ofChain = this.#chains.get(chain) ?? { count: 0, bytes: 0 };

@@ -377,7 +377,7 @@ export class Messages implements Delivery {
     const { machines } = this.#core;
     // Without room for a dead letter, a command that throws normally waits, and runs again later. A machine without
     // rollback cannot run a command twice. So it has a reserve for dead letters, and beyond that waits before it runs.
-    const usedFraction = this.capacity.deadLetterFraction;
+    const usedFraction = this.capacity.getDeadLetterFraction(message);
     const usesReserve =
       usedFraction >= 1 &&
       machines.activations.of(message.machine) !== undefined &&
@@ -461,7 +461,10 @@ export class Messages implements Delivery {
     const letter = mailbox.first;
     if (!mailbox.isWaiting) this.#report('waits', letter, reason);
     const hasOtherUsers = letter.message.timer === undefined && letter.aside !== 'user';
-    const own = need.kind === 'quota' && hasOtherUsers ? mailboxes.setAside(mailbox, 'user') : mailbox;
+    const isOfUser =
+      need.kind === 'quota' ||
+      (need.kind === 'dead-letter' && letter.message.principal?.quotas !== undefined);
+    const own = isOfUser && hasOtherUsers ? mailboxes.setAside(mailbox, 'user') : mailbox;
     own.reason = reason;
     mailboxes.wait(own, need);
   }
