@@ -1,5 +1,5 @@
 import { entities } from 'decoraft/server';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { Workspace } from '../../packages/cli/test/command.js';
 import { call } from '../swarm/feature.js';
 import { type Contents, Hoard, Pile } from './hoard.js';
@@ -51,7 +51,8 @@ test('a user cannot take the last space of single machines from the others', asy
     .poll(() => eve.run('add', 'x', 50).catch(String), POLL)
     .toMatch(/Overloaded.*"eve" has used its share/);
   await ada.run('add', 'x', 50);
-  stubEnv('DECORAFT_SECRET', cluster.secret);
+  vi.stubEnv('DECORAFT_SECRET', cluster.secret);
+  onTestFinished(() => void vi.unstubAllEnvs());
   const { output } = await new Workspace().run('usage', '--addresses', (await cluster.findLeader()).address);
   expect(output).toMatch(/^PRINCIPAL .*\neve +main +0 +0 +19,9\d\d .*\nada +main +0 +0 +66 /);
   await eve.run('clear');

@@ -83,8 +83,8 @@ export interface Excess {
   readonly data: { readonly quota: LimitName; readonly retryAfterMs?: number };
 }
 
-/** A share is at most half of the free room, so even with this overdraft, a quarter stays free. */
-const MAX_SHARE_OVERDRAFT = 1.5;
+/** Small, because the shares of all other users fall steeply with the free room. */
+const MAX_SHARE_OVERDRAFT = 1.2;
 
 /**
  * Returns how much of a shared room one user may hold. A user that is alone gets half. If each further user
