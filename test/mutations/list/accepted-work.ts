@@ -32,8 +32,8 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     focus: 'crowded',
     test: 'test/messages/room.test.ts',
     file: `${MACHINE}/replica/messages/capacity.ts`,
-    find: 'return core.quotas.hasRoom(need, message);',
-    replace: 'return false;',
+    find: 'return core.quotas.hasRoom(',
+    replace: 'return false && core.quotas.hasRoom(',
   },
   {
     name: 'room: a need only covers the first request that does not fit',

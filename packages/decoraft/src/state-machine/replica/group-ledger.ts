@@ -193,7 +193,7 @@ export class GroupLedger {
   }
 
   /**
-   * Checks whether deferred work has taken a user so far above its limits that it may cause no more.
+   * Checks whether deferred work has taken a user so far above its limits that it must stop.
    *
    * @param messageWeight The messages of the running command; without it, the work is `sessionEnded()`.
    */

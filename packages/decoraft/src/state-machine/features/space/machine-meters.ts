@@ -27,6 +27,7 @@ import { type Weight, weighInSteps, weighState } from '../../state/memory.js';
 import type { UndoLog } from '../../state/undo-log.js';
 import { NO_USER } from '../entities/meter.js';
 import { GrowthObserver } from './growth.js';
+import { assertUncorrupted } from '../../replica/snapshot/replica-snapshot.js';
 
 /** The estimate for a command that is not observed, in addition to its arguments. */
 const COMMAND_BYTES = 128;
@@ -323,7 +324,8 @@ function decodeMeters({ chunks = [], head }: SectionData): Map<MachineId, Machin
   const ledgers = listLedgers(meters);
   for (const chunk of chunks) {
     const reader = new ByteReader(chunk);
-    const ledger = ledgers[reader.u32()]!;
+    const ledger = ledgers[reader.u32()];
+    assertUncorrupted(ledger !== undefined, 'a chunk belongs to no meter');
     while (reader.remaining > 0) ledger.add(reader.text(), reader.u53());
   }
   return meters;

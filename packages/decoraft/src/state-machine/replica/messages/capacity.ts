@@ -64,7 +64,7 @@ export class Capacity {
   }
 
   /**
-   * Returns the part of the room for dead letters that is used, as it counts for this letter: 1 is full. Those of
+   * Returns the part of the room for dead letters that is used, as it counts for this letter: 1 is full. Letters of
    * users do not count, because their ledgers limit them, and they must not stop the letters of other callers.
    */
   getDeadLetterFraction({ principal }: Message): number {
