@@ -91,6 +91,7 @@ export {
   countCommands,
   decodeProposal,
   decodeTimestampedProposal,
+  LEADER_ENTRY_BYTES,
   readEntryApplied,
   readEntryTime,
   readVerdict,

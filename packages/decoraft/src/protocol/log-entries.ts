@@ -578,6 +578,8 @@ export function readPositions(reader: ByteReader): readonly SubscriptionPosition
 const ENTRY_FORMAT = 5;
 const SEED_BYTES = 16;
 const HEADER_BYTES = 17 + SEED_BYTES;
+/** The approximate size in the log of an entry that has neither a principal nor a content. */
+export const LEADER_ENTRY_BYTES = 56;
 const HAS_PRINCIPAL = 1;
 const DEFERS_WORK = 2;
 

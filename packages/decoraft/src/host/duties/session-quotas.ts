@@ -83,6 +83,9 @@ export class SessionQuotas {
         const reply = outcome && { index: NOT_LOGGED, term: 0, outcome };
         if (reply) return { ...reply, replies: Array.from({ length: count }, () => reply) };
       }
+      // A user at its quota must still be able to release its locks, and to learn the outcomes of its commands.
+      const isRelease = proposal.kind === 'close-session' || proposal.kind === 'unsubscribe';
+      account.checkLogged(isRelease || isRetry(node.replica, proposal, count));
       return await this.#admitByKind(request, count, (admitted) => {
         const applying = append(admitted);
         account.spend(ENTRY_WORK_MS + countCallBytes(getCalls(admitted)) * BYTE_WORK_MS);
@@ -109,8 +112,7 @@ export class SessionQuotas {
     }
     if (proposal.kind !== 'command' && proposal.kind !== 'subscribe') return append(proposal);
     const { origin } = proposal;
-    // A retry only fetches replies that are already kept.
-    if (origin.sequence + count - 1 <= (replica.sessions.get(origin.session)?.lastApplied ?? 0))
+    if (isRetry(replica, proposal, count))
       return append(proposal);
     this.#checkKeptBytes(request, own, origin);
     if (proposal.kind === 'command') return append(proposal);
@@ -175,6 +177,13 @@ export class SessionQuotas {
     this.#aboveQuota = aboveQuota;
     return excess;
   }
+}
+
+/** Whether a proposal with `count` calls only fetches replies that are already kept. */
+function isRetry({ sessions }: Replica, proposal: Proposal, count: number): boolean {
+  if (!('origin' in proposal)) return false;
+  const { sequence, session } = proposal.origin;
+  return sequence + count - 1 <= (sessions.get(session)?.lastApplied ?? 0);
 }
 
 /** Returns the outcome of a proposal that names an unknown session or subscription. */

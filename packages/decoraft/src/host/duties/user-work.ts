@@ -1,5 +1,5 @@
 import type { Clock, Principal, Timer } from '../../base/index.js';
-import { encodeProposal } from '../../protocol/index.js';
+import { encodeProposal, LEADER_ENTRY_BYTES } from '../../protocol/index.js';
 import type { Account } from '../../rpc/index.js';
 import type { UserRuns } from '../../state-machine/index.js';
 import type { RaftNode } from '../node/raft-node.js';
@@ -13,6 +13,11 @@ const MAX_ID_CHARACTERS = 32_768;
 const RETRY_MS = 20;
 /** An estimate of the work of all nodes to replicate a turn, and to queue its messages. */
 const TURN_WORK_MS = 1;
+/**
+ * The longest that a turn waits for `loggedBytes`. The turn also releases the user's locks, and the messages of
+ * other users that must keep their order.
+ */
+const MAX_LOG_PAUSE_MS = 10_000;
 
 type GetAccount = (principal: Principal) => Account | undefined;
 
@@ -28,6 +33,8 @@ export class UserWork implements Duty {
   #leader: RaftNode | undefined;
   #payer: Account | undefined;
   #paysSinceMs = 0;
+  /** The last entry of the leader for which a user has paid. */
+  #chargedIndex = 0;
   /** One turn at a time, so that the commands of clients run between any two. */
   #isProposing = false;
   #pause: Timer | undefined;
@@ -40,7 +47,10 @@ export class UserWork implements Duty {
 
   leadershipChanged(node: RaftNode): void {
     this.#leader = node.isLeader ? node : undefined;
-    node.replica.quotas.onPayer = node.isLeader ? (user) => this.#switchPayer(user) : undefined;
+    node.replica.quotas.onPayer = node.isLeader ? (user) => this.#switchPayer(node, user) : undefined;
+    node.replica.quotas.onForward = node.isLeader
+      ? (user, bytes) => this.#getAccount(user)?.countLogged(bytes, 'turns')
+      : undefined;
   }
 
   applied(): void {
@@ -59,6 +69,7 @@ export class UserWork implements Duty {
     let characters = 0;
     for (const [id, user] of active) {
       if (urgent.has(user) || !this.#hasPaid(user)) continue;
+      this.#getAccount(user.principal)?.countLogged(LEADER_ENTRY_BYTES + id.length, 'turns');
       (entries[Math.floor((characters += id.length) / MAX_ID_CHARACTERS)] ??= []).push(id);
     }
     // The next interval repeats an entry that fails.
@@ -71,9 +82,13 @@ export class UserWork implements Duty {
     this.#pause?.cancel();
   }
 
-  #switchPayer(user: Principal | undefined): void {
+  #switchPayer({ replica }: RaftNode, user: Principal | undefined): void {
     this.#paysSinceMs = this.#payer?.spendSince(this.#paysSinceMs) ?? this.#clock.monotonicMs();
     this.#payer = user && this.#getAccount(user);
+    if (!this.#payer || replica.principal || replica.visibleIndex === this.#chargedIndex) return;
+    // The leader appends entries so that timers and messages run. The first user with work in one pays for it.
+    this.#chargedIndex = replica.visibleIndex;
+    this.#payer.countLogged(LEADER_ENTRY_BYTES, 'turns');
   }
 
   /** Requests after the last run do not postpone the turn: a busy user is never free of debt. */
@@ -81,7 +96,9 @@ export class UserWork implements Duty {
     const nowMs = this.#clock.monotonicMs();
     const runs = user.calls + user.releases;
     if (this.#debts.get(user)?.runs !== runs) {
-      const delayMs = this.#getAccount(user.principal)?.getDelayMs() ?? 0;
+      const account = this.#getAccount(user.principal);
+      const pauseMs = Math.min(account?.getLogPauseMs('turns') ?? 0, MAX_LOG_PAUSE_MS);
+      const delayMs = Math.max(account?.getDelayMs() ?? 0, pauseMs);
       // Waiting requests go first, so that endless timers cannot starve them either.
       this.#debts.set(user, { runs, paidMs: nowMs + (delayMs > 0 ? delayMs + RETRY_MS : 0) });
     }
@@ -95,7 +112,7 @@ export class UserWork implements Duty {
     const turn = encodeProposal({ kind: 'user-turns', users: [id] });
     account?.spend(TURN_WORK_MS);
     this.#isProposing = true;
-    await this.#leader!.proposer.proposeStamped(turn, { principal, account }).catch(() => this.#retryLater());
+    await this.#leader!.proposer.proposeStamped(turn, { principal, account }, 'turns').catch(() => this.#retryLater());
     this.#isProposing = false;
     this.applied();
   }

@@ -12,6 +12,7 @@ import {
   compareEventPositions,
   encodeEventRecords,
   type EventPosition,
+  LEADER_ENTRY_BYTES,
   MAX_PART_BYTES,
   type OutgoingEventRecord,
   type Proposal,
@@ -27,6 +28,8 @@ import { NamedTopic } from '../../state-machine/features/named/index.js';
 
 /** Maximum subscriptions in one entry, about 32 kB. */
 const SUBSCRIPTIONS_PER_ENTRY = 4_096;
+/** The most bytes that such an entry takes for one subscription. */
+const POSITION_BYTES = 24;
 
 /** Limits of one stream item: large enough to share a write, small enough to share a connection. */
 const RECORDS_PER_ITEM = 512;
@@ -148,7 +151,7 @@ export class EventDelivery {
    * @returns Whether the positions should be logged before the usual time, because a subscription is near its
    *   limit, or is named: the next consumer starts at the logged position.
    */
-  acknowledge(session: SessionId, positions: readonly SubscriptionPosition[]): boolean {
+  acknowledge(session: SessionId, positions: readonly SubscriptionPosition[], account?: Account): boolean {
     if (!this.#leading) return false;
     const stream = this.#streams.get(session);
     let isUrgent = false;
@@ -158,7 +161,7 @@ export class EventDelivery {
       if (subscription?.session !== session || !subscription.topic.isServed(subscription)) continue;
       const number = subscription.topic.numberAfter(position);
       if (number <= subscription.seen) continue;
-      this.#acknowledgements.note(id, position);
+      this.#acknowledgements.note(id, position, account);
       isUrgent ||=
         subscription.topic instanceof NamedTopic || isNearLimit(subscription, number, this.#replica);
       canSend = stream?.acknowledge(id, number) === true || canSend;
@@ -241,19 +244,29 @@ export class EventDelivery {
  * time to time. If a leader fails before that, clients acknowledge them again to the next one.
  */
 class EventAcknowledgements {
-  readonly #positions = new Map<SubscriptionId, EventPosition>();
+  /** By the account that pays for them. */
+  readonly #positions = new Map<Account | undefined, Map<SubscriptionId, EventPosition>>();
 
-  note(id: SubscriptionId, position: EventPosition): void {
-    const known = this.#positions.get(id);
-    if (!known || compareEventPositions(position, known) > 0) this.#positions.set(id, position);
+  note(id: SubscriptionId, position: EventPosition, account: Account | undefined): void {
+    const own = this.#positions.get(account) ?? new Map<SubscriptionId, EventPosition>();
+    this.#positions.set(account, own);
+    const known = own.get(id);
+    if (!known || compareEventPositions(position, known) > 0) own.set(id, position);
   }
 
-  /** Returns and clears all positions, as proposals. */
+  /**
+   * Returns and clears the positions, as proposals. Those of a user above `loggedBytes` stay for a while, and
+   * newer ones replace them meanwhile.
+   */
   take(): readonly Proposal[] {
-    const all = [...this.#positions].toSorted(
-      ([left, at], [right, other]) => compareEventPositions(at, other) || left - right,
-    );
-    this.#positions.clear();
+    const all: (readonly [SubscriptionId, EventPosition])[] = [];
+    for (const [account, own] of this.#positions) {
+      if (account && account.getLogPauseMs('acknowledgements') > 0) continue;
+      account?.countLogged(LEADER_ENTRY_BYTES + own.size * POSITION_BYTES, 'acknowledgements');
+      for (const each of own) all.push(each);
+      this.#positions.delete(account);
+    }
+    all.sort(([left, at], [right, other]) => compareEventPositions(at, other) || left - right);
     const proposals: Proposal[] = [];
     for (let from = 0; from < all.length; from += SUBSCRIPTIONS_PER_ENTRY) {
       const places = groupByPosition(all.slice(from, from + SUBSCRIPTIONS_PER_ENTRY));

@@ -7,7 +7,7 @@ import {
   type Proposal,
 } from '../../protocol/index.js';
 import type { Raft, SingleChange } from '../../raft/index.js';
-import type { Caller } from '../../rpc/index.js';
+import type { AcceptedWork, Caller } from '../../rpc/index.js';
 import type { Applied } from '../../state-machine/index.js';
 import { createClosedError, createNotLeaderError, toProposalError } from '../common/errors.js';
 import type { LogClock } from '../common/log-clock.js';
@@ -15,6 +15,9 @@ import type { NodeView } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
 import type { Leadership } from './leadership.js';
 import type { PendingProposals } from './pending-proposals.js';
+
+/** The bytes that a log segment or a backup adds to the data of an entry. */
+const FRAME_BYTES = 16;
 
 interface ProposerOptions {
   readonly node: Pick<NodeView, 'id' | 'leaderAddress' | 'replica'> & { readonly defersWork: boolean };
@@ -46,8 +49,10 @@ export class Proposer {
    *
    * Rejects with `NotLeader`, `Overloaded` or `Unavailable`; `mayHaveHappened` says whether the entry may be
    * in a log.
+   *
+   * @param caller A user pays for the whole entry with its `loggedBytes`, whatever the outcome.
    */
-  proposeStamped(proposal: Uint8Array, caller?: Pick<Caller, 'account' | 'principal'>): Promise<Applied> {
+  proposeStamped(proposal: Uint8Array, caller?: Pick<Caller, 'account' | 'principal'>, cause?: AcceptedWork): Promise<Applied> {
     const principal = caller?.account
       ? {
           id: caller.principal.id,
@@ -57,16 +62,9 @@ export class Proposer {
       : caller?.principal;
     const { logClock, node, ports } = this.#options;
     const { appliedIndex } = node.replica;
-    return this.proposeData(
-      encodeTimestampedProposal(
-        logClock.now(),
-        proposal,
-        principal,
-        ports.random,
-        appliedIndex,
-        node.defersWork,
-      ),
-    );
+    const data = encodeTimestampedProposal(logClock.now(), proposal, principal, ports.random, appliedIndex, node.defersWork);
+    caller?.account?.countLogged(FRAME_BYTES + data.length, cause);
+    return this.proposeData(data);
   }
 
   /** {@link proposeStamped} for a proposal made by the leader itself. */

@@ -66,7 +66,7 @@ export class EventService {
     if (refusal) throw refusal;
     this.#options.sessions.touch(session);
     const { term } = node.state;
-    if (await measureWhenReady(call, () => node.events.acknowledge(session, positions)))
+    if (await measureWhenReady(call, () => node.events.acknowledge(session, positions, call.caller?.account)))
       this.#options.sessions.proposeAcknowledged(node);
     if (call.metadata[CONFIRM_SESSION] !== undefined) await this.#confirm(node, session, term, call);
     return encodeSessionTimeout(getSession(node, session).timeoutMs);

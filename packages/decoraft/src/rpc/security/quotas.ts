@@ -2,11 +2,13 @@
  * # Quotas
  *
  * A user is a principal without the role `decoraft:admin`. Each has one {@link Account} on a server, whatever
- * the number of its connections. The account counts three things:
+ * the number of its connections. The account counts four things:
  *
  * - Resources that the user holds. Above its quota, a request is refused with `Overloaded`.
  * - Time that the server spends on the user. Above its quota, the user's requests wait. Only those that
  *   another node forwards are refused, with a time to retry.
+ * - Bytes that the user adds to the Raft logs of the groups that this node leads, and so to their backups.
+ *   Above its quota, the user's commands are refused, and the work that was accepted slows down.
  * - Lines in the server's log. Above its quota, they are dropped.
  *
  * Nodes and administrators have no account, and users leave them a tenth of every shared limit.
@@ -50,6 +52,8 @@ export interface Quotas extends StoredQuotas {
   readonly keptBytes: number;
   /** Milliseconds per second that the node works for the user, averaged over about five seconds. */
   readonly workMs: number;
+  /** Bytes per hour that the node appends to the log for the user. An idle user may use them all at once. */
+  readonly loggedBytes: number;
 }
 
 /**
@@ -71,6 +75,7 @@ export const DEFAULT_QUOTAS: Quotas = {
   liveQueries: 2_000,
   keptBytes: 16 << 20,
   workMs: 100,
+  loggedBytes: 12 << 20,
   entities: 10_000,
   storedBytes: 8 << 20,
   timers: 1_000,
@@ -89,7 +94,7 @@ const MIN_MESSAGE_BYTES = 256 << 10;
 export type Resource =
   | Exclude<
       keyof Quotas,
-      keyof StoredQuotas | 'messageBytes' | 'argumentBytes' | 'sessionTimeoutMs' | 'workMs'
+      keyof StoredQuotas | 'messageBytes' | 'argumentBytes' | 'sessionTimeoutMs' | 'workMs' | 'loggedBytes'
     >
   | 'commands';
 
@@ -131,6 +136,16 @@ const MAX_CROWD_DELAY_MS = 4_000;
 /** A delay of this length is logged. */
 const NOTICEABLE_DELAY_MS = 1_000;
 
+/** The period of `loggedBytes`. */
+const LOG_PERIOD_MS = 3_600_000;
+/** Requests that only finish earlier ones may exceed `loggedBytes` by the bytes of this time. */
+const LOG_OVERDRAFT_MS = 120_000;
+/** Above `loggedBytes`, each kind of {@link AcceptedWork} gets this part of the rate. Commands get the rest. */
+const ACCEPTED_SHARE = 1 / 4;
+
+/** The causes of log entries that cannot be refused, and therefore wait. */
+export type AcceptedWork = 'acknowledgements' | 'steps' | 'turns';
+
 /** The usage of one user. */
 export class Account {
   /** The ID of the principal. */
@@ -146,6 +161,9 @@ export class Account {
    */
   #paidMs = -Infinity;
   #slicePaidMs = -Infinity;
+  /** The time at which all logged bytes are paid for. */
+  #logPaidMs = -Infinity;
+  readonly #pausedUntilMs = { acknowledgements: -Infinity, steps: -Infinity, turns: -Infinity };
   /** Set during {@link measure}. */
   #workingSinceMs: number | undefined;
   #waiting: Promise<void> | undefined;
@@ -159,7 +177,8 @@ export class Account {
 
   /** Whether a new account would be equal to this one. */
   get isIdle(): boolean {
-    return this.#held.size === 0 && this.logger.isIdle && this.#paidMs <= this.#clock.monotonicMs();
+    const paidMs = Math.max(this.#paidMs, this.#logPaidMs);
+    return this.#held.size === 0 && this.logger.isIdle && paidMs <= this.#clock.monotonicMs();
   }
 
   /**
@@ -189,6 +208,41 @@ export class Account {
     const advice =
       resource === 'commands' ? 'retry later' : `release some, or raise quotas.${resource} in startNode`;
     throw this.#refuse(resource, `would exceed its quota of ${quota} ${resource}; ${advice}`);
+  }
+
+  /** Counts bytes that were appended to a log. @param cause Absent for a request. */
+  countLogged(bytes: number, cause?: AcceptedWork): void {
+    const nowMs = this.#clock.monotonicMs();
+    const costMs = (bytes * LOG_PERIOD_MS) / this.quotas.loggedBytes;
+    this.#logPaidMs = Math.max(this.#logPaidMs, nowMs) + costMs;
+    if (!cause || this.#logPaidMs - nowMs <= LOG_PERIOD_MS) return;
+    // The pause depends only on these bytes, so a user's requests cannot starve its accepted work.
+    this.#pausedUntilMs[cause] = Math.max(this.#pausedUntilMs[cause], nowMs) + costMs / ACCEPTED_SHARE;
+    this.logger.log('warn', `slowing down the ${cause} of a user that ${this.#describeLogQuota()}`);
+  }
+
+  /** Returns the time until this kind of work may append its next entry; 0 if it may now. */
+  getLogPauseMs(cause: AcceptedWork): number {
+    return Math.max(0, Math.ceil(this.#pausedUntilMs[cause] - this.#clock.monotonicMs()));
+  }
+
+  /**
+   * Checks that a request may append an entry, whatever its size: the next request waits for it.
+   *
+   * @throws DecoraftError `Overloaded`, with `retryAfterMs`.
+   */
+  checkLogged(mayOverdraw: boolean): void {
+    const creditMs = LOG_PERIOD_MS + (mayOverdraw ? LOG_OVERDRAFT_MS : 0);
+    const retryAfterMs = Math.ceil(this.#logPaidMs - creditMs - this.#clock.monotonicMs());
+    if (retryAfterMs <= 0) return;
+    const message = `${JSON.stringify(this.id)} ${this.#describeLogQuota()}, or retry in ${retryAfterMs} ms`;
+    this.logger.log('warn', `refused a request: ${message}`);
+    throw createRefusal('Overloaded', message, { quota: 'loggedBytes', retryAfterMs });
+  }
+
+  #describeLogQuota(): string {
+    const quota = `${this.quotas.loggedBytes} loggedBytes per hour`;
+    return `has used its quota of ${quota}; raise quotas.loggedBytes in startNode`;
   }
 
   /** Adds work that cannot be measured here, or that other nodes repeat. */

@@ -1,16 +1,12 @@
 import { type Clock, createDeferred, sleep } from '../../base/index.js';
+import type { Account } from '../../rpc/index.js';
 import type { CallSlots } from './call-slots.js';
-
-interface Account {
-  /** Returns the time until the user's work so far is paid for. */
-  getDelayMs(): number;
-}
 
 /** The time for which the user's waiting requests go first, after its debt is paid. */
 const HEAD_START_MS = 50;
 
 /**
- * Delays the replies to the steps of a user that has exceeded its quota of work.
+ * Delays the replies to the steps of a user that has exceeded `workMs` or `loggedBytes`.
  *
  * Such replies pass one at a time. Otherwise they would all end their waits together, and add seconds
  * of new debt. The user could then neither read nor cancel its runs for as long as they have steps.
@@ -33,7 +29,7 @@ export class ReplyPacer {
   async run(account: Account | undefined, slots: CallSlots, propose: () => Promise<void>): Promise<void> {
     if (!account) return propose();
     const previous = this.#lastTurns.get(account);
-    if (!previous && account.getDelayMs() === 0) return propose();
+    if (!previous && getDelayMs(account) === 0) return propose();
     const turn = createDeferred<void>();
     this.#lastTurns.set(account, turn.promise);
     try {
@@ -48,7 +44,11 @@ export class ReplyPacer {
   /** Sleeps only once, because the requests of a busy user may exceed its quota all the time. */
   async #waitAfter(previous: Promise<void> | undefined, account: Account): Promise<void> {
     await previous;
-    const delayMs = account.getDelayMs();
+    const delayMs = getDelayMs(account);
     if (delayMs > 0) await sleep(this.#clock, delayMs + HEAD_START_MS, this.#stopped);
   }
+}
+
+function getDelayMs(account: Account): number {
+  return Math.max(account.getDelayMs(), account.getLogPauseMs('steps'));
 }

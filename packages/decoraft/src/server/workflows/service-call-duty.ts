@@ -126,7 +126,7 @@ export class ServiceCallDuty implements Duty {
     principal: Principal | undefined,
   ): Promise<void> {
     const caller = principal && { principal, account: this.#server.getAccount(principal) };
-    const { outcome } = await proposer.proposeStamped(encodeProposal(proposal), caller);
+    const { outcome } = await proposer.proposeStamped(encodeProposal(proposal), caller, 'steps');
     if (outcome.kind === 'error') throw new DecoraftError(outcome.code, outcome.message);
   }
 }

@@ -8,7 +8,7 @@
  * splits and restores. This file adds them up, and applies the rule of `base/ledger.ts`.
  *
  * **Time** differs between replicas, so they count runs. After `RUNS_PER_TURN` of them, the deferred work of a
- * user waits for a turn: an entry that `host/duties/user-work.ts` appends when the user's time is paid for.
+ * user waits for a turn: an entry that `host/duties/user-limits.ts` appends when the user's time is paid for.
  *
  * The numbers in this file are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
@@ -85,6 +85,8 @@ export class GroupLedger {
   readonly urgent = new Set<UserRuns>();
   /** Called when the replica begins to work for another user, or for none. Must not throw. */
   onPayer: ((user: LoggedPrincipal | undefined) => void) | undefined;
+  /** Called when a user's message leaves for another part of a split group, which logs it. Must not throw. */
+  onForward: ((user: LoggedPrincipal, bytes: number) => void) | undefined;
   readonly #core: Core;
   #payer: LoggedPrincipal | undefined;
 

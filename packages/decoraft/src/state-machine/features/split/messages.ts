@@ -32,6 +32,8 @@ export class MessageRouter {
     const release = checked ? this.#replica.machines.findTable(message.machine)!.release : -1;
     const bytes = writeMessage(new ByteWriter(), { ...message, args: checked ?? message.args }).finish();
     this.#split.send(neighbour, { kind: 'message', bytes, release }, lane);
+    if (lane === 'messages' && message.principal?.quotas)
+      this.#replica.quotas.onForward?.(message.principal, bytes.length);
   }
 
   /** Sends the mailboxes of a new child with its state, so that no later message overtakes them. */
