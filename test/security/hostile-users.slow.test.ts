@@ -366,7 +366,7 @@ describe('one user cannot take', () => {
   });
 
   it('the live queries of the node, not even with refused ones', async () => {
-    const { dial, signIn } = await start({ quotas: { liveQueries: 100, keptBytes: 100_000 } });
+    const { dial, signIn } = await start({ quotas: { subscriptions: 100, keptBytes: 100_000 } });
     const user = await dial();
     const added = Array.from({ length: 250 }, (_, at) => at);
     const query = toQuery(added.map(() => toCall('orders', 'get')));
@@ -388,7 +388,7 @@ describe('one user cannot take', () => {
   });
 
   it('more live queries than the quota, but refused ones start when there is room', async () => {
-    const { profiles } = await (await start({ quotas: { liveQueries: 5 } })).signIn('ada');
+    const { profiles } = await (await start({ quotas: { subscriptions: 5 } })).signIn('ada');
     const queries = Array.from({ length: 10 }, (_, at) => profiles.live.download(at));
     const stops = queries.map((query) => query.subscribe(() => undefined));
     const expectLast = (status: string) =>
@@ -421,7 +421,7 @@ describe('one user cannot take', () => {
     const { address, cluster, signIn } = await start();
     const name = 'x'.repeat(2_000_000);
     await expect((await signIn('ada')).profiles.update('ada', { name })).rejects.toThrow(
-      'quotas.messageBytes',
+      'quotas.argumentBytes',
     );
     await (await signIn('root', 'decoraft:admin')).profiles.update('root', { name });
     const socket = await openSocket(address, await cluster.createToken('mallory'));
@@ -465,7 +465,7 @@ it('quotas can differ by principal, and invalid ones are refused at the start', 
   await expect(start({ quotas: { session: 1 } as never })).rejects.toThrow(
     'quotas: unknown option session; use',
   );
-  await expect(start({ quotas: { messageBytes: 10_000 } })).rejects.toThrow('at least 262144');
+  await expect(start({ quotas: { loggedBytes: 0 } })).rejects.toThrow('at least 1');
   await expect(start({ quotas: { sessions: 0 } })).rejects.toThrow('quotas: sessions must be an integer');
 });
 

@@ -25,9 +25,14 @@ export const LIMITS = {
   commands: { keptBy: 'node', retryAfterMs: 10 },
   sessions: { keptBy: 'node', setting: 'sessions' },
   subscriptions: { keptBy: 'node', setting: 'subscriptions' },
-  liveQueries: { keptBy: 'node', setting: 'liveQueries' },
+  liveQueries: { keptBy: 'node', setting: 'subscriptions' },
   keptBytes: { keptBy: 'node', setting: 'keptBytes', retryAfterMs: 100 },
   workMs: { keptBy: 'node', setting: 'workMs' },
+  loggedBytes: { keptBy: 'node', setting: 'loggedBytes' },
+  /** The size of one call, and of one request. */
+  argumentBytes: { keptBy: 'node', setting: 'argumentBytes' },
+  /** The running calls of one service, by clients or by the steps of workflows. */
+  serviceCalls: { keptBy: 'node' },
 
   /** The entities and runs that the user has created. */
   entities: { keptBy: 'group', setting: 'entities' },

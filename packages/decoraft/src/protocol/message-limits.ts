@@ -11,7 +11,7 @@ import { DecoraftError } from '../base/index.js';
  * | --------------------------------------- | --------------------------- | -------------------------------------------- |
  * | metadata of a call                      | 8 KiB                       | `InvalidArgument`, not sent                  |
  * | request: command, query or subscription | M of the node − 64 KiB      | `InvalidArgument`, not logged                |
- * | request of a user                       | `quotas.messageBytes`       | `InvalidArgument`, not sent                  |
+ * | request of a user                       | 2 × the next, or 1 MiB      | `InvalidArgument`, not sent                  |
  * | arguments of a user                     | `quotas.argumentBytes`      | `InvalidArgument`                            |
  * | arguments of a user's batch of commands | 128 KiB                     | `InvalidArgument`, not logged                |
  * | parameters of a subscription            | 16 KiB                      | `InvalidArgument`, not logged                |

@@ -542,7 +542,7 @@ function getRequestRefusal(
   }
   const messageBytes = payload.length + metadataBytes + FRAME_OVERHEAD_BYTES;
   if (messageBytes > limits.maxMessageBytes) {
-    const remedy = "send less, or raise limits.maxMessageBytes and, for a user's token, quotas.messageBytes";
+    const remedy = "send less, or raise limits.maxMessageBytes and, for a user's token, quotas.argumentBytes";
     return createTooLargeError('message', messageBytes, limits.maxMessageBytes, remedy);
   }
   if (kind === 'call' && load.callCount >= limits.maxInFlightCalls) {

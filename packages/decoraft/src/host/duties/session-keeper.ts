@@ -4,7 +4,7 @@ import { getLeaderNode, type GroupHost } from '../node/group-host.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { Duty } from './duty.js';
 import { SessionMonitor } from './session-monitor.js';
-import type { SessionQuotas } from './session-quotas.js';
+import type { SessionQuotas } from './user-limits.js';
 
 /** How often the leader checks for expired sessions. */
 const SESSION_CHECK_MS = 1_000;

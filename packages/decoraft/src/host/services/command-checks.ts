@@ -13,7 +13,7 @@ import { assertOwnSession, createNewCallCheck, findConsumerRefusal, measure } fr
 import { identifyCall } from '../containment/fault-log.js';
 import type { DiskStatus } from '../duties/disk-status.js';
 import type { SessionKeeper } from '../duties/session-keeper.js';
-import type { SessionQuotas } from '../duties/session-quotas.js';
+import type { SessionQuotas } from '../duties/user-limits.js';
 import type { SpaceQuota } from '../duties/space-quota.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { RepairService } from './repair-service.js';

@@ -18,10 +18,9 @@ import { completeMemberChanges, locateMembers } from '../duties/member-upkeep.js
 import { handleMemberStatus, isNotified, RemovalCheck } from '../duties/removal.js';
 import { Rollbacks } from '../duties/rollbacks.js';
 import { SessionKeeper } from '../duties/session-keeper.js';
-import { SessionQuotas } from '../duties/session-quotas.js';
 import { SpaceQuota, type SpaceUsage } from '../duties/space-quota.js';
 import { SwitchWait } from '../duties/switch-wait.js';
-import { UserWork } from '../duties/user-work.js';
+import { SessionQuotas, UserWork } from '../duties/user-limits.js';
 import { encodeFirstProposal } from '../members/first-versions.js';
 import { handleSupportedVersions } from '../members/supported-versions.js';
 import { getStartedNode, type GroupHost } from '../node/group-host.js';

@@ -24,7 +24,7 @@ import { type Metadata, NO_METADATA } from '../channel.js';
 import type { RpcLimits } from '../limits.js';
 import type { AuthenticatedCaller, Identity } from './access.js';
 import type { Authenticator, Proof } from './authenticator.js';
-import { type Account, type Accounts, withoutReserve } from './quotas.js';
+import type { Account, Accounts } from './quotas.js';
 import { type Seat, Seats } from './seats.js';
 
 /** An estimate of the work to verify a token. */
@@ -156,7 +156,7 @@ function assertReady(account: Account): void {
   const retryAfterMs = account.getDelayMs();
   if (retryAfterMs === 0) return;
   const message = `${JSON.stringify(account.id)} has used its quota of work; retry in ${retryAfterMs} ms`;
-  throw new DecoraftError('Overloaded', message, { data: { retryAfterMs } });
+  throw new DecoraftError('Overloaded', message, { data: { quota: 'workMs', retryAfterMs } });
 }
 
 /** The permission to receive arguments. */
@@ -204,8 +204,8 @@ export class Pass {
    */
   admitHead(access: Access, name: CallName): Intake {
     this.caller?.checkRoles(access, name);
-    const { argumentBytes = Infinity, messageBytes = Infinity } = this.account?.quotas ?? {};
-    const maxBytes = Math.min(argumentBytes, messageBytes, this.#gate.limits.maxMessageBytes);
+    const { argumentBytes = Infinity } = this.account?.quotas ?? {};
+    const maxBytes = Math.min(argumentBytes, this.#gate.limits.maxMessageBytes);
     return { maxBytes, hold: (bytes) => this.hold(bytes) };
   }
 
@@ -237,9 +237,9 @@ export class Pass {
     if (this.#hasEnded) return;
     const { heldBytes, limits } = this.#gate;
     if (this.account) {
-      const limit = limits.maxUserHeapBytes;
-      const used = Math.min(heldBytes.users, withoutReserve(limit) - GUARANTEED_BYTES);
-      this.account.acquire('keptBytes', bytes, { shared: { limit, used } });
+      const isGuaranteed = this.account.getHeld('keptBytes') + bytes <= GUARANTEED_BYTES;
+      const shared = isGuaranteed ? undefined : { limit: limits.maxUserHeapBytes, used: heldBytes.users };
+      this.account.acquire('keptBytes', bytes, { shared });
     } else if (heldBytes.others > 0 && heldBytes.others + bytes > limits.maxServerCallBytes) {
       throw createRefusal('Overloaded', `this node holds ${heldBytes.others} bytes of bodies; retry later`);
     }

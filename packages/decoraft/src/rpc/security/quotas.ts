@@ -4,7 +4,8 @@
  * A user is a principal without the role `decoraft:admin`. Each has one {@link Account} on a server, whatever
  * the number of its connections. The account counts four things:
  *
- * - Resources that the user holds. Above its quota, a request is refused with `Overloaded`.
+ * - Resources that the user holds. By the rule in `base/ledger.ts`, a request for too many is refused with
+ *   `Overloaded`.
  * - Time that the server spends on the user. Above its quota, the user's requests wait. Only those that
  *   another node forwards are refused, with a time to retry.
  * - Bytes that the user adds to the Raft logs of the groups that this node leads, and so to their backups.
@@ -18,25 +19,29 @@ import {
   type Clock,
   createChildLogger,
   createRefusal,
-  DecoraftError,
+  findExcess,
   getErrorMessage,
   is,
+  Ledger,
+  type LimitName,
+  LIMITS,
   type Logger,
   parseOptions,
   type Principal,
+  type SharedRoom,
   sleep,
   type StoredQuotas,
   ThrottledLogger,
 } from '../../base/index.js';
-import { UserLoad } from './user-load.js';
 
 /** The limits of one user on one node. Each is a positive integer, or Infinity. */
 export interface Quotas extends StoredQuotas {
   /** Open connections, including those of HTTP while they carry a request. */
   readonly connections: number;
-  /** The size of one request: at least 256 KiB, and at most `limits.maxMessageBytes`. */
-  readonly messageBytes: number;
-  /** The encoded arguments of one call, and the number of values in them. `messageBytes` also applies. */
+  /**
+   * The encoded arguments of one call, and the number of values in them. A whole request may have twice this
+   * size, and at least 1 MiB.
+   */
   readonly argumentBytes: number;
   /** Running requests and streams. */
   readonly calls: number;
@@ -44,10 +49,8 @@ export interface Quotas extends StoredQuotas {
   readonly sessions: number;
   /** The longest timeout of a session. A longer one is shortened. */
   readonly sessionTimeoutMs: number;
-  /** Subscriptions, per group. Large parameters count as several. */
+  /** Subscriptions, per group; separately, live queries. Large parameters count as several. */
   readonly subscriptions: number;
-  /** Live queries. Large arguments count as several. */
-  readonly liveQueries: number;
   /** The results of live queries; separately, the unacknowledged replies and events of each group. */
   readonly keptBytes: number;
   /** Milliseconds per second that the node works for the user, averaged over about five seconds. */
@@ -66,13 +69,11 @@ export type QuotasOption =
 
 export const DEFAULT_QUOTAS: Quotas = {
   connections: 64,
-  messageBytes: 1 << 20,
   argumentBytes: 64 << 10,
   calls: 512,
   sessions: 64,
   sessionTimeoutMs: 600_000,
   subscriptions: 2_000,
-  liveQueries: 2_000,
   keptBytes: 16 << 20,
   workMs: 100,
   loggedBytes: 12 << 20,
@@ -87,28 +88,20 @@ const MAX_COMMANDS = 256;
 /** Lines that one user can cause in the node's log per ten seconds. */
 const MAX_LOG_LINES = 10;
 
-/** Clients fill a batch of valid calls up to half of this. */
-const MIN_MESSAGE_BYTES = 256 << 10;
+/** Leaves room for a full batch of valid calls. */
+const MIN_MESSAGE_BYTES = 1 << 20;
 
-/** The quotas of things that a user acquires and releases. */
-export type Resource =
-  | Exclude<
-      keyof Quotas,
-      keyof StoredQuotas | 'messageBytes' | 'argumentBytes' | 'sessionTimeoutMs' | 'workMs' | 'loggedBytes'
-    >
-  | 'commands';
-
-/** A limit that a user shares with all other callers. */
-export interface SharedLimit {
-  readonly limit: number;
-  /** The use by all callers. */
-  readonly used: number;
-}
+/** The limits of things that a user acquires and releases. */
+export type Resource = Extract<
+  LimitName,
+  'calls' | 'commands' | 'connections' | 'keptBytes' | 'liveQueries' | 'sessions' | 'subscriptions'
+>;
 
 export interface AcquireOptions {
   /** The user's holdings that the account does not count, such as those in the replicated state. */
   readonly held?: number;
-  readonly shared?: SharedLimit;
+  /** The whole limit, including the reserve. */
+  readonly shared?: SharedRoom | undefined;
 }
 
 /**
@@ -118,9 +111,6 @@ export interface AcquireOptions {
 export function withoutReserve(limit: number): number {
   return Math.max(1, Math.floor(limit * 0.9));
 }
-
-/** Resources that become free by themselves, so that a client retries. */
-const RETRY_AFTER_MS: Partial<Record<Resource, number>> = { calls: 10, commands: 10, keptBytes: 100 };
 
 /** An idle user may work ahead of its quota by this time. */
 const BURST_MS = 5_000;
@@ -175,6 +165,11 @@ export class Account {
     this.logger = new ThrottledLogger(createChildLogger(logger, { principal: id }), clock, MAX_LOG_LINES);
   }
 
+  /** The size of the largest request that the user may send. */
+  get maxMessageBytes(): number {
+    return Math.max(MIN_MESSAGE_BYTES, 2 * this.quotas.argumentBytes);
+  }
+
   /** Whether a new account would be equal to this one. */
   get isIdle(): boolean {
     const paidMs = Math.max(this.#paidMs, this.#logPaidMs);
@@ -187,27 +182,29 @@ export class Account {
    * @throws DecoraftError `Overloaded`, with the resource in `data.quota`; nothing is counted then.
    */
   acquire(resource: Resource, amount = 1, { held = 0, shared }: AcquireOptions = {}): void {
-    const counted = this.#held.get(resource) ?? 0;
-    this.check(resource, counted + held + amount);
-    // As in `FairLimiter`, a user never holds more than is free, so some room is left for the next user.
-    if (shared && counted + held + amount > withoutReserve(shared.limit) - shared.used)
-      throw this.#refuse(resource, `has used its share of all ${shared.limit} ${resource}; release some`);
+    const counted = this.getHeld(resource);
+    this.check(resource, amount, { held: counted + held, shared });
     this.#held.set(resource, counted + amount);
   }
 
+  getHeld(resource: Resource): number {
+    return this.#held.get(resource) ?? 0;
+  }
+
   release(resource: Resource, amount = 1): void {
-    const left = (this.#held.get(resource) ?? 0) - amount;
+    const left = this.getHeld(resource) - amount;
     if (left > 0) this.#held.set(resource, left);
     else this.#held.delete(resource);
   }
 
-  /** Throws like {@link acquire} if `total` exceeds the quota. */
-  check(resource: Resource, total: number): void {
-    const quota = resource === 'commands' ? MAX_COMMANDS : this.quotas[resource];
-    if (total <= quota) return;
-    const advice =
-      resource === 'commands' ? 'retry later' : `release some, or raise quotas.${resource} in startNode`;
-    throw this.#refuse(resource, `would exceed its quota of ${quota} ${resource}; ${advice}`);
+  /** Throws like {@link acquire}, but only considers the given amounts, and counts nothing. */
+  check(name: Resource, added: number, { held = 0, shared }: AcquireOptions = {}): void {
+    const quota = name === 'commands' ? MAX_COMMANDS : this.quotas[LIMITS[name].setting];
+    const room = shared && { limit: withoutReserve(shared.limit), used: shared.used };
+    const excess = findExcess({ user: this.id, name, held, added, quota, shared: room });
+    if (!excess) return;
+    if (excess.data.retryAfterMs === undefined) this.logger.log('warn', `refused a request: ${excess.message}`);
+    throw createRefusal('Overloaded', excess.message, excess.data);
   }
 
   /** Counts bytes that were appended to a log. @param cause Absent for a request. */
@@ -312,12 +309,47 @@ export class Account {
     if (this.#workingSinceMs === undefined) return;
     this.#workingSinceMs = this.spendSince(this.#workingSinceMs);
   }
+}
 
-  #refuse(quota: Resource, reason: string): DecoraftError {
-    const message = `${JSON.stringify(this.id)} ${reason}`;
-    const retryAfterMs = RETRY_AFTER_MS[quota];
-    if (retryAfterMs === undefined) this.logger.log('warn', `refused a request: ${message}`);
-    return createRefusal('Overloaded', message, { quota, ...(retryAfterMs && { retryAfterMs }) });
+/** The slices of many users add up, so together they leave the rest of the event loop to heartbeats and probes. */
+const SHARED_RATE = 0.8;
+const PRICE_PERIOD_MS = 1_000;
+/** The price falls while the measured work of users takes less than this part of a period. */
+const CALM = 0.2;
+/** The price rises above this part. Sockets, replication and garbage take about as much time again. */
+const CROWDED = 1 / 3;
+/** One user counts with at most this part, so that neither a burst nor a raised quota makes a crowd. */
+const MAX_SHARE = 0.125;
+const RISE = 4;
+const FALL = 1.25;
+const MAX_PRICE = 32;
+
+/** The work of all users of a server. Twenty users within their quotas would take all of its time. */
+class UserLoad {
+  /** The time at which all measured work is paid for, at {@link SHARED_RATE}. */
+  paidMs = -Infinity;
+  /** Divides every quota of work. The busiest users reach theirs first, so the shares are max-min fair. */
+  price = 1;
+  #sinceMs: number;
+  #workMs = new Ledger();
+
+  constructor(nowMs: number) {
+    this.#sinceMs = nowMs;
+  }
+
+  add(user: string, workMs: number, nowMs: number): void {
+    this.paidMs = Math.max(this.paidMs, nowMs - workMs) + workMs / SHARED_RATE;
+    this.#workMs.add(user, workMs);
+    if (nowMs - this.#sinceMs >= PRICE_PERIOD_MS) this.#endPeriod(nowMs - this.#sinceMs);
+  }
+
+  #endPeriod(durationMs: number): void {
+    let load = 0;
+    for (const [, workMs] of this.#workMs.entries()) load += Math.min(workMs / durationMs, MAX_SHARE);
+    if (load > CROWDED) this.price = Math.min(this.price * RISE, MAX_PRICE);
+    else if (load < CALM) this.price = Math.max(this.price / FALL ** (durationMs / PRICE_PERIOD_MS), 1);
+    this.#workMs = new Ledger();
+    this.#sinceMs += durationMs;
   }
 }
 
@@ -380,8 +412,5 @@ const QUOTAS = is.numbers(
 );
 
 function resolveQuotas(given: unknown = {}): Quotas {
-  const quotas = parseOptions('quotas', QUOTAS, given);
-  if (quotas.messageBytes >= MIN_MESSAGE_BYTES) return quotas;
-  const message = `quotas: messageBytes must be at least ${MIN_MESSAGE_BYTES}, got ${quotas.messageBytes}`;
-  throw new DecoraftError('InvalidArgument', message);
+  return parseOptions('quotas', QUOTAS, given);
 }

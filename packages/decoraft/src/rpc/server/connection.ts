@@ -265,13 +265,13 @@ export class ServerConnection implements ConnectionEvents {
   }
 
   get #maxMessageBytes(): number {
-    return Math.min(this.#scope.limits.maxMessageBytes, this.#account?.quotas.messageBytes ?? Infinity);
+    return Math.min(this.#scope.limits.maxMessageBytes, this.#account?.maxMessageBytes ?? Infinity);
   }
 
   #enqueue(message: Uint8Array, account: Account): void {
-    const { messageBytes } = account.quotas;
-    if (message.length > messageBytes)
-      throw new MalformedBytes(`a message of ${message.length} bytes exceeds the quota of ${messageBytes}`);
+    const { maxMessageBytes } = account;
+    if (message.length > maxMessageBytes)
+      throw new MalformedBytes(`a message of ${message.length} bytes exceeds the quota of ${maxMessageBytes}`);
     this.#inbox.add(new ByteReader(message));
     if (!this.#isWaiting) this.#handleInbox(account);
     account.spend(MESSAGE_WORK_MS + message.length * BYTE_WORK_MS);
@@ -351,7 +351,7 @@ export class ServerConnection implements ConnectionEvents {
     this.#helloTimer.cancel();
     this.#visitor = visitor;
     this.#account = visitor.caller?.account;
-    this.#connection.authenticated?.(this.#account?.quotas.messageBytes ?? Infinity);
+    this.#connection.authenticated?.(this.#account?.maxMessageBytes ?? Infinity);
     this.#batcher.open(maxMessageBytes, PART_WINDOW_BYTES);
     this.#dispatcher = new Dispatcher({
       scope: this.#scope,

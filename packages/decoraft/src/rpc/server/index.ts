@@ -13,7 +13,7 @@
  *    limits their connections.
  * 8. There, `server-security.ts` combines TLS (`keys.ts`, `certificates.ts`, `server-tls.ts`,
  *    `client-tls.ts`) and authentication (`authenticator.ts`, `tokens.ts`). `access.ts` decides on every
- *    call, and `quotas.ts` counts what each user costs. `user-load.ts` shrinks the quotas in a crowd.
+ *    call, and `quotas.ts` counts what each user costs.
  *
  * Input is never trusted: every length, count and kind is checked before use. Handlers' exceptions end at the
  * dispatcher.

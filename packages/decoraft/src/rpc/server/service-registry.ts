@@ -3,7 +3,7 @@ import {
   type Clock,
   DecoraftError,
   DurationHistogram,
-  is,
+  findExcess, is, Ledger,
   MAX_INT32,
   parseOptions,
   rejectOnAbort,
@@ -408,7 +408,7 @@ export class ServiceLimiter {
   readonly #maxConcurrentCalls: number;
   readonly #clock: Clock;
   #runningCount = 0;
-  readonly #runningByUser = new Map<Account, number>();
+  readonly #runningByUser = new Ledger();
   /** Moving average of the handlers' durations: the expected time until a running one finishes. */
   #meanMs = 0;
 
@@ -428,28 +428,27 @@ export class ServiceLimiter {
    * Counts a new request.
    *
    * @throws DecoraftError `Overloaded` with `retryAfterMs` if too many requests are running. A user may not
-   *   run more than are free.
+   *   run more than its share.
    */
   acquire(account?: Account): void {
-    const own = account && (this.#runningByUser.get(account) ?? 0);
-    const limit =
-      own === undefined ? this.#maxConcurrentCalls : withoutReserve(this.#maxConcurrentCalls) - own;
-    if (this.#runningCount >= limit) {
+    if (!this.#hasRoom(account?.id)) {
       const message = `${this.#runningCount} calls of service '${this.#name}' are running, which is its limit; retry later`;
       const retryAfterMs = Math.round(Math.min(Math.max(this.#meanMs, MIN_RETRY_MS), MAX_RETRY_MS));
       throw new DecoraftError('Overloaded', message, { data: { retryAfterMs } });
     }
     this.#runningCount += 1;
-    if (account) this.#runningByUser.set(account, (own ?? 0) + 1);
+    if (account) this.#runningByUser.add(account.id, 1);
+  }
+
+  #hasRoom(user: string | undefined): boolean {
+    if (user === undefined) return this.#runningCount < this.#maxConcurrentCalls;
+    const shared = { limit: withoutReserve(this.#maxConcurrentCalls), used: this.#runningCount };
+    return !findExcess({ user, name: 'serviceCalls', held: this.#runningByUser.get(user), added: 1, shared });
   }
 
   /** Call when the handler of a request has settled. */
   release(startedMs: number, account?: Account): void {
-    if (account) {
-      const own = this.#runningByUser.get(account) ?? 0;
-      if (own > 1) this.#runningByUser.set(account, own - 1);
-      else this.#runningByUser.delete(account);
-    }
+    if (account) this.#runningByUser.add(account.id, -1);
     this.#runningCount -= 1;
     const tookMs = this.#clock.monotonicMs() - startedMs;
     this.#meanMs += (tookMs - this.#meanMs) * WEIGHT;

@@ -1,4 +1,7 @@
-/** The fraction of a service's slots that the runs of one user may take. */
+import { type Clock, createDeferred, getCeiling, Ledger, sleep } from '../../base/index.js';
+import type { Account } from '../../rpc/index.js';
+
+/** The largest fraction of a service's slots that the runs of one user may take. */
 const USER_SHARE = 1 / 8;
 
 /**
@@ -13,7 +16,7 @@ const USER_SHARE = 1 / 8;
 export class CallSlots {
   readonly #limit: number;
   /** The number of attempts in flight for each user that has any. */
-  readonly #takenByUser = new Map<string | undefined, number>();
+  readonly #takenByUser = new Ledger();
   /** The number of attempts in flight, without those that are within {@link freeDuring}. */
   #takenCount = 0;
   /** The number of attempts that have ended since the last scan began. */
@@ -52,23 +55,20 @@ export class CallSlots {
 
   /** Returns whether a run of this user may take a slot. Records a backlog if it may not. */
   checkRoomFor(user: string | undefined): boolean {
-    const userLimit = user === undefined ? this.#limit : this.#limit * USER_SHARE;
-    if (this.#countTakenBy(user) < userLimit) return this.checkRoom();
+    if (user === undefined || this.#isBelowShare(user)) return this.checkRoom();
     this.#hasBacklog = true;
     return false;
   }
 
   take(user: string | undefined): void {
     this.#takenCount += 1;
-    this.#takenByUser.set(user, this.#countTakenBy(user) + 1);
+    if (user !== undefined) this.#takenByUser.add(user, 1);
   }
 
   release(user: string | undefined): void {
     this.#takenCount -= 1;
     this.#releasedCount += 1;
-    const remaining = this.#countTakenBy(user) - 1;
-    if (remaining > 0) this.#takenByUser.set(user, remaining);
-    else this.#takenByUser.delete(user);
+    if (user !== undefined) this.#takenByUser.add(user, -1);
   }
 
   /**
@@ -81,7 +81,60 @@ export class CallSlots {
     this.#takenCount += 1;
   }
 
-  #countTakenBy(user: string | undefined): number {
-    return this.#takenByUser.get(user) ?? 0;
+  #isBelowShare(user: string): boolean {
+    const held = this.#takenByUser.get(user);
+    const shared = { limit: this.#limit, used: this.#takenCount };
+    return held < getCeiling({ user, name: 'serviceCalls', held, added: 1, quota: this.#limit * USER_SHARE, shared });
   }
+}
+
+/** The time for which the user's waiting requests go first, after its debt is paid. */
+const HEAD_START_MS = 50;
+
+/**
+ * Delays the replies to the steps of a user that has exceeded `workMs` or `loggedBytes`.
+ *
+ * Such replies pass one at a time. Otherwise they would all end their waits together, and add seconds
+ * of new debt. The user could then neither read nor cancel its runs for as long as they have steps.
+ */
+export class ReplyPacer {
+  readonly #clock: Clock;
+  readonly #stopped: AbortSignal;
+  readonly #lastTurns = new WeakMap<Account, Promise<void>>();
+
+  constructor(clock: Clock, stopped: AbortSignal) {
+    this.#clock = clock;
+    this.#stopped = stopped;
+  }
+
+  /**
+   * Calls `propose` in its turn, unless the caller has stopped. Other users may take the slot meanwhile.
+   *
+   * @param propose Must settle after the entry has been applied, when the account includes its work.
+   */
+  async run(account: Account | undefined, slots: CallSlots, propose: () => Promise<void>): Promise<void> {
+    if (!account) return propose();
+    const previous = this.#lastTurns.get(account);
+    if (!previous && getDelayMs(account) === 0) return propose();
+    const turn = createDeferred<void>();
+    this.#lastTurns.set(account, turn.promise);
+    try {
+      await slots.freeDuring(this.#waitAfter(previous, account));
+      if (!this.#stopped.aborted) await propose();
+    } finally {
+      if (this.#lastTurns.get(account) === turn.promise) this.#lastTurns.delete(account);
+      turn.resolve();
+    }
+  }
+
+  /** Sleeps only once, because the requests of a busy user may exceed its quota all the time. */
+  async #waitAfter(previous: Promise<void> | undefined, account: Account): Promise<void> {
+    await previous;
+    const delayMs = getDelayMs(account);
+    if (delayMs > 0) await sleep(this.#clock, delayMs + HEAD_START_MS, this.#stopped);
+  }
+}
+
+function getDelayMs(account: Account): number {
+  return Math.max(account.getDelayMs(), account.getLogPauseMs('steps'));
 }

@@ -20,7 +20,7 @@
  * 3. `service-attempt.ts` and `failed-attempt.ts`: decide whether an outcome ends the step, repeats it or
  *    pauses the run.
  * 4. `query-router.ts`: performs query steps, which wait in the same queue.
- * 5. `call-slots.ts`: limits the attempts in flight, for each service and each user.
+ * 5. `call-slots.ts`: limits the attempts in flight, for each service and each user, and paces their replies.
  */
 import {
   DecoraftError,

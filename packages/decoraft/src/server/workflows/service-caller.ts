@@ -21,8 +21,7 @@ import {
   type StepQuery,
   type StepReply,
 } from '../../state-machine/index.js';
-import { CallSlots } from './call-slots.js';
-import { ReplyPacer } from './reply-pacer.js';
+import { CallSlots, ReplyPacer } from './call-slots.js';
 import { reportFailedAttempt } from './failed-attempt.js';
 import { attemptServiceCall, type LocalServices } from './service-attempt.js';
 

@@ -20,8 +20,7 @@ export const HOSTILE: Principal = { id: 'simulation-hostile', roles: [] };
 export const HOSTILE_QUOTAS = {
   connections: 3,
   sessions: 8,
-  subscriptions: 200,
-  liveQueries: 40,
+  subscriptions: 80,
   keptBytes: 65_536,
   entities: 3,
   storedBytes: 2_000,
