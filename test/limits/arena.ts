@@ -1,6 +1,7 @@
 import type { Cluster } from 'decoraft/client';
+import { encodeProposal, GROUP_METHOD } from 'decoraft/internal/protocol';
 import { toIndex } from 'decoraft/internal/raft';
-import { openChannel } from 'decoraft/internal/rpc';
+import { type Dialer, openChannel } from 'decoraft/internal/rpc';
 import type { NodeDescription, RaftService } from 'decoraft/parts';
 import { entities } from 'decoraft/server';
 import { onTestFinished } from 'vitest';
@@ -18,6 +19,7 @@ import type { Action } from './sink.machine.js';
 export const ROUTES = ['command', 'http', 'timer', 'message', 'step', 'signal'] as const;
 export type Route = (typeof ROUTES)[number];
 
+export const SERVICE_CALLS = 32;
 const SECRET = 'the secret of the nodes in the tests of limits';
 
 /** Nodes on a virtual clock, whose tokens are an ID and roles, separated by commas. The node `a` leads. */
@@ -25,9 +27,19 @@ export class Arena {
   /** The warnings of the nodes, and the errors that {@link attempt} has caught. */
   readonly problems: string[] = [];
   readonly echo = new Echo();
-  readonly cluster = new VirtualCluster(
+  /** Work takes no virtual time. Raise this to make the nodes measure some. */
+  workedMs = 0;
+  readonly cluster: VirtualCluster = new VirtualCluster(
     {},
-    { logger: { log: (level, message) => void (level === 'warn' && this.problems.push(message)) } },
+    {
+      logger: { log: (level, message) => void (level === 'warn' && this.problems.push(message)) },
+      clock: (_id, clock) => ({
+        now: () => clock.now(),
+        monotonicMs: () => clock.monotonicMs() + this.workedMs,
+        after: (delayMs, callback) => clock.after(delayMs, callback),
+      }),
+      dialer: (id) => this.#createNodeDialer(id),
+    },
   );
 
   static async start(options: Partial<NodeDescription>, ids = ['a']): Promise<Arena> {
@@ -47,11 +59,12 @@ export class Arena {
           relays: entities(Relay),
           downloads: entities(Download),
         },
-        services: { echo },
+        services: { echo: { service: echo, limits: { maxConcurrentCalls: SERVICE_CALLS } } },
         ...options,
       });
     }
-    await cluster.leadBy('a');
+    await cluster.leadBy('a', ['main']);
+    if (options.groupLimits) await cluster.until('the limits apply', () => arena.leader.replica.limits.agreed);
     return arena;
   }
 
@@ -80,7 +93,22 @@ export class Arena {
   /** Makes the messages to the machine `paused` pile up. */
   async pause(): Promise<void> {
     const proposal = { kind: 'pause', isPaused: true, machine: 'paused' } as const;
-    await this.cluster.during(this.leader.servingNode!.proposer.proposeOwn(proposal));
+    const { cluster } = this;
+    const transport = this.#createNodeDialer('a');
+    const channel = await cluster.during(openChannel(cluster.address('a'), { clock: cluster.clock, transport }));
+    await cluster.during(new RawUser(channel).call(GROUP_METHOD.pause, encodeProposal(proposal)));
+    channel.close();
+  }
+
+  /** The network in memory has no TLS, which would identify a node. */
+  #createNodeDialer(id: string): Dialer {
+    return {
+        dial: async (address, events) => {
+          const certificate = { commonName: id, uris: [`decoraft://cluster/${id}`] };
+          const { server } = this.cluster.assembled(/-(\w+):/.exec(address)![1]!);
+          return server.connect({ certificate, remoteAddress: `${id}:1` }, events).connection;
+        },
+      };
   }
 
   /** Waits for a request that may be refused. */
@@ -94,6 +122,7 @@ export class User {
   readonly client: Cluster;
   readonly #arena: Arena;
   #lastRun = 0;
+  #startingRelay: Promise<void> | undefined;
 
   constructor(arena: Arena, token: string, client: Cluster) {
     this.#arena = arena;
@@ -114,11 +143,15 @@ export class User {
     if (route === 'http') return this.fetch(`${key === undefined ? 'pool' : `sinks/${key}`}/act`, { action });
     if (route === 'timer') return this.open(key).actLater(action);
     if (route === 'message') return this.open(`outbox-${this.token}`).tell(action);
-    const relays = RelayClient.entities(this.client, 'relays');
-    if (route === 'step') return relays.get(this.#createRunId()).start(action);
-    // To start the same run again has no effect.
-    await relays.get(this.token).start();
-    return relays.get(this.token).order(action);
+    if (route === 'step') return this.relay.start([action]);
+    this.#startingRelay ??= this.relay.start([]);
+    await this.#startingRelay;
+    return this.relay.order(action);
+  }
+
+  /** The user's only run of `Relay`. */
+  get relay(): RelayClient {
+    return RelayClient.entities(this.client, 'relays').get(this.token);
   }
 
   /** Starts a run that calls a service `count` times. */

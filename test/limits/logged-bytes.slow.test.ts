@@ -117,7 +117,7 @@ it('the acknowledgements of a user at the quota are logged later', async () => {
 });
 
 it('a user pays for a message that another part of a split group logs', async () => {
-  const arena = await Arena.start({ groups: { parts: () => ({ machines: { sinks: entities(Sink) } }) } });
+  const arena = await Arena.start({ groups: { parts: () => ({ machines: { sinks: entities(Sink) } }) } }, ['a', 'b', 'c']);
   const { cluster } = arena;
   const node = cluster.assembled('a');
   await cluster.until('the group has a leader', () => node.groups.get('parts')?.leader);

@@ -3,10 +3,10 @@ import type { Echo } from './echo.service.js';
 
 /** Something that uses up a limit. */
 export interface Action {
-  readonly kind: 'nothing' | 'throw' | 'store' | 'schedule' | 'send' | 'publish';
+  readonly kind: 'nothing' | 'throw' | 'store' | 'schedule' | 'send' | 'publish' | 'signal';
   /** The sink that performs it. Without a key, the pool does. */
   readonly key?: string;
-  /** The characters that it stores, sends or publishes. */
+  /** The characters that it stores, sends, signals or publishes, or the timers that it schedules. */
   readonly length?: number;
   /** Only makes the arguments larger. */
   readonly padding?: string;
@@ -25,14 +25,15 @@ export class Pool extends StateMachine {
 
   // decoraft-allow deferred-command-public: every route must reach the same command
   @cmd act(action: Action): void {
-    const { kind, length = 0 } = action;
+    const { kind, length = 1 } = action;
     const user = this.context.principal.id;
     const text = 'x'.repeat(length);
     if (kind === 'throw') throw new Error('refused');
     if (kind === 'store') this.texts.push(text);
-    if (kind === 'schedule') this.schedule(DAY_MS, 'act', { kind: 'nothing' });
+    if (kind === 'schedule') for (let left = length; left > 0; left--) this.schedule(DAY_MS, 'act', { kind: 'nothing' });
     if (kind === 'send') this.send(Pool, 'paused').act({ kind: 'nothing', padding: text });
     if (kind === 'publish') this.onPublished(user).notify(text);
+    if (kind === 'signal') this.send(Download, 'downloads', 'shared').note(length);
     this.performed.set(user, this.count(user) + 1);
   }
 
@@ -64,9 +65,9 @@ export class Sink extends Pool {
 export class Relay extends Workflow {
   static override readonly access = Workflow.starterOnly;
 
-  /** Performs an action as a step. Without one, performs the action of each signal. */
-  @workflow *run(action?: Action): Steps<void> {
-    if (action) return yield* this.perform(action);
+  /** Performs actions as steps, and then performs the action of each signal. */
+  @workflow *run(actions: Action[]): Steps<void> {
+    for (const action of actions) yield* this.perform(action);
     for (;;) yield* this.perform(yield* this.receive(this.order));
   }
 
@@ -75,13 +76,20 @@ export class Relay extends Workflow {
   }
 
   private *perform(action: Action): Steps<void> {
-    if (action.key === undefined) yield* this.call(Pool, 'pool').act(action);
+    if (action.key === undefined) yield* this.asSystem.call(Pool, 'pool').act(action);
     else yield* this.call(Sink, 'sinks', action.key).act(action);
   }
 }
 
 export class Download extends Workflow {
-  static override readonly access = Workflow.starterOnly;
+  static override readonly access = 'everybody';
+  static override readonly roles = ['*'];
+
+  /** The run never receives this signal. */
+  // decoraft-allow deferred-command-public: every route must reach the same signal
+  @signal note(length: number): string {
+    return 'x'.repeat(length);
+  }
 
   /** Fetches `count` results of `length` characters from a service. */
   @workflow *run(count: number, length: number): Steps<void> {

@@ -27,6 +27,14 @@ export class DownloadClient extends WorkflowClient {
   }
 
   /**
+   * The run never receives this signal.
+   * @see {@link Download.note}
+   */
+  note(length: number): Promise<string> {
+    return this.command('note', [length]);
+  }
+
+  /**
    * Returns the progress or the outcome of the run; `undefined` if it has not started, or has expired.
    * @see {@link Download.status}
    */

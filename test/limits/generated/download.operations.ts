@@ -6,26 +6,27 @@ import { TABLE } from './download.table.js';
 
 export const Download: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'fdb3b50c80a5',
+    id: 'ccd79a282adc',
     release: 1,
     fingerprint: {
-      access: '9090ece07f0e',
+      access: '7cca320f4012',
       'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
       'command $stop': '33ea8a78f520',
       'command cancel': '33ea8a78f520',
       'command manage': '33ea8a78f520',
+      'command note': 'ef721dec2728',
       'command resolveStep': '33ea8a78f520',
       'command start': '1c695d32d21c',
       'command terminate': '33ea8a78f520',
-      hooks: 'e4cf1f66329f',
+      hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',
       'index $running': '33602bca03ec',
       'index byState': '33602bca03ec',
     },
   },
   sources: {
-    '../sink.machine.ts': '87b49d99',
+    '../sink.machine.ts': '638a368b',
   },
 });
 export type Download = Source;

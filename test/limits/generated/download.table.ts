@@ -5,6 +5,7 @@
 export const TABLE = `
 machine Download
 cmd start(count: number, length: number): void
+cmd note(length: number): string
 qry status(): RunStatus<void> | undefined
 qry args(): [number, number] | undefined
 cmd cancel(): boolean

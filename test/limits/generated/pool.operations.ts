@@ -12,10 +12,10 @@ export const Pool: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '59f049199812',
+    id: '58fb9b737cb5',
     release: 1,
     fingerprint: {
-      'command act': 'b701fd3dec0d',
+      'command act': '6fc6d98ce4cc',
       'command actLater': 'da3d7b6ae462',
       'command loop': '05707e7f4ca5',
       'command tell': '5ccd55bdcf6b',
@@ -25,7 +25,7 @@ export const Pool: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../sink.machine.ts': '87b49d99',
+    '../sink.machine.ts': '638a368b',
   },
 });
 export type Pool = Source;

@@ -19,11 +19,11 @@ export class RelayClient extends WorkflowClient {
   };
 
   /**
-   * Performs an action as a step. Without one, performs the action of each signal.
+   * Performs actions as steps, and then performs the action of each signal.
    * @see {@link Relay.start}
    */
-  start(action?: Action): Promise<void> {
-    return this.command('start', [action]);
+  start(actions: Action[]): Promise<void> {
+    return this.command('start', [actions]);
   }
 
   /** @see {@link Relay.order} */
@@ -43,7 +43,7 @@ export class RelayClient extends WorkflowClient {
    * Returns the arguments of the run, such as the amount that an approver decides on; `undefined` without a run.
    * @see {@link Relay.args}
    */
-  args(): Promise<[action?: Action] | undefined> {
+  args(): Promise<[actions: Action[]] | undefined> {
     return this.query('args', []);
   }
 

@@ -6,7 +6,7 @@ import { TABLE } from './relay.table.js';
 
 export const Relay: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: 'f7c65c1dbb1e',
+    id: '993499d2e0d8',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',
@@ -17,7 +17,7 @@ export const Relay: typeof Source = defineOperations(Source, TABLE, {
       'command manage': '33ea8a78f520',
       'command order': '6fcc36a4a9d7',
       'command resolveStep': '33ea8a78f520',
-      'command start': '1a4324484588',
+      'command start': 'acfb1697b41d',
       'command terminate': '33ea8a78f520',
       hooks: 'e4cf1f66329f',
       'index $calls': '33602bca03ec',
@@ -26,7 +26,7 @@ export const Relay: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../sink.machine.ts': '87b49d99',
+    '../sink.machine.ts': '638a368b',
   },
 });
 export type Relay = Source;

@@ -4,10 +4,10 @@
 /** The operations of `Relay` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Relay
-cmd start(action?: Action): void
+cmd start(actions: Action[]): void
 cmd order(action: Action): Action
 qry status(): RunStatus<void> | undefined
-qry args(): [Action?] | undefined
+qry args(): [Action[]] | undefined
 cmd cancel(): boolean
 cmd terminate(): boolean
 cmd manage(action: "pause" | "resume" | "upgrade" | "restart" | "abort", options?: { step?: number;
@@ -32,8 +32,8 @@ qry $running($range: { prefix?: string | number | boolean | (string | number | b
   number | boolean | (string | number | boolean)[]; after?: string; through?: string; reverse?: boolean;
   allowIncomplete?: boolean; limit: number }): { items: { entity: string; key: [string, string, number,
   number] }[]; next?: string; isIncomplete?: true }
-type Action = { kind: "nothing" | "throw" | "store" | "schedule" | "send" | "publish"; key?: string;
-  length?: number; padding?: string }
+type Action = { kind: "nothing" | "throw" | "store" | "schedule" | "send" | "publish" | "signal";
+  key?: string; length?: number; padding?: string }
 type RunError = { code: string; message: string; data?: unknown }
 type RunState = "running" | "paused" | "completed" | "failed" | "cancelled" | "terminated"
 type RunStatus<void> = { state: "completed"; startedMs: number; endedMs: number; result: undefined } |

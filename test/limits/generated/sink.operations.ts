@@ -12,11 +12,11 @@ export const Sink: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: 'd116e6baa2d9',
+    id: 'ffbdced432b7',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
-      'command act': 'b701fd3dec0d',
+      'command act': '6fc6d98ce4cc',
       'command actLater': 'da3d7b6ae462',
       'command loop': '05707e7f4ca5',
       'command tell': '5ccd55bdcf6b',
@@ -26,7 +26,7 @@ export const Sink: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../sink.machine.ts': '87b49d99',
+    '../sink.machine.ts': '638a368b',
   },
 });
 export type Sink = Source;

@@ -10,6 +10,6 @@ cmd actLater(action: Action): void
 cmd tell(action: Action): void
 cmd loop(): void
 qry count(user: string): number
-type Action = { kind: "nothing" | "throw" | "store" | "schedule" | "send" | "publish"; key?: string;
-  length?: number; padding?: string }
+type Action = { kind: "nothing" | "throw" | "store" | "schedule" | "send" | "publish" | "signal";
+  key?: string; length?: number; padding?: string }
 `;
