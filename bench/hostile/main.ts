@@ -46,6 +46,7 @@ try {
       phase,
       backendPerSecond: ofBackend.perSecond,
       userPerSecond: ofUser.perSecond,
+      userP99Ms: ofUser.p99Ms,
       failed,
       longestMs,
       ...nodes,
@@ -102,7 +103,8 @@ async function measureCalls(
   pauseMs = 0,
 ) {
   const [isPending, startedMs] = [track(work), performance.now()];
-  const totals = { done: 0, failed: 0, longestMs: 0 };
+  const totals = { done: 0, failed: 0 };
+  const durationsMs: number[] = [];
   const repeat = async (): Promise<void> => {
     while (isPending()) {
       const calledMs = performance.now();
@@ -110,12 +112,15 @@ async function measureCalls(
         () => totals.done++,
         (error: unknown) => totals.failed++ === 0 && console.log(String(error)),
       );
-      totals.longestMs = Math.max(totals.longestMs, performance.now() - calledMs);
+      durationsMs.push(performance.now() - calledMs);
       if (pauseMs > 0) await pause(pauseMs);
     }
   };
   await Promise.all(Array.from({ length: inFlight }, repeat));
-  return { ...totals, perSecond: (1_000 * totals.done) / (performance.now() - startedMs) };
+  const perSecond = (1_000 * totals.done) / (performance.now() - startedMs);
+  const sorted = Float64Array.from(durationsMs).toSorted();
+  const p99Ms = sorted[Math.floor(0.99 * sorted.length)] ?? 0;
+  return { ...totals, perSecond, p99Ms, longestMs: sorted.at(-1) ?? 0 };
 }
 
 /** Resolves with `undefined` unless the node replies in time. */
