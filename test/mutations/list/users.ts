@@ -6,6 +6,20 @@ const test = 'test/access/nodes.test.ts';
 /** One user reaches what belongs to another. */
 export const USERS: readonly Mutation[] = [
   {
+    name: 'the entries of a user cost no loggedBytes',
+    test: 'test/limits/logged-bytes.slow.test.ts',
+    file: 'packages/decoraft/src/host/node/proposer.ts',
+    find: 'countLogged(FRAME_BYTES + data.length, cause)',
+    replace: 'countLogged(FRAME_BYTES, cause)',
+  },
+  {
+    name: 'accepted work does not wait for loggedBytes',
+    test: 'test/limits/logged-bytes.slow.test.ts',
+    file: 'packages/decoraft/src/rpc/security/quotas.ts',
+    find: '+ costMs / ACCEPTED_SHARE',
+    replace: '+ 0 / ACCEPTED_SHARE',
+  },
+  {
     name: 'a rule of access does not see commands',
     test,
     file: `${CALLS}/run-command.ts`,
