@@ -1,6 +1,7 @@
 import { DEFAULT_SETTINGS } from 'decoraft/internal/host';
 import { FAULT_KINDS, type FaultKind, type TunedSimulationOptions } from 'decoraft/internal/testing';
 import type { Run } from './feature.js';
+import { GREEDY_QUOTAS } from './features/greed.js';
 
 export const drawLeaseReads = (draws: Run['draws']): boolean => draws.sometimes('leaseReads', 0.15) > 0;
 
@@ -10,7 +11,7 @@ export const HONEST_USERS = {
     { id: 'ada', roles: [] },
     { id: 'backend', roles: ['decoraft:admin'] },
   ],
-  access: { defaultRoles: ['*'], authorize: ({ id }) => id === 'ada' || id === 'backend' },
+  access: { defaultRoles: ['*'], authorize: ({ id }) => ['ada', 'backend', 'eve'].includes(id), quotas: ({ id }) => (id === 'eve' ? GREEDY_QUOTAS : undefined) },
 } satisfies Partial<TunedSimulationOptions>;
 
 /** Draws the size, the timing and the faults of a world. */

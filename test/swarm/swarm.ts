@@ -28,6 +28,7 @@ import { drawConditions, HONEST_USERS } from './conditions.js';
 import { drawFailsAnyCall, withoutChecks } from './containment/any-call.js';
 import { Draws } from './draws.js';
 import { listReplicas, type Part } from './feature.js';
+import { greed } from './features/greed.js';
 import { drawFeatures } from './features/index.js';
 import { FreshReplicas } from './fresh-replicas.js';
 import { Activity } from './overlaps.js';
@@ -84,7 +85,8 @@ export class Swarm {
     const failsAnyCall = has('containment') && drawFailsAnyCall(draws);
     const fail = failsAnyCall ? () => undefined : this.#fail;
     const books = new Books(draws.number('walletTimeoutMs', [1_000, 10_000, 10_000]), fail);
-    this.#parts = features.map((feature) => {
+    const { hostile } = drawConditions({ draws, has });
+    this.#parts = [...features, ...(hostile ? [greed] : [])].map((feature) => {
       const note = (atMs = this.#nowMs): void => this.#activity.note(feature.name, atMs);
       const isChecked = !failsAnyCall || feature.name === 'containment';
       const part = feature.create({

@@ -1,4 +1,4 @@
-import { getErrorMessage } from '../../base/index.js';
+import { getErrorMessage, LIMITS } from '../../base/index.js';
 import { createRestoredSnapshot, GroupState, MemberDirectory, readNodeSnapshot } from '../../host/index.js';
 import { machineId, MASTER_MACHINE, memberRecord } from '../../protocol/index.js';
 import type { LogStore } from '../../raft/index.js';
@@ -116,9 +116,9 @@ function findExcess({ entities, quotas, sessions, subscriptions }: Replica): str
   // Accepted work may fill twice a quota.
   const { count } = entities.stores.get(machineId(STASHES))!.status;
   if (count > 2 * HOSTILE_QUOTAS.entities) return `${count} entities`;
-  for (const holding of ['storedBytes', 'timers', 'messages'] as const) {
+  for (const holding of ['storedBytes', 'machineBytes', 'keyBytes', 'timers', 'messages'] as const) {
     const used = quotas.getUsed(HOSTILE.id, holding);
-    if (used > 2 * HOSTILE_QUOTAS[holding]) return `${used} ${holding}`;
+    if (used > 2 * HOSTILE_QUOTAS[LIMITS[holding].setting]) return `${used} ${holding}`;
   }
   const own = sessions.ofPrincipal(HOSTILE.id);
   if (own.length > MAX_SESSIONS) return `${own.length} sessions`;
