@@ -191,7 +191,8 @@ const ROWS: Record<LimitName, Row> = {
   messages: {
     cases: {
       quota: { quotas: { messages: 4 } },
-      'share of the number': { groupLimits: { messages: 20 } },
+      // The group's limit only stops clients. The quota stops accepted work.
+      'share of the number': { groupLimits: { messages: 8 }, quotas: { messages: 7 } },
       'share of the bytes': { groupLimits: { messageBytes: 40_000 } },
     },
     routes: everyRoute(async (scene) => {

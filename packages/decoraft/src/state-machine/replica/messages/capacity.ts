@@ -48,6 +48,12 @@ const WAITING_FRACTION = 0.1;
 const PAUSED_FRACTION = 0.5;
 
 /**
+ * Other users may have filled the room for a waiting or paused receiver. A user may still have this part of the
+ * limit `messages` pending. The ledger limits the sum over all users.
+ */
+const MODEST_FRACTION = 0.001;
+
+/**
  * The most characters that a dead letter keeps of its error. Each dead letter counts with this full length: the
  * real text may depend on the version of Node.js, and all replicas must count alike.
  */
@@ -93,8 +99,12 @@ export class Capacity {
     if (added.count > maxCount) return tooLarge(`it sends more than ${maxCount} messages`, 'messages');
     if (weigh(added) > maxBytes) return tooLarge(`it sends more than ${maxBytes} bytes`, 'messageBytes');
 
+    const user = getUser(this.#core.principal);
+    const held = user === undefined ? 0 : mailboxes.countedByUser.get(user);
+    const isModest = user !== undefined && held + added.count <= Math.ceil(MODEST_FRACTION * maxCount);
+
     const paused = mailboxes.sumCounted(features.pausedMachines);
-    if (features.pausedMachines.has(receiver.machine)) {
+    if (features.pausedMachines.has(receiver.machine) && !isModest) {
       const problem = `${paused.count} messages already wait for \`decoraft resume\``;
       if (paused.count >= PAUSED_FRACTION * maxCount) return noRoom(problem, 'messages');
       if (weigh(paused) >= PAUSED_FRACTION * maxBytes) return noRoom(problem, 'messageBytes');
@@ -109,9 +119,7 @@ export class Capacity {
       return noRoom(`more than ${maxCount} messages would wait for ${target}`, 'messages');
     }
 
-    const user = getUser(this.#core.principal);
     if (user !== undefined && neighbour === undefined) {
-      const held = mailboxes.countedByUser.get(user);
       const shared = { limit: maxCount, used: queued.count };
       const excess = findExcess({ user, name: 'messages', held, added: added.count, shared });
       if (excess) return excess;
@@ -124,7 +132,7 @@ export class Capacity {
 
     // One receiver that cannot run must not fill the limits for all other receivers.
     const mailbox = mailboxes.waiting.size > 0 ? mailboxes.findMessages(receiver) : undefined;
-    if (!mailbox?.isWaiting) return undefined;
+    if (!mailbox?.isWaiting || isModest) return undefined;
     const problem = `${mailbox.count} messages already wait for this receiver`;
     if (mailbox.count > WAITING_FRACTION * maxCount) return noRoom(problem, 'messages');
     if (weigh(mailbox) > WAITING_FRACTION * maxBytes) return noRoom(problem, 'messageBytes');
