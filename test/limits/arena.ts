@@ -64,7 +64,8 @@ export class Arena {
       });
     }
     await cluster.leadBy('a', ['main']);
-    if (options.groupLimits) await cluster.until('the limits apply', () => arena.leader.replica.limits.agreed);
+    if (options.groupLimits)
+      await cluster.until('the limits apply', () => arena.leader.replica.limits.agreed);
     return arena;
   }
 
@@ -95,7 +96,9 @@ export class Arena {
     const proposal = { kind: 'pause', isPaused: true, machine: 'paused' } as const;
     const { cluster } = this;
     const transport = this.#createNodeDialer('a');
-    const channel = await cluster.during(openChannel(cluster.address('a'), { clock: cluster.clock, transport }));
+    const channel = await cluster.during(
+      openChannel(cluster.address('a'), { clock: cluster.clock, transport }),
+    );
     await cluster.during(new RawUser(channel).call(GROUP_METHOD.pause, encodeProposal(proposal)));
     channel.close();
   }
@@ -103,12 +106,12 @@ export class Arena {
   /** The network in memory has no TLS, which would identify a node. */
   #createNodeDialer(id: string): Dialer {
     return {
-        dial: async (address, events) => {
-          const certificate = { commonName: id, uris: [`decoraft://cluster/${id}`] };
-          const { server } = this.cluster.assembled(/-(\w+):/.exec(address)![1]!);
-          return server.connect({ certificate, remoteAddress: `${id}:1` }, events).connection;
-        },
-      };
+      dial: async (address, events) => {
+        const certificate = { commonName: id, uris: [`decoraft://cluster/${id}`] };
+        const { server } = this.cluster.assembled(/-(\w+):/.exec(address)![1]!);
+        return server.connect({ certificate, remoteAddress: `${id}:1` }, events).connection;
+      },
+    };
   }
 
   /** Waits for a request that may be refused. */
@@ -163,7 +166,10 @@ export class User {
 
   /** Rejects unless the status is a success. */
   async fetch(path: string, body?: object, headers: Record<string, string> = {}): Promise<Response> {
-    const request = createRequest(`http://a/api/${path}`, body, { authorization: `Bearer ${this.token}`, ...headers });
+    const request = createRequest(`http://a/api/${path}`, body, {
+      authorization: `Bearer ${this.token}`,
+      ...headers,
+    });
     const response = await this.#arena.cluster.assembled('a').http.fetch(request);
     if (!response.ok) throw new Error(await response.text());
     return response;

@@ -86,7 +86,9 @@ const ROWS: Record<LimitName, Row> = {
     cases: { quota: { quotas: { sessions: 4 } }, share: { groupLimits: { sessions: 16 } } },
     routes: {
       ...ONLY_CLIENTS,
-      command: hold(/\d sessions/, async ({ token }, _round, arena) => (await arena.dial(token)).openSession()),
+      command: hold(/\d sessions/, async ({ token }, _round, arena) =>
+        (await arena.dial(token)).openSession(),
+      ),
       http: hold(/\d sessions/, fetchWithNewToken),
     },
   },
@@ -94,15 +96,21 @@ const ROWS: Record<LimitName, Row> = {
     cases: { quota: { quotas: { subscriptions: 4 } }, share: { groupLimits: { subscriptions: 16 } } },
     routes: {
       ...ONLY_CLIENTS,
-      command: hold(/\d subscriptions/, (user, round) => user.open().onPublished(`${round}`, () => undefined)),
-      http: hold(/\d subscriptions/, (user, round) => user.fetch(`pool/onPublished?topic=${round}`, undefined, STREAM)),
+      command: hold(/\d subscriptions/, (user, round) =>
+        user.open().onPublished(`${round}`, () => undefined),
+      ),
+      http: hold(/\d subscriptions/, (user, round) =>
+        user.fetch(`pool/onPublished?topic=${round}`, undefined, STREAM),
+      ),
     },
   },
   liveQueries: {
     cases: { quota: { quotas: { subscriptions: 4 } } },
     routes: {
       ...ONLY_CLIENTS,
-      command: hold(/4 liveQueries/, (user, round) => user.open().live.count(`${round}`)[Symbol.asyncIterator]().next()),
+      command: hold(/4 liveQueries/, (user, round) =>
+        user.open().live.count(`${round}`)[Symbol.asyncIterator]().next(),
+      ),
       http: hold(/4 liveQueries/, (user, round) => user.fetch(`pool/count?user=${round}`, undefined, STREAM)),
     },
   },
@@ -113,7 +121,9 @@ const ROWS: Record<LimitName, Row> = {
       const deaf = await cluster.during(scene.arena.dial('eve'));
       const session = await cluster.during(deaf.openSession());
       const origin = { session, sequence: 1, acknowledged: 0 };
-      await cluster.during(deaf.propose({ kind: 'subscribe', origin, ...toCall('pool', 'onPublished', 'eve') }));
+      await cluster.during(
+        deaf.propose({ kind: 'subscribe', origin, ...toCall('pool', 'onPublished', 'eve') }),
+      );
       await press(scene, [{ kind: 'publish', length: 40_000 }]);
       await expectAdaWorks(scene, { kind: 'publish' });
       await cluster.pass(12_000, 250);
@@ -130,7 +140,10 @@ const ROWS: Record<LimitName, Row> = {
       onTestFinished(() => spy.mockRestore());
       await press(scene, [NOTHING]);
       const onServed = vi.fn<() => void>();
-      eve.open().count('eve').then(onServed, () => undefined);
+      eve
+        .open()
+        .count('eve')
+        .then(onServed, () => undefined);
       await expectAdaWorks(scene, NOTHING);
       expect(onServed).not.toHaveBeenCalled();
     }),
@@ -158,7 +171,10 @@ const ROWS: Record<LimitName, Row> = {
     cases: { quota: { quotas: { entities: 4 } } },
     routes: {
       ...everyRoute(async (scene) => {
-        await press(scene, range(ROUNDS).map((round) => ({ ...NOTHING, key: `${round}` })));
+        await press(
+          scene,
+          range(ROUNDS).map((round) => ({ ...NOTHING, key: `${round}` })),
+        );
         await expectRefusal(scene, /4 entities/);
         expect(await countActions(scene, 'eve', '8')).toBe(0);
         await expectAdaWorks(scene, { ...NOTHING, key: 'new' });
@@ -167,7 +183,10 @@ const ROWS: Record<LimitName, Row> = {
     },
   },
   storedBytes: {
-    cases: { quota: { quotas: { storedBytes: 400_000 } }, share: { settings: { maxSnapshotBytes: 1_700_000 } } },
+    cases: {
+      quota: { quotas: { storedBytes: 400_000 } },
+      share: { settings: { maxSnapshotBytes: 1_700_000 } },
+    },
     routes: everyRoute(fill(/\d storedBytes/, { kind: 'store', key: 'shared', length: 100_000 }, 8)),
   },
   machineBytes: {
@@ -178,12 +197,22 @@ const ROWS: Record<LimitName, Row> = {
     cases: { quota: { quotas: { storedBytes: 8_000 } }, share: { settings: { maxSnapshotBytes: 70_000 } } },
     routes: {
       ...ONLY_CLIENTS,
-      http: hold(/keyBytes/, (user, round) => user.fetch('pool/act', { action: NOTHING }, { 'idempotency-key': `${round}` })),
+      http: hold(/keyBytes/, (user, round) =>
+        user.fetch('pool/act', { action: NOTHING }, { 'idempotency-key': `${round}` }),
+      ),
       command: hold(/keyBytes/, async ({ token }, round, arena) => {
         const raw = await arena.dial(token);
         const origin = { session: await raw.openSession(), sequence: 1, acknowledged: 0 };
-        const keyed = toKeyedArguments({ key: `${round}`, fingerprint: '', call: toCall('pool', 'act', NOTHING) });
-        const { outcome } = await raw.propose({ kind: 'command', origin, calls: [toCall(KEYS_NAME, 'once', ...keyed)] });
+        const keyed = toKeyedArguments({
+          key: `${round}`,
+          fingerprint: '',
+          call: toCall('pool', 'act', NOTHING),
+        });
+        const { outcome } = await raw.propose({
+          kind: 'command',
+          origin,
+          calls: [toCall(KEYS_NAME, 'once', ...keyed)],
+        });
         if (outcome.kind === 'error') throw new Error(outcome.message);
       }),
     },
@@ -217,7 +246,10 @@ const ROWS: Record<LimitName, Row> = {
     routes: {
       ...everyRoute('only a timer becomes due, whatever has scheduled it'),
       async timer(scene) {
-        await press(scene, range(ROUNDS).map(() => ({ kind: 'throw', key: 'shared' })));
+        await press(
+          scene,
+          range(ROUNDS).map(() => ({ kind: 'throw', key: 'shared' })),
+        );
         const { count } = scene.arena.leader.replica.messages.list({ state: 'failed' });
         expect(count).toBeGreaterThan(0);
         expect(count).toBeLessThan(16);
@@ -233,7 +265,11 @@ const ROWS: Record<LimitName, Row> = {
       const length = 250_000;
       await arena.cluster.during(open(ada).start(1, -1));
       if (route === 'signal') for (const _ of range(10)) await arena.attempt(open(eve).note(length));
-      else await press(scene, range(10).map(() => ({ kind: 'signal', length })));
+      else
+        await press(
+          scene,
+          range(10).map(() => ({ kind: 'signal', length })),
+        );
       await expectRefusal(scene, /its share.*signals/);
       await arena.cluster.during(open(ada).note(1_000));
     }),
@@ -259,11 +295,16 @@ describe.each(Object.keys(LIMITS) as LimitName[])('%s', (name) => {
     expect(cells, `add ${name} to ROWS`).not.toEqual([]);
   });
 
-  for (const [at, { attack, kind, options, route }] of cells.entries()) it(`one user at its ${kind} by ${route} stops no other`, { tags: at % CELLS_PER_SAMPLE === 0 ? [] : ['long'] }, async () => {
-    expect.hasAssertions();
-    const arena = await Arena.start(options);
-    await attack({ arena, route, eve: await arena.signIn('eve'), ada: await arena.signIn('ada') });
-  });
+  for (const [at, { attack, kind, options, route }] of cells.entries())
+    it(
+      `one user at its ${kind} by ${route} stops no other`,
+      at % CELLS_PER_SAMPLE === 0 ? {} : { tags: 'long' },
+      async () => {
+        expect.hasAssertions();
+        const arena = await Arena.start(options);
+        await attack({ arena, route, eve: await arena.signIn('eve'), ada: await arena.signIn('ada') });
+      },
+    );
 });
 
 function everyRoute(cell: Attack | string): Row['routes'] {
@@ -277,7 +318,10 @@ function range(length: number): number[] {
 /** Eve repeats an action, which may succeed `maxCount` times. Ada then performs a small one of the same kind. */
 function fill(refusal: RegExp, action: Action, maxCount: number): Attack {
   return async (scene) => {
-    await press(scene, range(ROUNDS).map(() => action));
+    await press(
+      scene,
+      range(ROUNDS).map(() => action),
+    );
     await expectAdaWorks(scene, { ...action, length: 1, padding: '' });
     await expectRefusal(scene, refusal);
     expect(await countActions(scene, 'eve', action.key)).toBeLessThanOrEqual(maxCount);
@@ -302,7 +346,8 @@ function hangInService(refusal: RegExp): Record<'command' | 'http', Attack> {
   const getLength = ({ token }: User): number => (token === 'eve' ? -1 : 1);
   return {
     command: hold(refusal, async (user, _round, arena) =>
-      callFunction((await arena.dial(user.token)).channel, 'echo', 'print', [getLength(user)])),
+      callFunction((await arena.dial(user.token)).channel, 'echo', 'print', [getLength(user)]),
+    ),
     http: hold(refusal, (user) => user.fetch('echo/print', { length: getLength(user) })),
   };
 }

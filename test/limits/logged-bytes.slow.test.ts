@@ -25,7 +25,11 @@ function sendCommands({ token = 'eve', node = 'a', count = 1, isRepeated = false
     const calls = Array.from({ length: count }, () => REFUSED);
     return (round) => {
       const acknowledged = isRepeated ? 0 : round * count;
-      return eve.propose({ kind: 'command', origin: { session, sequence: acknowledged + 1, acknowledged }, calls });
+      return eve.propose({
+        kind: 'command',
+        origin: { session, sequence: acknowledged + 1, acknowledged },
+        calls,
+      });
     };
   };
 }
@@ -117,7 +121,11 @@ it('the acknowledgements of a user at the quota are logged later', async () => {
 });
 
 it('a user pays for a message that another part of a split group logs', async () => {
-  const arena = await Arena.start({ groups: { parts: () => ({ machines: { sinks: entities(Sink) } }) } }, ['a', 'b', 'c']);
+  const arena = await Arena.start({ groups: { parts: () => ({ machines: { sinks: entities(Sink) } }) } }, [
+    'a',
+    'b',
+    'c',
+  ]);
   const { cluster } = arena;
   const node = cluster.assembled('a');
   await cluster.until('the group has a leader', () => node.groups.get('parts')?.leader);
@@ -125,8 +133,12 @@ it('a user pays for a message that another part of a split group logs', async ()
   const { client } = await arena.signIn('eve');
   const sender = SinkClient.entities(client.group('parts'), 'sinks').get('sender');
   const countLogged = vi.spyOn(node.server.getAccount(EVE)!, 'countLogged');
-  for (const key of 'abcdef') await cluster.during(sender.tell({ kind: 'nothing', key, padding: 'x'.repeat(9_000) }));
-  expect(countLogged).toHaveBeenCalledWith(expect.toSatisfy((bytes: number) => bytes > 9_000), 'turns');
+  for (const key of 'abcdef')
+    await cluster.during(sender.tell({ kind: 'nothing', key, padding: 'x'.repeat(9_000) }));
+  expect(countLogged).toHaveBeenCalledWith(
+    expect.toSatisfy((bytes: number) => bytes > 9_000),
+    'turns',
+  );
 });
 
 it('HTTP responds with 429 and the time to wait', async () => {
@@ -145,7 +157,10 @@ it('a client keeps its session while its commands are refused', async () => {
   const client = await cluster.connect({ token: 'eve', sessionTimeoutMs: 5_000 });
   const act = () => cluster.during(new PoolClient(client, 'pool').act({ kind: 'nothing' }));
   await act();
-  cluster.assembled('a').server.getAccount(EVE)!.countLogged(2 * QUOTA_BYTES);
+  cluster
+    .assembled('a')
+    .server.getAccount(EVE)!
+    .countLogged(2 * QUOTA_BYTES);
   for (let second = 0; second < 10; second++) {
     await expect(act()).rejects.toMatchObject({ code: 'Overloaded', data: { quota: 'loggedBytes' } });
     await cluster.pass(1_000, 100);

@@ -6,7 +6,14 @@ import { expect, it, vi } from 'vitest';
 import { ROWS } from '../../examples/shop/src/catalog.js';
 import { CheckoutClient } from '../../examples/shop/src/generated/checkout.client.js';
 import { LobbyClient } from '../../examples/shop/src/generated/lobby.client.js';
-import { Cart, Checkout, Lobby, Order, Payments, Show } from '../../examples/shop/src/generated/operations.js';
+import {
+  Cart,
+  Checkout,
+  Lobby,
+  Order,
+  Payments,
+  Show,
+} from '../../examples/shop/src/generated/operations.js';
 import { ShowClient } from '../../examples/shop/src/generated/show.client.js';
 import { Todos } from '../../packages/cli/templates-react/src/todos.machine.js';
 import { call } from '../swarm/feature.js';

@@ -30,7 +30,8 @@ export class Pool extends StateMachine {
     const text = 'x'.repeat(length);
     if (kind === 'throw') throw new Error('refused');
     if (kind === 'store') this.texts.push(text);
-    if (kind === 'schedule') for (let left = length; left > 0; left--) this.schedule(DAY_MS, 'act', { kind: 'nothing' });
+    if (kind === 'schedule')
+      for (let left = length; left > 0; left--) this.schedule(DAY_MS, 'act', { kind: 'nothing' });
     if (kind === 'send') this.send(Pool, 'paused').act({ kind: 'nothing', padding: text });
     if (kind === 'publish') this.onPublished(user).notify(text);
     if (kind === 'signal') this.send(Download, 'downloads', 'shared').note(length);

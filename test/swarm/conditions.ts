@@ -11,7 +11,11 @@ export const HONEST_USERS = {
     { id: 'ada', roles: [] },
     { id: 'backend', roles: ['decoraft:admin'] },
   ],
-  access: { defaultRoles: ['*'], authorize: ({ id }) => ['ada', 'backend', 'eve'].includes(id), quotas: ({ id }) => (id === 'eve' ? GREEDY_QUOTAS : undefined) },
+  access: {
+    defaultRoles: ['*'],
+    authorize: ({ id }) => ['ada', 'backend', 'eve'].includes(id),
+    quotas: ({ id }) => (id === 'eve' ? GREEDY_QUOTAS : undefined),
+  },
 } satisfies Partial<TunedSimulationOptions>;
 
 /** Draws the size, the timing and the faults of a world. */

@@ -9,7 +9,13 @@ import { SinkClient } from '../../limits/generated/sink.client.js';
 import type { Action } from '../../limits/sink.machine.js';
 import { check, createViolation, type Feature, sum } from '../feature.js';
 
-export const GREEDY_QUOTAS = { entities: 12, storedBytes: 12_000, timers: 12, messages: 8, loggedBytes: 100_000 };
+export const GREEDY_QUOTAS = {
+  entities: 12,
+  storedBytes: 12_000,
+  timers: 12,
+  messages: 8,
+  loggedBytes: 100_000,
+};
 const KEYS = [undefined, 'shared'];
 const LIFE_MS = 700;
 const PAUSE_MS = 1_500;
@@ -23,7 +29,8 @@ const GREEDY_ACTIONS: readonly Action[] = [
 /** @param id Unique, for a new entity or run. */
 type Route = (client: Cluster, action: Action, id: string) => Promise<unknown>;
 
-const open = (client: Cluster, key?: string) => key === undefined ? new PoolClient(client, 'pool') : SinkClient.entities(client, 'sinks').get(key);
+const open = (client: Cluster, key?: string) =>
+  key === undefined ? new PoolClient(client, 'pool') : SinkClient.entities(client, 'sinks').get(key);
 
 /** The simulator's hostile client adds HTTP, and the limits of a node. */
 const ROUTES: readonly Route[] = [
@@ -60,7 +67,7 @@ export const greed: Feature = {
         if (user === 'ada') acceptedCount += 1;
       } catch (thrown) {
         const quota = getDetail(thrown, 'quota') as LimitName | undefined;
-        // Faults cause all other errors. They also leave connections and sessions of killed clients behind.
+        // Faults cause all other errors. The connections and sessions of killed clients also count for a while.
         if (!quota || (LIMITS[quota].keptBy === 'node' && quota !== 'loggedBytes')) return;
         if (user === 'ada') fail(createViolation('quotas-stop-one-user', getErrorMessage(thrown)));
         count(quota, `${lastId}`);
@@ -77,18 +84,28 @@ export const greed: Feature = {
       use: ({ client: reader, sleep, spawn }) => ({
         async round() {
           const signIn = (id: string, actions: readonly Action[]) =>
-            spawn(async (client) => void (await Promise.all(actions.map((action) => visit(client, id, action)))), {
-              token: JSON.stringify({ id, roles: [] }),
-              sessionTimeoutMs: 5_000,
-            });
-          const users = [signIn('eve', GREEDY_ACTIONS), signIn('ada', [{ kind: choose(random, ['store', 'schedule', 'send'] as const) }])];
+            spawn(
+              async (client) => void (await Promise.all(actions.map((action) => visit(client, id, action)))),
+              {
+                token: JSON.stringify({ id, roles: [] }),
+                sessionTimeoutMs: 5_000,
+              },
+            );
+          const users = [
+            signIn('eve', GREEDY_ACTIONS),
+            signIn('ada', [{ kind: choose(random, ['store', 'schedule', 'send'] as const) }]),
+          ];
           await sleep(LIFE_MS);
           for (const user of users) user.kill();
           await sleep(PAUSE_MS);
         },
         async verify() {
           const ranCount = sum(await Promise.all(KEYS.map((key) => open(reader, key).count('ada'))));
-          check(ranCount >= acceptedCount, 'quotas-stop-one-user', `${ranCount} of Ada's ${acceptedCount} actions have run`);
+          check(
+            ranCount >= acceptedCount,
+            'quotas-stop-one-user',
+            `${ranCount} of Ada's ${acceptedCount} actions have run`,
+          );
         },
       }),
     };

@@ -18,7 +18,13 @@ import {
   type SessionId,
 } from '../../protocol/index.js';
 import type { Account, CallContext } from '../../rpc/index.js';
-import { type Applied, countReplyBytes, type Replica, type Session, type UserRuns } from '../../state-machine/index.js';
+import {
+  type Applied,
+  countReplyBytes,
+  type Replica,
+  type Session,
+  type UserRuns,
+} from '../../state-machine/index.js';
 import { assertOwnSession } from '../common/access.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { Duty } from './duty.js';
@@ -120,8 +126,7 @@ export class SessionQuotas {
     }
     if (proposal.kind !== 'command' && proposal.kind !== 'subscribe') return append(proposal);
     const { origin } = proposal;
-    if (isRetry(replica, proposal, count))
-      return append(proposal);
+    if (isRetry(replica, proposal, count)) return append(proposal);
     this.#checkKeptBytes(request, own, origin);
     if (proposal.kind === 'command') return append(proposal);
     let held = 0;
@@ -354,7 +359,9 @@ export class UserWork implements Duty {
     const turn = encodeProposal({ kind: 'user-turns', users: [id] });
     account?.spend(TURN_WORK_MS);
     this.#isProposing = true;
-    await this.#leader!.proposer.proposeStamped(turn, { principal, account }, 'turns').catch(() => this.#retryLater());
+    await this.#leader!.proposer.proposeStamped(turn, { principal, account }, 'turns').catch(() =>
+      this.#retryLater(),
+    );
     this.#isProposing = false;
     this.applied();
   }

@@ -255,8 +255,8 @@ class EventAcknowledgements {
   }
 
   /**
-   * Returns and clears the positions, as proposals. Those of a user above `loggedBytes` stay for a while, and
-   * newer ones replace them meanwhile.
+   * Returns and clears the positions, as proposals. The positions of a user above `loggedBytes` stay for a
+   * while, and newer ones replace them meanwhile.
    */
   take(): readonly Proposal[] {
     const all: (readonly [SubscriptionId, EventPosition])[] = [];

@@ -52,7 +52,11 @@ export class Proposer {
    *
    * @param caller A user pays for the whole entry with its `loggedBytes`, whatever the outcome.
    */
-  proposeStamped(proposal: Uint8Array, caller?: Pick<Caller, 'account' | 'principal'>, cause?: AcceptedWork): Promise<Applied> {
+  proposeStamped(
+    proposal: Uint8Array,
+    caller?: Pick<Caller, 'account' | 'principal'>,
+    cause?: AcceptedWork,
+  ): Promise<Applied> {
     const principal = caller?.account
       ? {
           id: caller.principal.id,
@@ -62,7 +66,14 @@ export class Proposer {
       : caller?.principal;
     const { logClock, node, ports } = this.#options;
     const { appliedIndex } = node.replica;
-    const data = encodeTimestampedProposal(logClock.now(), proposal, principal, ports.random, appliedIndex, node.defersWork);
+    const data = encodeTimestampedProposal(
+      logClock.now(),
+      proposal,
+      principal,
+      ports.random,
+      appliedIndex,
+      node.defersWork,
+    );
     caller?.account?.countLogged(FRAME_BYTES + data.length, cause);
     return this.proposeData(data);
   }

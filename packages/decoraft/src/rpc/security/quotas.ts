@@ -203,7 +203,8 @@ export class Account {
     const room = shared && { limit: withoutReserve(shared.limit), used: shared.used };
     const excess = findExcess({ user: this.id, name, held, added, quota, shared: room });
     if (!excess) return;
-    if (excess.data.retryAfterMs === undefined) this.logger.log('warn', `refused a request: ${excess.message}`);
+    if (excess.data.retryAfterMs === undefined)
+      this.logger.log('warn', `refused a request: ${excess.message}`);
     throw createRefusal('Overloaded', excess.message, excess.data);
   }
 

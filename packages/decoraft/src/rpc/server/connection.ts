@@ -271,7 +271,9 @@ export class ServerConnection implements ConnectionEvents {
   #enqueue(message: Uint8Array, account: Account): void {
     const { maxMessageBytes } = account;
     if (message.length > maxMessageBytes)
-      throw new MalformedBytes(`a message of ${message.length} bytes exceeds the quota of ${maxMessageBytes}`);
+      throw new MalformedBytes(
+        `a message of ${message.length} bytes exceeds the quota of ${maxMessageBytes}`,
+      );
     this.#inbox.add(new ByteReader(message));
     if (!this.#isWaiting) this.#handleInbox(account);
     account.spend(MESSAGE_WORK_MS + message.length * BYTE_WORK_MS);

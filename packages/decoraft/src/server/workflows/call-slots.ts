@@ -84,7 +84,10 @@ export class CallSlots {
   #isBelowShare(user: string): boolean {
     const held = this.#takenByUser.get(user);
     const shared = { limit: this.#limit, used: this.#takenCount };
-    return held < getCeiling({ user, name: 'serviceCalls', held, added: 1, quota: this.#limit * USER_SHARE, shared });
+    return (
+      held <
+      getCeiling({ user, name: 'serviceCalls', held, added: 1, quota: this.#limit * USER_SHARE, shared })
+    );
   }
 }
 
