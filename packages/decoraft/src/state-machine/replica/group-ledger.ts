@@ -251,8 +251,9 @@ export class GroupLedger {
     const isOwn = letter && getUser(letter.principal) === user && name === `${getKind(letter)}s`;
     const freed = isOwn && this.#core.messages.state.mailboxes.isStored(letter) ? weighCall(letter) : 0;
     // A share shrinks when other users arrive. That must stop neither a cleanup nor a message that only
-    // replaces itself.
-    const needsShare = overdraft < CLEANUP_STOPS_AT && (freed === 0 || added > freed);
+    // replaces itself. If the message has a reply, that takes its place.
+    const isReplacement = freed > 0 && added <= freed && !letter?.reply;
+    const needsShare = overdraft < CLEANUP_STOPS_AT && !isReplacement;
     const shared = needsShare ? { limit, used: used - freed } : undefined;
     return { user, name, added, held: held - freed, quota: need.limit ?? Infinity, overdraft, shared };
   }
