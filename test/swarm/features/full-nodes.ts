@@ -31,7 +31,7 @@ async function write(client: Cluster, text: string): Promise<void> {
 export const fullNodes: Feature = {
   name: 'full-nodes',
   needs: ['entities'],
-  create({ fail, note }) {
+  create({ draws, fail, note }) {
     const refuse = (what: string): void =>
       fail(createViolation('remedies-run', `a full node refused ${what}`));
     const clear = (client: Cluster) =>
@@ -40,6 +40,7 @@ export const fullNodes: Feature = {
         throw thrown;
       });
     let isFilled = false;
+    const hasLowDisks = draws.sometimes('lowDisks', 0.5);
     return {
       machines: { pages: () => entities(Page) },
       settings: { maxSnapshotBytes: MAX_SNAPSHOT_BYTES },
@@ -52,7 +53,15 @@ export const fullNodes: Feature = {
         },
         stop: () => clear(client),
       }),
+      finish({ cluster }) {
+        for (const { disk } of cluster.nodes) disk.setLowOnSpace(false);
+      },
       operate(stage) {
+        // In the second quarter of each period, another node is low on disk space.
+        const { nodes } = stage.cluster;
+        const quarter = Math.floor((4 * stage.world.nowMs) / PERIOD_MS);
+        const low = hasLowDisks && quarter % 4 === 1 ? Math.floor(quarter / 4) % nodes.length : -1;
+        for (const [at, { disk }] of nodes.entries()) disk.setLowOnSpace(at === low);
         const waits = listReplicas(stage).flatMap(({ waiting }) => waiting);
         if (waits.some(({ what }) => what === 'space for more data')) note();
       },

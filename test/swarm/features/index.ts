@@ -9,6 +9,7 @@ import { elections } from './elections.js';
 import { wallets } from './entities.js';
 import { events } from './events.js';
 import { fullNodes } from './full-nodes.js';
+import { history } from './history.js';
 import { idempotencyKeys } from './idempotency-keys.js';
 import { indexes } from './indexes.js';
 import { lifecycles } from './lifecycles.js';
@@ -67,6 +68,7 @@ export const FEATURES: readonly Feature[] = [
   quotas,
   access,
   fullNodes,
+  history,
   drains,
   splits,
   upgrades,

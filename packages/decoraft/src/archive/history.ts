@@ -44,6 +44,8 @@ export interface HistoryOptions {
 }
 
 const PARALLEL_LISTINGS = 8;
+/** See `DirectoryStore.put`. */
+const UNFINISHED_NAME = /^(.+)\.\d+\.partial$/;
 /** The byte of an entry's kind. Never renumber. */
 const KINDS = ['normal', 'configuration'] as const;
 
@@ -185,6 +187,22 @@ export class History {
 
   delete(object: SnapshotObject | SegmentObject): Promise<void> {
     return this.#options.store.delete(this.#folder + getKey(object), this.#options.signal);
+  }
+
+  /** Deletes the files that a crash during an upload has left in a directory, if they end before a snapshot. */
+  async deleteUnfinished({ index, timeMs }: Pick<SnapshotObject, 'index' | 'timeMs'>): Promise<void> {
+    const { signal, store } = this.#options;
+    const hours = (await this.#list(LOG_FOLDER)).filter(
+      (hour) => hour.endsWith('/') && (timeMs === Infinity || hour <= getHourFolder(timeMs)),
+    );
+    for (const folder of [SNAPSHOTS_FOLDER, ...hours.map((hour) => LOG_FOLDER + hour)]) {
+      for (const name of await this.#list(folder)) {
+        const finished = UNFINISHED_NAME.exec(name)?.[1] ?? '';
+        const lastIndex = parseSnapshotName(finished)?.index ?? parseSegmentName(finished)?.lastIndex;
+        if (lastIndex !== undefined && lastIndex <= index)
+          await store.delete(this.#folder + folder + name, signal);
+      }
+    }
   }
 
   #list(folder: string): Promise<readonly string[]> {

@@ -26,6 +26,8 @@ export interface BackupSource {
   /** Resolves when this node has applied everything that was committed before the call. */
   linearize(): Promise<void>;
   takeSnapshot(): Promise<unknown>;
+  /** Like {@link takeSnapshot}, without the entries that compare the replicas. */
+  takeQuietSnapshot(): Promise<unknown>;
 }
 
 /** The end of a history. */

@@ -8,14 +8,16 @@ import {
   Semaphore,
   sleep,
 } from '../base/index.js';
+import { DEFAULT_GROUP } from '../protocol/index.js';
 import { toIndex } from '../raft/index.js';
 import { type ExportedSnapshot, exportSnapshot } from '../storage/index.js';
+import { deleteAncestors } from './ancestors.js';
 import type { Archive } from './archive.js';
 import { Auditor } from './audit.js';
 import { advanceLogTime, type History, isUnreadable, type ObjectOrigin } from './history.js';
 import { getCost, type SegmentObject, type SnapshotObject } from './layout.js';
 import { type BackupSource, findOwnHistory, type HistoryEnd, readEntry } from './resume.js';
-import { deleteExpired } from './retention.js';
+import { deleteExpired, getMaxBackupAgeMs, getReviewMs, getSnapshotIntervalMs } from './retention.js';
 
 /** Limits the requests and the memory of all groups of a node together. */
 export class UploadLimits {
@@ -65,8 +67,6 @@ interface Chain {
 const MAX_SEGMENT_BYTES = 4 << 20;
 /** A snapshot follows when the entries cost this much, and at least as much as the last snapshot. */
 const MIN_COST_BYTES = 64 << 20;
-/** Lists the archive again after this time, and deletes expired objects. */
-const REVIEW_MS = 3_600_000;
 const AUDIT_MS = 15_000;
 /** The average time between two audits on a node with many groups. */
 const AUDIT_SPACING_MS = 3_000;
@@ -83,6 +83,10 @@ const SNAPSHOT_BACKOFF = { baseMs: 2_000, maxMs: 60_000 } as const;
  * Everything it writes is committed, so it is correct on any node and in addition to another uploader.
  */
 export class Uploader {
+  /** The URLs of the group's histories that this uploader does not continue, as of the last review. */
+  otherHistories: readonly string[] = [];
+  /** For how long the oldest entries should have been deleted, as of the last review. */
+  overdueMs = 0;
   readonly #options: UploaderOptions;
   readonly #stopping = new AbortController();
   readonly #rounds = new Semaphore(1);
@@ -188,7 +192,7 @@ export class Uploader {
 
   /** Continues the newest chain in the archive if the log reaches back to it, or else begins a new one. */
   async #review(): Promise<void> {
-    const { clock, limits, logger, retentionMs, source } = this.#options;
+    const { clock, limits, logger, source } = this.#options;
     // Later leaders recognise the history by this disk.
     while (!source.read().disks.includes(source.log.diskId) && !this.#stopping.signal.aborted)
       await sleep(clock, REGISTRATION_POLL_MS, this.#stopping.signal);
@@ -208,8 +212,22 @@ export class Uploader {
         logger.log('error', `the backup has a gap: ${gap}; to survive longer outages, raise maxBacklogBytes`);
       }
     }
-    this.#reviewAtMs = clock.monotonicMs() + Math.min(REVIEW_MS, retentionMs);
-    if (snapshot) void this.#maintain('retention', () => deleteExpired(history, source.now() - retentionMs));
+    this.#reviewAtMs = clock.monotonicMs() + getReviewMs(this.#options);
+    if (snapshot) void this.#maintain('retention', () => this.#expire(history));
+  }
+
+  async #expire(history: History): Promise<void> {
+    const { archive, retentionMs, source } = this.#options;
+    const keepFromMs = source.now() - retentionMs;
+    try {
+      await deleteExpired(history, keepFromMs);
+    } finally {
+      const untilMs = Math.max(0, source.now() - getMaxBackupAgeMs(this.#options));
+      const [oldest] = await history.listSegments({ untilMs });
+      this.overdueMs = Math.max(0, untilMs - (oldest?.lastTimeMs ?? Infinity));
+    }
+    if (source.group === DEFAULT_GROUP && this.otherHistories.length > 0)
+      await deleteAncestors(archive, history, keepFromMs, this.#stopping.signal);
   }
 
   /** Reads the beginnings of the newest snapshot, and of the last segment after it. */
@@ -261,6 +279,11 @@ export class Uploader {
     const histories = await archive.listHistories(source.group, signal);
     if (!this.#chain) await source.linearize();
     const own = await findOwnHistory(histories, source, logger);
+    const others: string[] = [];
+    // A directory keeps the empty folder of a deleted history.
+    for (const other of histories)
+      if (other.id !== own?.history.id && !(await other.isEmpty())) others.push(other.url);
+    this.otherHistories = others;
     if (own) return own;
     const { clusterId, disks } = source.read();
     const create = (draw: Random): History => archive.createHistory(source.group, clusterId, draw, signal);
@@ -299,22 +322,30 @@ export class Uploader {
     chain.costBytes += getCost(segment);
   }
 
-  #isSnapshotDue({ costBytes, index, needsOldKey, snapshot, timeMs }: Chain): boolean {
-    const { clock, snapshotIntervalMs, source } = this.#options;
+  #isSnapshotDue({ costBytes, index, needsOldKey, snapshot }: Chain): boolean {
+    const { clock, source } = this.#options;
     if (clock.monotonicMs() < this.#snapshotRetryAtMs) return false;
     if (!snapshot || needsOldKey || !this.#isRestorable) return true;
     const { retiredIndex } = source.read();
     if (snapshot.index < retiredIndex && retiredIndex <= index) return true;
     if (costBytes >= Math.max(MIN_COST_BYTES, snapshot.dataBytes)) return true;
-    // Not the current time: a snapshot causes a few entries itself, so an idle group would never rest.
-    return timeMs - snapshot.timeMs >= snapshotIntervalMs;
+    // Also in an idle group: entries, and what they have deleted, only expire after a later snapshot.
+    return index > snapshot.index && source.now() - snapshot.timeMs >= getSnapshotIntervalMs(this.#options);
+  }
+
+  /** The usual snapshot causes a few entries itself, which would make the next one due in an idle group. */
+  #takeSnapshot({ snapshot, timeMs }: Chain): Promise<unknown> {
+    const { source } = this.#options;
+    const isIdle = snapshot && timeMs - snapshot.timeMs < getSnapshotIntervalMs(this.#options) / 2;
+    const isOld = snapshot && source.now() - snapshot.timeMs >= getSnapshotIntervalMs(this.#options);
+    return isIdle && isOld ? source.takeQuietSnapshot() : source.takeSnapshot();
   }
 
   async #uploadSnapshot(chain: Chain): Promise<void> {
     const { clock, limits, onComplete, random, source } = this.#options;
     const minIndex = (this.#snapshotIndex ??= chain.index);
     const upload = async (): Promise<void> => {
-      if ((source.log.snapshot()?.index ?? 0) < minIndex) await source.takeSnapshot();
+      if ((source.log.snapshot()?.index ?? 0) < minIndex) await this.#takeSnapshot(chain);
       const stored = await source.log.readSnapshot();
       if (!stored) throw new DecoraftError('Unavailable', 'the snapshot on this node is damaged');
       try {

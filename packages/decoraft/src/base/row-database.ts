@@ -35,6 +35,15 @@ export interface RowCheckpoint {
   release(): void;
 }
 
+export interface RewriteOptions {
+  /** The size of all rows. */
+  readonly bytes: number;
+  /** The log time up to which the database has all deletions. */
+  readonly timeMs: number;
+  /** Called between units of work. */
+  readonly pause: () => Promise<void>;
+}
+
 /** Sorted rows. Only their checkpoints survive the process. Methods throw `Corrupted` or `DiskFailed`. */
 export interface RowDatabase {
   get(key: RowKey): Uint8Array | undefined;
@@ -50,6 +59,11 @@ export interface RowDatabase {
    * @param bytes The size of all rows. If it has shrunk, the engine compacts its files.
    */
   checkpoint?(bytes: number): Promise<RowCheckpoint>;
+  /**
+   * Moves the rows to new files, which have no trace of rows that were deleted before the call. Reads and writes
+   * continue meanwhile. Also rejects with `DiskFull`, `Overloaded` and `Cancelled`. Absent if nothing leaves traces.
+   */
+  rewrite?(options: RewriteOptions): Promise<void>;
   /** Discards the rows. Never throws. */
   close(): void;
 }

@@ -89,6 +89,8 @@ export interface Sandbox {
   readonly records: readonly CallRecord[];
   /** Replaces the stored records, durably. Throws if the disk refuses. */
   keep(records: readonly CallRecord[]): void;
+  /** Removes the users and keys from the stored records, durably. Throws if the disk refuses. */
+  forgetCallers?(): void;
   /** Sets the terms that this process has led. If it ends during a call of the log, the call's record has them. */
   setTerms(terms: readonly number[]): void;
   /**

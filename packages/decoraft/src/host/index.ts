@@ -104,6 +104,7 @@ export { prepareCatchUp } from './snapshots/catch-up.js';
 export { prepareRepair, REPAIR_MESSAGES } from './snapshots/snapshot-repair.js';
 export { SharedTicker } from './common/ticker.js';
 export { findAwaitedCall } from './services/fault-service.js';
+export { DiskSpace, Volume } from './duties/disk-space.js';
 export type { SpaceUsage } from './duties/space-quota.js';
 export { assertCanReplay } from './members/replay-check.js';
 export { runDecided } from './containment/containment.js';

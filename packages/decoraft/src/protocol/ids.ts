@@ -56,3 +56,8 @@ export function checkGroupName(name: unknown): string {
       `digit; got ${JSON.stringify(name)}`,
   );
 }
+
+/** Returns the beginning of the ID of every cluster that is restored from this history of a backup. */
+export function getSuccessorPrefix(historyId: string): string {
+  return `${stableHash(historyId).toString(16).padStart(8, '0')}.`;
+}

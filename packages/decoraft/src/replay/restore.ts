@@ -6,7 +6,13 @@ import {
   readNodeSnapshot,
 } from '../host/index.js';
 import { findDeclaration, type PlacementTable } from '../placement/index.js';
-import { DEFAULT_GROUP, getRootGroup, isChildGroup, memberRecord } from '../protocol/index.js';
+import {
+  DEFAULT_GROUP,
+  getRootGroup,
+  getSuccessorPrefix,
+  isChildGroup,
+  memberRecord,
+} from '../protocol/index.js';
 import { createConfiguration, nodeId, toIndex, toTerm } from '../raft/index.js';
 import { verifySnapshot } from '../state-machine/index.js';
 import { createChildSnapshot } from '../state-machine/features/split/index.js';
@@ -129,7 +135,8 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
       const message = `${source.name} has no backup of group main, which every cluster needs; choose another backup`;
       throw new DecoraftError('NotFound', message);
     }
-    const clusterId = createRestoredClusterId(history.id, random);
+    const mainHistory = selected.get(DEFAULT_GROUP)?.history ?? history;
+    const clusterId = getSuccessorPrefix(mainHistory.id) + createRestoredClusterId(history.id, random);
     const groups: RestoredGroup[] = [];
     await makeDirectory(directory, METADATA_FILE, async (temporary) => {
       const withReplay = prepareReplays(`${temporary}/scratch`, options);

@@ -94,6 +94,11 @@ export class GroupRows {
     while (this.isFull) await this.#store.drainSome();
   }
 
+  /** See `RowDatabase.rewrite`. Changes that are still in the write buffer do not count as earlier. */
+  async rewrite(timeMs: number, pause: () => Promise<void>): Promise<void> {
+    await this.#store.use((database) => database.rewrite?.({ bytes: this.bytes, timeMs, pause }));
+  }
+
   openView(): RowView {
     return new RowView(this.#store);
   }

@@ -56,6 +56,16 @@ export class RowView {
     return (this.#checkpoint ??= this.#createCheckpoint(pause));
   }
 
+  /** Writes all changes up to this view to the database. Throws like {@link checkpoint}. */
+  async drain(pause: () => Promise<void>): Promise<void> {
+    for (const _ of this.saveDeferred()) await pause();
+    while (this.#store.getLayers(this.#layer).some(({ bytes }) => bytes > 0)) {
+      await this.#store.drainSome();
+      await pause();
+    }
+    this.#assertHeld();
+  }
+
   /** Keeps only the {@link totals}. */
   release(): void {
     this.#layer.hold?.resolve();
@@ -79,10 +89,7 @@ export class RowView {
     if (totals.bytes === 0) this.release();
     if (totals.bytes === 0 || !store.isOnDisk) return undefined;
     layer.set(TOTALS_KEY, totals.encode());
-    while (store.getLayers(layer).some(({ bytes }) => bytes > 0)) {
-      await store.drainSome();
-      await pause();
-    }
+    await this.drain(pause);
     this.#assertHeld();
     return store.use((database) => database.checkpoint!(totals.bytes)).finally(() => this.release());
   }

@@ -45,7 +45,7 @@ interface ProcessSandboxOptions {
 }
 
 class ProcessSandbox implements Sandbox {
-  readonly records: readonly CallRecord[];
+  records: readonly CallRecord[];
   readonly #options: ProcessSandboxOptions;
   /** A {@link WatchedGroup} as JSON. */
   #group = '';
@@ -58,6 +58,13 @@ class ProcessSandbox implements Sandbox {
 
   keep(records: readonly CallRecord[]): void {
     this.#options.files?.keep(records);
+  }
+
+  forgetCallers(): void {
+    const stored = this.#options.files?.readKept() ?? [];
+    this.records = this.records.map(withoutCaller);
+    if (stored.some(({ call }) => call?.user !== undefined || call?.key !== undefined))
+      this.keep(stored.map(withoutCaller));
   }
 
   setTerms(terms: readonly number[]): void {
@@ -170,6 +177,10 @@ function createCrashRecord({ call, limitMs, position }: LimitedRun): CallRecord 
 }
 
 const MAX_RECORDS = 32;
+
+function withoutCaller(record: CallRecord): CallRecord {
+  return record.call ? { ...record, call: { ...record.call, user: undefined, key: undefined } } : record;
+}
 
 /** Adds the call during which the last process has ended to the kept records, and returns all of them. */
 function recoverRecords(files: RecordFiles, logger: Logger): readonly CallRecord[] {

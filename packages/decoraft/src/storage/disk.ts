@@ -1,6 +1,6 @@
 import { type Clock, DecoraftError, hasCode, type Logger } from '../base/index.js';
 import { systemCode } from './errors.js';
-import type { DiskUsage } from './storage.js';
+import type { DiskUsage, VolumeSpace } from './storage.js';
 
 /**
  * The file system operations that this layer uses, as a port: tests can simulate losses, delays and damage.
@@ -27,6 +27,8 @@ export interface Disk {
   removeDirectory?(path: string): Promise<void>;
   /** Measures the log in a directory, for metrics. */
   measureUsage?(directory: string): Promise<DiskUsage>;
+  /** Measures the file system of a directory; `undefined` if it reports no size. */
+  measureSpace?(directory: string): Promise<VolumeSpace | undefined>;
   /** Makes the names in the directory durable. */
   fsyncDirectory(path: string): Promise<void>;
   /**

@@ -150,7 +150,7 @@ async function openDirectory(given: StorageLocation, options: OpenOptions): Prom
     const known = await readMetadata(disk, directory);
     const owner = resolveLogOwner(known?.owner, options, directory);
     const hasSegments = await checkSegments(location, known !== undefined);
-    const { salt } = known ?? (await createLog(location, owner, hasSegments));
+    const { lastPurge, salt } = known ?? (await createLog(location, owner, hasSegments));
     const recovered = await recoverLog({ disk, directory, salt });
     const { content, index } = recovered;
     const view = new LogView(content, createEntryReader({ disk, directory, salt, index }));
@@ -158,7 +158,7 @@ async function openDirectory(given: StorageLocation, options: OpenOptions): Prom
     if (found.damage && !options.canRepair) throw found.damage;
     // Record a new cluster id only after recovery, which changes nothing if it fails.
     if (known && owner.clusterId !== known.owner.clusterId)
-      await writeMetadata(disk, directory, { owner, salt });
+      await writeMetadata(disk, directory, { owner, salt, lastPurge });
     // The log and the rows each report when they run out of space, and when they have it again.
     let fullCount = 0;
     const onDiskFull = (isFull: boolean): void => options.onDiskFull?.((fullCount += isFull ? 1 : -1) > 0);
@@ -170,12 +170,9 @@ async function openDirectory(given: StorageLocation, options: OpenOptions): Prom
     // A snapshot may wait unnoticed. Without its next segment, the log soon stops, as on a full disk.
     const logDisk = createRetryingDisk(given.disk, { ...retryOptions, onWaiting: onDiskFull });
     const segments = new SegmentWriter(state, { ...location, disk: logDisk, salt, onDiskFull });
-    const writeOwner = (next: LogOwner) => writeMetadata(disk, directory, { owner: next, salt });
     return new DurableLog({
       ...location,
-      diskId: salt,
-      owner,
-      writeOwner,
+      metadata: { owner, salt, lastPurge },
       view,
       segments,
       snapshots,
@@ -196,13 +193,17 @@ async function createLog(
   location: StorageLocation,
   owner: LogOwner,
   hasSegments: boolean,
-): Promise<Pick<Metadata, 'salt'>> {
-  const { directory, disk, random } = location;
+): Promise<Metadata> {
+  const { clock, directory, disk, random } = location;
   const segmentBytes = getSegmentBytes(location, 1);
   // The first segment is created before the metadata: if there is metadata, a missing segment means data
   // loss.
   if (!hasSegments) await (await createSegment(disk, directory, 1, segmentBytes)).file.close();
-  const metadata = { owner, salt: createSalt(random) };
+  const metadata = {
+    owner,
+    salt: createSalt(random),
+    lastPurge: { index: 0, timeMs: Math.floor(clock.now()) },
+  };
   await writeMetadata(disk, directory, metadata);
   return metadata;
 }

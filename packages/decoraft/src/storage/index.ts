@@ -59,6 +59,8 @@ export {
   type OpenOptions,
   getStatistics,
   type Storage,
+  type VolumeSpace,
 } from './storage.js';
+export type { LogHistory } from './log-history.js';
 export { beginWithSnapshot } from './snapshots/first-snapshot.js';
 export { isRepairable } from './errors.js';

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { DecoraftError } from '../base/index.js';
 import { crc32 } from './checksum.js';
-import { type Disk, readAll, writeAll } from './disk.js';
+import { type Disk, readAll, withDiskFullError, writeAll } from './disk.js';
 import { corrupted } from './errors.js';
 import { FORMAT_VERSION } from './log/segment.js';
 import type { LogOwner, OpenOptions } from './storage.js';
@@ -37,6 +37,15 @@ export interface Metadata {
   readonly owner: LogOwner;
   /** From 0 to 2^32 - 1. Every checksum in the directory starts from this value. */
   readonly salt: number;
+  readonly lastPurge: PurgeRecord;
+}
+
+/** No file of a directory holds data that was deleted up to this entry. */
+export interface PurgeRecord {
+  /** 0 before the first purge. */
+  readonly index: number;
+  /** The log time of that entry, or else the creation of the directory, in milliseconds since 1970. */
+  readonly timeMs: number;
 }
 
 export const METADATA_FILE = 'metadata';
@@ -58,9 +67,12 @@ export async function readMetadata(disk: Disk, directory: string): Promise<Metad
 /** Replaces the file atomically: writes a temporary file, flushes it and renames it. */
 export async function writeMetadata(disk: Disk, directory: string, metadata: Metadata): Promise<void> {
   const temporaryPath = join(directory, TEMPORARY_FILE);
-  const file = await disk.open(temporaryPath, 'create');
+  const file = await withDiskFullError(temporaryPath, 'the metadata', () =>
+    disk.open(temporaryPath, 'create'),
+  );
   try {
-    await writeAll(file, new TextEncoder().encode(encode(metadata)), 0);
+    const bytes = new TextEncoder().encode(encode(metadata));
+    await withDiskFullError(temporaryPath, 'the metadata', () => writeAll(file, bytes, 0));
     await file.fdatasync();
   } finally {
     await file.close();
@@ -69,8 +81,8 @@ export async function writeMetadata(disk: Disk, directory: string, metadata: Met
   await disk.fsyncDirectory(directory);
 }
 
-function encode({ owner, salt }: Metadata): string {
-  const line = JSON.stringify({ format: FORMAT_VERSION, ...owner, salt });
+function encode({ lastPurge, owner, salt }: Metadata): string {
+  const line = JSON.stringify({ format: FORMAT_VERSION, ...owner, salt, lastPurge });
   return `${line}\n${computeChecksum(line)}\n`;
 }
 
@@ -92,7 +104,10 @@ function decode(text: string, path: string): Metadata {
     ...(typeof clusterId === 'string' && { clusterId }),
     ...(typeof generation === 'number' && { generation }),
   };
-  return { owner, salt };
+  const purge = getField(value, 'lastPurge');
+  const index = Number(getField(purge, 'index') ?? 0);
+  const timeMs = Number(getField(purge, 'timeMs') ?? 0);
+  return { owner, salt, lastPurge: { index, timeMs } };
 }
 
 /** Rejects data in another format: misinterpreting it could lose data. */

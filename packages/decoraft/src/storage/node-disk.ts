@@ -18,7 +18,7 @@ import { DecoraftError, systemRandom } from '../base/index.js';
 import { fillReserve, isShortage, withReserve, withUpperReserve } from '../descriptors/index.js';
 import { lockDirectory } from './directory-lock.js';
 import type { Disk, DiskFile, ReadOnlyFile } from './disk.js';
-import { measureUsage } from './disk-usage.js';
+import { measureSpace, measureUsage } from './disk-usage.js';
 import { systemCode, toStorageError } from './errors.js';
 
 const OWNER_ONLY = 0o700;
@@ -47,6 +47,7 @@ export const nodeDisk: Disk = {
   remove: unlink,
   removeDirectory: (path) => rm(path, { recursive: true, force: true }),
   measureUsage,
+  measureSpace,
   fsyncDirectory,
   lock: lockDirectory,
 };

@@ -30,6 +30,7 @@ export function createRetryingDisk(disk: Disk, options: RetryOptions): Disk {
     rename: (from, to) => disk.rename(from, to),
     remove: (path) => disk.remove(path),
     ...(disk.removeDirectory && { removeDirectory: (path) => run(() => disk.removeDirectory!(path)) }),
+    ...(disk.measureSpace && { measureSpace: (directory) => disk.measureSpace!(directory) }),
     ...(disk.measureUsage && { measureUsage: (directory) => disk.measureUsage!(directory) }),
   };
 }

@@ -182,6 +182,10 @@ export class SimulatedDisk {
   maxWriteBytes = Infinity;
   /** Whether the disk is full: writes beyond the end of a file fail with `ENOSPC`. */
   full = false;
+  /** The size of the volume, if it reports one. Writes beyond it fail with `ENOSPC`. */
+  capacityBytes: number | undefined;
+  /** The part of {@link capacityBytes} that other programs use. */
+  otherBytes = 0;
   /** Called by every operation at the moment when it takes effect. */
   fault: DiskFault | undefined;
   /**
@@ -205,6 +209,19 @@ export class SimulatedDisk {
   /** The paths of all files that a process would see. */
   get paths(): readonly string[] {
     return [...this.#names.keys()].toSorted();
+  }
+
+  /** The size of all files. */
+  get usedBytes(): number {
+    let sum = 0;
+    for (const { content } of this.#names.values()) sum += content.length;
+    return sum;
+  }
+
+  get #freeBytes(): number {
+    return this.capacityBytes === undefined
+      ? Infinity
+      : Math.max(0, this.capacityBytes - this.otherBytes - this.usedBytes);
   }
 
   /** The sum of {@link fdatasyncs}. */
@@ -253,6 +270,12 @@ export class SimulatedDisk {
     return new Map([...this.#names].map(([path, file]) => [path, file.content.slice()]));
   }
 
+  /** Returns the paths of the files that contain an ASCII text. */
+  search(text: string): readonly string[] {
+    const decoder = new TextDecoder();
+    return this.paths.filter((path) => decoder.decode(this.#file(path).content).includes(text));
+  }
+
   /** Kills the process but not the machine: written data stays in the cache, and locks are released. */
   kill(): void {
     this.#generation++;
@@ -297,6 +320,10 @@ export class SimulatedDisk {
           if (mode === 'create') this.#changeName({ kind: 'link', path, file: new SimulatedFile() });
           return this.#open(this.#file(path), generation);
         }),
+      measureSpace: async () =>
+        this.capacityBytes === undefined
+          ? undefined
+          : { freeBytes: this.#freeBytes, totalBytes: this.capacityBytes },
       openForReading: (path) => this.#openForReading(path, generation),
       rename: (from, to) =>
         this.#perform('rename', to, generation, () => {
@@ -371,7 +398,8 @@ export class SimulatedDisk {
 
   #write(file: SimulatedFile, bytes: Uint8Array, position: number): number {
     const taken = bytes.slice(0, Math.min(bytes.length, this.maxWriteBytes));
-    if (this.full && position + taken.length > file.content.length) throw systemError('ENOSPC');
+    const growth = position + taken.length - file.content.length;
+    if (growth > 0 && (this.full || growth > this.#freeBytes)) throw systemError('ENOSPC');
     file.write(taken, position);
     return taken.length;
   }

@@ -1,5 +1,6 @@
 import type { CreateRowDatabase, DecoraftError, DurationHistogram } from '../base/index.js';
 import type { LogStore, NodeId } from '../raft/index.js';
+import type { LogHistory } from './log-history.js';
 
 export interface OpenOptions {
   /** The node that owns the log. Set permanently by the first `open`. */
@@ -58,6 +59,10 @@ export interface NodeLog extends LogStore {
    * Measures the files and their file system; `undefined` if the disk cannot. Absent for a log without files.
    */
   measureUsage?(): Promise<DiskUsage | undefined>;
+  /** Like {@link measureUsage}, with a single system call. */
+  measureSpace?(): Promise<VolumeSpace | undefined>;
+  /** Absent for a log without files. */
+  readonly history?: LogHistory;
   /**
    * Loads the engine for entities and tables. Rejects with `Unimplemented` if it is not installed. Absent for a
    * log without files: rows then stay in memory, and are part of each snapshot's data.
@@ -65,11 +70,15 @@ export interface NodeLog extends LogStore {
   loadRowEngine?(): Promise<CreateRowDatabase>;
 }
 
-/** Space that a log uses, and that its file system has. */
-export interface DiskUsage {
+/** The space of a file system. */
+export interface VolumeSpace {
   /** Available to this process. */
   readonly freeBytes: number;
   readonly totalBytes: number;
+}
+
+/** Space that a log uses, and that its file system has. */
+export interface DiskUsage extends VolumeSpace {
   /** All segments, including preallocated space. */
   readonly logBytes: number;
   /** The newest snapshot with its rows; 0 if there is none. */

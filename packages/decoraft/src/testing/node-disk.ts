@@ -26,6 +26,9 @@ const OPENING: ReadonlySet<DiskOperation> = new Set([
 /** Log files. Incomplete records at their end are cut off at startup. */
 const LOG_FILE = /\.segment$/;
 
+const VOLUME_BYTES = 10 * 2 ** 30;
+const LOW_SPACE_BYTES = 256 * 2 ** 20;
+
 const ROW_FILE = /\.rows$/;
 
 /** A flipped bit or a deleted file. */
@@ -76,6 +79,17 @@ export class NodeDisk {
 
   get paths(): readonly string[] {
     return this.#disk.paths;
+  }
+
+  /** Lets other programs use so much of the volume that the node refuses growth, although its writes succeed. */
+  setLowOnSpace(isLow: boolean): void {
+    this.#disk.capacityBytes = VOLUME_BYTES;
+    this.#disk.otherBytes = isLow ? VOLUME_BYTES - LOW_SPACE_BYTES : 0;
+  }
+
+  /** See `SimulatedDisk.search`. */
+  search(text: string): readonly string[] {
+    return this.#disk.search(text);
   }
 
   /** Makes the next flush fail. Its data may be lost. */

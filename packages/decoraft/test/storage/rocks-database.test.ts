@@ -21,3 +21,38 @@ it(
     expect(logger.log).not.toHaveBeenCalled();
   },
 );
+
+it(
+  'a rewrite keeps the changes that arrive while it runs, and its time travels with a checkpoint',
+  { tags: 'slow' },
+  async () => {
+    const logger = { log: vi.fn<() => void>() };
+    const directory = new RowDirectory({ disk: nodeDisk, directory: await createDirectory(), logger });
+    const database = (await directory.loadEngine())();
+    onTestFinished(async () => {
+      database.close();
+      await directory.close();
+    });
+    const model = new Map<string, number>();
+    const change = (key: string, value?: number): void => {
+      expect(database.write([[key, value === undefined ? undefined : Uint8Array.of(value)]])).toBe(true);
+      if (value === undefined) model.delete(key);
+      else model.set(key, value);
+    };
+    for (let at = 0; at < 10_000; at++) change(`k${at}`, 0);
+    let pauses = 0;
+    const pause = async (): Promise<void> => {
+      pauses += 1;
+      for (let at = pauses; at < 10_000; at += 499) change(`k${at}`, at % 2 === 0 ? 1 : undefined);
+      change(`a${pauses}`, 2);
+    };
+    await database.rewrite!({ bytes: 0, timeMs: 123, pause });
+    expect(pauses).toBeGreaterThan(1);
+    const rows = Array.from(database.scan({ from: 'a', to: 'z' }), ([key, value]) => `${key}=${value[0]}`);
+    expect(rows.toSorted()).toEqual(Array.from(model, ([key, value]) => `${key}=${value}`).toSorted());
+    const checkpoint = await database.checkpoint!(1);
+    directory.begunMs = Infinity;
+    (await directory.open(checkpoint, 'copy'))!.close();
+    expect(directory.begunMs).toBe(123);
+  },
+);

@@ -48,6 +48,12 @@ export interface NodeSettings {
    */
   readonly maxHeapFraction: number;
   /**
+   * Milliseconds after which deleted or overwritten data is in no file of a running node's data directory, also in an
+   * idle group. A group that changes rewrites its files twice in this time, so allow at least four times as long as
+   * that takes. At least 1,000, and 7 days by default. Backups have their own `retentionMs`.
+   */
+  readonly maxHistoryMs: number;
+  /**
    * Entries between comparisons of the servers' states through the log; 0 disables them. The leader also
    * starts one before its own snapshots, which costs it nothing extra.
    *
@@ -133,6 +139,7 @@ export interface HostSettings extends NodeSettings {
 }
 
 const MEBIBYTE = 1 << 20;
+const DAY_MS = 86_400_000;
 const HEARTBEAT_TICKS = 2;
 
 const NODE_SETTING_TYPES = {
@@ -144,6 +151,7 @@ const NODE_SETTING_TYPES = {
   snapshotBytes: is.withDefault(is.integer(1), 256 * MEBIBYTE),
   maxSnapshotBytes: is.withDefault(is.integer(1), 16_384 * MEBIBYTE),
   maxHeapFraction: is.withDefault(is.number(0.01, 1), 0.5),
+  maxHistoryMs: is.withDefault(is.integer(1_000), 7 * DAY_MS),
   stateCheckEntries: is.withDefault(is.integer(0), 100_000),
   onDivergence: is.withDefault(is.oneOf('report', 'stop-minority'), 'report'),
 };

@@ -143,6 +143,11 @@ export class Containment implements CallSupervisor {
     if (this.#options.node.replica.appliedIndex > this.#recoveredIndex) this.quarantine.clear();
   }
 
+  /** See `Sandbox.forgetCallers`. */
+  forgetCallers(): void {
+    this.#options.sandbox.forgetCallers?.();
+  }
+
   stop(): void {
     const { log, node } = this.#options;
     this.inquiries.stop();

@@ -17,6 +17,7 @@ import type { HostPorts, SpaceGauge } from '../common/ports.js';
 import type { HostSettings } from '../common/settings.js';
 import type { RaftNode } from '../node/raft-node.js';
 import { callPeer } from '../peers/call-peer.js';
+import type { DiskSpace } from './disk-space.js';
 import type { Duty } from './duty.js';
 
 /** The part of a quota above which the node warns. */
@@ -116,6 +117,7 @@ export interface SpaceQuotaOptions {
   readonly service: number;
   readonly settings: HostSettings;
   readonly ports: HostPorts;
+  readonly diskSpace: DiskSpace;
 }
 
 /** The space of one node in one group and, on the leader, that of the other members. */
@@ -142,7 +144,7 @@ export class SpaceQuota implements Duty {
   }
 
   waits(): readonly Wait[] {
-    const full = this.usages.filter(({ isFull }) => isFull);
+    const full = [...this.usages, this.#options.diskSpace.volume].filter(({ isFull }) => isFull);
     return full.map(({ description }) => ({ what: 'space for more data', details: description }));
   }
 
@@ -194,12 +196,14 @@ export class SpaceQuota implements Duty {
     );
   }
 
-  #findFull(): Resource | undefined {
-    return this.#resources.find(({ isFull }) => isFull);
+  #findFull(): Pick<SpaceUsage, 'description'> | undefined {
+    const { volume } = this.#options.diskSpace;
+    return volume.isFull ? volume : this.#resources.find(({ isFull }) => isFull);
   }
 
   #sample(node: RaftNode): void {
     this.#unsampledBytes = 0;
+    this.#options.diskSpace.sample(node.snapshots.gauge);
     for (const each of this.#resources)
       each.sample(each.resource === 'snapshot' ? node.snapshots.gauge : this.#options.ports[each.resource]);
     this.#updateUserRoom(node);

@@ -2,7 +2,7 @@ import { DecoraftError, hasCode } from '../../base/index.js';
 import type { Proposal } from '../../protocol/index.js';
 import type { LogStore } from '../../raft/index.js';
 import { createClosedError } from '../common/errors.js';
-import type { GroupState } from '../common/group-state.js';
+import type { GroupState, YieldToEventLoop } from '../common/group-state.js';
 import type { SpaceGauge } from '../common/ports.js';
 import type { SnapshotOffer, SnapshotRequest } from '../snapshots/snapshot-messages.js';
 import type { SnapshotReceiver, SnapshotSender } from '../snapshots/snapshot-transfer.js';
@@ -17,6 +17,7 @@ interface NodeSnapshotsOptions {
   readonly receiver: SnapshotReceiver;
   readonly applyLoop: ApplyLoop;
   readonly proposeOwn: (proposal: Proposal) => Promise<unknown>;
+  readonly yieldToEventLoop: YieldToEventLoop;
   readonly isStopped: () => boolean;
   /** Stops the node after a fatal error. */
   readonly fail: (error: unknown) => void;
@@ -61,6 +62,44 @@ export class NodeSnapshots {
   /** Prevents compaction until the result is called. */
   holdLog(): () => void {
     return this.#options.scheduler.holdLog();
+  }
+
+  get isLogHeld(): boolean {
+    return this.#options.scheduler.isLogHeld;
+  }
+
+  /** Moves the rows to files without a trace of what has been deleted so far: see `RowDatabase.rewrite`. */
+  async rewriteRows(timeMs: number): Promise<void> {
+    const { group, isStopped, yieldToEventLoop } = this.#options;
+    if (!group.replica.rows.isOnDisk) return;
+    for (let busy = this.#whenReadable(); busy && !isStopped(); busy = this.#whenReadable()) await busy;
+    if (isStopped()) throw createClosedError();
+    const view = group.view();
+    await view?.rows.drain(yieldToEventLoop).finally(() => view.close());
+    await group.replica.rows.rewrite(timeMs, yieldToEventLoop);
+  }
+
+  /**
+   * Resolves when a snapshot is saved that began after this call. Unlike {@link take}, it adds no entry to the log.
+   *
+   * @param onEarlierEnded Called whenever a snapshot has ended that may have begun earlier, and once at first.
+   */
+  async renew(onEarlierEnded?: () => void): Promise<void> {
+    const { group, isStopped, log, scheduler } = this.#options;
+    const { appliedIndex } = group;
+    // Under load, one snapshot may follow another without a pause. Any of a later state will do.
+    while ((log.snapshot()?.index ?? 0) <= appliedIndex) {
+      if (isStopped()) throw createClosedError();
+      onEarlierEnded?.();
+      const busy = scheduler.whenIdle() ?? this.#whenReadable();
+      if (!busy) return scheduler.renew();
+      await busy;
+    }
+  }
+
+  #whenReadable(): Promise<void> | undefined {
+    const { applyLoop } = this.#options;
+    return applyLoop.whenRestored() ?? applyLoop.whenBetweenEntries();
   }
 
   /** Takes a snapshot with all entries applied so far. @returns Its index; 0 if there are none. */

@@ -178,7 +178,7 @@ export class RaftNode implements NodeView {
         fail,
       },
     });
-    this.snapshots = new NodeSnapshots({ ...common, scheduler, transfers, receiver, applyLoop });
+    this.snapshots = new NodeSnapshots({ ...background, scheduler, transfers, receiver, applyLoop });
 
     // The loop that drives all of them.
     const quiescence = coordinator && new Quiescence({ ...common, coordinator });

@@ -11,6 +11,7 @@ import { type Account, encodeValue, type Method, type Service } from '../../rpc/
 import { listMembers } from '../common/members.js';
 import type { HostSettings } from '../common/settings.js';
 import type { Duties } from '../duties/duty.js';
+import type { DiskSpace } from '../duties/disk-space.js';
 import { DiskStatus } from '../duties/disk-status.js';
 import { InitialLimitsProposer } from '../duties/initial-limits.js';
 import { MachineUpgradeCoordinator, type PendingUpgrade } from '../duties/machine-versions.js';
@@ -49,6 +50,7 @@ export interface GroupServiceOptions {
   readonly duties: Duties;
   readonly service: number;
   readonly settings: HostSettings;
+  readonly diskSpace: DiskSpace;
   /** This server's limit: see `RpcLimits`. */
   readonly maxMessageBytes: number;
   /** Returns `undefined` for a principal without quotas. Must not throw. */
@@ -79,7 +81,7 @@ export class GroupService implements Service {
     const disk = (this.disk = new DiskStatus());
     const forwarder = new LeaderForwarder(service, ports.channels);
     const upgrades = (this.#upgrades = new MachineUpgradeCoordinator({ service, settings, ports }));
-    const space = (this.#space = new SpaceQuota({ service, settings, ports }));
+    const space = (this.#space = new SpaceQuota({ ...options, ports }));
     const admission = createAdmissionControllers(settings, ports.clock);
     const { proposals, reads } = admission;
     this.switchWait = new SwitchWait({ ports, service, settings, upgrades });

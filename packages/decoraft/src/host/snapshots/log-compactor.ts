@@ -44,6 +44,10 @@ export class LogCompactor {
     return () => void this.#holds--;
   }
 
+  get isHeld(): boolean {
+    return this.#holds > 0;
+  }
+
   /** @param isCancelled Whether the node is closing or replacing its state, so that the log must stay as it is. */
   async compact(isCancelled: () => boolean): Promise<void> {
     const { limitCompaction, log } = this.#options;

@@ -60,6 +60,7 @@ export class SnapshotScheduler {
   #cancelled = 0;
   /** See {@link requireCoverage}. */
   #requiredIndex = 0;
+  #renewedView: GroupStateView | undefined;
 
   constructor(options: SnapshotSchedulerOptions) {
     const cost = new ReplayCost(options);
@@ -113,6 +114,23 @@ export class SnapshotScheduler {
     if (this.#taking) await this.take();
     else if (this.#backoff.mayMeasure && group.appliedIndex > getSnapshotIndex(log))
       await this.take(group.view()).catch((error: unknown) => this.#failed(error));
+  }
+
+  /**
+   * Saves the current state, even if the newest snapshot has the same index. Starts no comparison, so it logs nothing.
+   * Must be called between two entries, while {@link whenIdle} is `undefined`. Rejects like {@link take}.
+   */
+  async renew(): Promise<void> {
+    const view = this.#options.group.view();
+    this.#renewedView = view;
+    const taking = this.take(view).finally(() => (this.#renewedView = undefined));
+    this.#follow(taking);
+    await taking;
+  }
+
+  /** Resolves when the snapshot in progress has ended; `undefined` if there is none. Never rejects. */
+  whenIdle(): Promise<unknown> | undefined {
+    return this.#taking?.catch(() => undefined);
   }
 
   /** Saves the view of a comparison as a snapshot, if that spares encoding a large state twice. */
@@ -198,6 +216,10 @@ export class SnapshotScheduler {
     return this.#compactor.hold();
   }
 
+  get isLogHeld(): boolean {
+    return this.#compactor.isHeld;
+  }
+
   get #isDue(): boolean {
     const { group, log, node, rows, settings } = this.#options;
     const newest = log.snapshot();
@@ -242,7 +264,7 @@ export class SnapshotScheduler {
     this.#cost.snapshotBegan(metadata.index);
     try {
       if (turn) await turn;
-      if (metadata.index > getSnapshotIndex(log)) {
+      if (metadata.index > getSnapshotIndex(log) || view === this.#renewedView) {
         const rows = await view.rows.checkpoint(yieldToEventLoop);
         await group.readInTurn(() => log.saveSnapshot(metadata, this.#chunks(view, cancelled), rows));
       }

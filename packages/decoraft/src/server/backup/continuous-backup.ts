@@ -1,4 +1,11 @@
-import { type Archive, type BackupSource, openArchive, Uploader, UploadLimits } from '../../archive/index.js';
+import {
+  type Archive,
+  type BackupSource,
+  getMaxBackupAgeMs,
+  openArchive,
+  Uploader,
+  UploadLimits,
+} from '../../archive/index.js';
 import { type Clock, DecoraftError, is, NO_BYTES, parseOptions, withTimeout } from '../../base/index.js';
 import { callPeer, type Duty, type GroupMeters, type HostPorts, type RaftNode } from '../../host/index.js';
 import {
@@ -31,8 +38,8 @@ export interface BackupOptions {
   /** Every moment within this many milliseconds stays restorable; 7 days by default. */
   readonly retentionMs?: number;
   /**
-   * A snapshot is uploaded when the entries since the last one span this many milliseconds; 24 hours by
-   * default. Many entries cause one earlier.
+   * A snapshot is uploaded when the last one is this many milliseconds old and entries have followed it; 24
+   * hours by default, and at most `retentionMs`. Many entries cause one earlier.
    */
   readonly snapshotIntervalMs?: number;
   /**
@@ -148,6 +155,18 @@ export class GroupBackup implements Duty {
   /** The location of the archive, for administrators. */
   get url(): string {
     return this.#destination.archive.url;
+  }
+
+  get maxAgeMs(): number {
+    return getMaxBackupAgeMs(this.#destination);
+  }
+
+  get overdueMs(): number {
+    return this.#uploader?.overdueMs ?? 0;
+  }
+
+  get otherHistories(): readonly string[] {
+    return this.#uploader?.otherHistories ?? [];
   }
 
   /** Does not name the location, because every client may read it. */
@@ -295,6 +314,7 @@ function createSource(group: string, node: RaftNode, log: NodeLog, destination: 
       while (node.containment.completeIndex < appliedIndex) await node.reads.linearize();
     },
     takeSnapshot: () => node.snapshots.take(),
+    takeQuietSnapshot: () => node.snapshots.renew(),
   };
 }
 

@@ -15,6 +15,7 @@ import { CommandHistory } from '../../console/index.js';
 import {
   addAccess,
   assertCanReplay,
+  DiskSpace,
   Duties,
   type Duty,
   GroupMeters,
@@ -27,6 +28,7 @@ import {
   RaftNode,
   type RaftNodeOptions,
   resolveSettings,
+  Volume,
 } from '../../host/index.js';
 import { localProject } from '../../project/index.js';
 import {
@@ -51,6 +53,7 @@ import {
 } from '../../state-machine/index.js';
 import { BackupService } from '../backup/backup.js';
 import { GroupBackup } from '../backup/continuous-backup.js';
+import { HistoryExpiry } from '../history/history-expiry.js';
 import { QueryRouter } from '../workflows/query-router.js';
 import { ServiceCallDuty } from '../workflows/service-call-duty.js';
 import { GroupLifecycle, type LifecycleSteps } from './group-lifecycle.js';
@@ -69,6 +72,7 @@ const LARGE_MACHINE =
 /** A quarter of the default quota, because sizes are estimates. */
 const ENTITY_HEAP_FRACTION = 1 / 8;
 const entityMemoryByServer = new WeakMap<object, EntityMemory>();
+const volumeByServer = new WeakMap<object, Volume>();
 
 interface GroupOptions extends RaftServiceOptions {
   readonly group: string;
@@ -165,8 +169,11 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   };
   const lifecycle = new GroupLifecycle({ ...options, ...common, links, steps });
   const queryRouter: QueryRouter = new QueryRouter(lifecycle, server);
+  const volume = getVolume(options);
+  const diskSpace = new DiskSpace(volume, () => lifecycle.log?.measureSpace?.(), ports);
   const rpc = new GroupService({
     ...common,
+    diskSpace,
     host: lifecycle,
     maxMessageBytes,
     isRevoked: (principal) => server.isRevoked(principal),
@@ -180,7 +187,18 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   duties.add(createClockDuty(options), serviceCalls, { stopped: () => observers.close() });
   const backup = options.backup && new GroupBackup(lifecycle, { server, clock, meters }, options.backup);
   if (backup) duties.add(backup);
-  const status = new GroupStatus({ backup, history, lifecycle, meters, replica, service: rpc });
+  const expiry = new HistoryExpiry({ group: lifecycle, maxHistoryMs: settings.maxHistoryMs, backup });
+  duties.add(expiry, diskSpace);
+  const status = new GroupStatus({
+    backup,
+    expiry,
+    volume,
+    history,
+    lifecycle,
+    meters,
+    replica,
+    service: rpc,
+  });
 
   // From now on, callers receive the reason why the node is not ready instead of an unknown service.
   const { wrap = (method: Method) => method } = options.placed ?? {};
@@ -191,6 +209,14 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   // `IS_LEADER` in the handlers of other services refers to the default group.
   if (group === DEFAULT_GROUP) server.wrapHandlers((handle) => IS_LEADER.run(isLeader(), handle));
   return { lifecycle, status, duties, queryRouter, observers, getStateHash: () => state.group.stateHash };
+}
+
+/** The main group and the placed groups share a data directory. A group that was added by hand has its own. */
+function getVolume({ group, placed, server }: GroupOptions): Volume {
+  if (!placed && group !== DEFAULT_GROUP) return new Volume();
+  const volume = volumeByServer.get(server) ?? new Volume();
+  volumeByServer.set(server, volume);
+  return volume;
 }
 
 function createPorts(options: GroupOptions, service: number): HostPorts & { channels: GroupPeerLinks } {

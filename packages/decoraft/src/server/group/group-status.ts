@@ -10,6 +10,7 @@ import {
   type RaftNode,
   type ReadCounts,
   type SpaceUsage,
+  type Volume,
 } from '../../host/index.js';
 import type { BackupState, GroupMember, UndecidedCall } from '../../protocol/index.js';
 import type { Replica } from '../../state-machine/index.js';
@@ -22,12 +23,31 @@ const RECENT_FAULT_MS = 900_000;
 interface BackupStatus {
   readonly url: string;
   readonly errorCount: number;
+  /** The longest time for which the backup keeps deleted data, while its store works. */
+  readonly maxAgeMs: number;
+  /** By how much its oldest entries exceed that time. Only known on the leader. */
+  readonly overdueMs: number;
+  /** The URLs of this group's histories in the store that this cluster does not continue. Only known on the leader. */
+  readonly otherHistories: readonly string[];
   /** Only current on the leader. */
   readonly state: BackupState;
   readState(): Promise<BackupState>;
 }
 
-interface GroupStatusSources extends Pick<GroupStatus, 'backup' | 'history' | 'meters' | 'replica'> {
+/** When the last copies of data that is deleted now are gone, in milliseconds since 1970. */
+interface Expiry {
+  /** From the data directories of the nodes that run. */
+  readonly diskMs: number;
+  /** From the continuous backup, if there is one. */
+  readonly backupMs: number | undefined;
+  /** The later of the two. */
+  readonly goneByMs: number;
+}
+
+interface GroupStatusSources extends Pick<
+  GroupStatus,
+  'backup' | 'expiry' | 'history' | 'meters' | 'replica' | 'volume'
+> {
   readonly lifecycle: GroupLifecycle;
   readonly service: GroupService;
 }
@@ -43,12 +63,15 @@ export class GroupStatus {
   readonly history: CommandHistory;
   /** Set if the group has a continuous backup. */
   readonly backup: BackupStatus | undefined;
+  /** See `HistoryExpiry`. */
+  readonly expiry: { readonly ageMs: number; readonly maxAgeMs: number };
+  readonly volume: Volume;
   /** Whether this build can run a placed group. Placement sets it for `main`. */
   isDeclared: (group: string) => boolean = () => false;
   readonly #lifecycle: GroupLifecycle;
   readonly #service: GroupService;
 
-  constructor({ backup, history, lifecycle, meters, replica, service }: GroupStatusSources) {
+  constructor({ backup, expiry, history, lifecycle, meters, replica, service, volume }: GroupStatusSources) {
     this.group = lifecycle.group;
     this.isPlaced = lifecycle.findHosts !== undefined;
     this.ports = lifecycle.ports;
@@ -56,6 +79,8 @@ export class GroupStatus {
     this.meters = meters;
     this.history = history;
     this.backup = backup;
+    this.expiry = expiry;
+    this.volume = volume;
     this.#lifecycle = lifecycle;
     this.#service = service;
   }
@@ -115,6 +140,13 @@ export class GroupStatus {
     const sinceMs = this.ports.clock.now() - RECENT_FAULT_MS;
     const recent = this.node?.containment.faults.latest.filter(({ timeMs }) => timeMs > sinceMs) ?? [];
     return [...new Set(recent.map(({ method }) => method))];
+  }
+
+  getExpiry(): Expiry {
+    const nowMs = Math.ceil(this.ports.clock.now());
+    const diskMs = nowMs + this.expiry.maxAgeMs;
+    const backupMs = this.backup && nowMs + this.backup.maxAgeMs;
+    return { diskMs, backupMs, goneByMs: Math.max(diskMs, backupMs ?? 0) };
   }
 
   get isDiskFull(): boolean {

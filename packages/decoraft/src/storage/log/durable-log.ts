@@ -9,6 +9,7 @@ import {
   hasCode,
   type Logger,
   type RowCheckpoint,
+  Semaphore,
 } from '../../base/index.js';
 import type {
   AppendBatch,
@@ -23,11 +24,13 @@ import type {
 } from '../../raft/index.js';
 import { type DirectoryLock, type Disk, isDiskFull } from '../disk.js';
 import { isCorrupted, toStorageError } from '../errors.js';
+import type { LogHistory } from '../log-history.js';
+import { type Metadata, type PurgeRecord, writeMetadata } from '../metadata.js';
 import type { RowDirectory } from '../rows/row-directory.js';
 import { wrapIncomingSnapshot } from '../snapshots/incoming-snapshot.js';
 import { SnapshotSourceFailed } from '../snapshots/snapshot-file.js';
 import type { SnapshotFiles } from '../snapshots/snapshot-store.js';
-import type { DiskUsage, LogOwner, LogStatistics, LogStoreWithStatistics } from '../storage.js';
+import type { DiskUsage, LogOwner, LogStatistics, LogStoreWithStatistics, VolumeSpace } from '../storage.js';
 import { type LogBase, type LogChange, toLogChange } from './log-change.js';
 import type { LogView } from './log-view.js';
 import { encodeChange, encodedChangeBytes, RecordBuffer } from './record.js';
@@ -41,9 +44,7 @@ const MAX_SHARED_BYTES = 1 << 20;
 
 export interface DurableLogParts {
   readonly directory: string;
-  readonly diskId: number;
-  readonly owner: LogOwner;
-  readonly writeOwner: (owner: LogOwner) => Promise<void>;
+  readonly metadata: Metadata;
   readonly view: LogView;
   readonly segments: SegmentWriter;
   readonly snapshots: SnapshotFiles;
@@ -77,11 +78,14 @@ const TOO_LARGE = `the batch exceeds the limit of ${MAX_BATCH_BYTES} bytes; spli
  * The durable log. Appends are visible immediately in a memory view and queued for the disk. While one flush
  * is running the queue grows, and the next flush writes all of it (group commit).
  */
-export class DurableLog implements LogStoreWithStatistics {
+export class DurableLog implements LogStoreWithStatistics, LogHistory {
+  installCount = 0;
   readonly #parts: DurableLogParts;
-  #owner: LogOwner;
-  /** Must settle before the lock is released. */
-  #writingOwner: Promise<void> | undefined;
+  #metadata: Metadata;
+  /** Must be idle before the lock is released. */
+  readonly #metadataWrites = new Semaphore(1);
+  /** Whether the next record begins a segment, although the active one has room. */
+  #endsSegment = false;
   readonly #queue = new CommitQueue();
   /** Beginning, last index and hard state of the changes written to segments so far. */
   #writtenBeginning: LogBase;
@@ -101,7 +105,7 @@ export class DurableLog implements LogStoreWithStatistics {
   #appendedBytes = 0;
 
   constructor(parts: DurableLogParts) {
-    this.#owner = parts.owner;
+    this.#metadata = parts.metadata;
     this.#parts = parts;
     this.#writtenBeginning = parts.view.beginning();
     this.#writtenIndex = parts.view.lastIndex();
@@ -109,19 +113,25 @@ export class DurableLog implements LogStoreWithStatistics {
   }
 
   get owner(): LogOwner {
-    return this.#owner;
+    return this.#metadata.owner;
   }
 
-  async updateOwner(update: Omit<LogOwner, 'nodeId'>): Promise<void> {
-    const { directory, writeOwner } = this.#parts;
+  updateOwner(update: Omit<LogOwner, 'nodeId'>): Promise<void> {
+    return this.#updateMetadata({ owner: { nodeId: this.owner.nodeId, ...update } });
+  }
+
+  async #updateMetadata(update: Partial<Metadata>): Promise<void> {
+    const { directory, disk } = this.#parts;
     if (this.#closing) throw new DecoraftError('Unavailable', 'the log is closed');
-    const owner = { nodeId: this.#owner.nodeId, ...update };
     try {
-      await (this.#writingOwner = writeOwner(owner));
+      await this.#metadataWrites.run(async () => {
+        const metadata = { ...this.#metadata, ...update };
+        await writeMetadata(disk, directory, metadata);
+        this.#metadata = metadata;
+      });
     } catch (error) {
       throw toStorageError(error, `could not write to ${directory}`);
     }
-    this.#owner = owner;
   }
 
   get directory(): string {
@@ -129,7 +139,7 @@ export class DurableLog implements LogStoreWithStatistics {
   }
 
   get diskId(): number {
-    return this.#parts.diskId;
+    return this.#metadata.salt;
   }
 
   firstIndex(): Index {
@@ -180,6 +190,10 @@ export class DurableLog implements LogStoreWithStatistics {
     return usage && { ...usage, snapshotBytes: usage.snapshotBytes + snapshots.rowBytes };
   }
 
+  async measureSpace(): Promise<VolumeSpace | undefined> {
+    return this.#parts.disk.measureSpace?.(this.#parts.directory);
+  }
+
   loadRowEngine(): Promise<CreateRowDatabase> {
     this.#parts.rows.getFlushMs = () => this.#lastFlushMs;
     return this.#parts.rows.loadEngine();
@@ -202,7 +216,10 @@ export class DurableLog implements LogStoreWithStatistics {
     );
     if (rejection) return Promise.reject(rejection);
     view.apply(change);
-    if (batch.snapshot) view.showSnapshot(batch.snapshot);
+    if (batch.snapshot) {
+      view.showSnapshot(batch.snapshot);
+      this.installCount += 1;
+    }
     return this.#enqueue(change, bytes, batch.snapshot, isLastOfTurn);
   }
 
@@ -262,6 +279,48 @@ export class DurableLog implements LogStoreWithStatistics {
     view.apply(change);
     const bytes = encodedChangeBytes(change);
     return this.#enqueue(change, bytes);
+  }
+
+  get history(): LogHistory {
+    return this;
+  }
+
+  get lastPurge(): PurgeRecord {
+    return this.#metadata.lastPurge;
+  }
+
+  get rowsSinceMs(): number {
+    return this.#parts.rows.begunMs;
+  }
+
+  get hasOldReaders(): boolean {
+    return this.#parts.snapshots.hasOldReaders;
+  }
+
+  async beginSegment(): Promise<void> {
+    await this.#queue.allDurable?.promise;
+    // On a full disk, commands would wait for the next segment although the active one has room.
+    await this.#parts.segments.whenPrepared();
+    this.#endsSegment = true;
+    await this.append({ entries: [], hardState: this.hardState() });
+  }
+
+  outdateSnapshot(): void {
+    this.#parts.snapshots.outdate();
+  }
+
+  async finishPurge(record: PurgeRecord): Promise<void> {
+    const { directory, segments, snapshots } = this.#parts;
+    // A compaction frees its segments when its record is durable.
+    await this.#queue.allDurable?.promise;
+    const rejection = this.#getRejection();
+    if (rejection) throw rejection;
+    try {
+      await Promise.all([segments.removeFreed(), snapshots.removeOutdated()]);
+    } catch (error) {
+      throw toStorageError(error, `could not delete the old files in ${directory}`);
+    }
+    await this.#updateMetadata({ lastPurge: record });
   }
 
   close(): Promise<void> {
@@ -346,7 +405,7 @@ export class DurableLog implements LogStoreWithStatistics {
   async #writeBatch(batch: CommitBatch): Promise<void> {
     if (batch.bytes === 0) return;
     const { segments } = this.#parts;
-    const fits = batch.bytes <= segments.remainingBytes();
+    const fits = !this.#endsSegment && batch.bytes <= segments.remainingBytes();
     const { front, opening, rest }: Placement = fits ? { front: batch } : await this.#makeRoom(batch);
     this.#flushStartedMs = this.#parts.clock.monotonicMs();
     const written = segments.write(front, opening);
@@ -364,9 +423,11 @@ export class DurableLog implements LogStoreWithStatistics {
   /** Starts a new segment if not even the first change of the batch fits. */
   async #makeRoom(batch: CommitBatch): Promise<Placement> {
     const { segments } = this.#parts;
-    const opening = batch.firstBytes > segments.remainingBytes() ? this.#opening() : undefined;
+    const isFull = batch.firstBytes > segments.remainingBytes();
+    const opening = isFull || this.#endsSegment ? this.#opening() : undefined;
+    this.#endsSegment = false;
     const openingBytes = opening ? encodedChangeBytes(opening) : 0;
-    if (opening) await segments.rollOver(batch.firstBytes + openingBytes, this.#writtenIndex + 1);
+    if (opening) await segments.rollOver(batch.firstBytes + openingBytes, this.#writtenIndex + 1, isFull);
     const [front, rest] = batch.split(segments.remainingBytes() - openingBytes);
     return { front, opening, rest };
   }
@@ -412,7 +473,7 @@ export class DurableLog implements LogStoreWithStatistics {
 
   async #close(): Promise<void> {
     this.#parts.retries.abort();
-    if (this.#writingOwner) await this.#writingOwner.catch(() => undefined);
+    await this.#metadataWrites.run(() => Promise.resolve());
     const { lock, rows, segments, snapshots } = this.#parts;
     segments.stopWaiting();
     await this.#flushing;

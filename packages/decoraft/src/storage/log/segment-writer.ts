@@ -18,7 +18,7 @@ import {
   createSegment,
   encodeSegmentHeader,
   FORMAT_VERSION,
-  getSegmentBytes,
+  getNextSegmentBytes,
   growSegment,
   recycleSegment,
   sealSegment,
@@ -72,6 +72,8 @@ export class SegmentWriter {
   /** The header of the active segment, until it is written with the first record. */
   #header: Uint8Array | undefined;
   #next: Promise<Segment>;
+  /** False if the previous segment was ended for its age. */
+  #wasFull = false;
   readonly #opening = new RecordBuffer();
 
   constructor(state: SegmentState, options: SegmentWriterOptions) {
@@ -95,7 +97,7 @@ export class SegmentWriter {
   }
 
   /** Switches to the next segment and makes sure that it has space for a body of `bodyBytes`. */
-  async rollOver(bodyBytes: number, firstIndex: number): Promise<void> {
+  async rollOver(bodyBytes: number, firstIndex: number, isFull: boolean): Promise<void> {
     assertInvariant(!this.#header, 'the active segment needs a record before the next segment is started');
     const prepared = await this.#next;
     const ownBytes = SEGMENT_HEADER_BYTES + RECORD_HEADER_BYTES + OLDEST_BYTES;
@@ -119,6 +121,7 @@ export class SegmentWriter {
     this.#seal = written && encodeSeal(written);
     this.#index.begin(next.sequence, firstIndex);
     this.#previous = this.#active;
+    this.#wasFull = isFull;
     this.#active = next;
   }
 
@@ -153,6 +156,19 @@ export class SegmentWriter {
     const startsSegment = this.#header !== undefined;
     this.#header = undefined;
     this.#next = this.#inBackground(startsSegment ? this.#finishRollOver() : this.#freeSegments(this.#next));
+  }
+
+  /** Resolves when {@link rollOver} would not wait. */
+  async whenPrepared(): Promise<void> {
+    await this.#next;
+  }
+
+  /** Removes the files that wait for their reuse, because they still hold old entries. */
+  async removeFreed(): Promise<void> {
+    const prepared = this.#next;
+    const removing = prepared.then(() => this.#removeSurplus(0));
+    this.#next = this.#inBackground(removing.then(() => prepared));
+    await removing;
   }
 
   /** Makes writes that wait for disk space fail. */
@@ -203,9 +219,9 @@ export class SegmentWriter {
     return next;
   }
 
-  async #removeSurplus(): Promise<void> {
+  async #removeSurplus(kept = MAX_RECYCLABLE): Promise<void> {
     const { directory, disk } = this.#options;
-    for (const surplus of this.#recyclable.splice(0, this.#recyclable.length - MAX_RECYCLABLE)) {
+    for (const surplus of this.#recyclable.splice(0, this.#recyclable.length - kept)) {
       await disk.remove(segmentPath(directory, surplus));
     }
   }
@@ -213,7 +229,7 @@ export class SegmentWriter {
   async #prepareNext(): Promise<Segment> {
     const { directory, disk } = this.#options;
     const sequence = (this.#active?.sequence ?? 0) + 1;
-    const segmentBytes = getSegmentBytes(this.#options, sequence);
+    const segmentBytes = getNextSegmentBytes(this.#options, this.#active, this.#wasFull);
     await this.#removeSurplus();
     for (let from = this.#recyclable.shift(); from !== undefined; from = this.#recyclable.shift()) {
       const recycled = await recycleSegment(disk, directory, { from, sequence, segmentBytes });

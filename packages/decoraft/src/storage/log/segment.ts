@@ -19,7 +19,7 @@ export interface SegmentHeader {
   readonly oldestSequence: number;
   /** The size of the file. */
   readonly segmentBytes: number;
-  /** Whether data after the last record may be left from the file's previous use. */
+  /** Whether the file was that of an earlier segment. */
   readonly recycled: boolean;
 }
 
@@ -70,7 +70,7 @@ export interface Segment {
   readonly file: DiskFile;
   /** File size. All of it was written once, so that appending a record never allocates disk space. */
   readonly bytes: number;
-  /** Whether the file may still contain records of its previous use. */
+  /** Whether the file was that of an earlier segment. */
   readonly recycled: boolean;
   /** Position of the next record; 0 until the header is written. */
   end: number;
@@ -94,6 +94,17 @@ export interface SegmentSizes {
 /** The size with which a segment is prepared. See `DurableStorageOptions.startsSmall`. */
 export function getSegmentBytes({ segmentBytes, startsSmall }: SegmentSizes, sequence: number): number {
   return startsSmall ? Math.min(segmentBytes, FIRST_GROWING_BYTES * 4 ** (sequence - 1)) : segmentBytes;
+}
+
+/** Like {@link getSegmentBytes}. Segments that are ended for their age do not grow, so a quiet group stays small. */
+export function getNextSegmentBytes(
+  sizes: SegmentSizes,
+  active: Segment | undefined,
+  mayGrow: boolean,
+): number {
+  const usualBytes = getSegmentBytes(sizes, (active?.sequence ?? 0) + 1);
+  if (!sizes.startsSmall || !active) return usualBytes;
+  return Math.min(usualBytes, Math.max(getSegmentBytes(sizes, 2), (mayGrow ? 4 : 1) * active.bytes));
 }
 
 export function segmentPath(directory: string, sequence: number): string {
@@ -133,7 +144,7 @@ export async function createSegment(
 }
 
 /**
- * Reuses the file of an obsolete segment for a new one, after erasing the old header. If the file's size
+ * Reuses the file of an obsolete segment for a new one, after erasing its content. If the file's size
  * differs from `segmentBytes`, removes it and returns `undefined`.
  */
 export async function recycleSegment(
@@ -150,14 +161,17 @@ export async function recycleSegment(
       await disk.remove(oldPath);
       return undefined;
     }
-    await writeZeros(file, 0, SEGMENT_HEADER_BYTES);
+    await withDiskFullError(oldPath, DESCRIPTION, () => writeZeros(file, 0, segmentBytes));
     await file.fdatasync();
     await disk.rename(oldPath, path);
     await disk.fsyncDirectory(directory);
     return { sequence, path, file, bytes: segmentBytes, recycled: true, end: 0 };
   } catch (error) {
     await file.close();
-    throw error;
+    if (!isDiskFull(error)) throw error;
+    // A file system that copies on write needs space to overwrite a file.
+    await disk.remove(oldPath);
+    return undefined;
   }
 }
 

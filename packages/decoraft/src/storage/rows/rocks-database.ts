@@ -6,6 +6,7 @@ import {
   DecoraftError,
   getErrorMessage,
   NO_BYTES,
+  type RewriteOptions,
   type Row,
   type RowChange,
   type RowCheckpoint,
@@ -24,6 +25,7 @@ import { createOnThread, ENGINE_DESCRIPTORS, type OpenEngine } from './engine.js
 import { Gaps } from './gaps.js';
 import type { RowDirectory } from './row-directory.js';
 import { isTableFile, measureRowFile, verifyRowFiles } from './row-files.js';
+import { readBegunTime, RowRewrite, writeBegunTime } from './row-rewrite.js';
 
 const NO_SPACE = /no space|quota exceeded|not enough space/i;
 const DAMAGE = /corruption|no such file/i;
@@ -44,6 +46,8 @@ const SCAN_OPTIONS = { exclusiveStart: false, inclusiveEnd: false, asyncIO: fals
 // Each checkpoint or compaction blocks one of the four threads that the logs of all groups need for their writes.
 const checkpoints = new Semaphore(2);
 const compactions = new Semaphore(1);
+/** Each rewrite needs disk space, write buffers and a share of the event loop. */
+const rewrites = new Semaphore(1);
 
 /** The engine overwrites it at its next read. `end` is absent if the value fills it. */
 type SharedBuffer = Buffer & { readonly end?: number };
@@ -65,6 +69,9 @@ export class RocksRows implements RowDatabase {
   /** Set once the database was to be created on another thread. That is only tried once. */
   #creation: Promise<void> | undefined;
   #isCreating = false;
+  #hasBegunTime = false;
+  /** The checkpoints and compactions that are running or waiting. */
+  #busyCount = 0;
   #scrubbing: NodeJS.Timeout | undefined;
   #probing: NodeJS.Timeout | undefined;
   #checkpointing: Promise<unknown> | undefined;
@@ -73,6 +80,9 @@ export class RocksRows implements RowDatabase {
   /** Above 0 while the disk is full, or descriptors are missing. */
   #retryAtMs = 0;
   #replacing: Promise<void> | undefined;
+  #rewrite: RowRewrite | undefined;
+  /** Never rejects. */
+  #rewriting: Promise<unknown> | undefined;
   readonly #closing = new AbortController();
 
   constructor(directory: RowDirectory, open: OpenEngine) {
@@ -91,6 +101,8 @@ export class RocksRows implements RowDatabase {
       if (readOnly) this.#path = path;
       else await this.#link(path, files);
       this.#database = this.#open(this.#path, { readOnly });
+      if (!readOnly) this.#directory.begunMs = readBegunTime(this.#database);
+      this.#hasBegunTime = true;
       return this;
     } catch (thrown) {
       const error = this.#explain(thrown);
@@ -118,6 +130,7 @@ export class RocksRows implements RowDatabase {
         for (const row of this.#scan(this.#database, part)) {
           lastKey = row[0];
           yield row;
+          this.#assertOpen();
         }
       }
     } catch (thrown) {
@@ -140,6 +153,10 @@ export class RocksRows implements RowDatabase {
       if (this.#retryAtMs > 0 && !tryResume(database)) return !this.#setFull(true);
       // A write would block the event loop until the compaction has caught up.
       if (database.isWriteStalled()) return false;
+      if (this.#rewrite?.isStalled) return false;
+      if (!this.#hasBegunTime) writeBegunTime(database, this.#directory.clock.now());
+      this.#hasBegunTime = true;
+      this.#rewrite?.mirror(changes);
       for (const [key, value] of changes) {
         if (value) this.#gaps.fill(key);
         if (value) database.putSync(key, value);
@@ -171,18 +188,94 @@ export class RocksRows implements RowDatabase {
         throw this.#explain(thrown);
       }
     });
-    this.#checkpointing = creating.catch(() => undefined);
+    this.#checkpointing = this.#whileBusy(creating);
     return creating;
   }
 
+  async rewrite(options: RewriteOptions): Promise<void> {
+    if (!this.#database) return void (this.#directory.begunMs = Infinity);
+    await rewrites.run(() => {
+      const rewriting = this.#rewriteNow(this.#database!, options);
+      this.#rewriting = rewriting.catch(() => undefined);
+      return rewriting;
+    });
+  }
+
+  async #rewriteNow(old: RocksDatabase, { bytes, pause, timeMs }: RewriteOptions): Promise<void> {
+    const { disk, folders } = this.#directory;
+    const assertCurrent = (): void => {
+      this.#assertOpen();
+      if (this.#replacing || this.#database !== old)
+        throw new DecoraftError('Cancelled', 'the rows were replaced');
+    };
+    assertCurrent();
+    const { freeBytes = Infinity } = (await disk.measureSpace?.(this.#path)) ?? {};
+    if (freeBytes < bytes) {
+      const message = `${this.#path} has ${freeBytes} bytes free, but a copy of the rows needs ${bytes}; free disk space`;
+      throw new DecoraftError('DiskFull', message);
+    }
+    const holder = {};
+    const folder = folders.add(holder, 'live');
+    const path = folders.getPath(folder);
+    let unused: RocksDatabase | undefined;
+    try {
+      assertDescriptors(path);
+      mkdirSync(path, { mode: 0o700 });
+      if (this.#directory.getFlushMs() > SLOW_FLUSH_MS) {
+        // If the thread fails, the next line reports an error of the disk.
+        await createOnThread(path, () => (unused = this.#open(path))).catch(() => undefined);
+      }
+      unused ??= this.#open(path);
+      const copy = unused;
+      writeBegunTime(copy, timeMs);
+      this.#rewrite = new RowRewrite(old, copy);
+      await this.#rewrite.run(() => pause().then(assertCurrent));
+      while (this.#busyCount > 0) await this.backOff().then(assertCurrent);
+      assertCurrent();
+      this.#rewrite.assertIntact();
+      unused = old;
+      this.#switchTo(copy, folder);
+      this.#peakBytes = bytes;
+      this.#directory.begunMs = timeMs;
+    } catch (thrown) {
+      throw this.#explain(thrown);
+    } finally {
+      this.#rewrite = undefined;
+      tryDestroy(unused);
+      folders.release(holder);
+    }
+  }
+
+  #switchTo(copy: RocksDatabase, folder: string): void {
+    const { folders } = this.#directory;
+    this.#database = copy;
+    this.#path = folders.getPath(folder);
+    // The copy uses the same names for other files.
+    this.#tables.clear();
+    folders.hold(this, folder);
+  }
+
+  /** Keeps a rewrite from replacing the database until `work` has settled. Never rejects. */
+  async #whileBusy(work: Promise<unknown>): Promise<void> {
+    this.#busyCount += 1;
+    await work.catch(() => undefined);
+    this.#busyCount -= 1;
+  }
+
+  #assertOpen(): void {
+    if (this.#closing.signal.aborted)
+      throw new DecoraftError('Cancelled', `the rows in ${this.#path} were closed`);
+  }
+
   close(): void {
-    this.#directory.closeAfter(this.#close());
+    if (!this.#closing.signal.aborted) this.#directory.closeAfter(this.#close());
   }
 
   async #close(): Promise<void> {
     this.#setFull(false);
     this.#closing.abort();
     if (this.#replacing) await this.#replacing;
+    if (this.#rewriting) await this.#rewriting;
     // The engine would wait for it synchronously.
     await this.#checkpointing;
     if (this.#creation) await this.#creation;
@@ -213,20 +306,12 @@ export class RocksRows implements RowDatabase {
       unused = copy;
       await copyRows(stopped, copy, this.#closing.signal);
       unused = stopped;
-      this.#database = copy;
-      this.#path = path;
-      // The copy uses the same names for other files.
-      this.#tables.clear();
-      folders.hold(this, folder);
+      this.#switchTo(copy, folder);
     } catch (thrown) {
       // Unless this reports damage, the next write tries again.
       if (!this.#closing.signal.aborted) this.#explain(thrown);
     }
-    try {
-      unused?.destroy();
-    } catch {
-      // Its folder is deleted in any case.
-    }
+    tryDestroy(unused);
     folders.release(stopped);
   }
 
@@ -328,7 +413,7 @@ export class RocksRows implements RowDatabase {
     if (rowBytes > SHRUNK_FRACTION * this.#peakBytes) return;
     this.#peakBytes = rowBytes;
     // The next write reports a failure.
-    compactions.run(() => database.compact({ bottommost: true })).catch(() => undefined);
+    void this.#whileBusy(compactions.run(() => database.compact({ bottommost: true })));
   }
 
   /** Returns `isFull`. */
@@ -351,6 +436,9 @@ export class RocksRows implements RowDatabase {
 
   /** A read cannot wait for a descriptor, because it may be part of a command. The group must stop then. */
   #explainRead(cause: unknown): DecoraftError {
+    // A purge has closed the snapshot, and may have deleted its files. That is not damage.
+    if (this.#closing.signal.aborted)
+      return new DecoraftError('Unavailable', `the rows in ${this.#path} were closed; retry`, { cause });
     const error = this.#explain(cause);
     if (this.#isLive && error.code === 'Overloaded') this.#directory.reportDamage(error);
     return error;
@@ -374,11 +462,23 @@ export class RocksRows implements RowDatabase {
 
 /** Refuses early if descriptors are missing: after a failed flush, all rows would have to be copied. */
 async function createCheckpoint(database: RocksDatabase, path: string): Promise<void> {
+  assertDescriptors(path);
+  await database.createCheckpoint(path);
+}
+
+function assertDescriptors(path: string): void {
   if (!canOpen(ENGINE_DESCRIPTORS)) {
     const message = `${path} needs ${ENGINE_DESCRIPTORS} free descriptors; raise the limit of open files`;
     throw new DecoraftError('Overloaded', message);
   }
-  await database.createCheckpoint(path);
+}
+
+function tryDestroy(database: RocksDatabase | undefined): void {
+  try {
+    database?.destroy();
+  } catch {
+    // Its folder is deleted in any case.
+  }
 }
 
 /** Returns the part of a range that a scan has not reached. */

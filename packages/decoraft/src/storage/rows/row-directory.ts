@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import {
+  type Clock,
   type CreateRowDatabase,
   type DecoraftError,
   type Logger,
@@ -32,6 +33,7 @@ type ListedFiles = Pick<RowCheckpoint, 'files' | 'folder'>;
 interface RowDirectoryOptions extends RowFoldersOptions, Pick<OpenOptions, 'onDamage' | 'onDiskFull'> {
   /** Whether `disk` wraps {@link nodeDisk} for a log, so that RocksDB can use the same paths. */
   readonly isNative?: boolean;
+  readonly clock?: Clock;
 }
 
 /** The rows of one log: creates and opens their databases, and receives the failures of these. */
@@ -41,6 +43,9 @@ export class RowDirectory {
   readonly folders: RowFolders;
   /** Returns the duration of the last flush on this disk. The log sets it. */
   getFlushMs = (): number => 0;
+  /** See `LogHistory.rowsSinceMs`. The live database sets it. */
+  begunMs = Infinity;
+  readonly clock: Clock;
   readonly #options: RowDirectoryOptions;
   readonly #space: DiskSpaceMonitor;
   readonly #usesEngine: boolean;
@@ -50,6 +55,7 @@ export class RowDirectory {
   constructor(options: RowDirectoryOptions) {
     this.#options = options;
     this.disk = options.disk;
+    this.clock = options.clock ?? systemClock;
     this.#usesEngine = options.isNative ?? options.disk === nodeDisk;
     this.logger = options.logger;
     this.folders = new RowFolders(options);

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { getErrorMessage, type Logger } from '../../base/index.js';
+import { DecoraftError, getErrorMessage, type Logger } from '../../base/index.js';
 import type { Disk } from '../disk.js';
 import { ifExists } from '../errors.js';
 
@@ -27,6 +27,8 @@ export class RowFolders {
   #lastNumber = 0;
   #removing: Promise<void> = Promise.resolve();
   #isClosed = false;
+  /** The paths of the folders that could not be removed. */
+  readonly #left = new Set<string>();
 
   constructor(options: RowFoldersOptions) {
     this.#options = options;
@@ -69,6 +71,14 @@ export class RowFolders {
     }
   }
 
+  /** Resolves when all released folders are gone. @throws DecoraftError `Unavailable` if one cannot be removed. */
+  async finishRemovals(): Promise<void> {
+    await this.#removing;
+    for (const path of this.#left) await this.#remove(path);
+    if (this.#left.size > 0)
+      throw new DecoraftError('Unavailable', `could not remove ${[...this.#left].join(', ')}`);
+  }
+
   /** Deletes nothing afterwards, because another process may have the directory then. */
   close(): Promise<void> {
     this.#isClosed = true;
@@ -91,7 +101,9 @@ export class RowFolders {
     try {
       for (const name of (await ifExists(disk.list(path))) ?? []) await disk.remove(join(path, name));
       await disk.removeDirectory?.(path);
+      this.#left.delete(path);
     } catch (thrown) {
+      this.#left.add(path);
       logger.log('warn', `could not remove ${path}; the next start tries again`, {
         reason: getErrorMessage(thrown),
       });

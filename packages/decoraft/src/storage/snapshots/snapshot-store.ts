@@ -70,6 +70,11 @@ export class SnapshotFiles {
   /** Complete, durable snapshots from leaders that are not installed yet, by index and term. */
   readonly #received = new Map<string, SnapshotPosition>();
   readonly #open = new Set<SnapshotFile>();
+  readonly #readers = new Set<StoredSnapshot>();
+  /** Set from {@link outdate} until the next snapshot is saved. */
+  #isOutdated = false;
+  /** The readers of outdated snapshots. */
+  #oldReaders = new Set<StoredSnapshot>();
   /** The size of the files of the snapshot that was last saved or opened. */
   rowBytes = 0;
 
@@ -99,7 +104,8 @@ export class SnapshotFiles {
     checkpoint?: RowCheckpoint,
   ): Promise<void> {
     return this.#inTurn(async () => {
-      if (metadata.index <= (this.#known[0]?.index ?? 0)) return;
+      const isRenewal = this.#isOutdated;
+      if (metadata.index <= (this.#known[0]?.index ?? 0) && !(isRenewal && this.#hasNewest(metadata))) return;
       const { directory, disk, rows } = this.#options;
       const { files = [], folder = '' } = checkpoint ?? {};
       // The owner of the checkpoint releases it after the last chunk.
@@ -116,7 +122,38 @@ export class SnapshotFiles {
       await this.#commit(temporary, { ...metadata, folder });
       rows.folders.release(this);
       this.rowBytes = sumBytes(files);
+      if (isRenewal) {
+        this.#isOutdated = false;
+        this.#oldReaders = new Set(this.#readers);
+      }
       await this.#activate(metadata);
+    });
+  }
+
+  /** See `LogHistory.outdateSnapshot`. */
+  outdate(): void {
+    this.#isOutdated = true;
+  }
+
+  get hasOldReaders(): boolean {
+    return this.#oldReaders.size > 0;
+  }
+
+  /** Closes the readers of outdated snapshots, and removes all snapshots but the newest, with their rows. */
+  removeOutdated(): Promise<void> {
+    const { directory, disk, rows } = this.#options;
+    return this.#inTurn(async () => {
+      if (this.#isOutdated) throw new DecoraftError('Cancelled', 'no snapshot has replaced the outdated one');
+      for (const reader of this.#oldReaders) await reader.close();
+      this.#known = this.#known.slice(0, 1);
+      // An earlier process may have received a later snapshot without installing it.
+      await this.#inIncomingTurn(async () => {
+        for (const position of await listSnapshots(disk, directory)) {
+          if (!this.#hasNewest(position) && !this.#received.has(toKey(position)))
+            await removeSnapshotFile(rows, snapshotPath(directory, position));
+        }
+      });
+      await rows.folders.finishRemovals();
     });
   }
 
@@ -228,7 +265,12 @@ export class SnapshotFiles {
     this.#justChecked = undefined;
     const file = await openSnapshotFile(disk, directory, position, isChecked);
     this.#open.add(file);
-    const stored = toStoredSnapshot(file, rows, () => this.#open.delete(file));
+    const stored = toStoredSnapshot(file, rows, () => {
+      this.#open.delete(file);
+      this.#readers.delete(stored);
+      this.#oldReaders.delete(stored);
+    });
+    this.#readers.add(stored);
     try {
       await rows.verify(file.header);
     } catch (error) {

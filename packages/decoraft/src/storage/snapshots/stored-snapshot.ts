@@ -1,3 +1,4 @@
+import { DecoraftError, type RowDatabase } from '../../base/index.js';
 import type { StoredSnapshot } from '../../raft/index.js';
 import { isCorrupted } from '../errors.js';
 import type { RowDirectory } from '../rows/row-directory.js';
@@ -12,6 +13,8 @@ export function toStoredSnapshot(
 ): StoredSnapshot {
   const { folder, ...description } = file.header;
   rows.folders.hold(file, folder);
+  /** These databases use the files in place. A purge may close the snapshot while a backup still reads them. */
+  const readers: RowDatabase[] = [];
   return {
     ...description,
     chunks: (from) => file.chunks(from),
@@ -30,8 +33,18 @@ export function toStoredSnapshot(
         throw thrown;
       }
     },
-    openRows: (mode) => rows.open(file.header, mode),
+    async openRows(mode) {
+      if (file.isClosed)
+        throw new DecoraftError(
+          'Unavailable',
+          `the snapshot at index ${description.index} was closed; retry`,
+        );
+      const database = await rows.open(file.header, mode);
+      if (database && mode === 'read') readers.push(database);
+      return database;
+    },
     close() {
+      for (const database of readers.splice(0)) database.close();
       rows.folders.release(file);
       onClose();
       return file.close();
