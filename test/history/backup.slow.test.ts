@@ -5,7 +5,7 @@ import { durableStorage } from 'decoraft/internal/storage';
 import { restoreBackup } from 'decoraft/server';
 import { expect, it, onTestFinished } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
-import { SimulatedDisk } from '../../packages/decoraft/src/storage/simulated.js';
+import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
 import { Bucket } from '../backup/bucket.js';
 import { call } from '../swarm/feature.js';
 import { Note } from './notes.js';

@@ -5,7 +5,7 @@ import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
 import { exportSnapshot } from 'decoraft/internal/storage';
 import { entities, startNode } from 'decoraft/server';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { freePeers } from '../support/node-process.js';
 import { call } from '../swarm/feature.js';
 import { Note } from './notes.js';
@@ -49,11 +49,14 @@ it('no file keeps the key or the state of a destroyed entity, also not those of 
 
   node = await open(1_000);
   const { log } = node.raft.groupStatus;
-  // After a purge, none follows until the next change. So none ends the export before it has begun.
-  await expect.poll(() => log!.history!.lastPurge.index, { timeout: 30_000 }).toBeGreaterThan(0);
-  const stored = (await log!.readSnapshot())!;
-  const stuck = (await exportSnapshot(stored)).chunks()[Symbol.asyncIterator]();
-  for (let bytes = 0; bytes <= stored.dataBytes;) bytes += ((await stuck.next()).value as Uint8Array).length;
+  // A purge may end the export before it has reached the rows.
+  const stuck = await vi.waitFor(async () => {
+    const stored = (await log!.readSnapshot())!;
+    const chunks = (await exportSnapshot(stored)).chunks()[Symbol.asyncIterator]();
+    for (let bytes = 0; bytes <= stored.dataBytes;)
+      bytes += ((await chunks.next()).value as Uint8Array).length;
+    return chunks;
+  }, 30_000);
   await call(client, 'notes', SECRET).run('remove');
   await expect.poll(search, { interval: 250, timeout: 30_000 }).toEqual([]);
   await expect(stuck.next()).rejects.toThrow('were closed');

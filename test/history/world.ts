@@ -1,7 +1,7 @@
 import type { HostSettings } from 'decoraft/internal/server';
 import { durableStorage } from 'decoraft/internal/storage';
 import { onTestFinished } from 'vitest';
-import { SimulatedDisk } from '../../packages/decoraft/src/storage/simulated.js';
+import { SimulatedDisk } from 'decoraft/internal/storage/simulated';
 import { parseMetrics } from '../monitoring/promtool.js';
 import { VirtualCluster, type VirtualOptions } from '../support/virtual-cluster.js';
 import { call } from '../swarm/feature.js';

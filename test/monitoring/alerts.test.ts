@@ -238,6 +238,32 @@ it('a disk that fills up fires its alert', async (context) => {
   (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftDiskSpaceLow']);
 });
 
+it('a disk without room for snapshots fires a warning first', async (context) => {
+  const world = await startMonitored();
+  Object.assign(world.disk('a'), { isGauged: true, freeBytes: 200 * 2 ** 20 });
+  await world.cluster.pass(1_000, 100);
+  (await new Recording().scrape(world)).expectAlerts(context, ['DecoraftDiskNearlyFull']);
+  world.disk('a').freeBytes /= 2;
+  (await new Recording().scrape(world, 2)).expectAlerts(context, ['DecoraftDiskFull']);
+});
+
+it('history that cannot be deleted fires an alert for the disk, and one for the backup', async (context) => {
+  const bucket = new Bucket();
+  bucket.delete = () => Promise.reject(new Error('refused'));
+  const world = await startMonitored(
+    { maxHistoryMs: 4_000 },
+    { backup: () => ({ to: bucket, retentionMs: 1_000 }) },
+  );
+  world.disk(world.follower).files.fault = (operation, path) =>
+    operation === 'write' && path.endsWith('snapshot.tmp')
+      ? Object.assign(new Error('full'), { code: 'ENOSPC' })
+      : undefined;
+  await world.cluster.during(world.counter.add(1));
+  await world.cluster.pass(9_000, 100);
+  const recording = await new Recording().scrape(world, 1);
+  recording.expectAlerts(context, ['DecoraftBackupOverdue', 'DecoraftHistoryOverdue'], 4 * 60);
+});
+
 it.runIf(process.platform === 'linux')('scarce file descriptors fire their alert', async (context) => {
   const { cluster, monitor } = await startMonitored();
   const text = await cluster.during(monitor('a').collectMetrics());

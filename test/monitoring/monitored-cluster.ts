@@ -13,6 +13,9 @@ export const IDS = ['a', 'b', 'c'] as const;
 class TroubledDisk {
   flushMs = 0;
   freeBytes = 900;
+  /** Whether the node's own gauge also receives {@link freeBytes}. */
+  isGauged = false;
+  readonly files = new SimulatedDisk();
   #stall: Deferred<void> | undefined;
 
   stall(): void {
@@ -24,7 +27,7 @@ class TroubledDisk {
   }
 
   mount(clock: Clock): Disk {
-    const disk = new SimulatedDisk().forProcess();
+    const disk = this.files.forProcess();
     const open: Disk['open'] = async (path, mode) => {
       const file = await disk.open(path, mode);
       return {
@@ -43,7 +46,10 @@ class TroubledDisk {
       };
     };
     const usage = { totalBytes: 1_000, logBytes: 1, snapshotBytes: 1 };
-    return { ...disk, open, measureUsage: async () => ({ ...usage, freeBytes: this.freeBytes }) };
+    const measureUsage = async () => ({ ...usage, freeBytes: this.freeBytes });
+    const measureSpace = async () =>
+      this.isGauged ? { totalBytes: 2 ** 30, freeBytes: this.freeBytes } : undefined;
+    return { ...disk, open, measureUsage, measureSpace };
   }
 }
 

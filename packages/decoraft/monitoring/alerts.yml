@@ -160,6 +160,42 @@ groups:
           summary: 'The {{ $labels.resource }} of {{ $labels.instance }} has reached its quota.'
           description: 'Commands that add data fail with NoSpace. Reads and deletions work. Delete data, or restart the nodes one by one with a larger --max-old-space-size or maxSnapshotBytes.'
 
+      - alert: DecoraftDiskNearlyFull
+        expr: min without (group) (decoraft_disk_free_bytes / decoraft_disk_needed_bytes) < 2
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} will soon lack room for snapshots.'
+          description: 'Enlarge the volume, or delete data or the files of other programs.'
+
+      - alert: DecoraftDiskFull
+        expr: min without (group) (decoraft_disk_free_bytes / decoraft_disk_needed_bytes) < 1
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The disk of {{ $labels.instance }} is so full that commands cannot add data.'
+          description: 'Reads and deletions work. Enlarge the volume, or delete data. Never delete files in a data directory. The refusals end by themselves.'
+
+      - alert: DecoraftHistoryOverdue
+        expr: decoraft_history_age_seconds > decoraft_history_max_age_seconds
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} keeps deleted data of group {{ $labels.group }} for too long.'
+          description: 'The log of the node names the step that waits or fails. Free disk space, restore the majority of the group, or raise maxHistoryMs.'
+
+      - alert: DecoraftBackupOverdue
+        expr: decoraft_backup_overdue_seconds > 0
+        for: 3h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'The backup of group {{ $labels.group }} keeps deleted data for too long.'
+          description: 'The log of the leader has the reason. Check that the nodes may delete objects, and that their snapshots reach the store.'
+
       - alert: DecoraftBackupOld
         expr: time() - max without (instance, pod) (max_over_time(decoraft_backup_timestamp_seconds[14d])) > 25 * 3600
         labels:

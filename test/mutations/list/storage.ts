@@ -96,4 +96,18 @@ export const STORAGE: readonly Mutation[] = [
     find: '  rows.folders.hold(file, folder);\n',
     replace: '',
   },
+  {
+    name: 'a purge keeps the segments that wait for their reuse',
+    test: 'test/history/disk.slow.test.ts',
+    file: 'packages/decoraft/src/storage/log/segment-writer.ts',
+    find: 'this.#removeSurplus(0)',
+    replace: 'this.#removeSurplus()',
+  },
+  {
+    name: 'a purge keeps the files of RocksDB',
+    test: 'test/history/rocksdb.slow.test.ts',
+    file: 'packages/decoraft/src/server/history/history-expiry.ts',
+    find: 'await snapshots.rewriteRows(record.timeMs);',
+    replace: '',
+  },
 ];

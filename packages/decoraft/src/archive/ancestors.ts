@@ -36,8 +36,9 @@ export async function deleteAncestors(
     for (const history of await archive.listHistories(group, signal)) all.push(await summarize(history));
   const current = findCluster(all, own);
   const roots = new Set(current.map(({ history }) => getRootGroup(history.group)));
+  // The first snapshot of a restored cluster may still have the old time, so `keepFromMs` alone would not suffice.
   const isReplaced = (old: Summary): boolean =>
-    old.endMs <= keepFromMs && !current.includes(old) && roots.has(getRootGroup(old.history.group));
+    old.endMs < base.timeMs && !current.includes(old) && roots.has(getRootGroup(old.history.group));
   for (const ancestor of ancestors) {
     const cluster = findCluster(all, ancestor);
     if (cluster.length === 0 || !cluster.every(isReplaced)) continue;
