@@ -100,7 +100,8 @@ describe('a continuous backup', () => {
 
   it('makes no requests between audits while the group is idle', async () => {
     const { ageSeconds, links, pass } = await start({ snapshotIntervalMs: 3_000 }, {});
-    await pass(2_000);
+    // The last snapshot follows after the interval.
+    await pass(3_000);
     const countRequests = () => Object.values(links).map((link) => link.requestCount);
     const before = countRequests();
     await pass(10_000);
@@ -327,8 +328,9 @@ describe('retention', () => {
 describe('the newest snapshot', () => {
   it.for([60, -1])('is replaced if it was cut at byte %i', async (end) => {
     const { add, bucket, logged, pass, restored } = await start({ retentionMs: 4_000 });
-    await add(2).then(() => pass(1_100));
-    const [key = ''] = bucket.keys(/\.snapshot$/);
+    // Until the group has uploaded its last snapshot, which would replace the damaged one unnoticed.
+    await add(2).then(() => pass(5_000));
+    const key = bucket.keys(/\.snapshot$/).toSorted().at(-1)!;
     bucket.objects.set(key, bucket.objects.get(key)!.subarray(0, end));
     await pass(5_000);
     expect(await restored()).toEqual([{ value: 2, ranges: 1 }]);

@@ -131,7 +131,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'features/checks features/named features/repair features/space features/split features/workflows',
   ],
   host: ['common', 'peers', 'snapshots', 'members', 'containment', 'health', 'node', 'duties', 'services'],
-  server: ['backup workflows', 'group', 'placement monitoring admin', 'node'],
+  server: ['backup history workflows', 'group', 'placement monitoring admin', 'node'],
   client: ['connection', 'commands', 'reads', 'events'],
   collections: [
     'support',

@@ -42,7 +42,7 @@ export const DESCRIPTORS: readonly Mutation[] = [
     name: 'a copy of RocksDB keeps the checksums of the old files',
     test: 'test/storage/descriptors.process.test.ts',
     file: 'packages/decoraft/src/storage/rows/rocks-database.ts',
-    find: '      this.#tables.clear();\n',
+    find: '    this.#tables.clear();\n',
     replace: '',
   },
   {

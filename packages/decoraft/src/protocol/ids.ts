@@ -59,5 +59,5 @@ export function checkGroupName(name: unknown): string {
 
 /** Returns the beginning of the ID of every cluster that is restored from this history of a backup. */
 export function getSuccessorPrefix(historyId: string): string {
-  return `${stableHash(historyId).toString(16).padStart(8, '0')}.`;
+  return stableHash(historyId).toString(16).padStart(8, '0');
 }

@@ -17,6 +17,7 @@
  *   `server-links.ts` shares connections, ticks and heartbeats between them.
  * - `backup/`: `continuous-backup.ts` uploads a group to an archive while this node leads. `backup.ts` serves
  *   snapshots, and `take-backup.ts` stores them.
+ * - `history/` replaces the files of a group before deleted data in them reaches `maxHistoryMs`.
  *
  * `startNode` cannot choose the nodes of a group, because two kinds of groups would compete for names. A
  * hand-assembled server can, with one `RaftService` for each group.

@@ -59,7 +59,6 @@ export {
   type OpenOptions,
   getStatistics,
   type Storage,
-  type VolumeSpace,
 } from './storage.js';
 export type { LogHistory } from './log-history.js';
 export { beginWithSnapshot } from './snapshots/first-snapshot.js';

@@ -3,7 +3,6 @@
  * delete the old one. So a node is full while the free space is less than the states on that volume, plus a margin for
  * the log. How much of the volume other programs use does not matter.
  */
-import type { VolumeSpace } from '../../storage/index.js';
 import type { HostPorts, SpaceGauge } from '../common/ports.js';
 
 /** Twice the default of `snapshotBytes`, by which the log grows between two snapshots. */
@@ -18,6 +17,11 @@ const MEASUREMENT_MS = 250;
 /** The time between the snapshots of a full node, and at least this multiple of their duration. */
 const RECLAIM_MS = 5_000;
 const RECLAIM_PAUSE_FACTOR = 4;
+
+interface VolumeSpace {
+  readonly freeBytes: number;
+  readonly totalBytes: number;
+}
 
 type MeasureSpace = () => Promise<VolumeSpace | undefined> | undefined;
 
