@@ -330,7 +330,10 @@ describe('the newest snapshot', () => {
     const { add, bucket, logged, pass, restored } = await start({ retentionMs: 4_000 });
     // Until the group has uploaded its last snapshot, which would replace the damaged one unnoticed.
     await add(2).then(() => pass(5_000));
-    const key = bucket.keys(/\.snapshot$/).toSorted().at(-1)!;
+    const key = bucket
+      .keys(/\.snapshot$/)
+      .toSorted()
+      .at(-1)!;
     bucket.objects.set(key, bucket.objects.get(key)!.subarray(0, end));
     await pass(5_000);
     expect(await restored()).toEqual([{ value: 2, ranges: 1 }]);

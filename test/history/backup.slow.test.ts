@@ -22,7 +22,7 @@ async function start() {
   await write(SECRET);
   await pass(2_500);
   expect(search(SECRET)).not.toEqual([]);
-  const passUntilGone = () => pass(cluster.node('a').groupStatus.getExpiry().backupMs! - cluster.clock.now());
+  const passUntilGone = () => pass(cluster.node('a').groupStatus.backup!.maxAgeMs);
   return { ...world, bucket, passUntilGone, search };
 }
 

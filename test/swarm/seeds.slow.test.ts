@@ -65,6 +65,10 @@ test.each(seeds(1))('no node ends for a lack of file descriptors: seed %i', (see
   ),
 );
 
+test.each(seeds(1))('purges remove deleted data and nothing else: seed %i', { tags: 'long' }, (seed) =>
+  expectNoViolation(seed, 'history maxHistoryMs=2000 durationMs=4000', NODE_FAULTS),
+);
+
 test.each(seeds(1))('workflows and sagas keep their books: seed %i', (seed) =>
   expectNoViolation(seed, 'workflows sagas durationMs=2000', 'transfer snapshot'),
 );

@@ -4,7 +4,9 @@ import { call, check, type Feature } from '../feature.js';
 
 const MARKER = 'a deleted note';
 
-/** The nodes purge their files every few seconds. After the faults, no disk has the text of a deleted note. */
+/**
+ * The nodes purge their files every few seconds. After the faults, no disk has the text of a deleted note.
+ */
 export const history: Feature = {
   name: 'history',
   needs: ['entities'],
@@ -36,7 +38,7 @@ export const history: Feature = {
       restored: async () => void deleted.splice(0),
       async audit(_, { cluster }) {
         for (const { disk, id, raft } of cluster.nodes) {
-          // The operator who mends a disk puts old files back.
+          // The operator who repairs a disk puts old files back.
           if (!raft?.groupStatus.servingNode || disk.wasDamaged || disk.search(MARKER).length === 0) continue;
           for (const text of deleted.toReversed()) {
             const paths = disk.search(text);

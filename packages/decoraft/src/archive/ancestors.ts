@@ -1,7 +1,7 @@
 /**
- * After a restore, no node continues the histories of the earlier cluster, so its successor lets them expire. The ID
- * of a restored cluster names the history that it came from. Histories of unrelated clusters are never deleted: a
- * cluster that has lost all disks must not destroy the backup that could save it.
+ * After a restore, no node continues the histories of the earlier cluster, so its successor lets them expire.
+ * The ID of a restored cluster names the history that it came from. Histories of unrelated clusters are never
+ * deleted: a cluster that has lost all disks must not destroy the backup that could save it.
  */
 import { DEFAULT_GROUP, getRootGroup, getSuccessorPrefix } from '../protocol/index.js';
 import type { Archive } from './archive.js';
@@ -10,14 +10,15 @@ import { listSegmentsSince } from './resume.js';
 
 interface Summary {
   readonly history: History;
-  /** Of the newest snapshot and the last entries. Empty if they are unreadable, or from `decoraft backup`. */
+  /** The disks that the newest objects name. Empty if they are unreadable, or from `decoraft backup`. */
   readonly mainDisks: readonly number[];
   readonly endMs: number;
 }
 
 /**
- * Deletes the backups of the clusters from which `own` descends, once `own` can restore all times from `keepFromMs`
- * on. Keeps that of a cluster which has written since then, or has a group that its successor has not backed up.
+ * Deletes the backups of the clusters from which `own` descends, once `own` can restore all times from
+ * `keepFromMs` on. Keeps that of a cluster which has written since then, or has a group that its successor
+ * has not backed up.
  *
  * @param own A history of the main group.
  */
@@ -36,7 +37,8 @@ export async function deleteAncestors(
     for (const history of await archive.listHistories(group, signal)) all.push(await summarize(history));
   const current = findCluster(all, own);
   const roots = new Set(current.map(({ history }) => getRootGroup(history.group)));
-  // The first snapshot of a restored cluster may still have the old time, so `keepFromMs` alone would not suffice.
+  // The first snapshot of a restored cluster may still have the old time, so `keepFromMs` alone would not
+  // suffice.
   const isReplaced = (old: Summary): boolean =>
     old.endMs < base.timeMs && !current.includes(old) && roots.has(getRootGroup(old.history.group));
   for (const ancestor of ancestors) {

@@ -189,7 +189,9 @@ export class History {
     return this.#options.store.delete(this.#folder + getKey(object), this.#options.signal);
   }
 
-  /** Deletes the files that a crash during an upload has left in a directory, if they end before a snapshot. */
+  /**
+   * Deletes the files that a crash during an upload has left in a directory, if they end before a snapshot.
+   */
   async deleteUnfinished({ index, timeMs }: Pick<SnapshotObject, 'index' | 'timeMs'>): Promise<void> {
     const { signal, store } = this.#options;
     const hours = (await this.#list(LOG_FOLDER)).filter(

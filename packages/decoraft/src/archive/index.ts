@@ -9,7 +9,8 @@
  * - `archive.ts` finds the histories of a group; `history.ts` writes and reads the objects of one.
  * - `catalog.ts` lists what a history can restore, and reads its entries in order.
  * - `uploader.ts` copies a group's log and snapshots; `resume.ts` finds where to continue,
- *   `audit.ts` detects losses, and `retention.ts` deletes old chains, `ancestors.ts` those from before a restore.
+ *   `audit.ts` detects losses, and `retention.ts` deletes old chains, `ancestors.ts` those from before a
+ * restore.
  * - `new-archive.ts` writes an archive with one snapshot per group, for `decoraft backup`.
  *
  * Not used: conditional writes, which several providers lack. Committed entries are equal on all nodes, so

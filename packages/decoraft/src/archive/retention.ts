@@ -14,9 +14,10 @@ export const getSnapshotIntervalMs = ({ retentionMs, snapshotIntervalMs }: Reten
   Math.min(snapshotIntervalMs, retentionMs);
 
 /**
- * Returns the time after which deleted data has left the backup. The next snapshot no longer has the data, but one
- * object may hold entries from before and after that snapshot. So the second snapshot must have expired. One review
- * then deletes the objects, and the time of another allows for slow uploads and deletions.
+ * Returns the time after which deleted data has left the backup. The next snapshot no longer has the data,
+ * but one object may hold entries from before and after that snapshot. So the second snapshot must have
+ * expired. One review then deletes the objects, and the time of another allows for slow uploads and
+ * deletions.
  */
 export function getMaxBackupAgeMs(retention: Retention): number {
   return 2 * getSnapshotIntervalMs(retention) + retention.retentionMs + 2 * getReviewMs(retention);

@@ -60,8 +60,9 @@ export interface RowDatabase {
    */
   checkpoint?(bytes: number): Promise<RowCheckpoint>;
   /**
-   * Moves the rows to new files, which have no trace of rows that were deleted before the call. Reads and writes
-   * continue meanwhile. Also rejects with `DiskFull`, `Overloaded` and `Cancelled`. Absent if nothing leaves traces.
+   * Moves the rows to new files, which have no trace of rows that were deleted before the call. Reads and
+   * writes continue meanwhile. Also rejects with `DiskFull`, `Overloaded` and `Cancelled`. Absent if nothing
+   * leaves traces.
    */
   rewrite?(options: RewriteOptions): Promise<void>;
   /** Discards the rows. Never throws. */

@@ -1,8 +1,8 @@
 import type { PurgeRecord } from './metadata.js';
 
 /**
- * The steps by which a log gets rid of the files that may hold deleted data. `server/history/` decides when, and
- * runs them in this order. A crash between any two loses nothing. Methods reject like `LogStore.append`.
+ * The steps by which a log gets rid of the files that may hold deleted data. `server/history/` decides when,
+ * and runs them in this order. A crash between any two loses nothing. Methods reject like `LogStore.append`.
  */
 export interface LogHistory {
   readonly lastPurge: PurgeRecord;

@@ -81,7 +81,9 @@ export class NodeDisk {
     return this.#disk.paths;
   }
 
-  /** Lets other programs use so much of the volume that the node refuses growth, although its writes succeed. */
+  /**
+   * Lets other programs use so much of the volume that the node refuses growth, although its writes succeed.
+   */
   setLowOnSpace(isLow: boolean): void {
     this.#disk.capacityBytes = VOLUME_BYTES;
     this.#disk.otherBytes = isLow ? VOLUME_BYTES - LOW_SPACE_BYTES : 0;

@@ -48,9 +48,9 @@ export interface NodeSettings {
    */
   readonly maxHeapFraction: number;
   /**
-   * Milliseconds after which deleted or overwritten data is in no file of a running node's data directory, also in an
-   * idle group. A group that changes rewrites its files twice in this time, so allow at least four times as long as
-   * that takes. At least 1,000, and 7 days by default. Backups have their own `retentionMs`.
+   * Milliseconds after which deleted or overwritten data is in no file of a running node's data directory,
+   * also in an idle group. A group that changes rewrites its files twice in this time, so allow at least four
+   * times as long as that takes. At least 1,000, and 7 days by default. Backups have their own `retentionMs`.
    */
   readonly maxHistoryMs: number;
   /**

@@ -1,7 +1,7 @@
 /**
- * The gauge of free disk space. A snapshot, a compaction and a purge each write a new copy of the state before they
- * delete the old one. So a node is full while the free space is less than the states on that volume, plus a margin for
- * the log. How much of the volume other programs use does not matter.
+ * The gauge of free disk space. A snapshot, a compaction and a purge each write a new copy of the state
+ * before they delete the old one. So a node is full while the free space is less than the states on that
+ * volume, plus a margin for the log. How much of the volume other programs use does not matter.
  */
 import type { HostPorts, SpaceGauge } from '../common/ports.js';
 
@@ -106,7 +106,10 @@ export class DiskSpace {
     this.#stateBytes = bytes;
   }
 
-  /** Only a snapshot frees the space of the log and of deleted data, and a full node has few entries to cause one. */
+  /**
+   * Only a snapshot frees the space of the log and of deleted data, and a full node has few entries to cause
+   * one.
+   */
   async #reclaim(state: SpaceGauge): Promise<void> {
     const { clock } = this.#ports;
     const startMs = clock.monotonicMs();

@@ -68,7 +68,7 @@ export class NodeSnapshots {
     return this.#options.scheduler.isLogHeld;
   }
 
-  /** Moves the rows to files without a trace of what has been deleted so far: see `RowDatabase.rewrite`. */
+  /** Moves the rows to files without a trace of the rows deleted so far: see `RowDatabase.rewrite`. */
   async rewriteRows(timeMs: number): Promise<void> {
     const { group, isStopped, yieldToEventLoop } = this.#options;
     if (!group.replica.rows.isOnDisk) return;
@@ -80,9 +80,11 @@ export class NodeSnapshots {
   }
 
   /**
-   * Resolves when a snapshot is saved that began after this call. Unlike {@link take}, it adds no entry to the log.
+   * Resolves when a snapshot is saved that began after this call. Unlike {@link take}, it adds no entry to
+   * the log.
    *
-   * @param onEarlierEnded Called whenever a snapshot has ended that may have begun earlier, and once at first.
+   * @param onEarlierEnded Called whenever a snapshot has ended that may have begun earlier, and once at
+   * first.
    */
   async renew(onEarlierEnded?: () => void): Promise<void> {
     const { group, isStopped, log, scheduler } = this.#options;

@@ -117,8 +117,9 @@ export class SnapshotScheduler {
   }
 
   /**
-   * Saves the current state, even if the newest snapshot has the same index. Starts no comparison, so it logs nothing.
-   * Must be called between two entries, while {@link whenIdle} is `undefined`. Rejects like {@link take}.
+   * Saves the current state, even if the newest snapshot has the same index. Starts no comparison, so it logs
+   * nothing. Must be called between two entries, while {@link whenIdle} is `undefined`. Rejects like {@link
+   * take}.
    */
   async renew(): Promise<void> {
     const view = this.#options.group.view();

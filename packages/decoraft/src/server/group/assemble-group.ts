@@ -211,7 +211,9 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
   return { lifecycle, status, duties, queryRouter, observers, getStateHash: () => state.group.stateHash };
 }
 
-/** The main group and the placed groups share a data directory. A group that was added by hand has its own. */
+/**
+ * The main group and the placed groups share a data directory. A group that was added by hand has its own.
+ */
 function getVolume({ group, placed, server }: GroupOptions): Volume {
   if (!placed && group !== DEFAULT_GROUP) return new Volume();
   const volume = volumeByServer.get(server) ?? new Volume();

@@ -27,21 +27,14 @@ interface BackupStatus {
   readonly maxAgeMs: number;
   /** By how much its oldest entries exceed that time. Only known on the leader. */
   readonly overdueMs: number;
-  /** The URLs of this group's histories in the store that this cluster does not continue. Only known on the leader. */
+  /**
+   * The URLs of this group's histories in the store that this cluster does not continue. Only known on the
+   * leader.
+   */
   readonly otherHistories: readonly string[];
   /** Only current on the leader. */
   readonly state: BackupState;
   readState(): Promise<BackupState>;
-}
-
-/** When the last copies of data that is deleted now are gone, in milliseconds since 1970. */
-interface Expiry {
-  /** From the data directories of the nodes that run. */
-  readonly diskMs: number;
-  /** From the continuous backup, if there is one. */
-  readonly backupMs: number | undefined;
-  /** The later of the two. */
-  readonly goneByMs: number;
 }
 
 interface GroupStatusSources extends Pick<
@@ -140,13 +133,6 @@ export class GroupStatus {
     const sinceMs = this.ports.clock.now() - RECENT_FAULT_MS;
     const recent = this.node?.containment.faults.latest.filter(({ timeMs }) => timeMs > sinceMs) ?? [];
     return [...new Set(recent.map(({ method }) => method))];
-  }
-
-  getExpiry(): Expiry {
-    const nowMs = Math.ceil(this.ports.clock.now());
-    const diskMs = nowMs + this.expiry.maxAgeMs;
-    const backupMs = this.backup && nowMs + this.backup.maxAgeMs;
-    return { diskMs, backupMs, goneByMs: Math.max(diskMs, backupMs ?? 0) };
   }
 
   get isDiskFull(): boolean {

@@ -1,11 +1,13 @@
 /**
  * # The maximum age of history
  *
- * Data that has left the state stays in old entries, old snapshots and the files of RocksDB. A *purge* replaces all
- * these files of one group on one node. It logs nothing, so every member runs it alone, and an idle group stays idle.
+ * Data that has left the state stays in old entries, old snapshots and the files of RocksDB. A *purge*
+ * replaces all these files of one group on one node. It logs nothing, so every member runs it alone, and an
+ * idle group stays idle.
  *
- * A purge begins when the first change since the last purge has half of `maxHistoryMs`. It spares the readers of old
- * files until three quarters. Ages are in log time: a node that learns of an old deletion late purges at once.
+ * A purge begins when the first change since the last purge has half of `maxHistoryMs`. It spares the readers
+ * of old files until three quarters. Ages are in log time: a node that learns of an old deletion late purges
+ * at once.
  */
 import { advanceLogTime } from '../../archive/index.js';
 import { DecoraftError, getErrorMessage, sleep, ThrottledLogger, type Wait } from '../../base/index.js';
@@ -89,7 +91,7 @@ export class HistoryExpiry implements Duty {
 
   #measureAge(node: RaftNode, log: NodeLog, history: LogHistory): number {
     const { installCount, lastPurge, rowsSinceMs } = history;
-    // After a restart, the log time stands still until there is a leader.
+    // After a restart, the log time does not advance until there is a leader.
     const nowMs = Math.max(
       node.logClock.now(),
       node.state.leader ? 0 : this.#options.group.ports.clock.now(),
@@ -108,7 +110,9 @@ export class HistoryExpiry implements Duty {
     return changedMs === undefined ? boundMs : Math.max(0, nowMs - changedMs);
   }
 
-  /** Returns the time of the first proposal after an index: infinite for none, `undefined` if that is unknown. */
+  /**
+   * Returns the time of the first proposal after an index: infinite for none, `undefined` if that is unknown.
+   */
   #findFirstChange({ replica }: RaftNode, log: NodeLog, after: number): number | undefined {
     this.#firstChange ??= { index: after };
     const found = this.#firstChange;
@@ -190,7 +194,9 @@ export class HistoryExpiry implements Duty {
     logger.log('debug', 'removed old history', { index: record.index });
   }
 
-  /** Checks the data and the sums of all rows, because this snapshot is about to become the node's only one. */
+  /**
+   * Checks the data and the sums of all rows, because this snapshot is about to become the node's only one.
+   */
   async #readBack(log: NodeLog): Promise<void> {
     const stored = await log.readSnapshot();
     if (!stored) return;

@@ -96,7 +96,10 @@ export function getSegmentBytes({ segmentBytes, startsSmall }: SegmentSizes, seq
   return startsSmall ? Math.min(segmentBytes, FIRST_GROWING_BYTES * 4 ** (sequence - 1)) : segmentBytes;
 }
 
-/** Like {@link getSegmentBytes}. Segments that are ended for their age do not grow, so a quiet group stays small. */
+/**
+ * Like {@link getSegmentBytes}. Segments that are ended for their age do not grow, so a quiet group stays
+ * small.
+ */
 export function getNextSegmentBytes(
   sizes: SegmentSizes,
   active: Segment | undefined,

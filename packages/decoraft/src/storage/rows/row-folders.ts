@@ -71,7 +71,10 @@ export class RowFolders {
     }
   }
 
-  /** Resolves when all released folders are gone. @throws DecoraftError `Unavailable` if one cannot be removed. */
+  /**
+   * Resolves when all released folders are gone. @throws DecoraftError `Unavailable` if one cannot be
+   * removed.
+   */
   async finishRemovals(): Promise<void> {
     await this.#removing;
     for (const path of this.#left) await this.#remove(path);

@@ -4,7 +4,9 @@ import { type RowChange, type RowKey, sleep, systemClock } from '../../base/inde
 const SLICE_MS = 3;
 const STALL_MS = 20;
 
-/** The row with the time at which a database was begun. It sorts after all others, and travels with snapshots. */
+/**
+ * The row with the time at which a database was begun. It sorts after all others, and travels with snapshots.
+ */
 const BEGUN_KEY: RowKey = '\xff'.repeat(8);
 
 export function writeBegunTime(database: RocksDatabase, timeMs: number): void {
@@ -16,8 +18,9 @@ export function readBegunTime(database: RocksDatabase): number {
 }
 
 /**
- * Copies the rows of a database that is in use to an empty one. A compaction would not remove all traces of deleted
- * rows: the MANIFEST keeps the first and last key of each former file, and blob files keep large values.
+ * Copies the rows of a database that is in use to an empty one. A compaction would not remove all traces of
+ * deleted rows: the MANIFEST keeps the first and last key of each former file, and blob files keep large
+ * values.
  */
 export class RowRewrite {
   readonly #from: RocksDatabase;

@@ -13,7 +13,9 @@ export function toStoredSnapshot(
 ): StoredSnapshot {
   const { folder, ...description } = file.header;
   rows.folders.hold(file, folder);
-  /** These databases use the files in place. A purge may close the snapshot while a backup still reads them. */
+  /**
+   * These databases use the files in place. A purge may close the snapshot while a backup still reads them.
+   */
   const readers: RowDatabase[] = [];
   return {
     ...description,
