@@ -260,8 +260,11 @@ it('history that cannot be deleted fires an alert for the disk, and one for the 
       : undefined;
   await world.cluster.during(world.counter.add(1));
   await world.cluster.pass(9_000, 100);
-  const recording = await new Recording().scrape(world, 1);
-  recording.expectAlerts(context, ['DecoraftBackupOverdue', 'DecoraftHistoryOverdue'], 4 * 60);
+  const read = async (id: string) => [id, await world.monitor(id).collectMetrics()] as const;
+  const texts = await world.cluster.during(Promise.all(IDS.map(read)));
+  const recording = new Recording();
+  for (let minutes = 0; minutes < 190; minutes += INTERVAL_MINUTES) recording.add(texts);
+  recording.expectAlerts(context, ['DecoraftBackupOverdue', 'DecoraftHistoryOverdue']);
 });
 
 it.runIf(process.platform === 'linux')('scarce file descriptors fire their alert', async (context) => {

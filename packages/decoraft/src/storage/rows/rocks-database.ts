@@ -211,8 +211,8 @@ export class RocksRows implements RowDatabase {
     assertCurrent();
     const { freeBytes = Infinity } = (await disk.measureSpace?.(this.#path)) ?? {};
     if (freeBytes < bytes) {
-      const message = `${this.#path} has ${freeBytes} bytes free, but a copy of the rows needs ${bytes}; free disk space`;
-      throw new DecoraftError('DiskFull', message);
+      const message = `${this.#path} has ${freeBytes} bytes free, but a copy of the rows needs ${bytes}`;
+      throw new DecoraftError('DiskFull', `${message}; free disk space`);
     }
     const holder = {};
     const folder = folders.add(holder, 'live');
