@@ -112,6 +112,7 @@ const FURTHER_ENTRIES = new Set([
   'service/standard/index.ts',
   'sharding/server.ts',
   // These features can be deleted without a change to their layer's index.
+  'state-machine/features/erasure/index.ts',
   'state-machine/features/named/index.ts',
   'state-machine/features/split/index.ts',
   'storage/simulated.ts',
@@ -129,9 +130,10 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
     'replica',
     'features/access features/keys features/entities features/operator features/pauses features/removal features/rollback',
     'features/checks features/named features/repair features/space features/split features/workflows',
+    'features/erasure',
   ],
   host: ['common', 'peers', 'snapshots', 'members', 'containment', 'health', 'node', 'duties', 'services'],
-  server: ['backup history workflows', 'group', 'placement monitoring admin', 'node'],
+  server: ['backup history erasure workflows', 'group', 'placement monitoring admin', 'node'],
   client: ['connection', 'commands', 'reads', 'events'],
   collections: [
     'support',
@@ -155,7 +157,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   jose: ['rpc'],
   'node:tls': ['rpc'],
   // Hashes of files and uploads, encrypted backups, and the comparison of the monitor token.
-  'node:crypto': ['rpc', 'storage', 'archive', 'server', 'collections', 'codegen'],
+  'node:crypto': ['host', 'rpc', 'storage', 'archive', 'server', 'collections', 'codegen'],
   // Fastify reports the end of a handler there.
   'node:diagnostics_channel': ['collections'],
   'socket.io-adapter': ['collections'],

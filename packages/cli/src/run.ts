@@ -187,6 +187,10 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Make another member the leader.',
     load: async () => (await import('./cluster/members.js')).transferCommand,
   },
+  erase: {
+    summary: 'List, export or erase the data of a user, an entity or a run.',
+    load: async () => (await import('./cluster/erase.js')).eraseCommand,
+  },
   'remove-machine': {
     summary: 'Delete a machine with its data.',
     load: async () => (await import('./cluster/remove-machine.js')).removeMachineCommand,

@@ -12,6 +12,8 @@ import {
 import {
   type Chain,
   findStart,
+  hasErasures,
+  openSource,
   formatTime,
   type Program,
   type Replay,
@@ -116,6 +118,7 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
     const { options, terminal } = invocation;
     if (options.candidate ?? options.keys ?? options.save) return findVictims(invocation);
     const spans = await findSpans(invocation);
+    await warnOfErasures(invocation, spans);
     const run = { ...invocation, program: await loadApp(options.app, terminal.cwd, invocation.signal) };
     if (options.show !== undefined) return show(run, spans.at(-1)!.chain, options.show);
     if (options.get) {
@@ -126,6 +129,20 @@ export const replayCommand = defineHistoryCommand<ReplayFlags>({
     return options.check ? check(run, spans) : list(run, spans);
   },
 });
+
+/** A replay must run every entry as it was, so it cannot leave erased data out. */
+async function warnOfErasures(
+  { from, signal, terminal }: Omit<Run, 'program'>,
+  spans: readonly Span[],
+): Promise<void> {
+  const source = await openSource(from, { signal });
+  for (const { after, chain } of spans) {
+    if (await hasErasures(source, chain.group, findStart(chain, after).timeMs))
+      return terminal.printError(
+        'This history may show data that has since been erased. Do not keep the output.',
+      );
+  }
+}
 
 /** A data directory has only the parts of its node. Without the others, no build may be approved. */
 function assertChildren({ replica }: Replay, spans: readonly Span[]): void {

@@ -1,6 +1,13 @@
 import { DEFAULT_GROUP } from 'decoraft/internal/protocol';
-import { formatTime, openSource, readHead, type Selection, type Source } from 'decoraft/internal/replay';
-import { restoreBackup } from 'decoraft/server';
+import {
+  formatTime,
+  hasErasures,
+  openSource,
+  readHead,
+  type Selection,
+  type Source,
+} from 'decoraft/internal/replay';
+import { restoreBackup, type RestoreResult } from 'decoraft/server';
 import { resolve } from 'node:path';
 import { parseAddress, parseText } from '../command.js';
 import { formatNumber, formatTable } from '../output.js';
@@ -13,6 +20,7 @@ interface RestoreFlags extends Selection {
   readonly address: string;
   readonly skip?: readonly string[];
   readonly ignoreHashes?: true;
+  readonly erasures?: string;
   readonly paused?: true;
 }
 
@@ -42,15 +50,24 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
         'Leave out these groups, such as those created after the moment. They start empty.',
         parseList,
       )
+      .option(
+        '--erasures <location>',
+        'Also repeat the erasures that this continuous backup has recorded.',
+        parseText,
+      )
       .option('--paused', 'Run no timer, message or service call of a workflow until `decoraft resume`.')
       .option('--ignore-hashes', 'Continue if the replay reaches another state than the cluster had.'),
   async run({ from, options, showProgress, signal, terminal: { cwd, print } }) {
     const { app, id, ignoreHashes, to } = options;
-    const needsApp = app !== undefined || (await needsClasses(await openSource(from, { signal })));
+    const recorder =
+      options.erasures?.includes('://') === false ? resolve(cwd, options.erasures) : options.erasures;
+    const needsApp =
+      (app ?? recorder) !== undefined || (await needsClasses(await openSource(from, { signal })));
     const program = needsApp ? await loadApp(app, cwd, signal) : { restore: restoreBackup };
-    const { clusterId, groups, sourceClusterId } = await program.restore({
+    const { clusterId, erasures, groups, sourceClusterId } = await program.restore({
       ...options,
       from,
+      erasures: recorder,
       directory: resolve(cwd, to),
       ignoresHashes: ignoreHashes,
       signal,
@@ -81,6 +98,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
       print(
         'No hash covers the last entries: the state is only right if your classes run them as the cluster did.',
       );
+    for (const line of describeErasures(erasures)) print(line);
     if (options.paused) print('Timers, messages and runs are paused until `decoraft resume --all`.');
     print(
       `Start node ${id} on it. Empty the directories of the other nodes first: with their data, they remain the old cluster.`,
@@ -88,9 +106,17 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
   },
 });
 
-/** Entries run through the classes, and a placement table is rewritten. */
+function* describeErasures({ entities, incompleteGroups, knownUntilMs }: RestoreResult['erasures']) {
+  if (entities > 0) yield `Entities and runs that were erased again: ${formatNumber(entities)}.`;
+  yield `Data that was erased after ${formatTime(knownUntilMs)} may be back. Repeat any such \`decoraft erase\`.`;
+  if (incompleteGroups.length > 0)
+    yield `${incompleteGroups.join(', ')} had data in flight between parts. Repeat all erasures since the restored moment.`;
+}
+
+/** Entries and erasures run through the classes, and a placement table is rewritten. */
 async function needsClasses(source: Source): Promise<boolean> {
   if (source.groups.some((group) => group !== DEFAULT_GROUP)) return true;
+  if (await hasErasures(source, DEFAULT_GROUP, 0)) return true;
   const { histories } = await source.readHistories(DEFAULT_GROUP);
   for (const chain of histories.flatMap(({ chains }) => chains))
     if (!isOnlySnapshot(chain) || (await readHead(chain.starts[0]))?.hasTable) return true;

@@ -8,6 +8,7 @@ import {
   TimedStore,
 } from '../storage/index.js';
 import { Envelope } from './envelope.js';
+import { ErasureRecords } from './erasure-records.js';
 import { History } from './history.js';
 
 export interface ArchiveOptions extends ObjectStoreOptions {
@@ -90,6 +91,11 @@ export class Archive {
   createHistory(group: string, clusterId: string, random: Random, signal?: AbortSignal): History {
     const suffix = Math.floor(random() * 2 ** 32).toString(16);
     return this.#openHistory(group, `${encodeURIComponent(clusterId)}-${suffix.padStart(8, '0')}`, signal);
+  }
+
+  /** @param group Not a part of a split group. */
+  openErasures(group: string): ErasureRecords {
+    return new ErasureRecords(this.#store, this.#envelope, group);
   }
 
   async #listTop(signal: AbortSignal | undefined): Promise<readonly string[]> {

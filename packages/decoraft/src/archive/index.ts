@@ -11,12 +11,14 @@
  * - `uploader.ts` copies a group's log and snapshots; `resume.ts` finds where to continue,
  *   `audit.ts` detects losses, and `retention.ts` deletes old chains, `ancestors.ts` those from before a
  * restore.
+ * - `erasure-records.ts` keeps the hashes of erased data, for restores.
  * - `new-archive.ts` writes an archive with one snapshot per group, for `decoraft backup`.
  *
  * Not used: conditional writes, which several providers lack. Committed entries are equal on all nodes, so
  * uploads of two leaders may overlap.
  */
 export { type Archive, type ArchiveOptions, assertLocation, isUrl, openArchive } from './archive.js';
+export type { ErasureRecords } from './erasure-records.js';
 export { type Catalog, readCatalog } from './catalog.js';
 export { advanceLogTime, isUnreadable, type ArchivedSnapshot, type History } from './history.js';
 export type { RestorableRange, SegmentObject, SnapshotObject } from './layout.js';

@@ -88,6 +88,8 @@ export const GROUP_METHOD = {
   decideCall: 'decide-call',
   /** Unary, to the leader: a `repair` proposal. Returns a `RepairResponse`. */
   repair: 'repair',
+  /** Unary, to the leader: one step that finds, exports or erases the data of a user. See `ErasureSteps`. */
+  erase: 'erase',
   /**
    * Unary, to the leader: with the byte 1, refuses commands for a moment, so that a repair can apply. 0 ends
    * that.

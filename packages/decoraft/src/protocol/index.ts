@@ -268,6 +268,13 @@ export {
   writeMessageSelection,
 } from './messages.js';
 export type { RepairProposal, RepairResponse, RepairResult, RepairStatus, RowRepair } from './repairs.js';
+export {
+  type EntityAddress,
+  type EraseProposal,
+  type ErasureRecord,
+  type ErasureTargets,
+  MAX_ERASED_ENTITIES,
+} from './erasures.js';
 export * from './indexes.js';
 export * from './pages.js';
 export {

@@ -19,6 +19,7 @@ import {
 import type { MachineId, OperationId, SessionId, SubscriptionId } from './ids.js';
 import type { MachineRemovalProposal } from './machine-removal.js';
 import { readMessageSelection, type ResolveMessagesProposal, writeMessageSelection } from './messages.js';
+import { type EraseProposal, readErasure, writeErasure } from './erasures.js';
 import { MAX_BATCH_CALLS } from './message-limits.js';
 import { readMany } from './read-many.js';
 import { readRepair, type RepairProposal, writeRepair } from './repairs.js';
@@ -47,6 +48,7 @@ export type Proposal =
   | HoldUpgradesProposal
   | ResolveMessagesProposal
   | RepairProposal
+  | EraseProposal
   | ServiceReplyProposal
   | PauseProposal
   | VerdictProposal
@@ -285,6 +287,7 @@ const KIND = /* @__PURE__ */ Object.assign({}, CLIENT_KIND, {
   delivered: 18,
   'resolve-messages': 19,
   repair: 45,
+  erase: 64,
   'user-turns': 20,
   pause: 50,
   'service-reply': 21,
@@ -373,6 +376,8 @@ export function encodeProposal(proposal: Proposal): Uint8Array {
       ).finish();
     case 'repair':
       return writeRepair(writer, proposal).finish();
+    case 'erase':
+      return writeErasure(writer, proposal).finish();
     case 'pause':
       writer.u8(Number(proposal.isPaused));
       return (proposal.machine === undefined ? writer.u8(0) : writer.u8(1).text(proposal.machine)).finish();
@@ -466,6 +471,8 @@ function readBody(kind: Proposal['kind'], reader: ByteReader): Proposal {
       };
     case 'repair':
       return readRepair(reader);
+    case 'erase':
+      return readErasure(reader);
     case 'pause':
       return { kind, isPaused: reader.u8() === 1, machine: reader.u8() === 1 ? reader.text() : undefined };
     case 'service-reply':

@@ -198,6 +198,7 @@ export class CorrectedReplay {
     replay.beforeChange = (machine, key) =>
       this.#guard(() => candidate.beforeChange(replica, { machine, key }));
     replay.afterCommand = (...command) => this.#guard(() => candidate.afterCommand(replica, ...command));
+    replica.erasures.onErased = (address) => this.#guard(() => candidate.afterErasure(replica, address));
     replay.afterRepair = (repair) => this.#guard(() => candidate.afterRepair(replica, repair));
   }
 

@@ -54,3 +54,4 @@ export {
 } from './restore.js';
 export { openSource, select, type Selection, type Source } from './sources.js';
 export { findMisfit } from './survivor.js';
+export { hasErasures } from './erase-again.js';

@@ -28,6 +28,7 @@ import {
   type ObjectStore,
 } from '../storage/index.js';
 import type { CutState } from './cut.js';
+import { ErasureRepeater, type RestoredErasures } from './erase-again.js';
 import { findStart } from './history.js';
 import { findMachines, hasPlacement, type NodeMachines } from './machines.js';
 import { chooseIndexes, fitTogether, selectAll } from './plan-restore.js';
@@ -50,6 +51,11 @@ export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
    * Pauses the timers, messages and runs of all machines, until `ClusterAdmin.resume` or `decoraft resume`.
    */
   readonly paused?: boolean | undefined;
+  /**
+   * The location of the continuous backup, if `from` is another backup or a data directory. The erasures that
+   * either has recorded are repeated, which needs the machines.
+   */
+  readonly erasures?: string | ObjectStore | undefined;
   /** Continues if the replayed state differs from the hashes that the cluster has logged. */
   readonly ignoresHashes?: boolean | undefined;
   /** Writes only `group`, whether or not it fits the others. Only to verify it: never start the result. */
@@ -73,6 +79,7 @@ export interface RestoreResult {
   /** ID of the cluster that was backed up, as the option `cluster` takes it. */
   readonly sourceClusterId: string;
   readonly groups: readonly RestoredGroup[];
+  readonly erasures: RestoredErasures;
 }
 
 export interface RestoredGroup {
@@ -138,6 +145,8 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
     const mainHistory = selected.get(DEFAULT_GROUP)?.history ?? history;
     const clusterId = getSuccessorPrefix(mainHistory.id) + createRestoredClusterId(history.id, random);
     const groups: RestoredGroup[] = [];
+    const recorder = options.erasures === undefined ? undefined : await openSource(options.erasures, options);
+    const repeater = await ErasureRepeater.open(source, recorder, position.timeMs);
     await makeDirectory(directory, METADATA_FILE, async (temporary) => {
       const withReplay = prepareReplays(`${temporary}/scratch`, options);
       const cut: Cut =
@@ -148,13 +157,13 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
             );
       for (const [group, index] of await chooseIndexes(source, cut, random)) {
         const target = { clusterId, index, directory: getGroupDirectory(temporary, group) };
-        const verifiedIndex = await restoreGroup(group, target, { ...options, cut, withReplay });
+        const verifiedIndex = await restoreGroup(group, target, { ...options, cut, repeater, withReplay });
         const { position: { index: sourceIndex = 0, timeMs = 0 } = {}, setback } = cut.get(group)!;
         groups.push({ group, sourceIndex, verifiedIndex, timeMs, index, ...(setback && { setback }) });
       }
       await nodeDisk.removeDirectory?.(`${temporary}/scratch`);
     });
-    return { clusterId, sourceClusterId: history.id, groups };
+    return { clusterId, sourceClusterId: history.id, groups, erasures: repeater.result };
   } catch (thrown) {
     if (signal?.aborted) throw signal.reason;
     throw DecoraftError.from(thrown);
@@ -191,6 +200,7 @@ type Cut = ReadonlyMap<string, CutState>;
 
 interface Restore extends RestoreOptions {
   readonly cut: Cut;
+  readonly repeater: ErasureRepeater;
   readonly withReplay: WithReplay;
 }
 
@@ -208,7 +218,7 @@ interface State {
 
 /** @returns See {@link RestoredGroup.verifiedIndex}. */
 async function restoreGroup(group: string, target: Target, options: Restore): Promise<number> {
-  const { cut, ignoresOtherGroups, onProgress, signal, withReplay } = options;
+  const { cut, ignoresOtherGroups, onProgress, repeater, signal, withReplay } = options;
   const { position } = cut.get(group)!;
   if (!position) {
     const empty = createChildSnapshot(cut.get(DEFAULT_GROUP)!.parents!.get(group)!, target.index);
@@ -217,7 +227,8 @@ async function restoreGroup(group: string, target: Target, options: Restore): Pr
   }
   const { chain, index } = position;
   const start = findStart(chain, index);
-  if (start.open && start.index === index && !(await readHead(start))?.hasTable) {
+  const erasures = ignoresOtherGroups ? [] : await repeater.read(group, position.timeMs);
+  if (erasures.length === 0 && start.open && start.index === index && !(await readHead(start))?.hasTable) {
     const snapshot = await start.open();
     const onRead = (done: number): void =>
       onProgress?.({ group, step: 'reading', done, total: snapshot.dataBytes });
@@ -232,6 +243,7 @@ async function restoreGroup(group: string, target: Target, options: Restore): Pr
   return withReplay(chain, async (replay) => {
     await replay.startAt(start);
     await replay.runTo(index);
+    await repeater.repeat(group, replay.replica, erasures);
     const table = findTable(replay);
     if (table && !ignoresOtherGroups) resetTable(table, options);
     const read = (): AsyncIterable<Uint8Array> =>

@@ -3,6 +3,7 @@ import {
   advanceLogTime,
   assertLocation,
   type Catalog,
+  type ErasureRecords,
   isUnreadable,
   isUrl,
   openArchive,
@@ -10,7 +11,7 @@ import {
 } from '../archive/index.js';
 import { DecoraftError } from '../base/index.js';
 import { readNodeSnapshot, readStoredCluster } from '../host/index.js';
-import { decodeMembershipSnapshot, DEFAULT_GROUP } from '../protocol/index.js';
+import { decodeMembershipSnapshot, DEFAULT_GROUP, getRootGroup } from '../protocol/index.js';
 import { type Entry, type LogReader, toIndex } from '../raft/index.js';
 import { readSnapshotHead } from '../state-machine/index.js';
 import {
@@ -40,6 +41,8 @@ export interface Source {
   readonly groups: readonly string[];
   /** One history for each cluster that has data of this group here. */
   readHistories(group: string): Promise<GroupHistories>;
+  /** Only a continuous backup has any such records. */
+  openErasures?(group: string): ErasureRecords;
 }
 
 export interface SourceOptions {
@@ -100,7 +103,8 @@ export async function openSource(
       incomplete: incomplete.map(({ history }) => history.url),
     };
   }
-  return { kind: 'archive', name, groups, readHistories: readArchive };
+  const openErasures = (group: string): ErasureRecords => archive.openErasures(getRootGroup(group));
+  return { kind: 'archive', name, groups, readHistories: readArchive, openErasures };
 }
 
 /** @throws DecoraftError `NotFound` for an unknown group or cluster; like `chooseHistory` and `locate`. */

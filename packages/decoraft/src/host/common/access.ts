@@ -1,6 +1,7 @@
 import {
   type Access,
   ADMIN_ROLE,
+  BACKEND_ROLE,
   type CheckAccess,
   DecoraftError,
   InputLimit,
@@ -37,6 +38,7 @@ const GROUP_ACCESS: Readonly<Record<keyof typeof GROUP_METHOD, NonNullable<Acces
   configure: ADMIN,
   endSessions: ADMIN,
   repair: ADMIN,
+  erase: [ADMIN_ROLE, BACKEND_ROLE],
   holdCommands: ADMIN,
   pause: ADMIN,
   listMessages: ADMIN,

@@ -87,6 +87,7 @@ export class GroupRelay {
         GROUP_METHOD.removeMachine,
         GROUP_METHOD.rollBack,
         GROUP_METHOD.repair,
+        GROUP_METHOD.erase,
         GROUP_METHOD.holdCommands,
         GROUP_METHOD.pause,
         GROUP_METHOD.listMessages,

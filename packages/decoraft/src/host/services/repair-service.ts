@@ -6,6 +6,7 @@ import {
   type RepairStatus,
 } from '../../protocol/index.js';
 import { type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
+import { findErasedInRepair } from '../common/erased.js';
 import { getLeaderNode, type GroupHost } from '../node/group-host.js';
 
 /** A hold ends by itself, because the operator's computer may fail. */
@@ -57,10 +58,14 @@ export class RepairService {
     if (repair.kind !== 'repair')
       throw new DecoraftError('InvalidArgument', `expected a repair proposal, got ${repair.kind}`);
     const node = getLeaderNode(this.#host);
+    // A new leader may not have applied the latest erasure yet.
+    await node.reads.linearize();
     await node.snapshots.whenRestored();
     const { machines, split } = node.replica;
     const { key, machine, operator } = repair;
     split.assertReady();
+    const reason = findErasedInRepair(node.replica, repair);
+    if (reason) return { kind: 'refused', reason };
     // Before the entry, whose outcome this node may never see.
     this.#host.ports.logger.log('warn', 'an operator requests to repair an entity', {
       operator,

@@ -31,6 +31,8 @@ import {
   writeMessageSelection,
 } from '../../protocol/index.js';
 import { type ChannelOptions, ChannelPool, decodeValue, encodeValue, serviceId } from '../../rpc/index.js';
+import { Eraser } from '../erasure/eraser.js';
+import type { DataReport, DataSubject, ErasureReport, ExportedData } from '../erasure/report.js';
 import { LeaderClient } from '../group/leader-client.js';
 
 export interface ClusterAdminOptions extends ChannelOptions {
@@ -74,6 +76,8 @@ export class ClusterAdmin {
   readonly #options: ClusterAdminOptions;
   readonly #channels: ChannelPool;
   readonly #client: LeaderClient;
+  /** By group. An erasure visits all groups. */
+  readonly #leaders = new Map<string, LeaderClient>();
   /** Also applies to the addresses that the cluster reports. */
   readonly #pin: string | undefined;
 
@@ -88,12 +92,20 @@ export class ClusterAdmin {
       random: systemRandom,
       backoff: { baseMs: 50, maxMs: 500 },
     });
-    this.#client = new LeaderClient({
-      channels: this.#channels,
-      service: serviceId(groupServiceName(options.group ?? DEFAULT_GROUP)),
-      clock,
-      waits: new PendingWaits(clock, noopLogger),
-    });
+    this.#client = this.#getLeader(options.group ?? DEFAULT_GROUP);
+  }
+
+  #getLeader(group: string): LeaderClient {
+    const leader =
+      this.#leaders.get(group) ??
+      new LeaderClient({
+        channels: this.#channels,
+        service: serviceId(groupServiceName(group)),
+        clock: systemClock,
+        waits: new PendingWaits(systemClock, noopLogger),
+      });
+    this.#leaders.set(group, leader);
+    return leader;
   }
 
   /**
@@ -300,6 +312,51 @@ export class ClusterAdmin {
     return undefined;
   }
 
+  /**
+   * Lists what {@link erase} would remove, and changes nothing. An entity is searched in the group of this
+   * admin. A principal is searched in all groups, which reads every entity once.
+   *
+   * @throws DecoraftError `NotFound` for an unknown machine; `InvalidArgument`; `PermissionDenied` unless the
+   *   caller is an administrator or a backend; `Unavailable` if a group has no leader.
+   */
+  async findData(subject: DataSubject): Promise<DataReport> {
+    return (await this.#openEraser(subject)).find();
+  }
+
+  /**
+   * Yields the entities, runs, rows and messages of {@link findData}, each as it is when it is read.
+   *
+   * @throws DecoraftError Like {@link findData}; `Moved` if a split overtakes the export, which must start again.
+   */
+  async *exportData(subject: DataSubject): AsyncGenerator<ExportedData> {
+    yield* (await this.#openEraser(subject)).export();
+  }
+
+  /**
+   * Erases an entity, a run with its children, or all that a principal owns. This cannot be undone: a restore
+   * from the continuous backup erases the data again. Runs end without their undos. Resolves when a further
+   * search has found nothing. Safe to repeat; `timeoutMs` applies to each of its steps.
+   *
+   * @throws DecoraftError Like {@link findData}; `Unavailable` if the erasure is incomplete, for example because
+   *   the user still writes; errors of the backup's store.
+   */
+  async erase(subject: DataSubject): Promise<ErasureReport> {
+    return (await this.#openEraser(subject)).erase();
+  }
+
+  async #openEraser(subject: DataSubject): Promise<Eraser> {
+    const { group = DEFAULT_GROUP, timeoutMs = 30_000 } = this.#options;
+    const { nodes } = await this.survey();
+    const addresses = nodes.filter(({ info }) => info).map(({ address }) => address);
+    const call = async (part: string, request: object): Promise<unknown> => {
+      const leader = this.#getLeader(part);
+      return decodeValue(
+        await leader.call(GROUP_METHOD.erase, encodeValue(request), { addresses, timeoutMs }),
+      );
+    };
+    return new Eraser(subject, { call, clock: systemClock, group, timeoutMs });
+  }
+
   /** See `DecoraftNode.createGroup`. */
   createGroup(name: string): Promise<boolean> {
     return this.#callPlacement((service) => service.createGroup(name));
@@ -340,7 +397,7 @@ export class ClusterAdmin {
 
   /** Cancels pending requests and closes the connections. */
   close(): void {
-    this.#client.close();
+    for (const leader of this.#leaders.values()) leader.close();
     this.#channels.close();
   }
 

@@ -169,6 +169,10 @@ export class GroupBackup implements Duty {
     return this.#uploader?.otherHistories ?? [];
   }
 
+  get archive(): Archive {
+    return this.#destination.archive;
+  }
+
   /** Does not name the location, because every client may read it. */
   get state(): BackupState {
     const { node, ports } = this.#group;

@@ -60,6 +60,7 @@ import { GroupLifecycle, type LifecycleSteps } from './group-lifecycle.js';
 import { GroupStatus } from './group-status.js';
 import type { RaftServiceOptions } from './options.js';
 import { processHeap, processMemory } from './process-heap.js';
+import { createErasureMethod } from '../erasure/erasure-service.js';
 import type { RaftEvents } from './raft-events.js';
 import { GroupPeerLinks } from './server-links.js';
 import { stderrLogger } from './stderr-logger.js';
@@ -202,7 +203,13 @@ export function assembleGroup(options: GroupOptions): AssembledGroup {
 
   // From now on, callers receive the reason why the node is not ready instead of an unknown service.
   const { wrap = (method: Method) => method } = options.placed ?? {};
-  const methods = [...rpc.methods, queryRouter.method, ...new BackupService(status).methods]
+  const erasure = createErasureMethod({
+    host: lifecycle,
+    maxHistoryMs: settings.maxHistoryMs,
+    backup,
+    isDeclared: (name) => status.isDeclared(name),
+  });
+  const methods = [...rpc.methods, queryRouter.method, erasure, ...new BackupService(status).methods]
     .map(addAccess)
     .map(wrap);
   server.register(groupServiceName(group), { methods, ignoresContext: true });

@@ -80,6 +80,21 @@ function addMeasurement(meter: Meter, { bytes, payer, timeMs, version }: Measure
   return { ...measured, shares: [...shares].filter(([, share]) => share > 0) };
 }
 
+/** Returns the creator and the users with a share, possibly repeated. */
+export function listWriters({ creator, shares, writes }: Meter): readonly string[] {
+  const users = [creator, ...[...shares, ...writes].map(([user]) => user)];
+  return users.filter((user) => user !== NO_USER);
+}
+
+/** Passes the shares of some users to {@link NO_USER}, so that no other writer pays for them. */
+export function removeWriters(meter: Meter, isRemoved: (user: string) => boolean): Meter {
+  const rename = (user: string): string => (isRemoved(user) ? NO_USER : user);
+  const shares = new Map<string, number>();
+  for (const [user, bytes] of meter.shares) shares.set(rename(user), (shares.get(rename(user)) ?? 0) + bytes);
+  const writes = meter.writes.map(([user, bytes]): Share => [rename(user), bytes]);
+  return { ...meter, creator: rename(meter.creator), shares: [...shares], writes };
+}
+
 const sumBytes = (shares: readonly Share[]): number => shares.reduce((sum, [, bytes]) => sum + bytes, 0);
 
 export function writeMeter(writer: ByteWriter, meter: Meter): void {

@@ -7,10 +7,11 @@ import {
   createRefusal,
   DecoraftError,
   findExcess,
+  hash128,
   keyToBytes,
   type LoggedPrincipal,
 } from '../../../base/index.js';
-import { type KeyedCall, ONCE, type Outcome } from '../../../protocol/index.js';
+import { type EntityAddress, type KeyedCall, ONCE, type Outcome } from '../../../protocol/index.js';
 import { cmd } from '../../api/decorators.js';
 import { StateMachine, type ValueCodec } from '../../api/machine.js';
 import { defineOperations } from '../../replica/machines/definition.js';
@@ -29,6 +30,9 @@ const KEY_BYTES = 256;
 /** Per command. Frees more than the largest result takes. */
 const MAX_REMOVALS = 128;
 
+/** A result of this size is `undefined`, a boolean or a small number. An erasure leaves it. */
+export const MAX_TRIVIAL_RESULT_BYTES = 3;
+
 export interface Kept {
   readonly principal: string;
   /** Whether the principal had quotas. */
@@ -37,9 +41,11 @@ export interface Kept {
   /** Identifies the operation and its arguments. */
   readonly request: string;
   readonly time: number;
-  readonly status: 'value' | 'too-large' | Extract<Outcome, { kind: 'error' }>['code'];
+  readonly status: 'value' | 'too-large' | 'erased' | Extract<Outcome, { kind: 'error' }>['code'];
   /** The encoded result, or the encoded code that the method has thrown. One character per byte. */
   readonly result: string;
+  /** See {@link hashEntity}. Set if the result may hold data of an entity. */
+  readonly entity?: number;
   /** The number of the principal's next key. */
   next: number;
 }
@@ -121,6 +127,8 @@ export class IdempotencyKeys extends StateMachine {
       });
     }
     if (kept.status === 'value') return { kind: 'value', value: keyToBytes(kept.result) };
+    if (kept.status === 'erased')
+      throw new DecoraftError('NotFound', `${first} was executed, but its entity and its result were erased`);
     if (kept.status === 'too-large') {
       const message = `${first} was executed, but only results up to ${MAX_RESULT_BYTES} bytes are kept; query the state`;
       throw new DecoraftError('ResultTooLarge', message);
@@ -131,7 +139,7 @@ export class IdempotencyKeys extends StateMachine {
   }
 
   /** Keeps the outcome of a new key, unless it tells the caller to repeat the command. */
-  keep(command: KeyedCommand, outcome: Outcome, codec: ValueCodec): void {
+  keep(command: KeyedCommand, outcome: Outcome, codec: ValueCodec, entity?: EntityAddress): void {
     if (outcome.kind === 'error' && ['SchemaMismatch', 'Overloaded', 'Moved'].includes(outcome.code)) return;
     const { key, principal, time } = command;
     const isOfUser = command.quotas !== undefined;
@@ -142,6 +150,7 @@ export class IdempotencyKeys extends StateMachine {
       request: getRequest(command),
       time,
       ...reduce(outcome, codec),
+      ...(entity && { entity: hashEntity(entity) }),
       next: -1,
     });
   }
@@ -152,6 +161,36 @@ export class IdempotencyKeys extends StateMachine {
     const next = Math.min(start + limit, this.count);
     const kept = Array.from({ length: next - start }, (_, at) => this.kept.get(start + at) ?? []).flat();
     return { kept, next, isComplete: next === this.count };
+  }
+
+  countKeys(hasPrincipal: (id: string) => boolean): number {
+    let count = 0;
+    for (const [principal, { first }] of this.owners) {
+      if (!hasPrincipal(principal)) continue;
+      for (let kept = this.kept.get(first); kept; kept = this.kept.get(kept.next)) count += 1;
+    }
+    return count;
+  }
+
+  /** Returns the numbers of the keys whose results these entities have returned. */
+  findResults(entities: readonly EntityAddress[]): readonly number[] {
+    if (entities.length === 0) return [];
+    const hashes = new Set(entities.map(hashEntity));
+    const numbers: number[] = [];
+    for (const [number, { entity }] of this.kept) if (entity && hashes.has(entity)) numbers.push(number);
+    return numbers;
+  }
+
+  /** Removes the keys of principals, and other results. Their keys stay, so that a retry does not run again. */
+  erase(principals: readonly string[], results: readonly number[]): void {
+    for (const number of results) {
+      const kept = this.kept.get(number)!;
+      this.kept.set(number, { ...kept, status: 'erased', result: '', entity: 0 });
+      this.owners.get(kept.principal)!.bytes -= kept.result.length;
+      this.bytes -= kept.result.length;
+      if (kept.isOfUser) this.userBytes -= kept.result.length;
+    }
+    for (const principal of principals) while (this.owners.has(principal)) this.removeOldest(principal);
   }
 
   /** Keeps a key from the parent of this group: a retry may reach either. */
@@ -224,6 +263,11 @@ const getUserRoom = ({ quotas }: KeyedCommand): number =>
 
 const getId = ({ key, principal }: Pick<Kept, 'key' | 'principal'>): string =>
   `${principal.length}/${principal}${key}`;
+
+/** Has 52 bits, which take less memory than the key, and do not keep it after `destroy()`. */
+function hashEntity({ key, machine }: EntityAddress): number {
+  return Number.parseInt(hash128(new TextEncoder().encode(key), machine).slice(0, 13), 16);
+}
 
 const getRequest = ({ call, fingerprint }: KeyedCall): string =>
   `${call.machine}/${call.operation}/${fingerprint}`;

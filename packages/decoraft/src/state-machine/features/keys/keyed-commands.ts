@@ -1,6 +1,7 @@
 import { ANONYMOUS, NO_BYTES, type LoggedPrincipal } from '../../../base/index.js';
 import {
   type Call,
+  type EntityAddress,
   KEYS_MACHINE,
   KEYS_NAME,
   mapKeyedCall,
@@ -15,7 +16,7 @@ import { SUSPENDED, toErrorOutcome } from '../../replica/entry-result.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { CheckContext, Feature, Holder, SystemCalls } from '../../replica/seams.js';
-import { IdempotencyKeys } from './idempotency-keys.js';
+import { IdempotencyKeys, MAX_TRIVIAL_RESULT_BYTES } from './idempotency-keys.js';
 
 /** Runs the commands that have an idempotency key. */
 export class KeyedCommands implements Feature {
@@ -72,12 +73,22 @@ export class KeyedCommands implements Feature {
       const first = this.state.find(command, codec);
       if (first) return first;
       const outcome = commands.run(keyed.call, session, principal);
-      this.change((keys) => keys.keep(command, outcome, codec), position);
+      const entity = this.#findSource(keyed.call, outcome);
+      this.change((keys) => keys.keep(command, outcome, codec, entity), position);
       return outcome;
     } catch (thrown) {
       if (thrown === SUSPENDED) this.#suspended = position;
       return toErrorOutcome(codec, thrown);
     }
+  }
+
+  /** Returns the entity whose data the result of a command may hold. */
+  #findSource(call: Call, outcome: Outcome): EntityAddress | undefined {
+    const { dispatcher, features } = this.#core;
+    if (outcome.kind !== 'value' || outcome.value.length <= MAX_TRIVIAL_RESULT_BYTES) return undefined;
+    if (features.calls.has(call.machine)) return undefined;
+    const { instances, machine, read } = dispatcher.resolve('cmd', call);
+    return instances.keys && { machine: machine.id, key: String(read(call.args)[0]) };
   }
 
   /** Runs `change` as a transaction, which open snapshots do not see. */

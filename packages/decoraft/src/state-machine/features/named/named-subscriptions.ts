@@ -154,6 +154,14 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
     return true;
   }
 
+  /** Drops unread events. The consumers join again by themselves. */
+  removeEvents(topic: NamedTopic, events: readonly PublishedEvent[]): void {
+    if (events.length === 0) return;
+    const error = new DecoraftError('Unavailable', `subscription ${topic.name}: some events were erased`);
+    this.#core.effects.addNotices(this.#endConsumers(topic, error));
+    topic.remove(new Set(events));
+  }
+
   describeOldest(name: string): OldestEventRecord | undefined {
     const { codec, machines } = this.#core;
     const topic = this.all.find((other) => other.name === name);

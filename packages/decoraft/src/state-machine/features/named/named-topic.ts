@@ -12,7 +12,7 @@ import {
   type WhenFull,
 } from '../../../protocol/index.js';
 import { subscriptionKey } from '../../replica/events/event-keys.js';
-import { type Subscription, Topic } from '../../replica/events/topic.js';
+import { type PublishedEvent, type Subscription, Topic } from '../../replica/events/topic.js';
 
 export type PendingLimits = Pick<GroupLimits, 'pendingEventBytes' | 'pendingEvents'>;
 
@@ -77,6 +77,13 @@ export class NamedTopic extends Topic {
   skip(): void {
     this.acknowledged = this.first!.position;
     this.#advance(this.#seen + 1);
+  }
+
+  /** Drops some events. The others get new numbers, so the topic must have no consumers. */
+  remove(events: ReadonlySet<PublishedEvent>): void {
+    const kept = this.from(this.#seen).filter((event) => !events.has(event));
+    this.#advance(this.end);
+    for (const { position, value } of kept) this.publish(position, value);
   }
 
   /** Drops all events. */

@@ -204,6 +204,11 @@ export class Candidate {
     this.#track(actual, tracked);
   }
 
+  /** Drops the copy of an erased entity, so that no report or plan has its data. */
+  afterErasure(actual: EntityReplica, address: Address): void {
+    if (this.#tracked.delete(this.#getName(address))) this.#track(actual, address);
+  }
+
   /** Repeats the last change if it was not a command. Must be called after each entry. */
   flush(actual: EntityReplica): void {
     const machine = this.#change?.method.machine;

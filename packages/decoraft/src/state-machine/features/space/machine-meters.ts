@@ -207,7 +207,7 @@ export class MachineMeters implements Feature {
   readonly #holder: Holder = {
     getUsed: (user, holding) => this.#sum(holding, (shares) => shares.get(user)),
     getTotal: (holding) => this.#sum(holding, (shares) => shares.total - shares.get(NO_USER)),
-    listUsers: () => this.#listUsers(),
+    listUsers: () => this.listUsers(),
   };
   readonly #core: ReplicaCore;
   #meters = new Map<MachineId, MachineMeter>();
@@ -256,6 +256,12 @@ export class MachineMeters implements Feature {
     }
   }
 
+  /** Passes the shares of some users to `NO_USER`, so that no meter keeps their IDs. */
+  removeUsers(users: readonly string[]): void {
+    for (const ledger of listLedgers(this.#meters))
+      for (const user of users) ledger.add(NO_USER, -ledger.add(user, -ledger.get(user)));
+  }
+
   machineRemoved(machine: MachineId): void {
     this.#meters.delete(machine);
   }
@@ -280,7 +286,7 @@ export class MachineMeters implements Feature {
     return sum;
   }
 
-  *#listUsers(): Iterable<string> {
+  *listUsers(): Iterable<string> {
     for (const shares of [...this.#meters.values()].flatMap(({ fields, rows }) => [fields, rows]))
       for (const [user] of shares.entries()) if (user !== NO_USER) yield user;
   }

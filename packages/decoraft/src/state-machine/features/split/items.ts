@@ -32,7 +32,12 @@ export type CopyItem =
     }
   | { readonly kind: 'idempotency-key'; readonly kept: Kept }
   /** The parent has stopped serving the slots, at this log time. See `encodeSubscriptions`. */
-  | { readonly kind: 'hand-over'; readonly timeMs: number; readonly subscriptions: Uint8Array };
+  | {
+      readonly kind: 'hand-over';
+      readonly timeMs: number;
+      readonly subscriptions: Uint8Array;
+      readonly erasures?: readonly Uint8Array[];
+    };
 
 /** From the root to all its descendants. */
 export type RootItem =

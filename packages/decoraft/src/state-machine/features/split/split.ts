@@ -161,6 +161,7 @@ export class Splitter {
     } else {
       state.isImporting = false;
       this.#replica.advanceTime(item.timeMs);
+      this.#replica.erasures.inherit(item.erasures ?? []);
       subscriptions.restore(decodeSubscriptions(item.subscriptions));
       // A restore from a backup ends all sessions, but keeps the queues.
       for (const { id, session } of [...subscriptions.all(), ...subscriptions.allEnded()])
@@ -203,7 +204,13 @@ export class Splitter {
       if (!this.#replica.entities.stores.has(parseEventPrefix(key).machine)) return false;
       return hasSlot(child, getSlot(parseEventParameters(key)[0] as string));
     });
-    this.#split.send(child.group, { kind: 'hand-over', timeMs, subscriptions: encodeSubscriptions(moved) });
+    const erasures = [...this.#replica.erasures.memory.encode()];
+    this.#split.send(child.group, {
+      kind: 'hand-over',
+      timeMs,
+      subscriptions: encodeSubscriptions(moved),
+      ...(erasures.length > 0 && { erasures }),
+    });
     this.#split.state.children.push(child);
     Object.assign(this.#split.state, {
       to: child.from,

@@ -29,5 +29,10 @@ export interface SplittableReplica extends ReplicaCore {
   readonly keys: KeyedCommands;
   readonly pauses: Pauses;
   readonly removals: MachineRemovals;
+  /** A child must also refuse to repair the entities that were erased before its split. */
+  readonly erasures: {
+    readonly memory: { encode(): Iterable<Uint8Array> };
+    inherit(chunks: Iterable<Uint8Array>): void;
+  };
   readonly named?: RootSubscriptions;
 }

@@ -506,9 +506,23 @@ export class Messages implements Delivery {
       // A failed timer is retried as a message. It has fired, so its owner can no longer cancel it, and may have
       // reused its ID.
       if (action === 'retry') this.post({ ...message, timer: undefined });
-      else this.#reply(message, 'error', this.#core.codec.encode(DISCARDED));
+      else this.fail(message, DISCARDED);
     }
     return letters.length;
+  }
+
+  /** Removes the selected letters, whether they are ready, stopped or dead, and returns them. Sends no replies. */
+  remove(isSelected: (letter: Letter) => boolean): readonly Letter[] {
+    const { deadLetters, mailboxes } = this.state;
+    const dead = [...deadLetters.values()].filter(isSelected);
+    for (const letter of dead) this.state.removeDeadLetter(letter);
+    const pending = mailboxes.extract([...mailboxes.ready.toArray(), ...mailboxes.listStopped()], isSelected);
+    return [...dead, ...pending];
+  }
+
+  /** Sends an error to the sender of a removed message, if that awaits a reply. */
+  fail(message: Message, error: MessageError): void {
+    this.#reply(message, 'error', this.#core.codec.encode(error));
   }
 
   /** Retries each waiting mailbox with a selected letter from its first letter, which keeps the order of its letters. */

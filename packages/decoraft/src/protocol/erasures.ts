@@ -1,0 +1,65 @@
+/** Erasing the data of a user. `state-machine/features/erasure/` has the overview. */
+import type { ByteReader, ByteWriter } from '../base/index.js';
+import type { MachineId } from './ids.js';
+import { readMany } from './read-many.js';
+
+/** The most entities in one request, and so in one entry. */
+export const MAX_ERASED_ENTITIES = 100;
+
+/** An entity or a run, within one group and its parts. */
+export interface EntityAddress {
+  readonly machine: MachineId;
+  readonly key: string;
+}
+
+export interface ErasureTargets {
+  /** Lose their sessions, idempotency keys and messages. Their entities must be in {@link entities}. */
+  readonly principals: readonly string[];
+  readonly entities: readonly EntityAddress[];
+  /** Entities that stay, but no longer count any bytes for {@link principals}. */
+  readonly shared: readonly EntityAddress[];
+}
+
+/** The proof of an erasure, which outlives it. It has no identifier in plain text. */
+export interface ErasureRecord {
+  /** Whole milliseconds since 1970. */
+  readonly timeMs: number;
+  /** One hash for each principal and entity. */
+  readonly fingerprints: readonly string[];
+}
+
+/** Proposed by the leader of each part of a group. Safe to repeat. */
+export interface EraseProposal extends ErasureTargets, ErasureRecord {
+  readonly kind: 'erase';
+  /** Whether the parents of erased runs stay, so that their steps must fail. */
+  readonly keepsParents: boolean;
+  /** After this time, sessions forget the replies that they hold now. */
+  readonly replyGraceMs: number;
+}
+
+export function writeErasure(writer: ByteWriter, erasure: EraseProposal): ByteWriter {
+  writer.u53(erasure.timeMs).f64(erasure.replyGraceMs).u8(Number(erasure.keepsParents));
+  for (const texts of [erasure.fingerprints, erasure.principals]) {
+    writer.u32(texts.length);
+    for (const text of texts) writer.text(text);
+  }
+  for (const addresses of [erasure.entities, erasure.shared]) {
+    writer.u32(addresses.length);
+    for (const { key, machine } of addresses) writer.u32(machine).text(key);
+  }
+  return writer;
+}
+
+export function readErasure(reader: ByteReader): EraseProposal {
+  const readAddress = (): EntityAddress => ({ machine: reader.u32() as MachineId, key: reader.text() });
+  return {
+    kind: 'erase',
+    timeMs: reader.u53(),
+    replyGraceMs: reader.f64(),
+    keepsParents: reader.u8() === 1,
+    fingerprints: readMany(reader, () => reader.text()),
+    principals: readMany(reader, () => reader.text()),
+    entities: readMany(reader, readAddress),
+    shared: readMany(reader, readAddress),
+  };
+}

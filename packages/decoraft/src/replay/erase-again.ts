@@ -1,0 +1,123 @@
+/** Repeats erasures in a restored state, before it is written. So the new cluster never has their data. */
+import { DecoraftError } from '../base/index.js';
+import { getErasureFingerprint } from '../host/index.js';
+import { DEFAULT_GROUP, type EntityAddress, type ErasureRecord } from '../protocol/index.js';
+import { findTraces, type Matcher, scanEntities } from '../state-machine/features/erasure/index.js';
+import type { Replica } from '../state-machine/index.js';
+import { getEnd } from './history.js';
+import type { Source } from './sources.js';
+
+/** A record is written before its entries, and by another clock. So a state may lack a slightly older erasure. */
+const MAX_LAG_MS = 600_000;
+const ROWS_PER_ROUND = 1_000;
+
+/** The effect of erasures on a restore. */
+export interface RestoredErasures {
+  /** The entities and runs that the backup had, and that the restore has erased again. */
+  readonly entities: number;
+  /** Erasures after this time, in milliseconds since 1970, are unknown: their data is back. */
+  readonly knownUntilMs: number;
+  /** Parts of split groups with data on its way between them. Repeat all erasures since the restored moment. */
+  readonly incompleteGroups: readonly string[];
+}
+
+export class ErasureRepeater {
+  readonly result = { entities: 0, knownUntilMs: 0, incompleteGroups: [] as string[] };
+  readonly #sources: readonly Source[];
+
+  /** @throws DecoraftError `NotFound` if `other` is not a backup. */
+  static async open(source: Source, other: Source | undefined, restoredMs: number): Promise<ErasureRepeater> {
+    if (other && (other.kind !== 'archive' || !other.groups.includes(DEFAULT_GROUP))) {
+      const message = `${other.name} is not a backup; pass the location of the continuous backup as --erasures`;
+      throw new DecoraftError('NotFound', message);
+    }
+    const repeater = new ErasureRepeater(other ? [source, other] : [source]);
+    const { result } = repeater;
+    result.knownUntilMs = restoredMs;
+    for (const each of repeater.#sources) {
+      // Without any record, the source may be of a kind that keeps none, however new it is.
+      if (!(await hasErasures(each, DEFAULT_GROUP, 0))) continue;
+      const { histories } = await each.readHistories(DEFAULT_GROUP);
+      result.knownUntilMs = Math.max(result.knownUntilMs, ...histories.map((one) => getEnd(one).timeMs));
+    }
+    return repeater;
+  }
+
+  private constructor(sources: readonly Source[]) {
+    this.#sources = sources;
+  }
+
+  /** Returns the erasures that a state of this time may lack. */
+  async read(group: string, timeMs: number): Promise<readonly ErasureRecord[]> {
+    const records: ErasureRecord[] = [];
+    for (const source of this.#sources)
+      for await (const record of source.openErasures?.(group).read(timeMs - MAX_LAG_MS) ?? [])
+        records.push(record);
+    return records;
+  }
+
+  async repeat(group: string, replica: Replica, records: readonly ErasureRecord[]): Promise<void> {
+    const { erasures, rows, split, tables } = replica;
+    // The user may have returned after an erasure that the state already includes.
+    const missing = records.flatMap(({ fingerprints, timeMs }) =>
+      fingerprints.filter((fingerprint) => erasures.memory.getTimeMs(fingerprint) < timeMs),
+    );
+    if (missing.length === 0) return;
+    const hasQueues = split.state.links.some(({ outgoing }) => outgoing.length > 0);
+    if (hasQueues || !split.isReady) this.result.incompleteGroups.push(group);
+    const { existingCount, ...targets } = findTargets(replica, new Set(missing));
+    erasures.apply({
+      kind: 'erase',
+      ...targets,
+      timeMs: 0,
+      fingerprints: [],
+      keepsParents: true,
+      replyGraceMs: 0,
+    });
+    for (const record of records) erasures.memory.add(record);
+    for (const store of tables.listUsed()) {
+      while (store.summary.ownersWithGarbage > 0) {
+        store.collectGarbage(ROWS_PER_ROUND);
+        await rows.drain();
+      }
+    }
+    this.result.entities += existingCount;
+  }
+}
+
+/** Whether a source has recorded an erasure at or after a time. */
+export async function hasErasures(source: Source, group: string, fromMs: number): Promise<boolean> {
+  const times = (await source.openErasures?.(group).listTimes()) ?? [];
+  return times.some((timeMs) => timeMs >= fromMs);
+}
+
+/** Searches the whole state, and notes each identifier in it that has one of the fingerprints. */
+function findTargets(replica: Replica, fingerprints: ReadonlySet<string>) {
+  const principals = new Set<string>();
+  const entities = new Map<string, EntityAddress>();
+  const shared: EntityAddress[] = [];
+  const matcher: Matcher = {
+    hasPrincipal(id) {
+      if (fingerprints.has(getErasureFingerprint(id))) principals.add(id);
+      return principals.has(id);
+    },
+    hasEntity(address) {
+      const fingerprint = getErasureFingerprint(address);
+      if (fingerprints.has(fingerprint)) entities.set(fingerprint, address);
+      return entities.has(fingerprint);
+    },
+  };
+  let existingCount = 0;
+  let after: EntityAddress | undefined;
+  do {
+    const { findings, next } = scanEntities(replica, matcher, after);
+    const owned = findings.filter(({ relation }) => relation === 'owned');
+    for (const finding of owned) entities.set(getErasureFingerprint(finding), finding);
+    shared.push(...findings.filter(({ relation }) => relation === 'shared'));
+    existingCount += owned.length;
+    after = next;
+  } while (after);
+  findTraces(replica, matcher);
+  for (const user of replica.meters.listUsers()) matcher.hasPrincipal(user);
+  return { principals: [...principals], entities: [...entities.values()], shared, existingCount };
+}

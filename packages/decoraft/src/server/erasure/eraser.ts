@@ -1,0 +1,374 @@
+/**
+ * Leads an erasure through all groups and their parts. The cluster keeps no progress: after an interruption,
+ * a new search finds what is left.
+ *
+ * The cluster serves on meanwhile, so a message in flight or a split can move data past a search. An erasure
+ * therefore repeats three steps until a search finds nothing: erase, wait for the queues between the parts,
+ * and search again.
+ */
+import { type Clock, DecoraftError } from '../../base/index.js';
+import { getErasureFingerprint } from '../../host/index.js';
+import {
+  DEFAULT_GROUP,
+  type EntityAddress,
+  getRootGroup,
+  MAX_ERASED_ENTITIES,
+} from '../../protocol/index.js';
+import type { Finding } from '../../state-machine/features/erasure/index.js';
+import { checkErasedPrincipal, type ErasureSteps } from './erasure-service.js';
+import type { DataLocation, DataReport, DataSubject, ErasureReport, ExportedData } from './report.js';
+
+const MAX_ROUNDS = 5;
+const POLL_MS = 50;
+
+const NO_TARGETS = { entities: [], shared: [], keepsParents: false, timeMs: undefined };
+
+const ALWAYS_UNKNOWN = [
+  'Values that your code has copied into other entities or runs, such as a name in the inbox of another user.',
+  'Copies outside of the cluster: services that runs have called, the Files service, process logs and traces.',
+  'Folders of `decoraft backup`, repair plans, and the disks of nodes that are stopped or removed.',
+];
+
+interface EraserOptions {
+  /** Sends a request to the leader of a group or part. */
+  readonly call: (part: string, request: object) => Promise<unknown>;
+  readonly clock: Clock;
+  /** The limit of each wait. */
+  readonly timeoutMs: number;
+  /** The group of an entity. A principal is searched in all groups. */
+  readonly group: string;
+}
+
+type Result<Step extends keyof ErasureSteps> = Awaited<ReturnType<ErasureSteps[Step]>>;
+
+/** The result of one search through a group and its parts. */
+interface Survey {
+  readonly group: string;
+  /** The entities to erase, also absent ones, by {@link toId}. Child runs follow their parents. */
+  readonly targets: Map<string, EntityAddress>;
+  readonly findings: Map<string, Finding & { readonly part: string }>;
+  /** The IDs of letters, by part. */
+  readonly letters: Map<string, Set<number>>;
+  events: number;
+  sessions: number;
+  idempotencyKeys: number;
+  sharedTimers: number;
+}
+
+export class Eraser {
+  readonly #options: EraserOptions;
+  readonly #subject: DataSubject;
+  readonly #principals: readonly string[];
+
+  /** @throws DecoraftError `InvalidArgument` */
+  constructor(subject: DataSubject, options: EraserOptions) {
+    const names = Object.keys(Object(subject)).toSorted().join(', ');
+    if (names !== 'principal' && names !== 'key, machine')
+      throw new DecoraftError('InvalidArgument', `pass { principal } or { machine, key }, got { ${names} }`);
+    this.#options = options;
+    this.#subject = subject;
+    this.#principals = 'principal' in subject ? [subject.principal] : [];
+    this.#principals.forEach(checkErasedPrincipal);
+  }
+
+  async find(): Promise<DataReport> {
+    return this.#report(await this.#searchAll());
+  }
+
+  async *export(): AsyncGenerator<ExportedData> {
+    for (const { findings, group, letters } of await this.#searchAll()) {
+      for (const finding of findings.values())
+        if (finding.relation === 'owned') yield* this.#exportEntity(finding.part, finding);
+      for (const [part, ids] of letters) {
+        for (const id of ids) {
+          const json = await this.#call(part, 'exportLetter', id);
+          if (json) yield { kind: 'message', group, data: JSON.parse(json) };
+        }
+      }
+    }
+  }
+
+  async erase(): Promise<ErasureReport> {
+    const surveys = await this.#searchAll();
+    let nodeAgeMs = 0;
+    let backupAgeMs: number | undefined;
+    for (const survey of surveys) {
+      const ages = await this.#eraseGroup(survey);
+      nodeAgeMs = Math.max(nodeAgeMs, ages.nodeAgeMs);
+      if (ages.backupAgeMs !== undefined) backupAgeMs = Math.max(backupAgeMs ?? 0, ages.backupAgeMs);
+    }
+    // Last, because no search finds these entities afterwards, and a repeated erasure must still report them.
+    for (const survey of surveys) {
+      for (const shared of toBatches(listFindings(survey, 'shared')))
+        await this.#eraseInParts(survey.group, { ...NO_TARGETS, principals: this.#principals, shared });
+    }
+    const [subject] = [...this.#principals, ...surveys[0]!.targets.values()];
+    const nowMs = Math.ceil(this.#options.clock.now());
+    return {
+      ...(await this.#report(surveys)),
+      fingerprint: getErasureFingerprint(subject!),
+      goneFromNodesMs: nowMs + nodeAgeMs,
+      goneFromBackupMs: backupAgeMs === undefined ? undefined : nowMs + backupAgeMs,
+    };
+  }
+
+  // Searching
+
+  async #searchAll(): Promise<readonly Survey[]> {
+    const first = 'principal' in this.#subject ? DEFAULT_GROUP : getRootGroup(this.#options.group);
+    const others = (await this.#listGroups()).flatMap(({ isDeclared, name }) => (isDeclared ? name : []));
+    const surveys: Survey[] = [];
+    for (const group of new Set([first, ...others])) surveys.push(await this.#search(group, new Map()));
+    return surveys;
+  }
+
+  async #listGroups(): Promise<Result<'listGroups'>> {
+    return 'principal' in this.#subject ? this.#call(DEFAULT_GROUP, 'listGroups') : [];
+  }
+
+  /** Reads the children of a part after its visit, so that it includes those of a split during that visit. */
+  async *#walk(part: string): AsyncGenerator<string> {
+    yield part;
+    for (const child of (await this.#call(part, 'describe')).children) yield* this.#walk(child);
+  }
+
+  /** @param targets The targets of earlier searches. Receives the new ones. */
+  async #search(group: string, targets: Survey['targets']): Promise<Survey> {
+    const counts = { events: 0, sessions: 0, idempotencyKeys: 0, sharedTimers: 0 };
+    const survey: Survey = { group, targets, findings: new Map(), letters: new Map(), ...counts };
+    const subject = this.#subject;
+    if ('principal' in subject) {
+      for (const address of await this.#call(group, 'listOwnerAddresses', subject.principal))
+        targets.set(toId(address), address);
+      await this.#scan(survey, []);
+    } else {
+      await this.#searchEntity(survey, subject.machine, subject.key);
+    }
+    for await (const part of this.#walk(group)) await this.#searchTraces(survey, part);
+    return survey;
+  }
+
+  async #searchEntity(survey: Survey, name: string, key: string): Promise<void> {
+    const { findings, group, targets } = survey;
+    let mayHaveChildren = false;
+    for await (const part of this.#walk(group)) {
+      const { exists, isRun, machine } = await this.#call(part, 'findEntity', { name, key });
+      const address = { machine, key };
+      targets.set(toId(address), address);
+      if (exists) findings.set(toId(address), { ...address, name, part, relation: 'owned' });
+      mayHaveChildren = isRun;
+    }
+    // Children name their parent, whose own journal forgets them at `continueAsNew`. Each scan finds a generation.
+    let scannedCount = 0;
+    while (mayHaveChildren) {
+      const parents = [...targets.values()].slice(scannedCount);
+      scannedCount = targets.size;
+      await this.#scan(survey, parents);
+      mayHaveChildren = targets.size > scannedCount;
+    }
+  }
+
+  async #scan({ findings, group, targets }: Survey, entities: readonly EntityAddress[]): Promise<void> {
+    for await (const part of this.#walk(group)) {
+      let after: EntityAddress | undefined;
+      do {
+        const page = await this.#call(part, 'scan', { principals: this.#principals, entities, after });
+        for (const finding of page.findings) {
+          findings.set(toId(finding), { ...finding, part });
+          if (finding.relation === 'owned') targets.set(toId(finding), finding);
+        }
+        after = page.next;
+      } while (after);
+    }
+  }
+
+  async #searchTraces(survey: Survey, part: string): Promise<void> {
+    const letters = new Set<number>();
+    survey.letters.set(part, letters);
+    for (const search of this.#listSearches(survey)) {
+      const traces = await this.#call(part, 'findTraces', search);
+      for (const id of traces.letters) letters.add(id);
+      survey.events += traces.events;
+      survey.idempotencyKeys += traces.idempotencyKeys;
+      survey.sharedTimers += traces.sharedTimers;
+      // Every part has a copy of each session.
+      survey.sessions = Math.max(survey.sessions, traces.sessions);
+    }
+  }
+
+  #listSearches({ targets }: Survey): readonly Parameters<ErasureSteps['findTraces']>[0][] {
+    const ofEntities = toBatches([...targets.values()]).map((entities) => ({ principals: [], entities }));
+    return [...this.#principals.map((id) => ({ principals: [id], entities: [] })), ...ofEntities];
+  }
+
+  async *#exportEntity(part: string, finding: Finding): AsyncGenerator<ExportedData> {
+    const entity = await this.#call(part, 'exportEntity', finding);
+    if (!entity) return;
+    const location = toLocation(getRootGroup(part), finding);
+    yield { kind: 'entity', ...location, data: JSON.parse(entity.json) };
+    for (const table of entity.tables) {
+      let after: string | undefined;
+      do {
+        const page = await this.#call(part, 'exportRows', { ...finding, table, after });
+        for (const data of JSON.parse(page.json) as unknown[])
+          yield { kind: 'row', ...location, table, data };
+        after = page.next;
+      } while (after !== undefined);
+    }
+  }
+
+  // Erasing
+
+  /** Adds the entities that later searches find to `first`. */
+  async #eraseGroup(first: Survey): Promise<Result<'erase'>> {
+    let survey = first;
+    for (let round = 1; round <= MAX_ROUNDS; round++) {
+      const result = await this.#eraseFound(survey);
+      await this.#settle(survey);
+      survey = await this.#search(first.group, first.targets);
+      for (const [id, finding] of survey.findings) first.findings.set(id, finding);
+      if (isErased(survey)) return result;
+    }
+    const problem = `new data still arrives in group ${first.group} after ${MAX_ROUNDS} rounds of erasing`;
+    throw new DecoraftError(
+      'Unavailable',
+      `${problem}; revoke the token or stop the writer, and erase again`,
+    );
+  }
+
+  async #eraseFound(survey: Survey): Promise<Result<'erase'>> {
+    const principals = this.#principals;
+    const targets = [...survey.targets.values()];
+    // An entity or run that is the subject comes last, and all children precede their parents. Otherwise an
+    // interruption would leave runs that no search can reach.
+    const subject = principals.length === 0 ? targets.splice(0, 1) : [];
+    for (const entities of toBatches(targets.toReversed()))
+      await this.#eraseInParts(survey.group, { ...NO_TARGETS, principals, entities });
+    return this.#eraseInParts(survey.group, {
+      ...NO_TARGETS,
+      principals,
+      entities: subject,
+      keepsParents: true,
+    });
+  }
+
+  /** Every part receives every target, because it may have messages or events of an entity in another. */
+  async #eraseInParts(
+    group: string,
+    request: Parameters<ErasureSteps['erase']>[0],
+  ): Promise<Result<'erase'>> {
+    const result = await this.#call(group, 'erase', request);
+    for await (const part of this.#walk(group))
+      if (part !== group) await this.#call(part, 'erase', { ...request, timeMs: result.timeMs });
+    return result;
+  }
+
+  /** Waits until no copy is left where a search cannot see it. */
+  async #settle(survey: Survey): Promise<void> {
+    const parts: string[] = [];
+    for await (const part of this.#walk(survey.group)) {
+      parts.push(part);
+      await this.#waitFor(
+        `the split of ${part}`,
+        async () => !(await this.#call(part, 'describe')).isSplitting,
+      );
+      for (const search of this.#listSearches(survey)) {
+        const isDeleted = async (): Promise<boolean> =>
+          !(await this.#call(part, 'findTraces', search)).isDeleting;
+        await this.#waitFor(`the deletion of rows and sessions in ${part}`, isDeleted);
+      }
+    }
+    // An item first travels towards the root, and then away from it.
+    for (const part of [...parts.toReversed(), ...parts]) {
+      const { lastQueued } = await this.#call(part, 'describe');
+      const isDelivered = async (): Promise<boolean> =>
+        (await this.#call(part, 'describe')).firstQueued > lastQueued;
+      await this.#waitFor(`the messages and events that ${part} sends to other parts`, isDelivered);
+    }
+  }
+
+  async #waitFor(what: string, isDone: () => Promise<boolean>): Promise<void> {
+    const { clock, timeoutMs } = this.#options;
+    const deadlineMs = clock.monotonicMs() + timeoutMs;
+    while (!(await isDone())) {
+      if (clock.monotonicMs() >= deadlineMs) {
+        const problem = `the erasure is incomplete: it has waited ${timeoutMs} ms for ${what}`;
+        throw new DecoraftError('Unavailable', `${problem}; check \`decoraft status\`, and erase again`);
+      }
+      await new Promise<void>((resolve) => clock.after(POLL_MS, resolve));
+    }
+  }
+
+  // Reporting
+
+  async #report(surveys: readonly Survey[]): Promise<DataReport> {
+    const sum = (count: (survey: Survey) => number): number =>
+      surveys.reduce((total, survey) => total + count(survey), 0);
+    const list = (relation: Finding['relation']): readonly DataLocation[] =>
+      surveys.flatMap((survey) => listFindings(survey, relation).map((one) => toLocation(survey.group, one)));
+    return {
+      entities: list('owned'),
+      messages: sum(countLetters),
+      events: sum(({ events }) => events),
+      sessions: sum(({ sessions }) => sessions),
+      idempotencyKeys: sum(({ idempotencyKeys }) => idempotencyKeys),
+      shared: list('shared'),
+      unknown: await this.#listUnknown(surveys),
+    };
+  }
+
+  async #listUnknown(surveys: readonly Survey[]): Promise<readonly string[]> {
+    const lines: string[] = [];
+    for (const { group, sharedTimers } of surveys) {
+      const { namedSubscriptions, otherHistories, singleMachines } = await this.#call(group, 'describe');
+      if (singleMachines.length > 0)
+        lines.push(`The single machines of group ${group}: ${singleMachines.join(', ')}.`);
+      if (sharedTimers > 0)
+        lines.push(
+          `${sharedTimers} timer(s) that the principal has caused in the single machines of ${group}.`,
+        );
+      for (const url of otherHistories) lines.push(`The backup of another cluster in ${url}.`);
+      if (namedSubscriptions.length > 0)
+        lines.push(`The consumers of the subscriptions of group ${group}: ${namedSubscriptions.join(', ')}.`);
+    }
+    for (const { isDeclared, name } of await this.#listGroups())
+      if (!isDeclared) lines.push(`The whole group ${name}, which the option groups no longer declares.`);
+    if ('principal' in this.#subject)
+      lines.push('Entities and runs that a backend has created for the user. Erase those by their keys.');
+    return [...lines, ...ALWAYS_UNKNOWN];
+  }
+
+  #call<Step extends keyof ErasureSteps>(
+    part: string,
+    step: Step,
+    ...[argument]: Parameters<ErasureSteps[Step]>
+  ): Promise<Result<Step>> {
+    return this.#options.call(part, { step, argument }) as Promise<Result<Step>>;
+  }
+}
+
+const toId = ({ key, machine }: EntityAddress): string => `${machine}/${key}`;
+
+const toLocation = (group: string, { key, name }: Finding): DataLocation => ({ group, machine: name, key });
+
+function listFindings({ findings }: Survey, relation: Finding['relation']): readonly Finding[] {
+  return [...findings.values()].filter((finding) => finding.relation === relation);
+}
+
+function countLetters({ letters }: Survey): number {
+  return [...letters.values()].reduce((sum, { size }) => sum + size, 0);
+}
+
+function isErased(survey: Survey): boolean {
+  const { events, idempotencyKeys, sessions } = survey;
+  return (
+    listFindings(survey, 'owned').length + countLetters(survey) + events + idempotencyKeys + sessions === 0
+  );
+}
+
+function toBatches<Item>(items: readonly Item[]): readonly (readonly Item[])[] {
+  const batches: Item[][] = [];
+  for (let at = 0; at < items.length; at += MAX_ERASED_ENTITIES)
+    batches.push(items.slice(at, at + MAX_ERASED_ENTITIES));
+  return batches;
+}

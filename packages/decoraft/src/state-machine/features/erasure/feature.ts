@@ -1,0 +1,209 @@
+/** Applies `erase` entries. The texts and numbers in this file are part of the log's semantics. */
+import { ByteReader, ByteWriter, DecoraftError, NO_BYTES } from '../../../base/index.js';
+import {
+  type EntityAddress,
+  type EraseProposal,
+  hasEnded,
+  KEYS_MACHINE,
+  type MessageError,
+  operationId,
+  type Outcome,
+  readMany,
+  RESUME,
+} from '../../../protocol/index.js';
+import type { EntryHandlers, Feature } from '../../replica/seams.js';
+import { countReplyBytes } from '../../replica/sessions.js';
+import type { Section, SectionData } from '../../replica/snapshot/sections.js';
+import { removeWriters } from '../entities/meter.js';
+import { decodeRecord, encodeRecord } from '../entities/record.js';
+import { MAX_TRIVIAL_RESULT_BYTES } from '../keys/idempotency-keys.js';
+import type { Journal } from '../workflows/journal.js';
+import { ErasureMemory } from './memory.js';
+import {
+  createLetterFilter,
+  createMatcher,
+  type ErasableReplica,
+  findEvents,
+  findStore,
+  getParentAddress,
+  type Matcher,
+  matchesAddress,
+  readJournal,
+} from './search.js';
+
+const ERASED: MessageError = { code: 'NotFound', message: 'the data of this step was erased' };
+
+const FORGOTTEN_REPLY: Outcome = {
+  kind: 'error',
+  code: 'Indeterminate',
+  message: 'the command has run, but an erasure has since deleted its reply; query the state',
+  data: NO_BYTES,
+};
+
+/** Erasures share one sweep if they are within this part of the grace time, because it visits all sessions. */
+const SHARED_SWEEP_FRACTION = 0.1;
+
+/**
+ * A session keeps its last replies until its next command, which an idle backend may never send. A reply does
+ * not say whose data it has. So all replies up to an erasure are dropped, once their callers have had time to
+ * retry.
+ */
+interface ReplySweep {
+  readonly dueMs: number;
+  index: number;
+}
+
+export class Erasures implements Feature {
+  readonly entries: EntryHandlers = { erase: (erasure) => this.apply(erasure) };
+  readonly section: Section = {
+    name: 'erasures',
+    save: () => this.#save(),
+    decode: (data) => this.#decode(data),
+    convertForRestore: (head) => head,
+  };
+  memory = new ErasureMemory();
+  /** Set by a replay. Called after an entity was erased, and must not throw. */
+  onErased: ((address: EntityAddress) => void) | undefined;
+  readonly #replica: ErasableReplica;
+  #sweeps: ReplySweep[] = [];
+
+  constructor(replica: ErasableReplica) {
+    this.#replica = replica;
+  }
+
+  /** Only an entry may call this, or a restore that prepares the first state of a new cluster. */
+  apply(erasure: EraseProposal): void {
+    const { keys, machines, meters, named, quotas, sessions } = this.#replica;
+    const matcher = createMatcher(erasure);
+    for (const address of erasure.entities) this.#eraseEntity(address, erasure.keepsParents);
+    for (const address of erasure.shared) this.#leaveEntity(address, matcher);
+    this.#eraseLetters(matcher);
+    for (const topic of named.all) named.removeEvents(topic, findEvents(this.#replica, matcher, topic));
+    const results = keys.state.findResults(erasure.entities);
+    if (machines.activations.of(KEYS_MACHINE)) keys.change((own) => own.erase(erasure.principals, results));
+    for (const principal of erasure.principals) {
+      for (const { id } of sessions.ofPrincipal(principal)) sessions.end(id);
+      quotas.beginTurn(principal);
+    }
+    meters.removeUsers(erasure.principals);
+    this.memory.add(erasure);
+    this.#scheduleSweep(erasure.replyGraceMs);
+  }
+
+  /** Takes over the memory of the group from which this one was split. */
+  inherit(chunks: Iterable<Uint8Array>): void {
+    this.memory = ErasureMemory.decode(chunks);
+  }
+
+  get nextDueMs(): number {
+    return this.#sweeps[0]?.dueMs ?? Infinity;
+  }
+
+  runDue(): void {
+    const { index } = this.#sweeps.shift()!;
+    for (const session of this.#replica.sessions.alive()) {
+      const old = [...session.replies].filter(([, reply]) => reply.index <= index);
+      for (const [sequence, reply] of old) {
+        if (!mayHoldData(reply.outcome)) continue;
+        const forgotten = { ...reply, outcome: FORGOTTEN_REPLY };
+        session.replies.set(sequence, forgotten);
+        session.replyBytes += countReplyBytes(forgotten) - countReplyBytes(reply);
+      }
+    }
+  }
+
+  #scheduleSweep(graceMs: number): void {
+    const { time, visibleIndex: index } = this.#replica;
+    const dueMs = time + graceMs;
+    const last = this.#sweeps.at(-1);
+    if (last && last.dueMs >= dueMs - SHARED_SWEEP_FRACTION * graceMs) last.index = index;
+    else this.#sweeps.push({ dueMs, index });
+  }
+
+  #eraseEntity(address: EntityAddress, keepsParent: boolean): void {
+    const { effects, features, live, options, subscriptions, tables } = this.#replica;
+    const { key, machine } = address;
+    const store = findStore(this.#replica, machine);
+    if (!store || !features.ownership.holds(key)) return;
+    const record = store.readRecord(key);
+    if (record) {
+      const journal = keepsParent ? readJournal(store, decodeRecord(record).state) : undefined;
+      if (journal) this.#failParentStep(machine, journal);
+      options.beforeChange?.(machine, key);
+      features.ownership.noteChange(machine, key);
+      store.replace(key, undefined);
+      tables.destroy({ ...store.machine, key });
+      live.find(machine)?.runCommand({ ...store.machine, key }, () => undefined);
+    }
+    // The order of topics differs between replicas.
+    const subscribers = [...subscriptions.topicsOfInstance(machine, key)]
+      .flatMap((topic) => [...topic.subscriptions])
+      .toSorted((left, right) => left.id - right.id);
+    const error = new DecoraftError('NotFound', 'the entity was erased, with its unread events');
+    effects.addNotices(subscriptions.end(subscribers, error));
+    this.onErased?.(address);
+  }
+
+  #failParentStep(machine: EntityAddress['machine'], journal: Journal): void {
+    const { codec, messages } = this.#replica;
+    const { parent, principal, status } = journal;
+    const receiver = getParentAddress(this.#replica, journal);
+    if (!parent || !receiver || hasEnded(status)) return;
+    const ticket = { uuid: parent.uuid, step: parent.step };
+    const args = codec.encode([parent.id, ticket, 'error', new Uint8Array(codec.encode(ERASED))]);
+    const operation = operationId(RESUME);
+    messages.send([{ ...receiver, operation, args, principal, reply: undefined }], {
+      machine,
+      key: undefined,
+    });
+  }
+
+  /** Removes the IDs of the principals from the accounts of an entity that stays. */
+  #leaveEntity({ key, machine }: EntityAddress, { hasPrincipal }: Matcher): void {
+    const { features, live } = this.#replica;
+    const store = findStore(this.#replica, machine);
+    const record = features.ownership.holds(key) ? store?.readRecord(key) : undefined;
+    if (!store || !record) return;
+    const { header, state } = decodeRecord(record);
+    if (!header.meter) return;
+    const meter = removeWriters(header.meter, hasPrincipal);
+    features.ownership.noteChange(machine, key);
+    store.replace(key, encodeRecord({ header: { ...header, meter }, state }));
+    // Live queries watch the instance that has just left the cache.
+    live.find(machine)?.runCommand({ ...store.machine, key }, () => undefined);
+  }
+
+  #eraseLetters(matcher: Matcher): void {
+    const { messages } = this.#replica;
+    for (const { message } of messages.remove(createLetterFilter(this.#replica, matcher))) {
+      const { principal, reply } = message;
+      // The runs of an erased principal follow at a later entry, and must not begin their undos before that.
+      if (principal && matcher.hasPrincipal(principal.id)) continue;
+      if (reply && !matchesAddress(matcher, reply)) messages.fail({ ...message, key: undefined }, ERASED);
+    }
+  }
+
+  #save(): SectionData | undefined {
+    if (this.memory.isEmpty && this.#sweeps.length === 0) return undefined;
+    const writer = new ByteWriter().u32(this.#sweeps.length);
+    for (const { dueMs, index } of this.#sweeps) writer.f64(dueMs).u53(index);
+    return { head: writer.finish(), chunks: this.memory.encode() };
+  }
+
+  #decode(data: SectionData | undefined): () => void {
+    const reader = data && new ByteReader(data.head);
+    const sweeps = reader ? readMany(reader, () => ({ dueMs: reader.f64(), index: reader.u53() })) : [];
+    const memory = ErasureMemory.decode(data?.chunks ?? []);
+    return () => {
+      this.#sweeps = [...sweeps];
+      this.memory = memory;
+    };
+  }
+}
+
+/** A client needs `Moved` to repeat its command in another part. */
+function mayHoldData(outcome: Outcome): boolean {
+  return outcome.kind === 'value'
+    ? outcome.value.length > MAX_TRIVIAL_RESULT_BYTES
+    : outcome.code !== 'Moved';
+}
