@@ -6,6 +6,7 @@ import { CONTAINMENT } from './list/containment.js';
 import { DESCRIPTORS } from './list/descriptors.js';
 import { DETERMINISM } from './list/determinism.js';
 import { ELECTIONS } from './list/elections.js';
+import { ERASURES } from './list/erasures.js';
 import { HEALTH } from './list/health.js';
 import { INDEXES } from './list/indexes.js';
 import { LOG } from './list/log.js';
@@ -30,6 +31,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...PLACEMENT,
   ...SPLITS,
   ...ROLLBACKS,
+  ...ERASURES,
   ...HEALTH,
   ...TABLES,
   ...ACCEPTED_WORK,

@@ -40,6 +40,10 @@ test.each(seeds(1))('repairs lose no write, also during a split: seed %i', { tag
   expectNoViolation(seed, 'repairs splits nodes=4 maxSplits=1 durationMs=3000', 'transfer snapshot'),
 );
 
+test.each(seeds(1))('erased entities stay erased, also in a split: seed %i', { tags: 'long' }, (seed) =>
+  expectNoViolation(seed, 'erasures splits nodes=4 maxSplits=1 durationMs=3000', 'kill transfer snapshot'),
+);
+
 test.each(seeds(1))('no member considers itself online while others see it offline: seed %i', (seed) =>
   expectNoViolation(seed, 'members', NETWORK_FAULTS),
 );

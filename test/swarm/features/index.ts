@@ -7,6 +7,7 @@ import { containment } from './containment.js';
 import { deadLetters } from './dead-letters.js';
 import { elections } from './elections.js';
 import { wallets } from './entities.js';
+import { erasures } from './erasures.js';
 import { events } from './events.js';
 import { fullNodes } from './full-nodes.js';
 import { history } from './history.js';
@@ -51,6 +52,7 @@ export const FEATURES: readonly Feature[] = [
   lifecycles,
   tables,
   repairs,
+  erasures,
   messages,
   timers,
   containment,
