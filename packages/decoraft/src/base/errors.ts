@@ -64,6 +64,11 @@ export interface ArgumentIssue {
 
 /** The error of every failed call, in all layers: compare `code`, follow `nextStep`, read `message`. */
 export class DecoraftError extends Error {
+  static {
+    // Bundlers rename a class that refers to itself, and Node.js prints the name of an error's class.
+    Object.defineProperty(this, 'name', { value: 'DecoraftError' });
+  }
+
   override name = 'DecoraftError';
   /** Stable across releases. Programs should compare the code, never the message. */
   readonly code: ErrorCode;
