@@ -48,7 +48,7 @@ function isScalar(type: TypeModel): boolean {
   return type.kind === 'template' || type.kind === 'enum-member';
 }
 
-function listEntryTypes(result: TypeModel, definitions: Definitions): readonly TypeModel[] {
+export function listEntryTypes(result: TypeModel, definitions: Definitions): readonly TypeModel[] {
   return listOptions(result, definitions).filter(
     (type) => type.kind !== 'keyword' || type.name !== 'undefined',
   );

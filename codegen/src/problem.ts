@@ -112,6 +112,7 @@ export const PROBLEM_CODES = [
   'type-class',
   'type-promise',
   'type-library',
+  'type-secret-key',
   'type-parameter',
   'type-rest-parameter',
   'type-too-deep',

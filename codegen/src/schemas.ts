@@ -33,6 +33,7 @@ const NAMELESS: ReadonlySet<string> = new Set<TypeModel['kind']>([
   'template',
   'date',
   'bytes',
+  'secret',
   'named',
   'unchecked',
 ]);
@@ -69,6 +70,7 @@ export class Schemas {
         return parseSchema(EXPANSIONS[type.name] ?? type.name);
       case 'date':
       case 'bytes':
+      case 'secret':
         return { kind: type.kind };
       case 'literal':
       case 'enum-member':

@@ -37,6 +37,7 @@ export type TypeModel =
   | { readonly kind: 'keyword'; readonly name: Keyword }
   | { readonly kind: 'date' }
   | { readonly kind: 'bytes' }
+  | { readonly kind: 'secret' }
   | { readonly kind: 'literal'; readonly value: string | number | boolean | bigint }
   | TemplateSchema
   | { readonly kind: 'array'; readonly element: TypeModel; readonly isReadonly: boolean }
@@ -150,6 +151,8 @@ export function getTypeName(type: TypeModel, definitions: Definitions): string {
       return 'Date';
     case 'bytes':
       return 'Uint8Array';
+    case 'secret':
+      return 'Secret';
     case 'literal':
       return typeof type.value === 'bigint' ? `${type.value}n` : JSON.stringify(type.value);
     case 'template':
@@ -234,6 +237,7 @@ export function getTypeParts(type: TypeModel): readonly TypePart[] {
     case 'keyword':
     case 'date':
     case 'bytes':
+    case 'secret':
     case 'literal':
     case 'template':
     case 'enum-member':

@@ -1,6 +1,6 @@
 import { type LiveListState, useLiveList } from '@decoraft/react';
 import type { StateMachine } from 'decoraft';
-import type { Cluster } from 'decoraft/client';
+import { type Cluster, Secret } from 'decoraft/client';
 import { entities } from 'decoraft/server';
 import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest';
 import { Order } from '../indexes/generated/operations.js';
@@ -172,6 +172,19 @@ it('equal arguments keep a list, and other ones start a new one', async () => {
   await expectShown(list, [7]);
   list.render('none');
   await expectShown(list, []);
+});
+
+it('tells secrets apart by their texts, although their JSON is the same', async () => {
+  const { board, connection } = await startBoard([1]);
+  const live = vi.spyOn(connection, 'live');
+  // Only the hook's comparison matters here, not whether the node accepts the argument.
+  const useTopic = (text: string) => useLiveList(board.about, new Secret(text) as never, { limit: 2 });
+  const list: List<string> = renderHook(useTopic, 'one');
+  live.mockClear();
+  list.render('one');
+  expect(live).not.toHaveBeenCalled();
+  list.render('two');
+  expect(live).toHaveBeenCalled();
 });
 
 it('a list is stale without a node, and then loads what was requested meanwhile', async () => {

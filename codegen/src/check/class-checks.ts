@@ -22,6 +22,7 @@ import {
   isAsync,
 } from './member-checks.js';
 import { checkEffects, checkPurity } from './purity-checks.js';
+import { checkSecrets } from './secret-checks.js';
 import { checkEvolution, checkState } from './state-checks.js';
 import { TypeChecks } from './type-checks.js';
 import { checkWorkflows } from './workflow-checks.js';
@@ -57,6 +58,7 @@ function checkClass(model: ClassModel): readonly Finding[] {
     ...(model.kind === 'machine' && model.extendsBase ? checkState(model) : []),
     ...(model.kind === 'service' ? checkDerived(model) : []),
     ...types.problems,
+    ...checkSecrets(model),
     ...(model.kind === 'machine' ? [...checkSchedules(model), ...checkEvolution(model)] : []),
   ];
   if (model.kind === 'service') return problems;

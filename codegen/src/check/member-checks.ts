@@ -15,6 +15,7 @@ import {
 } from '../model.js';
 import type { Finding, Position } from '../problem.js';
 import { checkInputs } from './input-checks.js';
+import { hasSecretIndexKey } from './secret-checks.js';
 
 const CLIENT_MEMBERS: ReadonlySet<string> = new Set([
   'constructor',
@@ -286,6 +287,8 @@ function checkIndex(
     return [{ code: 'member-reserved-name', message, remedy: 'Rename it.' }];
   }
   if (parameters.length === 0 && isEntryType(result, definitions)) return [];
+  // `checkSecrets` reports this with its reason.
+  if (hasSecretIndexKey(result, definitions)) return [];
   const message = `is an index but ${parameters.length > 0 ? 'has parameters' : 'does not return an entry'}`;
   const remedy =
     'Take nothing, and return `{ key, value }` or `undefined`. A key is a string, a number, a boolean or a tuple of those.';

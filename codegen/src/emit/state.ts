@@ -1,4 +1,10 @@
-import { describeSchema, findTableSchema, type Notation, type Schema } from 'decoraft/internal/protocol';
+import {
+  declaresSecret,
+  describeSchema,
+  findTableSchema,
+  type Notation,
+  type Schema,
+} from 'decoraft/internal/protocol';
 import { getReferencedTypes, hasOwnSnapshot, type LockedClass, type LockedField } from '../lock/lock.js';
 import { type Build, findRelease } from '../releases/plan.js';
 import { relativePath } from './imports.js';
@@ -10,8 +16,15 @@ export function emitStateTypes(build: Build, path: string): string {
     ...(build.code.migrations ?? []).flatMap(({ from }) => findRelease(build, from) ?? []),
     build,
   ];
+  const hasSecrets = versions.some(({ fields, types }) =>
+    declaresSecret(
+      fields.map(({ schema }) => schema),
+      types,
+    ),
+  );
   return wrapLines([
     ...header(relativePath(path, build.model.sourcePath)),
+    ...(hasSecrets ? ["import type { Secret } from 'decoraft';"] : []),
     ...versions.flatMap((locked) => emitVersion(locked, `${build.name}State${locked.version}`)),
     '',
   ]);

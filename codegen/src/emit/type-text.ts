@@ -52,6 +52,8 @@ export class TypeText {
         return 'Date';
       case 'bytes':
         return 'Uint8Array';
+      case 'secret':
+        return this.#imports.type('decoraft/generated/client', 'Secret');
       case 'literal':
         return emitLiteral(type.value);
       case 'template':

@@ -3,6 +3,7 @@ import { type Cluster, connect, type Dialer, webSocketDialer } from '../src/clie
 import { ConsoleServiceClient } from '../src/console/generated/console-service.client.js';
 import { CONSOLE_SERVICE, type GroupRecord, type NodeRecord } from '../src/console/records.js';
 import { DASHBOARD_SERVICE, type DashboardRecord, DashboardsClient } from '../src/dashboard/index.js';
+import { OPERATOR_METADATA } from '../src/protocol/index.js';
 import type { Loaded } from './hooks.js';
 
 export interface Connection {
@@ -47,6 +48,7 @@ export async function openConnection(enteredToken: string | null): Promise<Conne
     transport,
     onSessionExpired: 'renew',
     reservedSession: true,
+    metadata: OPERATOR_METADATA,
   });
   const options = { timeoutMs: 8_000 };
   return {

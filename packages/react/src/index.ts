@@ -12,6 +12,7 @@ import {
   getLiveQuery,
   type LiveQuery,
   type LiveSnapshot,
+  Secret,
   type Unsubscribe,
 } from 'decoraft/client';
 import {
@@ -197,7 +198,10 @@ function useLatest<Value>(value: Value): { readonly current: Value } {
 }
 
 /** Converts the values that JSON lacks. */
-function toComparable(_key: string, value: unknown): unknown {
+function toComparable(this: Record<string, unknown>, key: string, value: unknown): unknown {
+  // For a secret, `value` is already the mask, which is the same for all.
+  const original = this[key];
+  if (original instanceof Secret) return { secret: original.reveal() };
   if (value instanceof Map || value instanceof Set) return [...value];
   const isLost =
     value === undefined ||

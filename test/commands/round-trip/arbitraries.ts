@@ -1,4 +1,4 @@
-import { unreachable } from 'decoraft/internal/base';
+import { Secret, unreachable } from 'decoraft/internal/base';
 import type { PropertySchema, Schema } from 'decoraft/internal/protocol';
 import fc, { type Arbitrary } from 'fast-check';
 
@@ -106,6 +106,8 @@ class Values {
         );
       case 'reference':
         return this.#named(schema.name, depth - 1);
+      case 'secret':
+        return fc.string().map((text) => new Secret(text));
       default:
         return unreachable(schema);
     }

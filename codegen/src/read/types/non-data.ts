@@ -66,6 +66,7 @@ function inspect(type: Type, context: TypeContext): NonData['fault'] | readonly 
   if (libraryType === 'promise' || libraryType === 'function') return libraryType;
   if (addsData(type, carrier, library)) return 'library';
   if (libraryType === 'date' || MEMORY_CLASSES.some(({ name }) => name === symbol.getName())) return [];
+  if (libraryType === 'secret') return [];
   if (libraryType === 'other') return 'library';
   const steps = libraryType.endsWith('map') ? [' (value)', ' (key)'] : ['[]', '[]'];
   return getEntryTypes(type, (each) => context.getType(each)).map((each, at) => ({

@@ -118,6 +118,7 @@ function readLibraryType(
         ? { kind: 'widened', type: { kind: 'bytes' } }
         : { kind: 'bytes' };
     case 'date':
+    case 'secret':
       return { kind: libraryType };
     case 'promise':
     case 'function':

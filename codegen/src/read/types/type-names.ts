@@ -17,6 +17,7 @@ export type LibraryType =
   | 'readonly-set'
   | 'date'
   | 'bytes'
+  | 'secret'
   | 'promise'
   | 'function'
   | 'other';
@@ -52,6 +53,7 @@ export class Library {
   findType(symbol: TypeScriptSymbol): LibraryType | undefined {
     // Results of the library's mapped types, such as `Partial` and `Pick`.
     if (symbol.hasFlags(ts.SymbolFlags.TypeLiteral)) return undefined;
+    if (isSecretClass(symbol)) return 'secret';
     const isClass = (symbol.getFlags() & (ts.SymbolFlags.Variable | ts.SymbolFlags.Class)) !== 0;
     if (!this.has(symbol)) return isClass && isFromNode(symbol) ? 'other' : undefined;
     const hasMethods = () =>
@@ -61,6 +63,13 @@ export class Library {
         .some((each) => each.hasFlags(ts.SymbolFlags.Method));
     return LIBRARY_TYPES.get(symbol.getName()) ?? (isClass || hasMethods() ? 'other' : undefined);
   }
+}
+
+/** A project may have its own class with this name. */
+function isSecretClass(symbol: TypeScriptSymbol): boolean {
+  if (symbol.getName() !== 'Secret') return false;
+  const paths = symbol.getDeclarations().map((declaration) => declaration.getSourceFile().getFilePath());
+  return paths.some((path) => /\/decoraft\/(?:dist|src)\/base\/secret\.(?:d\.)?ts$/.test(path));
 }
 
 /**

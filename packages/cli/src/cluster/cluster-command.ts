@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { type Cluster, connect, DecoraftError, type ErrorCode, type Logger } from 'decoraft/client';
-import { toJson } from 'decoraft/internal/protocol';
+import { OPERATOR_METADATA, toJson } from 'decoraft/internal/protocol';
 import { CREDENTIALS_HELP, readCredentials } from '../credentials.js';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from '../command.js';
 
@@ -104,6 +104,7 @@ export async function withCluster<Result>(
     connectTimeoutMs,
     logger,
     reservedSession: true,
+    metadata: OPERATOR_METADATA,
   });
   try {
     return await work(cluster);

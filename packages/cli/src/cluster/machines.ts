@@ -10,7 +10,7 @@ import {
   describeOperation,
   type Operation,
   type OperationKind,
-  parseValue,
+  parseEnteredValue,
   isEngineIndex,
   isIndex,
   isOperatorCommand,
@@ -180,7 +180,7 @@ export function toCall(choice: Choice, texts: readonly string[]): MachineCall {
   const { machine, name, operation } = choice;
   const args = texts.map((text, at) => {
     const parameter = operation.parameters[at] ?? operation.rest;
-    return parameter ? parseValue(text, parameter.schema, machine.types) : text;
+    return parameter ? parseEnteredValue(text, parameter.schema, machine.types) : text;
   });
   try {
     checkArguments(operation, machine.types, args, name);

@@ -1,6 +1,13 @@
-import { escapeControls, getErrorMessage, type OrderedKey } from 'decoraft/internal/base';
-import type { MachineId } from 'decoraft/internal/protocol';
-import type { Replay } from 'decoraft/internal/replay';
+import {
+  escapeControls,
+  findSecrets,
+  getErrorMessage,
+  isSecret,
+  maskEncodedSecrets,
+  type OrderedKey,
+} from 'decoraft/internal/base';
+import { canonicalKey, type MachineId } from 'decoraft/internal/protocol';
+import { copyGraph, type Replay } from 'decoraft/internal/replay';
 import { inspect, isDeepStrictEqual } from 'node:util';
 
 const MAX_VALUE_LENGTH = 200;
@@ -10,7 +17,8 @@ const ABSENT = Symbol('absent');
 /** Formats any value on one line. */
 export function formatInline(value: unknown): string {
   const limits = { depth: Infinity, maxArrayLength: Infinity, maxStringLength: Infinity };
-  return escapeControls(inspect(value, { ...limits, breakLength: Infinity, compact: true }));
+  const masked = copyGraph(value, maskEncodedSecrets);
+  return escapeControls(inspect(masked, { ...limits, breakLength: Infinity, compact: true }));
 }
 
 export function shorten(text: string): string {
@@ -67,7 +75,8 @@ function readRow(table: Pick<ReadonlyMap<OrderedKey, unknown>, 'get' | 'has'>, k
 /** A machine with its own `snapshot()` may hold values that are not data. */
 function copy(value: unknown): unknown {
   try {
-    return structuredClone(value);
+    if (findSecrets(value).length === 0) return structuredClone(value);
+    return copyGraph(value, (leaf) => (isSecret(leaf) ? leaf : structuredClone(leaf)));
   } catch {
     return formatInline(value);
   }
@@ -83,7 +92,7 @@ export function listDifferences(path: string, before: unknown, after: unknown): 
 
 /** @param visited Ends cycles, and lists the change of a shared object once. */
 function* compare(path: string, before: unknown, after: unknown, visited: Set<unknown>): Iterable<string> {
-  if (visited.has(before) || isDeepStrictEqual(before, after)) return;
+  if (visited.has(before) || areEqual(before, after)) return;
   if (typeof before === 'object' && before !== null) visited.add(before);
   if (Array.isArray(before) && Array.isArray(after) && before.length !== after.length) {
     yield* compareLists(path, before, after);
@@ -102,6 +111,17 @@ function* compare(path: string, before: unknown, after: unknown, visited: Set<un
   }
 }
 
+/** Node.js cannot compare secrets, and reports a difference between any two. */
+function areEqual(before: unknown, after: unknown): boolean {
+  if (isDeepStrictEqual(before, after)) return true;
+  try {
+    return findSecrets(before).length > 0 && canonicalKey(before) === canonicalKey(after);
+  } catch {
+    // A value is absent, or has a cycle.
+    return false;
+  }
+}
+
 /** Leaves out the common beginning and end, so that one removal does not list every later element. */
 function* compareLists(
   path: string,
@@ -111,8 +131,8 @@ function* compareLists(
   const shorter = Math.min(before.length, after.length);
   let head = 0;
   let tail = 0;
-  while (head < shorter && isDeepStrictEqual(before[head], after[head])) head++;
-  while (head + tail < shorter && isDeepStrictEqual(before.at(-1 - tail), after.at(-1 - tail))) tail++;
+  while (head < shorter && areEqual(before[head], after[head])) head++;
+  while (head + tail < shorter && areEqual(before.at(-1 - tail), after.at(-1 - tail))) tail++;
   for (const [sign, list] of [
     ['-', before],
     ['+', after],

@@ -10,7 +10,7 @@ import {
   type NamedTypes,
   type Operation,
   type ParameterSchema,
-  parseValue,
+  parseEnteredValue,
   takesEntityKey,
   toInternalCall,
   toJson,
@@ -77,7 +77,7 @@ function isBlank({ path, properties }: Field, data: FormData): boolean {
 
 function readField(field: Field, types: NamedTypes, data: FormData): unknown {
   if (field.optional && isBlank(field, data)) return undefined;
-  if (!field.properties) return parseValue(data.get(field.path) as string, field.schema, types);
+  if (!field.properties) return parseEnteredValue(data.get(field.path) as string, field.schema, types);
   const entries = field.properties.map((property) => [property.name, readField(property, types, data)]);
   return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
 }

@@ -2,6 +2,7 @@
  * The one set of values for arguments, state, results, events, timers, messages and the data of errors: all
  * primitives except symbols, and the objects of {@link getDataKind}. See `docs/concepts/values.md`.
  */
+import { isSecret, type Secret } from './secret.js';
 
 /** Nested arrays, objects, Maps and Sets in one encoded value. */
 export const MAX_VALUE_DEPTH = 256;
@@ -45,7 +46,7 @@ export const MEMORY_CLASSES: readonly MemoryClass[] = [
   BigUint64Array,
 ];
 
-type DataKind = 'object' | 'array' | 'map' | 'set' | 'date' | 'binary';
+type DataKind = 'object' | 'array' | 'map' | 'set' | 'date' | 'binary' | 'secret';
 
 /** Returns `undefined` for an object that is not data. */
 export function getDataKind(value: object): DataKind | undefined {
@@ -56,6 +57,7 @@ export function getDataKind(value: object): DataKind | undefined {
   if (prototype === Set.prototype) return 'set';
   if (prototype === Date.prototype) return 'date';
   if (getMemoryClass(value)) return 'binary';
+  if (isSecret(value)) return 'secret';
   // The first is a plain object of another realm.
   return Object.getPrototypeOf(prototype) === null || hasDataPrototype(value) ? 'object' : undefined;
 }
@@ -106,10 +108,21 @@ export function describeNonData(value: unknown): string | undefined {
 export function isDeeperThan(levels: number, value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false;
   const kind = getDataKind(value);
-  if (kind === 'date' || kind === 'binary') return false;
+  if (kind === 'date' || kind === 'binary' || kind === 'secret') return false;
   if (levels === 0) return true;
   const parts = kind === 'object' ? Object.values(value) : (value as Iterable<unknown>);
   // The pairs of a Map are not a level.
   for (const part of parts) if (isDeeperThan(kind === 'map' ? levels : levels - 1, part)) return true;
   return false;
+}
+
+/** Returns the secrets in data, which may have cycles. */
+export function findSecrets(data: unknown): readonly Secret[] {
+  const values = new Set([data]);
+  for (const value of values) {
+    if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) continue;
+    const parts = value instanceof Map || value instanceof Set ? value : Object.values(value);
+    for (const part of parts) if (typeof part === 'object') values.add(part);
+  }
+  return [...values].filter(isSecret);
 }

@@ -10,6 +10,7 @@
  * - `parse-options.ts`, `option-types.ts`: checks options, with valibot.
  * - `values.ts`: constants and predicates that every layer needs.
  * - `data.ts`: the values that machines take, store and return, and their limits.
+ * - `secret.ts`, `revealed-secrets.ts`: texts that operators do not see, even if an error quotes them.
  * - `bytes.ts`, `hash.ts`, `ordering.ts`: binary encoding, stable hashes, heap, queue and text order.
  * - `context.ts`: values that follow the flow of control, such as the metadata of the current call.
  * - `sandbox.ts`, `call-guard.ts`: detect that a user's code has run out of time, memory or stack.
@@ -104,6 +105,9 @@ export {
   withoutQuotas,
 } from './principal.js';
 export { retry } from './retry.js';
+export { hasEncodedSecret, maskEncodedSecrets } from './encoded-secrets.js';
+export { collectRevealedWith, RevealedSecrets } from './revealed-secrets.js';
+export { isSecret, readSecret, Secret, SECRET_MASK } from './secret.js';
 export { type ClockRelation, type EncodedClock, type VectorClock, vectorClock } from './vector-clock.js';
 export * from './errors.js';
 export { getHttpStatus } from './http-status.js';

@@ -1,5 +1,6 @@
 /** Messages quote the text of users, which must neither forge lines nor steer a terminal. */
 import { type Logger, noopLogger } from './ports.js';
+import { isSecret, SECRET_MASK } from './secret.js';
 
 /** Control characters, line separators, and the marks that reverse the direction of text. */
 const CONTROLS = /[\p{Control}\u2028-\u202E\u2066-\u2069]/gu;
@@ -40,6 +41,7 @@ export function toLogValue(value: unknown): unknown {
 function toSafeValue(value: unknown, depth: number): unknown {
   if (typeof value === 'string') return toLogText(value);
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
+  if (isSecret(value)) return SECRET_MASK;
   if (depth === MAX_LOGGED_DEPTH) return '…';
   const entries = Object.entries(value);
   if (value instanceof Error)

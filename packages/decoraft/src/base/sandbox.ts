@@ -16,6 +16,7 @@ import {
   UNLIMITED_DEPTH,
 } from './call-guard.js';
 import type { Logger } from './ports.js';
+import { collectRevealed, RevealedSecrets } from './revealed-secrets.js';
 
 /** The place of a call in the log: its entry, and the number of the step within that entry. */
 export interface CallPosition {
@@ -186,14 +187,17 @@ function enterUserCode<Result>(code: () => Result, mayTerminate: boolean): Resul
   const outermost = interrupter;
   rethrowFault();
   interrupter = undefined;
+  const revealed = new RevealedSecrets();
+  const outerRevealed = collectRevealed(revealed);
   try {
     const result = outermost ? outermost.enter(code, mayTerminate) : code();
     rethrowFault();
     return result;
   } catch (thrown) {
     rethrowFault(thrown);
-    throw thrown;
+    throw revealed.maskError(thrown);
   } finally {
+    collectRevealed(outerRevealed);
     interrupter = outermost;
   }
 }

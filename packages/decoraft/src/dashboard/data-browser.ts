@@ -1,5 +1,5 @@
 /** The dashboard of a whole group: its machines, the keys of its entities, and their fields as a tree. */
-import type { OrderedKey } from '../base/index.js';
+import { isSecret, type OrderedKey } from '../base/index.js';
 import { machineId } from '../protocol/index.js';
 import type { InspectedTable, Replica, StateInspector } from '../state-machine/index.js';
 import type { AnyMachine, Dashboard, DashboardPage, DashboardRequest, DashboardRow } from './dashboard.js';
@@ -185,7 +185,9 @@ function toSegment(key: unknown, position: number): string {
 
 function isContainer(value: unknown): value is object {
   const isBinary = ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
-  return typeof value === 'object' && value !== null && !isBinary && !(value instanceof Date);
+  return (
+    typeof value === 'object' && value !== null && !isBinary && !(value instanceof Date) && !isSecret(value)
+  );
 }
 
 /** Reads values for one page. Lists the properties of each object only once, because that takes longest. */
@@ -233,6 +235,7 @@ class ValueReader {
   /** `string`, `Date`, `Map of 1,200` */
   describe(value: unknown): string {
     if (typeof value !== 'object') return typeof value;
+    if (isSecret(value)) return 'Secret';
     if (this.isTable(value)) return `Table of ${value.size.toLocaleString('en')}`;
     const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
     return isContainer(value) ? `${type} of ${this.#count(value).toLocaleString('en')}` : type;

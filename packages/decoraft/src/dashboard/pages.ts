@@ -1,5 +1,5 @@
 /** Converts the page that a dashboard returns to a record of bounded size. */
-import { DecoraftError, toWellFormed } from '../base/index.js';
+import { DecoraftError, findSecrets, isSecret, toWellFormed } from '../base/index.js';
 import { type SessionId, takesEntityKey, toJson } from '../protocol/index.js';
 import { encodeValue } from '../rpc/index.js';
 import type { RegisteredMachine, Replica } from '../state-machine/index.js';
@@ -73,6 +73,10 @@ function toActionRecord(action: DashboardAction<AnyMachine>, { machine }: Source
     const message = `the action ${name} calls ${machine.name}.${method}, which is not a @cmd; correct the dashboard`;
     throw new DecoraftError('InvalidArgument', message);
   }
+  if (findSecrets(args).length > 0) {
+    const message = `the action ${name} has a Secret among its arguments, which the browser would receive; pass an ID, or use a prompt`;
+    throw new DecoraftError('InvalidArgument', message);
+  }
   const key = takesEntityKey(operation) ? (args[0] as string) : undefined;
   const call = { machine: machine.name, operation: operation.id, name: method, args: encodeValue(args), key };
   const record = { name, title, warning: warning && shorten(warning, MAX_FACT_LENGTH), repeats, call };
@@ -116,7 +120,7 @@ function prune(value: unknown, budget: { left: number }): unknown {
     budget.left -= start.length;
     return start;
   }
-  if (typeof value !== 'object' || value === null || value instanceof Date) return value;
+  if (typeof value !== 'object' || value === null || value instanceof Date || isSecret(value)) return value;
   const isList = Symbol.iterator in value;
   const kept: unknown[] = [];
   for (const element of isList ? (value as Iterable<unknown>) : Object.keys(value)) {

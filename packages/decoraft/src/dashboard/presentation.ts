@@ -1,7 +1,7 @@
 /** The parts that the console and the command line share. */
 import { DecoraftError } from '../base/index.js';
 import type { Cluster } from '../client/index.js';
-import { type Operation, type OperationTable, parseValue } from '../protocol/index.js';
+import { type Operation, type OperationTable, parseEnteredValue } from '../protocol/index.js';
 import { decodeValue } from '../rpc/index.js';
 import type { ActionRecord } from './records.js';
 
@@ -36,7 +36,7 @@ function parseEntered({ name, prompts }: ActionRecord, texts: readonly string[])
     );
   const { parameters, types } = decodeValue(prompts.signature) as PromptSignature;
   return parameters.map(({ optional, schema }, at) =>
-    optional && texts[at] === '' ? undefined : parseValue(texts[at]!, schema, types),
+    optional && texts[at] === '' ? undefined : parseEnteredValue(texts[at]!, schema, types),
   );
 }
 

@@ -9,6 +9,7 @@ export {
   type Logger,
   NEXT_STEP,
   onAbort,
+  Secret,
   toLogValue,
 } from '../base/index.js';
 export {

@@ -3,6 +3,7 @@
  *
  * Applications import `decoraft/client` instead. Like that module, this one runs in browsers.
  */
+export type { Secret } from '../base/index.js';
 export {
   errorGuard,
   type IndexQuery,

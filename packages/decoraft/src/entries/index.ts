@@ -19,6 +19,7 @@ export {
   type OrderedKey,
   type PageRequest,
   type Principal,
+  Secret,
   type VectorClock,
   vectorClock,
 } from '../base/index.js';

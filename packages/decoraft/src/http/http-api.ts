@@ -33,7 +33,7 @@ import {
   type OperationId,
   operationId,
   type OperationKind,
-  toJson,
+  toRevealedJson,
   toKeyedArguments,
 } from '../protocol/index.js';
 import { encodeValue } from '../rpc/index.js';
@@ -263,7 +263,7 @@ export class HttpApi implements HttpHandlers {
     // Starting a call encodes its arguments.
     const result = await pass.work(() => (call.awaited ? callAndAwait(call, call.awaited) : callOnce(call)));
     // A decoded result is not counted, so it must not wait.
-    return { status: 200, headers: JSON_HEADERS, body: pass.measure(() => toJson(result)) };
+    return { status: 200, headers: JSON_HEADERS, body: pass.measure(() => toRevealedJson(result)) };
   }
 
   #getRoutes(): Routes {

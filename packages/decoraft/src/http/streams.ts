@@ -1,7 +1,7 @@
 /** Server-sent events (WHATWG HTML, §9.2). */
 import { type Clock, createRefusal, DecoraftError, onAbort, type Timer } from '../base/index.js';
 import type { LiveQuery, LiveSnapshot } from '../client/index.js';
-import { toJson } from '../protocol/index.js';
+import { toRevealedJson } from '../protocol/index.js';
 import type { ApiResponse, Pass } from '../rpc/server/index.js';
 import type { Caller } from './callers.js';
 import { formatProblem } from './problems.js';
@@ -84,7 +84,7 @@ async function* format(
 
 function formatMessage(message: Message): string {
   const id = message.id === undefined ? '' : `id: ${message.id}\n`;
-  return 'value' in message ? `${id}data: ${toJson(message.value)}\n\n` : `${id}\n`;
+  return 'value' in message ? `${id}data: ${toRevealedJson(message.value)}\n\n` : `${id}\n`;
 }
 
 function createEndedError(): DecoraftError {

@@ -4,8 +4,11 @@ import {
   ByteWriter,
   DecoraftError,
   getBytes,
+  isSecret,
   keyToBytes,
   MAX_VALUE_DEPTH,
+  readSecret,
+  Secret,
 } from '../base/index.js';
 import { readMany } from './read-many.js';
 
@@ -25,6 +28,7 @@ const TAG = {
   map: 11,
   set: 12,
   typedArray: 13,
+  secret: 14,
 } as const;
 
 /**
@@ -45,7 +49,7 @@ export function canonicalEncode(value: unknown): Uint8Array {
 
 /**
  * Returns {@link canonicalEncode} as a string with one character per byte, for use as a Map key. Equal values
- * have equal keys.
+ * have equal keys. The key contains the text of each `Secret`, unmasked.
  *
  * @throws DecoraftError As {@link canonicalEncode}.
  */
@@ -72,6 +76,8 @@ function read(reader: ByteReader): unknown {
       return readString(reader);
     case TAG.date:
       return new Date(reader.f64());
+    case TAG.secret:
+      return new Secret(readString(reader));
     case TAG.bytes:
       return reader.bytes();
     case TAG.array:
@@ -140,6 +146,7 @@ function writeString(writer: ByteWriter, value: string): void {
 
 function writeObject(writer: ByteWriter, value: object | null, depth: number): void {
   if (value === null) return void writer.u8(TAG.null);
+  if (isSecret(value)) return writeString(writer.u8(TAG.secret), readSecret(value));
   if (value instanceof Date) return writeNumber(writer.u8(TAG.date), value.getTime());
   if (value instanceof Uint8Array || value instanceof ArrayBuffer)
     return void writer.u8(TAG.bytes).bytes(getBytes(value));

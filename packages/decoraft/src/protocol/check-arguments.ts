@@ -1,7 +1,7 @@
 /**
  * Checks arguments against their declared types, and explains where they differ. `match-schema.ts` compares.
  */
-import { DecoraftError, toWellFormed } from '../base/index.js';
+import { DecoraftError, isSecret, toWellFormed } from '../base/index.js';
 import { dropUndeclared } from './drop-undeclared.js';
 import { type Mismatch, SchemaMatcher } from './match-schema.js';
 import { isPlainObject, type NamedTypes, type ObjectSchema, type Operation, type Schema } from './schema.js';
@@ -161,6 +161,7 @@ function describeValue(value: unknown): string {
   if (value === null) return 'null';
   if (Number.isNaN(value)) return 'NaN';
   if (value instanceof Date && Number.isNaN(value.getTime())) return 'an invalid Date';
+  if (isSecret(value)) return 'a Secret';
   if (Array.isArray(value)) return `an array of ${value.length}`;
   if (typeof value === 'object') return isPlainObject(value) ? 'an object' : withArticle(getClassName(value));
   return value === undefined ? 'nothing' : `a ${typeof value}`;

@@ -37,6 +37,7 @@ const SCHEMA_KINDS: ReadonlySet<unknown> = /* @__PURE__ */ new Set(
     string: true,
     date: true,
     bytes: true,
+    secret: true,
     unknown: true,
     literal: true,
     template: true,

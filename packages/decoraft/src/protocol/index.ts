@@ -30,13 +30,16 @@ export {
   EDIT_VALUE,
   type EditableValue,
   isOperatorCommand,
+  MASK_SECRETS,
   OPERATOR_MACHINE,
+  OPERATOR_METADATA,
   OPERATOR_NAME,
   toEditCall,
   toInternalCall,
 } from './operator-calls.js';
 export {
   findReferencedNames,
+  declaresSecret,
   getElementSchema,
   getPropertySchemas,
   getSchemaParts,
@@ -165,7 +168,7 @@ export {
   type Signature,
 } from './table-text.js';
 export * from './live-queries.js';
-export { fromJson, parseValue, toJson } from './json-values.js';
+export { fromJson, parseEnteredValue, parseValue, toJson, toRevealedJson } from './json-values.js';
 export {
   checkEntityKey,
   compareKeys,

@@ -8,6 +8,7 @@ import {
   DecoraftError,
   getErrorMessage,
   isThenable,
+  RevealedSecrets,
   runUserCode,
   toWellFormed,
 } from '../base/index.js';
@@ -106,15 +107,16 @@ export function parseInput(
   let output = [...args];
   const issues: ArgumentIssue[] = [];
   let count = 0;
+  const revealed = new RevealedSecrets();
   for (const parameter of parameters) {
     const { at, isRest, name } = parameter;
-    const result = validate(parameter, isRest ? args.slice(at) : args[at], where);
+    const result = validate(parameter, isRest ? args.slice(at) : args[at], where, revealed);
     if (result.issues) {
       // An empty list is a failure too.
       const found = result.issues.length > 0 ? result.issues : [{ message: 'is invalid' }];
       count += found.length;
       for (let index = 0; index < found.length && issues.length < MAX_ISSUES; index++)
-        issues.push(toArgumentIssue(name, found[index]!));
+        issues.push(toArgumentIssue(name, found[index]!, revealed));
     } else if (isRest) output = Array.from({ length: at }, (_, index) => output[index]).concat(result.value);
     else if (at < args.length || result.value !== undefined) output[at] = result.value;
   }
@@ -122,10 +124,15 @@ export function parseInput(
   return output;
 }
 
-function validate({ name, schema }: InputParameter, value: unknown, where: string): SchemaResult {
+function validate(
+  { name, schema }: InputParameter,
+  value: unknown,
+  where: string,
+  revealed: RevealedSecrets,
+): SchemaResult {
   let result: SchemaResult | Promise<SchemaResult>;
   try {
-    result = runUserCode(() => schema['~standard'].validate(value));
+    result = runUserCode(() => revealed.run(() => schema['~standard'].validate(value)));
   } catch (cause) {
     const message = `${where}: the schema of ${name} threw: ${shorten(getErrorMessage(cause))}`;
     throw new DecoraftError('InvalidArgument', message, { cause });
@@ -145,7 +152,11 @@ const MAX_ISSUES_LENGTH = 8_192;
 const MAX_TEXT_LENGTH = 256;
 const MAX_PATH_LENGTH = 16;
 
-function toArgumentIssue(parameter: string, { message, path = [] }: SchemaIssue): ArgumentIssue {
+function toArgumentIssue(
+  parameter: string,
+  { message, path = [] }: SchemaIssue,
+  revealed: RevealedSecrets,
+): ArgumentIssue {
   // Not `path.map`: libraries subclass Array.
   const keys = Array.from({ length: Math.min(path.length, MAX_PATH_LENGTH) }, (_, at) => {
     const step = path[at];
@@ -154,7 +165,7 @@ function toArgumentIssue(parameter: string, { message, path = [] }: SchemaIssue)
     // The key of a Map may be any value, and an element of a Set has none.
     return typeof key === 'string' ? shorten(key) : '';
   });
-  return { path: [parameter, ...keys], message: shorten(message) };
+  return { path: [parameter, ...keys], message: shorten(revealed.maskText(message)) };
 }
 
 function shorten(text: string): string {

@@ -5,8 +5,13 @@ import {
   DecoraftError,
   getBytes,
   isDeeperThan,
+  isSecret,
   keyToBytes,
+  maskEncodedSecrets,
   MAX_ARGUMENT_DEPTH,
+  readSecret,
+  Secret,
+  SECRET_MASK,
 } from '../base/index.js';
 import { dropUndeclared } from './drop-undeclared.js';
 import { Memo, SchemaMatcher } from './match-schema.js';
@@ -18,16 +23,33 @@ import {
   resolveSchema,
   type Schema,
 } from './schema.js';
-import { getElementSchema, getPropertySchemas, toObjectSchema } from './schema-parts.js';
+import { declaresSecret, getElementSchema, getPropertySchemas, toObjectSchema } from './schema-parts.js';
 
-/** Formats any value of a machine as JSON, in the form that {@link parseValue} reads. */
+/** Formats any value of a machine as JSON, in the form that {@link parseValue} reads. Masks secrets. */
 export function toJson(value: unknown, indent?: number): string {
-  return JSON.stringify(value ?? null, replace, indent);
+  return JSON.stringify(value ?? null, replaceAndMask, indent);
 }
 
-function replace(this: Record<string, unknown>, key: string, value: unknown): unknown {
-  // `value` is already the result of a Buffer's own `toJSON`.
+/**
+ * Like {@link toJson}, but with the texts of secrets. Only for the application's callers, never for
+ * operators.
+ */
+export function toRevealedJson(value: unknown): string {
+  return JSON.stringify(value ?? null, replaceAndReveal);
+}
+
+function replaceAndMask(this: Record<string, unknown>, key: string, value: unknown): unknown {
+  const masked = maskEncodedSecrets(this[key]);
+  return typeof masked === 'string' ? masked : replace(masked, value);
+}
+
+function replaceAndReveal(this: Record<string, unknown>, key: string, value: unknown): unknown {
   const original = this[key];
+  return isSecret(original) ? readSecret(original) : replace(original, value);
+}
+
+/** @param value The result of the original's own `toJSON`, which a Buffer has. */
+function replace(original: unknown, value: unknown): unknown {
   if (original instanceof Uint8Array || original instanceof ArrayBuffer)
     return btoa(bytesToKey(getBytes(original)));
   if (value instanceof Map || value instanceof Set || ArrayBuffer.isView(value))
@@ -46,8 +68,24 @@ export const BIGINT_TEXT = /^-?[0-9]{1,2400}$/;
 export function parseValue(text: string, schema: Schema, types: NamedTypes): unknown {
   const options = getUnionOptions(schema, types);
   if (options.every(({ kind }) => kind === 'string' || kind === 'void')) return text;
+  if (options.every(({ kind }) => kind === 'secret' || kind === 'string' || kind === 'void'))
+    return toSecret(text);
   const readings = [...tryParseJson(text), text].map((json) => fromJson(json, schema, types));
   return new JsonReader(types).preferMatch(readings, schema);
+}
+
+/**
+ * Like {@link parseValue}, for a text that an operator has entered. Where no type is declared, as for the
+ * result of a step, `{"$secret": "…"}` stands for a secret.
+ */
+export function parseEnteredValue(text: string, schema: Schema, types: NamedTypes): unknown {
+  const value = parseValue(text, schema, types);
+  const isUntyped = getUnionOptions(schema, types).some(({ kind }) => kind === 'unknown');
+  if (!isUntyped) return value;
+  return JSON.parse(toJson(value), (_key, part: unknown) => {
+    const secret: unknown = part === SECRET_MASK ? part : Object(part).$secret;
+    return typeof secret === 'string' ? toSecret(secret) : part;
+  });
 }
 
 function tryParseJson(text: string): readonly unknown[] {
@@ -62,7 +100,8 @@ function tryParseJson(text: string): readonly unknown[] {
  * Restores the types that JSON lacks, in a time that is proportional to the size of the value. Returns an
  * invalid value too.
  *
- * @throws DecoraftError `InvalidArgument` if the value is nested too deeply, and like `countKey`.
+ * @throws DecoraftError `InvalidArgument` if the value is nested too deeply or has a mask for a secret, and
+ *   like `countKey`.
  */
 export function fromJson(json: unknown, schema: Schema, types: NamedTypes): unknown {
   if (typeof json === schema.kind && typeof json !== 'object') return json;
@@ -86,6 +125,8 @@ class JsonReader {
   readonly #types: NamedTypes;
   readonly #matcher: SchemaMatcher;
   readonly #options = new Memo<readonly ConcreteSchema[]>();
+  /** A value of such a type may match although its strings have yet to become secrets. */
+  readonly #hasSecrets = new Memo<boolean>();
   /** The values that were read as a union. Without them, each level would double the time. */
   readonly #readings = new Memo<Reading>();
   /** Whether a part was read as one of several kinds of objects or arrays. */
@@ -110,6 +151,11 @@ class JsonReader {
     if (!given) return json;
     const schema = resolveSchema(given, this.#types);
     const all = this.#options.get(schema, undefined, () => getUnionOptions(schema, this.#types));
+    // Also for `string | Secret`: a caller who sends JSON has no other way to mark the text.
+    if (typeof json === 'string' && all.some(({ kind }) => kind === 'secret')) {
+      const isLiteral = all.some((option) => option.kind === 'literal' && option.value === json);
+      return isLiteral ? json : toSecret(json);
+    }
     if (typeof json !== 'object' || json === null) {
       if (this.#countUndeclared(schema, json) === 0) return json;
       const readings = new Set(all.map((option) => fromPrimitive(json, option)));
@@ -119,7 +165,8 @@ class JsonReader {
       ? all.filter(({ kind }) => FROM_ARRAY.has(kind))
       : (this.#matcher.getContainers(schema, json) ?? []);
     if (options.length < 2) return options[0] ? this.#readContainer(json, options[0]) : json;
-    if (this.#countUndeclared(schema, json) === 0) return json;
+    const hasSecrets = this.#hasSecrets.get(schema, undefined, () => declaresSecret([schema], this.#types));
+    if (!hasSecrets && this.#countUndeclared(schema, json) === 0) return json;
     this.#hasChosen = true;
     const reading = this.#readings.get(schema, json, () => this.#readBest(json, options));
     if (reading.undeclared === Infinity) this.#failures++;
@@ -183,6 +230,15 @@ class JsonReader {
     for (const [key, value] of json) map.set(countKey(map, read(key, schema.key)), read(value, schema.value));
     return map;
   }
+}
+
+/** A mask was copied from some output by mistake, and must not replace the real text. */
+function toSecret(text: string): Secret {
+  if (text !== SECRET_MASK) return new Secret(text);
+  throw new DecoraftError(
+    'InvalidArgument',
+    `${SECRET_MASK} is only the mask of a secret; pass its real text`,
+  );
 }
 
 function isPair(json: unknown): json is readonly [unknown, unknown] {

@@ -2,7 +2,7 @@
  * Compares values with schemas. Values may be hostile, so the time is proportional to their size: a recursive
  * union compares each part of a value once, and no text is built here.
  */
-import { unreachable } from '../base/index.js';
+import { isSecret, unreachable } from '../base/index.js';
 import { getNamedType, isPlainObject, type NamedTypes, type Schema } from './schema.js';
 import { getPropertySchemas } from './schema-parts.js';
 import { matchesTemplate } from './templates.js';
@@ -237,6 +237,8 @@ function matchesLeaf(schema: Schema, value: unknown): boolean {
       return typeof value === schema.kind;
     case 'date':
       return value instanceof Date && !Number.isNaN(value.getTime());
+    case 'secret':
+      return isSecret(value);
     case 'bytes':
       return value instanceof Uint8Array;
     case 'literal':

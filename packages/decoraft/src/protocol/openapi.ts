@@ -20,7 +20,7 @@ import {
   type ServiceMethod,
   type TupleSchema,
 } from './schema.js';
-import { getElementSchema } from './schema-parts.js';
+import { declaresSecret, getElementSchema } from './schema-parts.js';
 import { BIGINT_PLACEHOLDER } from './templates.js';
 import { isWorkflow } from './workflows.js';
 
@@ -81,7 +81,10 @@ function listRunOperations(target: ApiTarget): readonly ApiOperation[] {
 /** `POST` also reads if the arguments have structure, because few generated clients put JSON into a URL. */
 export function getHttpMethods(operation: ApiOperation, types: NamedTypes): readonly ('GET' | 'POST')[] {
   if (operation.kind !== 'qry' && operation.kind !== 'sub') return ['POST'];
-  return listArguments(operation).every(({ schema }) => isScalar(schema, types)) ? ['GET'] : ['GET', 'POST'];
+  const schemas = listArguments(operation).map(({ schema }) => schema);
+  // Proxies write URLs to their logs.
+  if (declaresSecret(schemas, types)) return ['POST'];
+  return schemas.every((schema) => isScalar(schema, types)) ? ['GET'] : ['GET', 'POST'];
 }
 
 /** A rest parameter is an optional array. */
@@ -292,6 +295,8 @@ class TargetDescriber {
         return { anyOf: [{ ...STRING, pattern: BIGINT_TEXT.source }, SAFE_INTEGER] };
       case 'date':
         return { ...STRING, format: 'date-time' };
+      case 'secret':
+        return { ...STRING, format: 'password' };
       case 'bytes':
         return { ...STRING, format: 'byte', contentEncoding: 'base64' };
       case 'unknown':

@@ -8,6 +8,11 @@ import type { Operation, Schema } from './schema.js';
 export const OPERATOR_NAME = 'decoraft.operator';
 export const OPERATOR_MACHINE = /* @__PURE__ */ machineId(OPERATOR_NAME);
 
+/** A key in the metadata of a call. The node then replaces each secret in its replies by the mask. */
+export const MASK_SECRETS = 'decoraft-mask-secrets';
+/** The console and the command line send this with all calls. */
+export const OPERATOR_METADATA = { [MASK_SECRETS]: '1' } as const;
+
 function declare(name: string, parameters: Readonly<Record<string, Schema>>): Operation {
   return {
     id: operationId(name),

@@ -85,3 +85,8 @@ export function orUndefined(schema: Schema): Schema {
   if (!union) optionals.set(schema, (union = { kind: 'union', options: [schema, { kind: 'void' }] }));
   return union;
 }
+
+/** Whether any of these types has a `Secret` among its parts. */
+export function declaresSecret(schemas: readonly Schema[], types: NamedTypes): boolean {
+  return listReachable(schemas, types).some(({ kind }) => kind === 'secret');
+}

@@ -172,6 +172,7 @@ function getEdges(shape: ConcreteSchema): readonly (readonly [label: string, sch
     case 'string':
     case 'date':
     case 'bytes':
+    case 'secret':
     case 'unknown':
     case 'literal':
     case 'template':
@@ -299,6 +300,8 @@ export function describeSchema(schema: Schema, notation = TYPESCRIPT): string {
       return 'Date';
     case 'bytes':
       return 'Uint8Array';
+    case 'secret':
+      return 'Secret';
     case 'literal':
       return typeof schema.value === 'string' ? notation.quote(schema.value) : literalText(schema.value);
     case 'template':
@@ -402,6 +405,8 @@ export function describeExpectedType(schema: Schema): string {
       return 'a Date';
     case 'bytes':
       return 'a Uint8Array';
+    case 'secret':
+      return 'a Secret';
     case 'map':
       return 'a Map';
     case 'set':

@@ -5,7 +5,18 @@ import { DecoraftError } from '../base/index.js';
  * check arguments against it before anything is logged.
  */
 export type Schema =
-  | { readonly kind: 'void' | 'null' | 'boolean' | 'number' | 'bigint' | 'string' | 'date' | 'bytes' }
+  | {
+      readonly kind:
+        | 'void'
+        | 'null'
+        | 'boolean'
+        | 'number'
+        | 'bigint'
+        | 'string'
+        | 'date'
+        | 'bytes'
+        | 'secret';
+    }
   /** Any value that can be encoded. */
   | { readonly kind: 'unknown' }
   | { readonly kind: 'literal'; readonly value: string | number | boolean | bigint }

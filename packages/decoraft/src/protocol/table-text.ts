@@ -145,6 +145,7 @@ const KEYWORD_SCHEMAS: Readonly<Record<string, Schema>> = {
   unknown: { kind: 'unknown' },
   Date: { kind: 'date' },
   Uint8Array: { kind: 'bytes' },
+  Secret: { kind: 'secret' },
   true: { kind: 'literal', value: true },
   false: { kind: 'literal', value: false },
   never: { kind: 'union', options: [] },

@@ -55,3 +55,5 @@ export {
 export { openSource, select, type Selection, type Source } from './sources.js';
 export { findMisfit } from './survivor.js';
 export { hasErasures } from './erase-again.js';
+// The command line copies the states that it compares and prints.
+export { copyGraph } from '../state-machine/index.js';

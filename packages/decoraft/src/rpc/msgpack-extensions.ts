@@ -1,4 +1,4 @@
-import { countKey, createMemory, MEMORY_CLASSES } from '../base/index.js';
+import { countKey, createMemory, MEMORY_CLASSES, Secret } from '../base/index.js';
 
 /** Extension types of msgpackr. */
 export const UNDEFINED_EXTENSION = 0x00;
@@ -33,6 +33,8 @@ export const VALUE_TAGS = {
   text: 't',
   /** Binary data other than a Uint8Array: the code of its class, and its bytes. */
   memory: 'b',
+  /** The text of a `Secret`. `base/encoded-secrets.ts` searches for these bytes. */
+  secret: 'x',
 } as const;
 
 type ValueTag = (typeof VALUE_TAGS)[keyof typeof VALUE_TAGS];
@@ -60,6 +62,8 @@ export function fromTaggedValue(items: readonly unknown[]): unknown {
       return JSON.parse(`"${items[1] as string}"`);
     case VALUE_TAGS.memory:
       return createMemory(MEMORY_CLASSES[items[1] as number]!, items[2] as Uint8Array);
+    case VALUE_TAGS.secret:
+      return new Secret(items[1] as string);
     case VALUE_TAGS.notANumber:
       return Number.NaN;
     default:

@@ -234,6 +234,8 @@ class ValueScanner {
     if ((tag === VALUE_TAGS.negativeZero || tag === VALUE_TAGS.notANumber) && count === 1) return;
     if (tag === VALUE_TAGS.text && count === 2) return void this.#key();
     if (tag === VALUE_TAGS.memory && count === 3) return this.#memory();
+    if (tag === VALUE_TAGS.secret && count === 2)
+      return this.#isAtTaggedText() ? this.#value(depth) : void this.#key();
     const isPaired = tag === VALUE_TAGS.map || tag === VALUE_TAGS.object;
     if (isPaired ? count % 2 === 0 : tag !== VALUE_TAGS.set)
       this.#reject(`a tagged value '${tag}' of ${count - 1} items`);

@@ -11,6 +11,8 @@ import {
   MAX_VALUE_DEPTH,
   MAX_VALUE_ITEMS,
   MEMORY_CLASSES,
+  readSecret,
+  type Secret,
 } from '../base/index.js';
 import { pack, unpack } from './msgpack.js';
 import { TaggedValue, VALUE_TAGS } from './msgpack-extensions.js';
@@ -102,6 +104,7 @@ function prepareObject(value: object, depth: number): unknown {
   if (value instanceof Uint8Array && ArrayBuffer.isView(value)) return value;
   const kind = getDataKind(value) ?? throwUnsupportedValue(describeNonData(value)!, depth);
   if (kind === 'date') return value;
+  if (kind === 'secret') return tag('secret', [prepare(readSecret(value as Secret), depth)], depth);
   if (kind === 'binary')
     return tag('memory', [MEMORY_CLASSES.indexOf(getMemoryClass(value)!), getBytes(value)], depth);
   if (depth === MAX_VALUE_DEPTH) throwUnsupportedValue(`more than ${MAX_VALUE_DEPTH} levels deep`, depth);

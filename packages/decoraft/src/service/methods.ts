@@ -1,9 +1,13 @@
 import {
+  collectRevealedWith,
   contextVariable,
   DecoraftError,
+  findSecrets,
   getErrorMessage,
   InputLimit,
   isThenable,
+  readSecret,
+  RevealedSecrets,
   unreachable,
 } from '../base/index.js';
 import {
@@ -145,6 +149,30 @@ interface CurrentCall {
 
 const CURRENT_CALL = contextVariable<CurrentCall | undefined>(undefined, 'the context of a service');
 
+/** Only has the calls that have revealed a secret, or have failed. */
+const revealedByCall = new WeakMap<CallContext, RevealedSecrets>();
+
+function getRevealed(context: CallContext): RevealedSecrets {
+  const revealed = revealedByCall.get(context) ?? new RevealedSecrets();
+  revealedByCall.set(context, revealed);
+  return revealed;
+}
+
+collectRevealedWith(() => {
+  const call = CURRENT_CALL.get();
+  return call && getRevealed(call.context);
+});
+
+/**
+ * Also masks the secrets among the arguments: the code that reveals them may run outside of the call's
+ * context.
+ */
+function maskError(thrown: unknown, args: readonly unknown[], context: CallContext): unknown {
+  const revealed = getRevealed(context);
+  for (const secret of findSecrets(args)) revealed.add(readSecret(secret));
+  return revealed.maskError(thrown);
+}
+
 /** Runs `work` and everything that it awaits as part of this call. */
 function runInCall<Result>(service: RpcService, context: CallContext, work: () => Result): Result {
   if (service.ignoresContext) return work();
@@ -170,6 +198,7 @@ export function getCurrentCall(service: RpcService): CallContext {
 function encodeStreamItems(
   procedure: Procedure,
   items: unknown,
+  args: readonly unknown[],
   context: CallContext,
 ): AsyncIterable<Uint8Array> {
   return {
@@ -185,7 +214,7 @@ function encodeStreamItems(
             const iterator = await opened;
             result = await runInCall(service, context, () => iterator.next());
           } catch (thrown) {
-            rethrow(procedure, thrown);
+            rethrow(procedure, maskError(thrown, args, context));
           }
           if (result.done) return { done: true, value: undefined };
           return { done: false, value: encodeResult(procedure, result.value) };
@@ -304,11 +333,11 @@ function toReply(
   args: readonly unknown[],
   context: CallContext,
 ): Uint8Array | Promise<Uint8Array> {
-  const result = runInCall(procedure.service, context, () => invoke(procedure, args));
+  const result = runInCall(procedure.service, context, () => invoke(procedure, args, context));
   if (!isThenable(result)) return encodeResult(procedure, result);
   return Promise.resolve(result).then(
     (value) => encodeResult(procedure, value),
-    (thrown: unknown) => rethrow(procedure, thrown),
+    (thrown: unknown) => rethrow(procedure, maskError(thrown, args, context)),
   );
 }
 
@@ -317,16 +346,16 @@ function toStream(
   args: readonly unknown[],
   context: CallContext,
 ): AsyncIterable<Uint8Array> {
-  const items = runInCall(procedure.service, context, () => invoke(procedure, args));
-  return encodeStreamItems(procedure, items, context);
+  const items = runInCall(procedure.service, context, () => invoke(procedure, args, context));
+  return encodeStreamItems(procedure, items, args, context);
 }
 
-function invoke(procedure: Procedure, args: readonly unknown[]): unknown {
+function invoke(procedure: Procedure, args: readonly unknown[], context: CallContext): unknown {
   const { method, service } = procedure;
   const handler = Reflect.get(service, method.name) as (...args: readonly unknown[]) => unknown;
   try {
     return Reflect.apply(handler, service, args);
   } catch (thrown) {
-    return rethrow(procedure, thrown);
+    return rethrow(procedure, maskError(thrown, args, context));
   }
 }

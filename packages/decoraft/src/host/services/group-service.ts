@@ -34,6 +34,7 @@ import { groupWaits } from './group-waits.js';
 import { LeaderForwarder } from './leader-forwarder.js';
 import { LiveQueryService } from './live-queries.js';
 import { createMachineRemovalMethod } from './machine-removal-service.js';
+import { maskResponse } from './masked-replies.js';
 import { listMessageMethods } from './message-service.js';
 import { createPauseMethod } from './pause-service.js';
 import { decodeText, PeerService } from './peer-service.js';
@@ -133,7 +134,7 @@ export class GroupService implements Service {
         name: GROUP_METHOD.propose,
         handle: (payload, call) =>
           proposals.run({ call, payload, count: countCommands(payload) }, () =>
-            commands.propose(payload, call),
+            maskResponse(call, 'command', commands.propose(payload, call)),
           ),
       },
       {
@@ -149,7 +150,7 @@ export class GroupService implements Service {
         name: GROUP_METHOD.query,
         handle: (payload, call) =>
           reads.run({ call, payload, count: countQueries(payload) }, () =>
-            this.#queries.query(payload, call),
+            maskResponse(call, 'query', this.#queries.query(payload, call)),
           ),
       },
       ...new EventService({ host, forwarder, sessions }).methods,

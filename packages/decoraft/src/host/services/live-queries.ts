@@ -37,6 +37,7 @@ import { getStartedNode, type GroupHost } from '../node/group-host.js';
 import type { RaftNode } from '../node/raft-node.js';
 import type { AdmissionControllers } from './admission-controller.js';
 import { createDelta } from './delta-writer.js';
+import { maskOutcome } from './masked-replies.js';
 import type { QueryService } from './query-service.js';
 
 /** The most live queries of one group on one node. Large arguments count as several queries. */
@@ -228,7 +229,7 @@ class LiveStream {
     const updates: LiveUpdate[] = [];
     let bytes = 0;
     for (const query of this.#outdated) {
-      const outcome = this.#run(node, query);
+      const outcome = maskOutcome(this.context, this.#run(node, query));
       if (!query.sent || !areEqualOutcomes(query.sent, outcome)) {
         const delta = findDelta(query.sent, outcome, maxBytes);
         const replies = [{ index: replica.visibleIndex, term: state.term, outcome: delta ?? outcome }];

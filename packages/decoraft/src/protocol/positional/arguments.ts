@@ -124,6 +124,7 @@ function hasEncoding(schema: Schema): boolean {
   return !(
     schema.kind === 'unknown' ||
     schema.kind === 'template' ||
+    schema.kind === 'secret' ||
     'indexes' in schema ||
     'trailing' in schema
   );

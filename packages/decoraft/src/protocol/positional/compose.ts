@@ -105,6 +105,7 @@ export class CodecComposer<Codec> {
         return this.#composeUnion(canonicalOptions(schema, this.#types));
       case 'unknown':
       case 'template':
+      case 'secret':
       case 'reference':
         throw new InvariantViolation(`values of type ${schema.kind} have no positional encoding`);
       default:

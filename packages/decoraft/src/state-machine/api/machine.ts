@@ -1,4 +1,10 @@
-import { DecoraftError, type LoggedPrincipal, type Principal, type Random } from '../../base/index.js';
+import {
+  DecoraftError,
+  type LoggedPrincipal,
+  type Principal,
+  type Random,
+  type Secret,
+} from '../../base/index.js';
 import type { OperationKind, SessionId, TimerId } from '../../protocol/index.js';
 import { getFirstName } from './decorators.js';
 import { findQueryContext } from './query-context.js';
@@ -12,6 +18,7 @@ type Opaque =
   | null
   | undefined
   | Date
+  | Secret
   | ReadonlyMap<unknown, unknown>
   | ReadonlySet<unknown>
   | ArrayBuffer

@@ -1,9 +1,15 @@
-import { DecoraftError, type KeyRange, type OrderedKey, type PageRequest } from '../../base/index.js';
+import {
+  DecoraftError,
+  type KeyRange,
+  type OrderedKey,
+  type PageRequest,
+  type Secret,
+} from '../../base/index.js';
 
 /** A value of a table. It is a copy, so only `set` changes the table. */
 export type DeepReadonly<Value> = unknown extends Value
   ? Value
-  : Value extends string | number | bigint | boolean | Date | ArrayBuffer | ArrayBufferView
+  : Value extends string | number | bigint | boolean | Date | Secret | ArrayBuffer | ArrayBufferView
     ? Value
     : Value extends ReadonlyMap<infer Key, infer Item>
       ? ReadonlyMap<DeepReadonly<Key>, DeepReadonly<Item>>

@@ -1,4 +1,11 @@
-import { ByteReader, concatBytes, DecoraftError, MEMORY_CLASSES, NO_BYTES } from '../../base/index.js';
+import {
+  ByteReader,
+  concatBytes,
+  DecoraftError,
+  MEMORY_CLASSES,
+  NO_BYTES,
+  Secret,
+} from '../../base/index.js';
 import { INTEGRITY, IS_ARRAY, NO_PROTOTYPE, readText, TAG } from './format.js';
 
 const HEXADECIMAL = /^-?[0-9a-f]+$/;
@@ -137,6 +144,8 @@ export class StateDecoder {
         return this.#objects[this.#number(this.#objectCount, 'object')] ?? DISCARDED;
       case TAG.date:
         return this.#register(new Date(this.#reader.f64()));
+      case TAG.secret:
+        return this.#register(new Secret(readText(this.#reader, this.#reader.u8())));
       case TAG.memory:
         return this.#memory();
       default:

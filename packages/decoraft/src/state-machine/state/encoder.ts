@@ -3,8 +3,10 @@ import {
   DecoraftError,
   getMemoryClass,
   hasDataPrototype,
+  isSecret,
   MEMORY_CLASSES,
   NO_BYTES,
+  readSecret,
   unreachable,
 } from '../../base/index.js';
 import { BeforeImages, type CollectionImage, isDense, type MemoryImage } from './before-images.js';
@@ -261,6 +263,7 @@ export class StateEncoder {
       case null:
         return this.#plain(value, this.#images.getObject(value));
       default:
+        if (isSecret(value)) return writeText(this.#writer.u8(TAG.secret), readSecret(value));
         if (!hasDataPrototype(value)) return this.#memory(value, owner, segment);
         return this.#irregularContainer(value, this.#images.getObject(value));
     }

@@ -44,6 +44,8 @@ export const TAG = {
    * its properties.
    */
   irregular: 17,
+  /** A `Secret`, followed by its text. */
+  secret: 18,
 } as const;
 
 /**

@@ -11,6 +11,8 @@ import {
   getMemoryClass,
   hasDataPrototype,
   MAX_VALUE_ITEMS,
+  readSecret,
+  Secret,
 } from '../../base/index.js';
 import { isDense } from './before-images.js';
 import { getShallowBytes } from './memory.js';
@@ -106,6 +108,7 @@ export class Intake {
     const copy = this.findCopy(original)!;
     const kind = getDataKind(original);
     this.bytes += getShallowBytes(original);
+    if (kind === 'secret') return copy;
     if (kind === 'map') {
       for (const [key, value] of original as Map<unknown, unknown>)
         (copy as Map<unknown, unknown>).set(
@@ -170,6 +173,8 @@ function createCopy(original: object): object {
       return new Set();
     case 'date':
       return new Date(0);
+    case 'secret':
+      return new Secret(readSecret(original as Secret));
     case 'binary':
       return createMemory(getMemoryClass(original)!, getBytes(original));
     default:

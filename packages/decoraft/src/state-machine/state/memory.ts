@@ -1,4 +1,5 @@
 /** Estimates the memory that values keep, inside and outside of the heap. */
+import { isSecret, readSecret } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import { getKind, getParts, isReference } from './object-graph.js';
 
@@ -17,6 +18,7 @@ export function getShallowBytes(value: unknown): number {
   if (ArrayBuffer.isView(value)) return NATIVE_BYTES + value.buffer.byteLength;
   if (value instanceof ArrayBuffer) return NATIVE_BYTES + value.byteLength;
   if (Array.isArray(value)) return OBJECT_BYTES + 8 * value.length;
+  if (isSecret(value)) return NATIVE_BYTES + readSecret(value).length;
   return getKind(value) === 'plain' ? OBJECT_BYTES : NATIVE_BYTES;
 }
 
@@ -92,7 +94,7 @@ export function measureBytes(root: object): number {
     if (object !== root && getKind(object) === 'opaque' && !isEvent(object)) hiddenBytes = HIDDEN_BYTES;
     if (object instanceof Map) for (const key of object.keys()) add(key);
     if (object instanceof Map || object instanceof Set || Array.isArray(object)) object.forEach(add);
-    else if (!ArrayBuffer.isView(object)) {
+    else if (!ArrayBuffer.isView(object) && !isSecret(object)) {
       for (const key of Object.keys(object)) {
         bytes += key.length;
         add(Object.getOwnPropertyDescriptor(object, key)!.value);

@@ -1,5 +1,5 @@
 /** Classifies, copies and restores the objects that the fields of a machine hold. */
-import { getBytes, hasDataPrototype } from '../../base/index.js';
+import { getBytes, hasDataPrototype, isSecret } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import { isOrdinaryClass } from './private-fields.js';
 
@@ -7,7 +7,7 @@ export type Properties = Record<PropertyKey, unknown>;
 export type Collection = Map<unknown, unknown> | Set<unknown>;
 
 /** An `instance` keeps all of its state in properties. An `opaque` object may have hidden state. */
-type Kind = 'plain' | 'instance' | 'collection' | 'date' | 'binary' | 'opaque';
+type Kind = 'plain' | 'instance' | 'collection' | 'date' | 'binary' | 'secret' | 'opaque';
 
 /** Whether `value` has an identity: an object, an array or a function. */
 export function isReference(value: unknown): value is object {
@@ -20,6 +20,7 @@ export function getKind(value: object): Kind {
   if (prototype === Map.prototype || prototype === Set.prototype) return 'collection';
   if (prototype === Date.prototype) return 'date';
   if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return 'binary';
+  if (isSecret(value)) return 'secret';
   return isOrdinaryClass(prototype) ? 'instance' : 'opaque';
 }
 
@@ -33,7 +34,7 @@ export function* getParts(object: object): Iterable<unknown> {
   if (kind === 'collection') {
     yield* (object as Collection).keys();
     if (object instanceof Map) yield* object.values();
-  } else if (kind !== 'binary' && kind !== 'date') {
+  } else if (kind !== 'binary' && kind !== 'date' && kind !== 'secret') {
     yield* Object.values(object);
     if (hasDataPrototype(object)) yield Object.getPrototypeOf(object);
   }
@@ -110,17 +111,21 @@ export class ShallowCopy {
   }
 }
 
-/** Copies objects and collections, so that the result contains no proxies of them. */
-export function copyGraph(root: unknown): unknown {
+/**
+ * Copies objects and collections, so that the result contains no proxies of them.
+ *
+ * @param convertLeaf Receives all other values.
+ */
+export function copyGraph(root: unknown, convertLeaf = (leaf: unknown) => leaf): unknown {
   const copies = new Map<object, object>();
   const convert = (value: unknown): unknown => {
-    if (!isReference(value)) return value;
+    if (!isReference(value)) return convertLeaf(value);
     if (!copies.has(value)) {
       const kind = getKind(value);
       if (kind === 'collection') copies.set(value, value instanceof Map ? new Map() : new Set());
       else if (kind === 'plain' || kind === 'instance') copies.set(value, createEmpty(value));
     }
-    return copies.get(value) ?? value;
+    return copies.get(value) ?? convertLeaf(value);
   };
   const result = convert(root);
   // The map grows during the traversal. Recursion could overflow the stack.
@@ -150,7 +155,7 @@ export class Checkpoint {
       const kind = object === machine || inheritsData ? 'instance' : getKind(object);
       if (kind === 'opaque') this.hasOpaqueObjects ||= !isEvent(object);
       else if (kind === 'date' || kind === 'binary') this.#contents.push(saveContent(object));
-      else {
+      else if (kind !== 'secret') {
         const copy = new ShallowCopy(object);
         this.#copies.set(object, copy);
         this.#prototypes.set(object, prototype);

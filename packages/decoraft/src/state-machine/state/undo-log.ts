@@ -182,7 +182,7 @@ export class UndoLog implements Owner {
       this.onRollback(saveContent(value));
       if (kind === 'date') this.onCommit(() => removeProperties(value));
     } else if (value === this.#fields) this.observer?.read(value, ALL_KEYS);
-    else if (!isImmutable(value) && !isEvent(value)) {
+    else if (kind !== 'secret' && !isImmutable(value) && !isEvent(value)) {
       const isFrozen = kind !== 'opaque' && Object.isFrozen(value);
       return (isFrozen ? new FrozenHandler(this, value, createEmpty(value)) : new OpaqueHandler(this, value))
         .proxy;

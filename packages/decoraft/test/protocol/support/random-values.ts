@@ -1,4 +1,4 @@
-import { type Random, unreachable } from '../../../src/base/index.js';
+import { type Random, Secret, unreachable } from '../../../src/base/index.js';
 import type { Operation, Schema } from '../../../src/protocol/index.js';
 import { getNamedType, type NamedTypes } from '../../../src/protocol/schema.js';
 
@@ -236,6 +236,8 @@ export function randomValue(random: Random, schema: Schema, types: NamedTypes, d
       return schema.texts.join('1');
     case 'unknown':
       return pick<unknown>(random, [1, 'a', null]);
+    case 'secret':
+      return new Secret('text');
     default:
       return unreachable(schema);
   }

@@ -68,6 +68,7 @@ class ReferenceReader {
     switch (schema.kind) {
       case 'unknown':
       case 'template':
+      case 'secret':
         return this.#refuse('what has no type does not travel by position');
       case 'void':
         return undefined;

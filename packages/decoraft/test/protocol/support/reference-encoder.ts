@@ -112,6 +112,7 @@ class ReferenceWriter {
     switch (schema.kind) {
       case 'unknown':
       case 'template':
+      case 'secret':
         throw new PositionalMismatch();
       case 'void':
         return this.#fit(value === undefined);

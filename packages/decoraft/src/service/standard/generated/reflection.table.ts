@@ -24,11 +24,11 @@ type ReflectedService = { kind: "service"; name: string; id: number; className?:
   methods: ReflectedMethod[]; types: Record<string, Schema> }
 type ReflectedSignature = { parameters: ParameterSchema[]; rest?: ParameterSchema; source?: SourceSchema;
   result: Schema }
-type Schema = { kind: "void" | "null" | "boolean" | "number" | "bigint" | "string" | "date" | "bytes" } |
-  { kind: "unknown" } | { kind: "literal"; value: string | number | boolean | bigint } | TemplateSchema |
-  { kind: "array"; element: Schema } | TupleSchema | { kind: "record"; value: Schema } | { kind: "map";
-  key: Schema; value: Schema } | { kind: "set"; element: Schema } | ObjectSchema | { kind: "union";
-  options: Schema[] } | { kind: "reference"; name: string }
+type Schema = { kind: "void" | "null" | "boolean" | "number" | "bigint" | "string" | "date" | "bytes" |
+  "secret" } | { kind: "unknown" } | { kind: "literal"; value: string | number | boolean | bigint } |
+  TemplateSchema | { kind: "array"; element: Schema } | TupleSchema | { kind: "record"; value: Schema } |
+  { kind: "map"; key: Schema; value: Schema } | { kind: "set"; element: Schema } | ObjectSchema |
+  { kind: "union"; options: Schema[] } | { kind: "reference"; name: string }
 type SourceSchema = { name: string; at: number; item: Schema }
 type TemplateSchema = { kind: "template"; texts: string[]; placeholders: ("string" | "number" | "bigint")[] }
 type TupleElement = { schema: Schema; optional: boolean }

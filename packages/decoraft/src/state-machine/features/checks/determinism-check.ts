@@ -5,6 +5,8 @@ import {
   DecoraftError,
   getErrorMessageWithoutCode,
   ignoreFault,
+  isSecret,
+  maskEncodedSecrets,
   rethrowFault,
 } from '../../../base/index.js';
 import type { TimerId } from '../../../protocol/index.js';
@@ -212,6 +214,7 @@ function compareAt(
   known.set(first, second);
   // Listing the parts of a megabyte would take seconds.
   if (first instanceof Uint8Array && areEqualBytes(first, second as Uint8Array)) return undefined;
+  if (isSecret(first) && isSecret(second)) return first.equals(second) ? undefined : differ();
   // Two invalid dates are equal: both have the time NaN.
   if (first instanceof Date)
     return Object.is(first.getTime(), (second as Date).getTime()) ? undefined : differ();
@@ -237,7 +240,7 @@ function getParts(value: object): readonly (readonly [PathSegment, unknown])[] {
 }
 
 function shorten(value: unknown): string {
-  const text = describeValue(value);
+  const text = describeValue(maskEncodedSecrets(value));
   return text.length > MAX_TEXT_LENGTH ? `${text.slice(0, MAX_TEXT_LENGTH)}…` : text;
 }
 
@@ -253,7 +256,9 @@ function describeValue(value: unknown): string {
 
 function toJson(value: object): string {
   try {
-    return JSON.stringify(value, (_key, part: unknown) => (typeof part === 'bigint' ? `${part}n` : part));
+    return JSON.stringify(value, (_key, part: unknown) =>
+      typeof part === 'bigint' ? `${part}n` : maskEncodedSecrets(part),
+    );
   } catch {
     return 'an object with a circular reference';
   }

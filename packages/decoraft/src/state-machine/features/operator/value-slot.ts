@@ -1,7 +1,8 @@
-import { DecoraftError } from '../../../base/index.js';
+import { DecoraftError, findSecrets } from '../../../base/index.js';
 import {
   canonicalKey,
   checkValue,
+  declaresSecret,
   describeSchema,
   findFieldType,
   findTableSchema,
@@ -107,6 +108,12 @@ export class ValueSlot {
     const value = readPlace(this.#place);
     if (!isSmall(readPlace(this.#union ?? this.#place)))
       throw this.#refuse('the value is too large to check; edit one of its parts, or call a command');
+    // An edit is JSON in the log. It would replace a secret by its mask, or show the new text to all
+    // operators.
+    if (declaresSecret([this.#place.schema], this.#types) || findSecrets(value).length > 0)
+      throw this.#refuse(
+        'a secret cannot be edited; edit the values next to it one by one, or call a command',
+      );
     // A single value is replaced as a whole, so even a damaged one, such as NaN, can be corrected.
     if (typeof value !== 'object' || value instanceof Date) return;
     if (canonicalKey(this.#parse(this.json)) !== canonicalKey(value))

@@ -6,6 +6,7 @@
  * Under an undo log, a command sees each object that existed before it through a proxy, and its own new objects
  * directly. This file uses that difference to tell old data from new data.
  */
+import { readSecret, type Secret } from '../../../base/index.js';
 import { isEvent } from '../../api/event.js';
 import {
   type AccessObserver,
@@ -158,7 +159,8 @@ function* listSizes(roots: Iterable<unknown>, seen: Set<unknown>): Generator<num
     if (isProxy) continue;
     const kind = getKind(value);
     yield weighObject(value);
-    if (kind === 'collection' || Array.isArray(value)) stack.push(listParts(value as Collection));
+    if (kind === 'secret') yield readSecret(value as Secret).length;
+    else if (kind === 'collection' || Array.isArray(value)) stack.push(listParts(value as Collection));
     else if (kind === 'plain' || kind === 'instance') stack.push(Object.values(value).values());
   }
 }

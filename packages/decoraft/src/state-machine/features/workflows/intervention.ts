@@ -4,6 +4,7 @@
  * rolls the edit back.
  */
 import { hasEnded, type RunAction, type RunActionOptions } from '../../../protocol/index.js';
+import { copyGraph } from '../../state/object-graph.js';
 import { describeBug } from './execution.js';
 import { createRejection } from './journal-codec.js';
 import { endStep, isPending, type Journal, RUN_PART, type Step, type StepOutcome } from './journal.js';
@@ -24,7 +25,7 @@ export class Intervention {
     if (!journal)
       throw createRejection('run-not-started', 'no run has this ID: it has not started, or has expired');
     this.#run = run;
-    this.#journal = isDryRun ? structuredClone(journal) : journal;
+    this.#journal = isDryRun ? (copyGraph(journal) as Journal) : journal;
   }
 
   manage(action: RunAction, options: RunActionOptions): void {

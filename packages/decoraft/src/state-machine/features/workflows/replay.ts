@@ -6,7 +6,7 @@
  * itself. No work outlives its scope. A scope ends when its branches have ended, and the undos have run that
  * are due: those of a run that has failed, or those of the losers of a race.
  */
-import { hasCode, rethrowFault } from '../../../base/index.js';
+import { hasCode, rethrowFault, RevealedSecrets } from '../../../base/index.js';
 import { findBug } from '../../state/bugs.js';
 import type { StepLedger } from './step-ledger.js';
 import type { Continuation, Fork, Request, StepRequest, Steps, Winner } from './steps.js';
@@ -91,6 +91,8 @@ export class Replay {
   readonly #unknownSteps = new Map<unknown, AwaitedStep>();
   /** The first of these steps whose error no code can catch any more. */
   #stepInDoubt: AwaitedStep | undefined;
+  /** Covers the whole pass, not one command: a kept pass and a new one must mask the same texts. */
+  readonly #revealed = new RevealedSecrets();
 
   /** Runs the workflow until it waits for its first steps, or ends. */
   constructor(run: () => Steps<unknown>, ledger: StepLedger) {
@@ -171,7 +173,7 @@ export class Replay {
 
   /** Runs the code of a branch up to its next request, or to its end. */
   #resume(branch: Branch, input: Completion): void {
-    const next = this.#runCode(branch, input);
+    const next = this.#runMasked(branch, input);
     const bug = this.#ledger.mistake ?? (next.kind === 'threw' ? findBug(next.error) : undefined);
     const path = `${branch.prefix}${branch.requestCount}`;
     branch.requestCount += 1;
@@ -188,6 +190,13 @@ export class Replay {
     } else {
       this.awaited.set(path, { request: next, path, branch });
     }
+  }
+
+  #runMasked(branch: Branch, input: Completion): Request | Completion {
+    const next = this.#revealed.run(() => this.#runCode(branch, input));
+    // The error of a step in doubt is recognised by its identity, which a masked copy would lose.
+    if (next.kind !== 'threw' || this.#unknownSteps.has(next.error)) return next;
+    return { kind: 'threw', error: this.#revealed.maskError(next.error) };
   }
 
   /** Returns an error of the user's code as a completion. Only throws a fault. */
