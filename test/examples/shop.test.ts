@@ -1,3 +1,4 @@
+import { Secret } from 'decoraft';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';
 import { readFileSync } from 'node:fs';
@@ -161,7 +162,7 @@ describe('a hostile buyer', () => {
     const { checkouts } = createShop();
     for (const show of ['other', '', 'x'.repeat(5_000)]) {
       const run = checkouts.get(`${show.length}`);
-      run.start(show, SEATS, 'tok_visa');
+      run.start(show, SEATS, new Secret('tok_visa'));
       await checkouts.$advanceAsync();
       expect(run.status()).toMatchObject({ state: 'failed' });
     }
@@ -247,7 +248,7 @@ function createShop(status?: number) {
   for (const seat of SEATS) show.hold(seat);
   const listOrders = () => orders.byBuyer({ prefix: ['ada'], limit: 9 }).items.map(({ value }) => value);
   const buy = async (id: string, seats = SEATS, card = 'tok_visa') => {
-    checkouts.get(id).start('quorum', seats, card);
+    checkouts.get(id).start('quorum', seats, new Secret(card));
     await checkouts.$advanceAsync();
     return checkouts.get(id).status();
   };

@@ -1,4 +1,4 @@
-import { type Steps, Workflow, workflow } from 'decoraft';
+import { type Secret, type Steps, Workflow, workflow } from 'decoraft';
 import { Order } from './order.machine.js';
 import type { Payments } from './payments.service.js';
 import { Show } from './show.machine.js';
@@ -6,8 +6,8 @@ import { Show } from './show.machine.js';
 export class Checkout extends Workflow {
   static override readonly access = Workflow.starterOnly;
 
-  @workflow *run(showId: string, seats: string[], card: string): Steps<string> {
-    if (!/^\w{1,64}$/.test(card)) throw new Error('This card is invalid.');
+  @workflow *run(showId: string, seats: string[], card: Secret): Steps<string> {
+    if (!/^\w{1,64}$/.test(card.reveal())) throw new Error('This card is invalid.');
     const orderId = this.context.randomUUID();
     const show = this.call(Show, 'shows', showId);
     // Orders are closed to users. This key is safe, because the buyer cannot choose it.

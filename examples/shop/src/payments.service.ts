@@ -1,4 +1,4 @@
-import { rpc, RpcService } from 'decoraft';
+import { rpc, RpcService, type Secret } from 'decoraft';
 
 export class Declined extends Error {
   readonly code = 'declined';
@@ -11,8 +11,8 @@ export class Payments extends RpcService {
   }
 
   /** @throws {Declined} */
-  @rpc async charge(order: string, cents: number, card: string): Promise<void> {
-    const { ok, status } = await this.post('charges', { order, cents, card });
+  @rpc async charge(order: string, cents: number, card: Secret): Promise<void> {
+    const { ok, status } = await this.post('charges', { order, cents, card: card.reveal() });
     if (status === 400) throw new Declined('This card is invalid.');
     if (status === 402) throw new Declined('Your card was declined.');
     if (!ok) throw new Error(`the provider has responded to a charge with ${status}`);

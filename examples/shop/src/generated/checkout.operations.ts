@@ -6,7 +6,7 @@ import { TABLE } from './checkout.table.js';
 
 export const Checkout: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '1d814d1ca792',
+    id: '4a1ec568c14b',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',
@@ -16,7 +16,7 @@ export const Checkout: typeof Source = defineOperations(Source, TABLE, {
       'command cancel': '33ea8a78f520',
       'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
-      'command start': '5af08a23466a',
+      'command start': 'f96bc3f4409a',
       'command terminate': '33ea8a78f520',
       hooks: 'e4cf1f66329f',
       'index $calls': '33602bca03ec',
@@ -25,7 +25,7 @@ export const Checkout: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../checkout.machine.ts': '3f99c87a',
+    '../checkout.machine.ts': 'c813cba0',
   },
 });
 export type Checkout = Source;

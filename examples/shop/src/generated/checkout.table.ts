@@ -4,9 +4,9 @@
 /** The operations of `Checkout` and their types, for its client and for nodes. */
 export const TABLE = `
 machine Checkout
-cmd start(showId: string, seats: string[], card: string): void
+cmd start(showId: string, seats: string[], card: Secret): void
 qry status(): RunStatus<string> | undefined
-qry args(): [string, string[], string] | undefined
+qry args(): [string, string[], Secret] | undefined
 cmd cancel(): boolean
 cmd terminate(): boolean
 cmd manage(action: "pause" | "resume" | "upgrade" | "restart" | "abort", options?: { step?: number;

@@ -4,6 +4,6 @@
 /** The operations of `Payments` and their types, for its client and for nodes. */
 export const TABLE = `
 service Payments
-rpc charge(order: string, cents: number, card: string): void
+rpc charge(order: string, cents: number, card: Secret): void
 rpc refund(order: string): void
 `;

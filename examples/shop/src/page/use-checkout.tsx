@@ -1,5 +1,5 @@
 import { useCommand, useLive } from '@decoraft/react';
-import { fromRunError } from 'decoraft/client';
+import { fromRunError, Secret } from 'decoraft/client';
 import { useState } from 'react';
 import type { Shop } from './shop.js';
 
@@ -11,7 +11,7 @@ export function useCheckout({ checkouts }: Shop) {
     const next = crypto.randomUUID();
     sessionStorage.setItem('checkout', next);
     setId(next);
-    return checkouts.get(next).run(show, seats, card);
+    return checkouts.get(next).run(show, seats, new Secret(card));
   });
   const isPaused = status?.state === 'paused';
   return {
