@@ -14,6 +14,7 @@ import { MEMBERSHIP } from './list/membership.js';
 import { PLACEMENT } from './list/placement.js';
 import { READS } from './list/reads.js';
 import { ROLLBACKS } from './list/rollbacks.js';
+import { SECRETS } from './list/secrets.js';
 import { SIMULATOR } from './list/simulator.js';
 import { SNAPSHOTS } from './list/snapshots.js';
 import { SPLITS } from './list/splits.js';
@@ -38,6 +39,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...USERS,
   ...INDEXES,
   ...WORKFLOWS,
+  ...SECRETS,
   ...COLLECTIONS,
   ...SNAPSHOTS,
   ...READS,
