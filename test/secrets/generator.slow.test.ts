@@ -64,7 +64,8 @@ it(
       peers,
       dataDir: project.path('data'),
       logger: noopLogger,
-      handleSignals: false, insecure: true,
+      handleSignals: false,
+      insecure: true,
     };
     const [first, second] = programs as [Program, Program];
     async function setWithOldClient(key: string): Promise<void> {

@@ -12,7 +12,8 @@ export class RelayClient extends WorkflowClient {
   /** Only a type: call these on the result of `entities()`. */
   static readonly indexes?: {
     /**
-     * Lists runs by their state, then by the time of their start. The caller needs the secret, or the role `backend`.
+     * Lists runs by their state, then by the time of their start. The caller needs the secret, or the role
+     * `decoraft:backend`.
      * @see {@link Relay.byState}
      */
     readonly byState: IndexQuery<{ key: [state: RunState, startedMs: number] } | undefined>;
@@ -61,7 +62,7 @@ export class RelayClient extends WorkflowClient {
 
   /**
    * Ends the run and its children at once. No `catch` and no undo runs, and calls in flight may still have their
-   * effects. The caller needs the secret, or the role `backend`.
+   * effects. The caller needs the secret, or the role `decoraft:backend`.
    *
    * @returns False if the run had ended, or has not started.
    * @see {@link Relay.terminate}

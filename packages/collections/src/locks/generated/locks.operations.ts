@@ -41,7 +41,7 @@ export const Locks: typeof Source = defineOperations(Source, TABLE, {
     '../../support/listing.ts': '55ee346a',
     '../../support/wait-line.ts': 'be049659',
     '../locks-dashboard.ts': '90018735',
-    '../locks.machine.ts': '428e7d87',
+    '../locks.machine.ts': '3fe1ac5b',
   },
 });
 export type Locks = Source;

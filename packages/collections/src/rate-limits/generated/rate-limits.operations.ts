@@ -31,7 +31,7 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
     '../../support/entry-ends.ts': 'ac4b205b',
     '../../support/removal.ts': '93e7118f',
     '../../support/sorted-keys.ts': 'b2c6165d',
-    '../rate-limits.machine.ts': 'cc8f2e70',
+    '../rate-limits.machine.ts': '34e6073a',
   },
 });
 export type RateLimits = Source;

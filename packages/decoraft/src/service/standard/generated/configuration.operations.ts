@@ -15,7 +15,7 @@ export const Configuration: typeof Source = defineOperations(Source, TABLE, {
   takesArguments: true,
   isBuiltIn: true,
   sources: {
-    '../configuration.machine.ts': 'e9047458',
+    '../configuration.machine.ts': 'd7f75320',
   },
 });
 export type Configuration = Source;
