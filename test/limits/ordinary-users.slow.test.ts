@@ -1,4 +1,5 @@
 /** With the default quotas, a busy person could continue like this forever. */
+import { Secret } from 'decoraft';
 import { DEFAULT_QUOTAS } from 'decoraft/internal/rpc/server';
 import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
@@ -65,7 +66,7 @@ it('a user of the shop chats, buys six seats in every row, and meets no limit', 
       for (const seat of seats) await click(show.hold(seat));
       await click(lobby.say('x'.repeat(280)));
       const checkout = CheckoutClient.entities(client, 'checkouts').get(row.name);
-      await click(checkout.start('quorum', seats, 'tok_visa').then(() => checkout.result()));
+      await click(checkout.start('quorum', seats, new Secret('tok_visa')).then(() => checkout.result()));
     }
   });
   await arena.cluster.until('the page shows the sales', () => seatMap.current?.sold.length === 42);

@@ -74,7 +74,9 @@ it(
     }
 
     const old = await startNode({ ...options, machines: { keys: new first.Integration() } });
-    await setWithOldClient('one').finally(() => old.close());
+    onTestFinished(() => old.close());
+    await setWithOldClient('one');
+    await old.close();
     await using node = await startNode({ ...options, machines: { keys: new second.Integration() } });
     const reveal = (): string => {
       const fields = node.raft.replica.machines.inspect(machineId('keys'))!.readFields(undefined)!;
