@@ -1,5 +1,11 @@
 import { escapeControls, getErrorMessage } from 'decoraft/internal/base';
-import type { DataLocation, DataReport, DataSubject, ErasureReport, ExportedData } from 'decoraft/server';
+import type {
+  DataLocation,
+  DataReport,
+  DataSubject,
+  ErasureReport,
+  ExportedData,
+} from 'decoraft/internal/server';
 import { open, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { UsageError } from '../command.js';

@@ -4,7 +4,7 @@ import { DecoraftError, getErrorMessage } from '../base/index.js';
  * The secret of a cluster, at least 32 bytes: the output of `npx decoraft secret`. During a rotation, the new
  * and the old one, as a list or separated by a comma.
  */
-export type Secret = string | readonly string[];
+export type ClusterSecret = string | readonly string[];
 
 /** Paths of PEM files. Changed files are used without a restart. */
 export interface TlsFiles {
@@ -21,7 +21,7 @@ export interface ClientCredentials {
    * The secret of the cluster: grants the role `decoraft:admin`, unless `token` is set. To act for a user,
    * omit it: a token that is `undefined` would grant `decoraft:admin`. Not available in browsers.
    */
-  readonly secret?: Secret | undefined;
+  readonly secret?: ClusterSecret | undefined;
   /**
    * An access token: from `decoraft token`, `createToken` or the provider in the server's `auth`. A function
    * is called before each connection, and whenever half of the token's remaining life has passed.

@@ -10,7 +10,7 @@ import {
   toRoles,
 } from '../../base/index.js';
 import type { ClientCertificate, VerifiedCertificate } from '../connection.js';
-import type { Secret, TlsFiles } from '../credentials.js';
+import type { ClusterSecret, TlsFiles } from '../credentials.js';
 import {
   type AccessRules,
   AuthenticatedCaller,
@@ -59,7 +59,7 @@ export type Authenticate = (
 /** Encryption, authentication and permissions of a server. */
 export interface SecurityOptions extends AccessRules {
   /** Enables mutual TLS 1.3 between all holders of the secret, and accepts the tokens that it has signed. */
-  readonly secret?: Secret | undefined;
+  readonly secret?: ClusterSecret | undefined;
   /**
    * With `secret`: a public `cert` and `key` for browsers. With `ca`: own certificates in place of a secret.
    */

@@ -9,7 +9,7 @@ import {
 } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import { DecoraftError, getErrorMessage } from '../../base/index.js';
-import type { Secret, TlsFiles } from '../credentials.js';
+import type { ClusterSecret, TlsFiles } from '../credentials.js';
 
 /** The public key of the authority allows offline guesses, so the secret must be as strong as a key. */
 const SECRET_BYTES = 32;
@@ -41,7 +41,7 @@ export function createSecret(): string {
  *
  * @throws DecoraftError `InvalidArgument` for a secret shorter than 32 bytes.
  */
-export function getPin(secret: Secret): string {
+export function getPin(secret: ClusterSecret): string {
   return deriveKeys(parseSecrets(secret)[0]).pin;
 }
 
@@ -49,7 +49,7 @@ export function getPin(secret: Secret): string {
  * @throws DecoraftError `InvalidArgument` unless there is at least one secret, and each has at least 32
  *   bytes.
  */
-export function parseSecrets(secret: Secret): readonly [string, ...string[]] {
+export function parseSecrets(secret: ClusterSecret): readonly [string, ...string[]] {
   const [first = '', ...others] = [secret]
     .flat()
     .flatMap((each) => (typeof each === 'string' ? each.split(',') : ''))

@@ -2,7 +2,7 @@ import { createRolesReader, type RoleClaimOptions } from './role-claims.js';
 import type * as Jose from 'jose';
 import type { JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
 import { type Clock, DecoraftError, toPrincipal } from '../../base/index.js';
-import type { Secret } from '../credentials.js';
+import type { ClusterSecret } from '../credentials.js';
 import type { TokenInfo } from './access.js';
 import { type ClusterKeys, deriveKeys, parseSecrets, PIN_PATTERN } from './keys.js';
 import { isSecureUrl, ProviderKeys } from './provider-keys.js';
@@ -21,7 +21,7 @@ export const EXPIRED_TOKEN = 'the token has expired; get a new one, or pass `tok
 
 export interface TokenOptions {
   /** The secret of the cluster. The first of several signs the token. */
-  readonly secret: Secret;
+  readonly secret: ClusterSecret;
   /** Becomes `principal.id`. */
   readonly id: string;
   /** The roles of your application, `decoraft:backend` or `decoraft:admin`. None by default. */
