@@ -6,6 +6,14 @@ import { RpcServer, type RpcServerOptions } from '../../src/rpc/server/index.js'
 
 const ADA = { id: 'ada', roles: [] };
 
+it('a backend has quotas only if a function returns some for it', () => {
+  const worker = { id: 'worker', roles: ['decoraft:backend'] };
+  const limits = [undefined, { calls: 1 }, () => undefined, () => ({ calls: 1 })].map(
+    (option) => new Accounts(option, new VirtualClock(), noopLogger).get(worker)?.quotas.calls,
+  );
+  expect(limits).toEqual([undefined, undefined, undefined, 1]);
+});
+
 describe('the account of a user', () => {
   it('gets half of the time in a burst, and then its quota', () => {
     const clock = new VirtualClock();

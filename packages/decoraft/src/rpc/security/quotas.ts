@@ -1,7 +1,7 @@
 /**
  * # Quotas
  *
- * A user is a principal without the role `decoraft:admin`. Each has one {@link Account} on a server, whatever
+ * A user is a principal without a role of the cluster. Each has one {@link Account} on a server, whatever
  * the number of its connections. The account counts four things:
  *
  * - Resources that the user holds. By the rule in `base/ledger.ts`, a request for too many is refused with
@@ -12,10 +12,11 @@
  *   Above its quota, the user's commands are refused, and the work that was accepted slows down.
  * - Lines in the server's log. Above its quota, they are dropped.
  *
- * Nodes and administrators have no account, and users leave them a tenth of every shared limit.
+ * Nodes, administrators and backends have no account, and users leave them a tenth of every shared limit.
  */
 import {
   assertSynchronous,
+  BACKEND_ROLE,
   type Clock,
   createChildLogger,
   createRefusal,
@@ -62,6 +63,7 @@ export interface Quotas extends StoredQuotas {
 /**
  * Quotas that replace the defaults: for all users, or for each one. The function must be synchronous and
  * fast. If it returns `unlimited`, the principal is trusted like an administrator, but gains no permission.
+ * A principal with the role `decoraft:backend` has quotas only if the function returns some for it.
  */
 export type QuotasOption =
   | Partial<Quotas>
@@ -298,7 +300,7 @@ export class Account {
     if (delayMs >= NOTICEABLE_DELAY_MS && !this.#waiting)
       this.logger.log(
         'warn',
-        `a user waits ${delayMs} ms for its quota of ${this.quotas.workMs} workMs; for a backend, raise it in the option quotas`,
+        `a user waits ${delayMs} ms for its quota of ${this.quotas.workMs} workMs; raise it in the option quotas`,
       );
     // Short, so that no timer outlasts a closed server for long.
     return (this.#waiting ??= sleep(this.#clock, Math.min(delayMs, 100)).then(
@@ -371,7 +373,7 @@ export class Accounts {
       this.#getQuotas = (principal) => this.#callOption(option, principal);
     } else {
       const quotas = resolveQuotas(option);
-      this.#getQuotas = () => quotas;
+      this.#getQuotas = (principal) => (isBackend(principal) ? 'unlimited' : quotas);
     }
   }
 
@@ -395,13 +397,16 @@ export class Accounts {
   #callOption(option: Extract<QuotasOption, Function>, principal: Principal): Quotas | 'unlimited' {
     try {
       const given = assertSynchronous(option(principal));
+      if (given === undefined && isBackend(principal)) return 'unlimited';
       return given === 'unlimited' ? given : resolveQuotas(given);
     } catch (thrown) {
       this.#logger.log('error', `quotas() failed, so the defaults apply: ${getErrorMessage(thrown)}`);
-      return DEFAULT_QUOTAS;
+      return isBackend(principal) ? 'unlimited' : DEFAULT_QUOTAS;
     }
   }
 }
+
+const isBackend = ({ roles }: Principal): boolean => roles.includes(BACKEND_ROLE);
 
 const QUOTAS = is.numbers(
   DEFAULT_QUOTAS,
