@@ -59,6 +59,50 @@ class Rows extends StateMachine {
   }
 }
 
+/** Stands for anything that stops the undo log on only some replicas. */
+let abortsUndoLog = false;
+
+/** Makes random changes to objects that share their parts. */
+class Tangle extends StateMachine {
+  private list: unknown[] = [];
+  private readonly map = new Map<unknown, unknown>();
+  private readonly set = new Set<unknown>();
+  private record: Record<string, unknown> = {};
+
+  @cmd change(seed: number): void {
+    if (abortsUndoLog) Object.prototype.toString.call(this.map);
+    let state = seed;
+    const pick = <Item>(items: readonly Item[]): Item => {
+      state = (state * 48_271) % 2_147_483_647;
+      return items[state % items.length]!;
+    };
+    const old = pick([...this.list, ...this.map.values(), this.record, this.set]);
+    const fresh = { text: 'x'.repeat(seed % 300), old };
+    const leaves = ['text', new Date(0), new Uint8Array(9), Object.freeze({ seed })];
+    for (let left = 6; left > 0; left--) {
+      const value = pick([old, fresh, fresh, [fresh], pick(leaves)]);
+      const name = pick(['a', 'b', 'c']);
+      pick<() => unknown>([
+        () => this.list.push(value, fresh),
+        () => this.list.pop(),
+        () => this.list.splice(1, 1, value),
+        () => (this.list[0] = value),
+        () => (this.list = this.list.slice(1)),
+        () => this.map.set(pick([name, value]), value),
+        () => this.map.delete(pick([name, value])),
+        () => pick([this.map, this.set]).clear(),
+        () => this.set.add(value),
+        () => this.set.delete(value),
+        () => (this.record[name] = value),
+        () => delete this.record[name],
+        () => (this.record = { value }),
+      ])();
+    }
+  }
+}
+
+defineOperations(Tangle, '\nmachine Tangle\ncmd change(seed: number): void\n');
+
 class Courier extends StateMachine {
   static override readonly access = 'everybody';
 
@@ -129,6 +173,20 @@ describe.each(['plain', 'cached', 'hooked', 'rows', 'map'])('the single machine 
   });
 });
 
+test('charges the same with the undo log, without it, and after a restore', () => {
+  const logs = [new UserLog(), new UserLog(), new UserLog()] as const;
+  for (let seed = 1; seed <= 150; seed++) {
+    const charges = logs.map((log) => {
+      abortsUndoLog = log === logs[1];
+      log.run(createUser('eve'), to('tangle', 'change', seed * 7_919));
+      return log.replica.quotas.getUsed('eve', 'machineBytes');
+    });
+    expect(charges, `seed ${seed}`).toEqual(logs.map(() => charges[0]));
+    if (seed % 20 === 0) logs[2].replica.restore(logs[2].replica.snapshot());
+  }
+  expect(new Set(logs.map((log) => log.replica.stateHash())).size).toBe(1);
+});
+
 const once = (key: string): Call =>
   createCall('once', toKeyedArguments({ key, fingerprint: '', call: to('pile', 'clear') }), KEYS_MACHINE);
 
@@ -167,7 +225,7 @@ test('timers that wait for their users stay on disk, and those of another user p
 class UserLog extends GroupLog {
   constructor() {
     const replica = new Replica({ encode: encodeValue, decode: decodeValue });
-    for (const Class of [Plain, Cached, Hooked, Rows, Pile])
+    for (const Class of [Plain, Cached, Hooked, Rows, Pile, Tangle])
       replica.register(Class.name.toLowerCase(), new Class());
     replica.register('map', new ReplicatedMap());
     replica.register('couriers', entities(Courier));

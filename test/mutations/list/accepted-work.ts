@@ -57,6 +57,13 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'ledger: a charge depends on the undo log',
+    test: 'test/security/ledger.test.ts',
+    file: `${MACHINE}/features/space/machine-meters.ts`,
+    find: 'if (this.needsCheckpoint) this.#fieldBytesBefore',
+    replace: 'if (this.needsCheckpoint || this.observer) this.#fieldBytesBefore',
+  },
+  {
     name: 'ledger: a user may take all of a shared limit',
     test: 'test/security/ledger.test.ts',
     file: `${MACHINE}/replica/group-ledger.ts`,

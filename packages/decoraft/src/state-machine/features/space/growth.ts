@@ -3,18 +3,19 @@
  * each write before it happens, so the estimate only has to compare the values that were overwritten with those that
  * have replaced them. `machine-meters.ts` charges the result to users, so it is part of the log's semantics.
  *
- * Under an undo log, a command sees each object that existed before it through a proxy, and its own new objects
- * directly. This file uses that difference to tell old data from new data.
+ * Whether the undo log can record a command may differ between replicas, for example with the version of Node.js.
+ * So the estimate depends only on the states before and after the command, and not on the order of writes or fields.
+ * {@link GrowthObserver} and {@link observeWithoutLog} must give the same number.
  */
-import { readSecret, type Secret } from '../../../base/index.js';
 import { isEvent } from '../../api/event.js';
 import {
   type AccessObserver,
   ALL_KEYS,
   type Collection,
+  findReachable,
   getKind,
+  getParts,
   isReference,
-  type Properties,
 } from '../../state/object-graph.js';
 import { type UndoLog, unwrap } from '../../state/undo-log.js';
 import { getShallowBytes, weighObject } from '../../state/memory.js';
@@ -33,19 +34,19 @@ interface Changes {
 
 /** Records the values that one command overwrites, and compares their size with that of the new values. */
 export class GrowthObserver implements AccessObserver {
-  /** The machine itself, whose properties are its fields. */
-  readonly #fields: Properties;
-  readonly #fieldsBefore: Properties;
+  readonly #machine: object;
+  readonly #fieldsBefore: readonly unknown[];
+  readonly #written = new Set<object>();
   /** For each changed object, map or set, the entries that it had before the command, under the changed keys. */
   readonly #entriesBefore = new Map<object, Map<unknown, Entry>>();
   /** The elements that have entered or left any array. */
   readonly #elements: Changes = { added: [], removed: [] };
   /** The maps and sets that the command has cleared. */
-  readonly #cleared = new Set<object>();
+  readonly #cleared = new Set<Collection>();
 
   constructor(machine: object) {
-    this.#fields = machine as Properties;
-    this.#fieldsBefore = { ...machine };
+    this.#machine = machine;
+    this.#fieldsBefore = Object.values(machine);
   }
 
   read(): void {}
@@ -54,8 +55,9 @@ export class GrowthObserver implements AccessObserver {
 
   /** Saves the content that the command is about to overwrite. Only the first write to each place matters. */
   write(target: object, key: unknown): void {
+    this.#written.add(target);
     if (Array.isArray(target)) return;
-    if (key === ALL_KEYS) this.#cleared.add(target);
+    if (key === ALL_KEYS) this.#cleared.add(target as Collection);
     else this.#saveEntry(target, key);
   }
 
@@ -72,11 +74,32 @@ export class GrowthObserver implements AccessObserver {
    * @param maxFreedBytes Limits a negative result.
    */
   countBytes(log: UndoLog, otherData: readonly unknown[], maxFreedBytes = 0): number {
-    const { added, removed } = this.#elements;
-    const changes: Changes = { added: [...otherData, ...added], removed: [...this.#cleared, ...removed] };
-    this.#collectFieldChanges(log, changes);
-    this.#collectEntryChanges(log, changes);
-    return countNetBytes(changes, maxFreedBytes);
+    const balance = new Balance();
+    // The state holds empty copies of new objects until the commit. The log knows their originals.
+    const toVisible = (stored: unknown) =>
+      isReference(stored) && log.findOwned(stored) ? log.wrap(stored) : stored;
+    balance.count(otherData, 1);
+    balance.count(this.#fieldsBefore, -1);
+    balance.count(Object.values(this.#machine), 1);
+    balance.count(this.#elements.removed.map(toVisible), -1);
+    balance.count(this.#elements.added, 1);
+    for (const [target, entries] of this.#entriesBefore) {
+      // The new entries are read through the proxy, because the object itself still has the keys that were deleted.
+      const proxy = log.wrap(target) as object;
+      for (const [key, before] of entries) {
+        // A new object that was deleted before it became a key is listed again, as its copy.
+        if (isReference(key) && log.find(key) !== key) continue;
+        const after = readEntry(proxy, key);
+        balance.count(before, -1);
+        if (after.length > 0) balance.count(after.with(0, toVisible(key)), 1);
+      }
+    }
+    return balance.settle({
+      maxFreedBytes,
+      isOld: (object) => log.findOwned(object) !== undefined,
+      read: (object) => (this.#written.has(object) ? (log.wrap(object) as object) : object),
+      cleared: this.#listCleared(),
+    });
   }
 
   #saveEntry(target: object, key: unknown): void {
@@ -86,50 +109,89 @@ export class GrowthObserver implements AccessObserver {
     this.#entriesBefore.set(target, entries);
   }
 
-  #collectFieldChanges(log: UndoLog, { added, removed }: Changes): void {
-    const names = new Set([...Object.keys(this.#fields), ...Object.keys(this.#fieldsBefore)]);
-    for (const name of names) {
-      const before = this.#fieldsBefore[name];
-      const after = this.#fields[name];
-      // While the undo log is active, a field that the command has not assigned holds the proxy of its old value.
-      if (isEvent(before) || log.wrap(before) === after) continue;
-      removed.push(before);
-      added.push(after);
+  *#listCleared(): Iterable<Entry> {
+    for (const target of this.#cleared)
+      for (const key of target.keys())
+        if (!this.#entriesBefore.get(target)?.has(key)) yield readEntry(target, key);
+  }
+}
+
+/**
+ * Reads the whole state before a command without an undo log. Returns a function like
+ * {@link GrowthObserver.countBytes}, which reads it again.
+ */
+export function observeWithoutLog(machine: object): (maxFreedBytes?: number) => number {
+  const old = findReachable(Object.values(machine).filter((value) => !isEvent(value)));
+  const balance = new Balance();
+  const countAll = (sign: 1 | -1): void => {
+    balance.count(Object.values(machine), sign);
+    for (const object of old) {
+      balance.count(getParts(object), sign);
+      if (getKind(object) === 'plain' && !Array.isArray(object)) balance.count(Object.keys(object), sign);
+    }
+  };
+  countAll(-1);
+  return (maxFreedBytes = 0) => {
+    countAll(1);
+    const isOld = (object: object) => old.has(object);
+    return balance.settle({ maxFreedBytes, isOld, read: (object) => object, cleared: [] });
+  };
+}
+
+interface SettleOptions {
+  readonly maxFreedBytes: number;
+  /** Whether the state had this object before the command. */
+  readonly isOld: (object: object) => boolean;
+  /** Shows an object with its content after the command. */
+  readonly read: (object: object) => object;
+  /** Further old entries that the command has removed. They are read only as far as necessary. */
+  readonly cleared: Iterable<Entry>;
+}
+
+/** The values that have entered the fields and the old objects, less those that have left them. */
+class Balance {
+  #bytes = 0;
+  /** The number of places that each object has gained. */
+  readonly #places = new Map<object, number>();
+
+  count(values: Iterable<unknown>, sign: 1 | -1): void {
+    for (const value of values) {
+      this.#bytes += sign * weighValue(value);
+      const object = unwrap(value);
+      if (isReference(object)) this.#places.set(object, (this.#places.get(object) ?? 0) + sign);
     }
   }
 
-  #collectEntryChanges(log: UndoLog, { added, removed }: Changes): void {
-    for (const [target, entries] of this.#entriesBefore) {
-      // The new entries are read through the proxy, because the object itself still has the keys that were deleted.
-      const proxy = log.wrap(target) as object;
-      for (const [key, before] of entries) {
-        removed.push(...before);
-        added.push(...readEntry(proxy, key));
+  /** Adds the content of the new objects, subtracts that of the removed ones, and returns the sum. Call it once. */
+  settle({ cleared, isOld, maxFreedBytes, read }: SettleOptions): number {
+    // Both walks share this set. So an object that was removed in one place and added in another frees no bytes.
+    const seen = new Set<object>();
+    const readNew = (object: object) => (isOld(object) ? undefined : object);
+    const added = [...this.#places].filter(([object, places]) => places > 0 && !isOld(object));
+    // A new object counts in each place that receives it, because its removal will count in each place too.
+    // Sorted, so that a part which several objects share counts alike in any order.
+    for (const [object, places] of added.toSorted((left, right) => right[1] - left[1]))
+      for (const size of listSizes(object, seen, readNew)) this.#bytes += places * size;
+
+    // Stopping early keeps the work in proportion to the added data, even if the command removes a huge collection.
+    const minBytes = 0 - maxFreedBytes;
+    for (const entry of cleared) {
+      this.count(entry, -1);
+      if (this.#bytes <= minBytes) return minBytes;
+    }
+    for (const [object, places] of this.#places) if (places > 0) seen.add(object);
+    for (const [object, places] of this.#places) {
+      if (places >= 0) continue;
+      for (const size of listSizes(object, seen, read)) {
+        this.#bytes -= size;
+        if (this.#bytes <= minBytes) return minBytes;
       }
     }
+    return Math.max(minBytes, this.#bytes);
   }
 }
 
-/** Returns the size of the added values minus that of the removed values. */
-function countNetBytes({ added, removed }: Changes, maxFreedBytes: number): number {
-  // Both walks share this set. So an object that was removed in one place and added in another frees no bytes.
-  const seen = new Set<unknown>();
-  let bytes = 0;
-  // A new object counts in each place that receives it, because its removal will count in each place too.
-  const sizes = new Map<unknown, number>();
-  for (const value of added) {
-    let valueBytes = sizes.get(value) ?? 0;
-    if (valueBytes === 0) for (const size of listSizes([value], seen)) valueBytes += size;
-    if (isReference(value)) sizes.set(value, valueBytes);
-    bytes += valueBytes;
-  }
-  for (const size of listSizes(removed, seen)) {
-    bytes -= size;
-    // Stopping here keeps the work in proportion to the added data, even if the command removes a huge collection.
-    if (bytes + maxFreedBytes <= 0) return 0 - maxFreedBytes;
-  }
-  return bytes;
-}
+const weighValue = (value: unknown): number => (isReference(value) ? VALUE_BYTES : getShallowBytes(value));
 
 function readEntry(target: object, key: unknown): Entry {
   if (target instanceof Map) return target.has(key) ? [key, target.get(key)] : [];
@@ -139,33 +201,27 @@ function readEntry(target: object, key: unknown): Entry {
 }
 
 /**
- * Yields the estimated size of each value that is reachable from `roots`, and adds each object to `seen`. Does not look
- * inside an object that is in `seen` already. Does not look inside a proxy either, whose object is not new.
+ * Yields the estimated size of everything inside of `root`, and adds each object to `seen`. Does not look inside an
+ * object that is in `seen` already, or for which `read` returns nothing.
  */
-function* listSizes(roots: Iterable<unknown>, seen: Set<unknown>): Generator<number, void> {
-  // A stack of iterators replaces recursion, because the state may be nested more deeply than the call stack allows.
-  const stack = [roots[Symbol.iterator]()];
-  for (let top = stack.at(-1); top; top = stack.at(-1)) {
-    const next = top.next();
-    if (next.done === true) {
-      stack.pop();
-      continue;
+function* listSizes(
+  root: object,
+  seen: Set<object>,
+  read: (object: object) => object | undefined,
+): Generator<number, void> {
+  // A stack replaces recursion, because the state may be nested more deeply than the call stack allows.
+  const stack = [root];
+  for (let object = stack.pop(); object; object = stack.pop()) {
+    if (seen.has(object)) continue;
+    seen.add(object);
+    const content = read(object);
+    if (!content) continue;
+    yield weighObject(content);
+    if (getKind(object) === 'opaque') continue;
+    // `getParts` would copy a huge array before the caller can stop.
+    for (const part of Array.isArray(content) ? content : getParts(content)) {
+      yield weighValue(part);
+      if (isReference(part)) stack.push(unwrap(part) as object);
     }
-    const value = unwrap(next.value);
-    yield isReference(value) ? VALUE_BYTES : getShallowBytes(value);
-    if (!isReference(value) || seen.has(value)) continue;
-    seen.add(value);
-    const isProxy = value !== next.value;
-    if (isProxy) continue;
-    const kind = getKind(value);
-    yield weighObject(value);
-    if (kind === 'secret') yield readSecret(value as Secret).length;
-    else if (kind === 'collection' || Array.isArray(value)) stack.push(listParts(value as Collection));
-    else if (kind === 'plain' || kind === 'instance') stack.push(Object.values(value).values());
   }
-}
-
-function* listParts(collection: Collection | readonly unknown[]): Generator {
-  if (collection instanceof Map) yield* collection.keys();
-  yield* collection.values();
 }

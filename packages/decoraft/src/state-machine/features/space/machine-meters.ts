@@ -26,7 +26,7 @@ import { encodeMachineState, getFields } from '../../state/machine-state.js';
 import { type Weight, weighInSteps, weighState } from '../../state/memory.js';
 import type { UndoLog } from '../../state/undo-log.js';
 import { NO_USER } from '../entities/meter.js';
-import { GrowthObserver } from './growth.js';
+import { GrowthObserver, observeWithoutLog } from './growth.js';
 import { assertUncorrupted } from '../../replica/snapshot/replica-snapshot.js';
 
 /** The estimate for a command that is not observed, in addition to its arguments. */
@@ -121,6 +121,7 @@ class Charge implements CommandMeter {
   readonly #user: string;
   readonly #rowBytesBefore: number;
   #fieldBytesBefore: number | undefined;
+  #countWithoutLog: ((maxFreedBytes?: number) => number) | undefined;
   #addedBytes = 0;
 
   /** @throws ShortageError If the class declares that the command adds data, and the user has no room. */
@@ -135,7 +136,9 @@ class Charge implements CommandMeter {
       if (quota === undefined) return;
       // An object that is removed in one place may remain in another. If that has misled the observer for
       // long, only the whole state shows whether a command adds data.
-      this.needsCheckpoint = quotas.getUsed(this.#user, 'machineBytes') > 2.5 * quota;
+      // `sessionEnded()` is never refused, and must not risk its time limit for a copy of the state.
+      this.needsCheckpoint =
+        position.cause !== 'session-end' && quotas.getUsed(this.#user, 'machineBytes') > 2.5 * quota;
       this.observer = new GrowthObserver(machine.instance);
       return;
     }
@@ -149,8 +152,10 @@ class Charge implements CommandMeter {
   }
 
   beforeCheckpoint(): void {
-    if (this.needsCheckpoint || this.observer)
-      this.#fieldBytesBefore = weighAtOnce(this.#options.run.machine);
+    const { machine } = this.#options.run;
+    if (this.needsCheckpoint) this.#fieldBytesBefore = weighAtOnce(machine);
+    // Another replica may have run this command with its undo log, so the exact size must not count.
+    else if (this.observer) this.#countWithoutLog = observeWithoutLog(machine.instance);
   }
 
   verify(log?: UndoLog): void {
@@ -158,9 +163,9 @@ class Charge implements CommandMeter {
     const { machine, position } = run;
     if (this.#fieldBytesBefore !== undefined) {
       this.#addedBytes = weighAtOnce(machine) - this.#fieldBytesBefore;
-    } else if (log && this.observer) {
+    } else if (this.observer) {
       const ownBytes = meters.get(machine.id)?.fields.get(this.#user);
-      this.#addedBytes = this.observer.countBytes(log, [], ownBytes);
+      this.#addedBytes = log ? this.observer.countBytes(log, [], ownBytes) : this.#countWithoutLog!(ownBytes);
     }
     const shortage =
       quotas.findShortage(position, 'machineBytes', this.#addedBytes) ??
