@@ -1,5 +1,7 @@
 /** The log and the backup keep every entry for days, also one that has stored nothing. */
+import { StateMachine } from 'decoraft';
 import { encodeSessionPositions, GROUP_METHOD, type SubscriptionId } from 'decoraft/internal/protocol';
+import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { expect, it, vi } from 'vitest';
 import { createRequest, readReply } from '../http/support.js';
@@ -97,6 +99,25 @@ it('a user at the quota fetches its replies and closes its session, and a new co
   await cluster.pass(25_000, 250);
   const again = await cluster.during(arena.dial('eve'));
   await expect(cluster.during(again.openSession())).rejects.toThrow('loggedBytes');
+});
+
+it('no quota refuses the end of a session, but a user far above one gets few new sessions', async () => {
+  class Visits extends StateMachine {
+    readonly ended: string[] = [];
+
+    override sessionEnded(): void {
+      if (this.context.principal?.id === 'eve') this.ended.push('x'.repeat(1_000));
+    }
+  }
+  defineOperations(Visits, '\nmachine Visits\n');
+  const visits = new Visits();
+  const arena = await Arena.start({ machines: { visits }, quotas: { storedBytes: 1_000 } });
+  const runRound = await arena.cluster.during(ATTACKS['sessions']!(arena));
+  let sessions = 0;
+  for (let round = 0; round < ROUNDS; round++) await arena.attempt(runRound(round).then(() => sessions++));
+  await arena.cluster.pass(1_000);
+  expect(visits.ended).toHaveLength(sessions);
+  expect(sessions).toBeOneOf([64, 65]);
 });
 
 it('the acknowledgements of a user at the quota are logged later', async () => {

@@ -34,6 +34,8 @@ const ENTRY_WORK_MS = 0.25;
 const BYTE_WORK_MS = 40 / (1 << 20);
 /** Even a user who may call nothing can open sessions, so they cost more. */
 const SESSION_WORK_MS = 5;
+/** For a user far above a quota, this many sessions cost the `loggedBytes` of an hour. */
+const SESSIONS_IN_DEBT = 60;
 
 /** The memory of a kept reply or event in addition to its value. */
 const ITEM_BYTES = 256;
@@ -121,6 +123,7 @@ export class SessionQuotas {
       const held = own.length + replica.sessions.countHeld(account.id);
       return this.#hold(request, 'sessions', { amount: 1, held }, () => {
         account.spend(SESSION_WORK_MS);
+        chargeSessionInDebt(replica, account);
         return append({ ...proposal, timeoutMs });
       });
     }
@@ -190,6 +193,16 @@ export class SessionQuotas {
     this.#aboveQuota = aboveQuota;
     return excess;
   }
+}
+
+/**
+ * The end of each session may add data to single machines, and no quota refuses that. A user far above a quota
+ * still needs a session to delete data, so it gets new ones slowly.
+ */
+function chargeSessionInDebt(replica: Replica, account: Account): void {
+  const { id, quotas } = account;
+  const debt = replica.quotas.findDebt({ cause: 'client', principal: { id, roles: [], quotas } });
+  if (debt && quotas.loggedBytes < Infinity) account.countLogged(quotas.loggedBytes / SESSIONS_IN_DEBT);
 }
 
 /** Whether a proposal with `count` calls only fetches replies that are already kept. */

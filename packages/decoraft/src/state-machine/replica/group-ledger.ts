@@ -188,9 +188,9 @@ export class GroupLedger {
     store?: TimerStore,
   ): Shortage | undefined {
     if (!principal?.quotas || added <= 0 || cleanup === 'begins') return undefined;
-    // A refusal would leave the session's locks taken. `findDebt` stops the user before that is necessary.
-    if (cause === 'session-end' && !cleanup) return undefined;
-    const overdraft = cause === 'session-end' || cleanup ? CLEANUP_STOPS_AT : STOPS_AT[cause];
+    // A refusal would leave the session's locks taken. `findDebt` limits the user's new sessions instead.
+    if (cause === 'session-end') return undefined;
+    const overdraft = cleanup ? CLEANUP_STOPS_AT : STOPS_AT[cause];
     return this.#check(this.#createNeed(principal, holding, added, overdraft), store);
   }
 
@@ -203,7 +203,8 @@ export class GroupLedger {
     if (!principal?.quotas || cause !== 'client' || cleanup) return undefined;
     const overdraft = messageWeight === undefined ? CLEANUP_STOPS_AT : 1;
     const check = (holding: Holding) => this.#check(this.#createNeed(principal, holding, 0, overdraft));
-    if (messageWeight === undefined) return check('storedBytes') ?? check('timers') ?? check('messages');
+    if (messageWeight === undefined)
+      return check('storedBytes') ?? check('machineBytes') ?? check('timers') ?? check('messages');
     const mayDelete = messageWeight + this.getUsed(principal.id, 'messages') <= MESSAGES_ABOVE_QUOTA;
     return check('entities') ?? (mayDelete ? undefined : (check('storedBytes') ?? check('machineBytes')));
   }

@@ -280,8 +280,6 @@ export class CommandRunner {
       run: (self) => codec.encode(callSessionEnded(self, session, limit) ? 'more' : undefined),
     };
     const position = this.nextPosition(session, principal, 'session-end');
-    // A single machine receives the end of every session, so no earlier command could have been refused instead.
-    if (key === undefined && machine.isTransactional) position.cleanup = 'continues';
     try {
       const { result } = quotas.runDeferred(principal, 'releases', () =>
         machines.getInstances(machine.id).change(key, this.execute, method, NO_BYTES, position),
