@@ -48,13 +48,15 @@ it('a store that refuses deletions shows as overdue', async () => {
   expect(await measure('a', 'backup_overdue_seconds')).toBeGreaterThan(0);
 });
 
-it('a restored cluster lets the backup of its predecessor expire', async () => {
+/** Replaces the cluster with a restored one in the same bucket, and runs that beyond the retention. */
+async function outliveSource(options: { readonly replacesSource?: true }) {
   const { bucket, cluster, pass, passUntilGone, search } = await start();
   await cluster.closeNode('a', 'b', 'c');
   const directory = mkdtempSync(join(tmpdir(), 'decoraft-history-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const address = cluster.address('a');
   await restoreBackup({
+    ...options,
     from: bucket,
     directory,
     id: 'a',
@@ -73,8 +75,18 @@ it('a restored cluster lets the backup of its predecessor expire', async () => {
   await pass(1_000);
   expect(bucket.keys(/./)).toEqual(expect.arrayContaining(oldKeys));
   await passUntilGone();
-  expect(search(SECRET)).toEqual([]);
   expect(search('stays')).not.toEqual([]);
+  return { bucket, oldKeys, search };
+}
+
+it('a cluster that replaces its source lets the backup of that expire', async () => {
+  const { search } = await outliveSource({ replacesSource: true });
+  expect(search(SECRET)).toEqual([]);
+});
+
+it('a restored copy keeps the backup of a cluster that is only stopped', async () => {
+  const { bucket, oldKeys } = await outliveSource({});
+  expect(bucket.keys(/./)).toEqual(expect.arrayContaining(oldKeys));
 });
 
 it('a cluster that has lost its disks keeps the earlier backup, and counts it', async () => {

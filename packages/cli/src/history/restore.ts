@@ -21,6 +21,7 @@ interface RestoreFlags extends Selection {
   readonly skip?: readonly string[];
   readonly ignoreHashes?: true;
   readonly erasures?: string;
+  readonly replace?: true;
   readonly paused?: true;
 }
 
@@ -55,6 +56,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
         'Also repeat the erasures that this continuous backup has recorded.',
         parseText,
       )
+      .option('--replace', 'The old cluster is gone for good: let its continuous backup expire.')
       .option('--paused', 'Run no timer, message or service call of a workflow until `decoraft resume`.')
       .option('--ignore-hashes', 'Continue if the replay reaches another state than the cluster had.'),
   async run({ from, options, showProgress, signal, terminal: { cwd, print } }) {
@@ -70,6 +72,7 @@ export const restoreCommand = defineHistoryCommand<RestoreFlags>({
       erasures: recorder,
       directory: resolve(cwd, to),
       ignoresHashes: ignoreHashes,
+      replacesSource: options.replace,
       signal,
       onProgress: showProgress,
     });

@@ -56,6 +56,11 @@ export interface RestoreOptions extends Selection, SourceOptions, NodeMachines {
    * either has recorded are repeated, which needs the machines.
    */
   readonly erasures?: string | ObjectStore | undefined;
+  /**
+   * Declares that the cluster of the backup is gone for good. The new cluster then deletes that backup, once its
+   * own in the same location reaches back for `retentionMs`. Never set it for a drill or a copy.
+   */
+  readonly replacesSource?: boolean | undefined;
   /** Continues if the replayed state differs from the hashes that the cluster has logged. */
   readonly ignoresHashes?: boolean | undefined;
   /** Writes only `group`, whether or not it fits the others. Only to verify it: never start the result. */
@@ -143,7 +148,8 @@ export async function restoreBackup(options: RestoreOptions): Promise<RestoreRes
       throw new DecoraftError('NotFound', message);
     }
     const mainHistory = selected.get(DEFAULT_GROUP)?.history ?? history;
-    const clusterId = getSuccessorPrefix(mainHistory.id) + createRestoredClusterId(history.id, random);
+    const prefix = options.replacesSource ? getSuccessorPrefix(mainHistory.id) : '';
+    const clusterId = prefix + createRestoredClusterId(history.id, random);
     const groups: RestoredGroup[] = [];
     const recorder = options.erasures === undefined ? undefined : await openSource(options.erasures, options);
     const repeater = await ErasureRepeater.open(source, recorder, position.timeMs);
