@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { DecoraftError } from 'decoraft';
 import { machineId } from 'decoraft/internal/protocol';
 import { RepairClient } from 'decoraft/internal/server';
 import { takeBackup } from 'decoraft/server';
@@ -29,7 +30,7 @@ it(
     // The command runs in this process, but with the credentials of the workspace.
     workspace.write('.env', `DECORAFT_SECRET=${secret}`);
     const erase = (...args: string[]) =>
-      workspace.run('erase', '--addresses', addresses[0]!, '--principal', ADA, ...args);
+      workspace.run('erase', '--addresses', addresses[0]!, '--principal', ADA, '--created', ...args);
 
     const listed = await erase('--export', 'ada.jsonl');
     expect(listed.errors).toBe('');
@@ -130,6 +131,34 @@ it('a backend erases entities and runs, which neither a retry nor a repair bring
   });
 });
 
+it('an interrupted erasure can be repeated, and spares what the user has merely created', async () => {
+  const town = await Town.start(['a'], FAST);
+  const ada = await town.connect(ADA);
+  await call(ada, 'people', ADA).run('store', 'private');
+  await call(ada.group('far'), 'diaries', ADA).run('write', 'private-far');
+  await call(ada, 'diaries', 'team').run('write', 'founded');
+  await call(town.backend, 'diaries', 'team').run('write', 'invoices');
+  await town.untilUploaded();
+  const before = town.nodes[0]!.raft.replica.appliedIndex + 1;
+
+  // The second group has recorded its erasure in the backup by then.
+  const { proposer } = town.nodes[0]!.groups.get('far')!;
+  const failure = vi.spyOn(proposer, 'proposeStamped');
+  failure.mockRejectedValue(new DecoraftError('InvalidArgument', 'interrupted'));
+  await expect(town.admin.erase({ principal: ADA })).rejects.toThrow('interrupted');
+  failure.mockRestore();
+  expect(town.findInState('private')).toEqual(['far']);
+
+  const { shared } = await town.admin.erase({ principal: ADA });
+  expect(shared).toContainEqual({ group: 'main', machine: 'diaries', key: 'team' });
+  expect(town.readState().match(/private[\w-]*|.{0,20}ada-lovelace/g)).toBeNull();
+  expect(await call(town.backend, 'diaries', 'team').read('read')).toEqual(['founded', 'invoices']);
+  await town.untilUploaded();
+  await town.restore('earlier', { before });
+  expect(town.findFiles('earlier', 'private')).toEqual([]);
+  expect(town.findFiles('earlier', 'invoices')).not.toEqual([]);
+});
+
 it('an erasure finds each of many entities, also during a split', { tags: 'long' }, async () => {
   const town = await Town.start(['a'], FAST);
   const ada = await town.connect(ADA);
@@ -140,7 +169,7 @@ it('an erasure finds each of many entities, also during a split', { tags: 'long'
     await Promise.all(Array.from({ length: 1_000 }, (_, at) => write(first + at)));
   const splitting = town.nodes[0]!.splitGroup('main');
   await until('the split has begun', () => town.nodes[0]!.raft.replica.split.hasNeighbours);
-  expect((await town.admin.erase({ principal: ADA })).entities).toHaveLength(250);
+  expect((await town.admin.erase({ principal: ADA, includesCreated: true })).entities).toHaveLength(250);
   await splitting;
   expect(town.readState().includes('private')).toBe(false);
   expect(town.readState().match(/spared/g)).toHaveLength(count - 250);

@@ -21,6 +21,7 @@ export const eraseCommand = defineClusterCommand({
     command
       .argument('[machine/key]', 'An entity, or a workflow and the ID of a run.')
       .option('--principal <id>', 'The data of this user, in all groups.')
+      .option('--created', 'Also the entities that only this user has filled, even if others read them.')
       .option('--export <file>', 'First write the data to a new file, as one JSON object per line.')
       .option('--force', 'Erase the data. This cannot be undone, not even by a restore.'),
   nextSteps: { NotFound: 'Check the name and --group.', InvalidArgument: 'Try `decoraft erase --help`.' },
@@ -42,11 +43,12 @@ export const eraseCommand = defineClusterCommand({
   },
 });
 
-function parseSubject({ group, options: { principal }, positionals: [name] }: Invocation): DataSubject {
+function parseSubject({ group, options: { created, principal }, positionals: [name] }: Invocation): DataSubject {
   if (typeof principal === 'string') {
-    if (name === undefined && group === undefined) return { principal };
+    if (name === undefined && group === undefined) return { principal, includesCreated: created === true };
     throw new UsageError('--principal covers all groups and entities; pass neither --group nor MACHINE/KEY');
   }
+  if (created) throw new UsageError('--created needs --principal ID');
   const [, machine, key] = /^([^/]+)\/(.+)$/s.exec(name ?? '') ?? [];
   if (machine && key) return { machine, key };
   throw new UsageError(`pass MACHINE/KEY, such as profiles/ada, or --principal ID; got ${name ?? 'neither'}`);

@@ -63,7 +63,7 @@ export class Eraser {
   /** @throws DecoraftError `InvalidArgument` */
   constructor(subject: DataSubject, options: EraserOptions) {
     const names = Object.keys(Object(subject)).toSorted().join(', ');
-    if (names !== 'principal' && names !== 'key, machine')
+    if (!['principal', 'includesCreated, principal', 'key, machine'].includes(names))
       throw new DecoraftError('InvalidArgument', `pass { principal } or { machine, key }, got { ${names} }`);
     this.#options = options;
     this.#subject = subject;
@@ -169,10 +169,12 @@ export class Eraser {
   }
 
   async #scan({ findings, group, targets }: Survey, entities: readonly EntityAddress[]): Promise<void> {
+    const includesCreated = 'principal' in this.#subject && this.#subject.includesCreated === true;
+    const search = { principals: this.#principals, entities, includesCreated };
     for await (const part of this.#walk(group)) {
       let after: EntityAddress | undefined;
       do {
-        const page = await this.#call(part, 'scan', { principals: this.#principals, entities, after });
+        const page = await this.#call(part, 'scan', { ...search, after });
         for (const finding of page.findings) {
           findings.set(toId(finding), { ...finding, part });
           if (finding.relation === 'owned') targets.set(toId(finding), finding);

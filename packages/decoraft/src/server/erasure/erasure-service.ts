@@ -48,6 +48,8 @@ interface EraseRequest extends ErasureTargets {
 
 type Search = Omit<ErasureTargets, 'shared'>;
 
+type Scan = Search & { readonly after: EntityAddress | undefined; readonly includesCreated: boolean };
+
 /** A request is the name of a step, and its argument. All steps are safe to repeat. */
 export type ErasureSteps = ReturnType<typeof createSteps>;
 
@@ -106,8 +108,10 @@ function createSteps(options: ErasureServiceOptions, node: RaftNode, context: Ca
       return { machine: store.machine.id, exists, isRun: isWorkflow(store.machine.table) };
     },
     listOwnerAddresses: (principal: string) => listOwnerAddresses(replica, principal),
-    scan: (request: Search & { readonly after: EntityAddress | undefined }) =>
-      scanEntities(replica, createMatcher(request), request.after, request.principals.length === 0),
+    scan({ after, includesCreated, ...search }: Scan) {
+      const matcher = { ...createMatcher(search), includesCreated };
+      return scanEntities(replica, matcher, after, search.principals.length === 0);
+    },
     findTraces: (request: Search) => findTraces(replica, createMatcher(request), request.entities),
     exportEntity: (address: EntityAddress) => exportEntity(replica, address),
     exportRows: (request: EntityAddress & { readonly table: string; readonly after: string | undefined }) =>

@@ -1,6 +1,13 @@
 /** Selects the data to find, export or erase: all that a principal owns, or one entity or run. */
 export type DataSubject =
-  | { readonly principal: string }
+  | {
+      readonly principal: string;
+      /**
+       * Adds the entities that the principal has created under any key, and to which no other user has added
+       * data. Others may still read or edit those, as the members of a team do.
+       */
+      readonly includesCreated?: boolean;
+    }
   | {
       /** The registered name of the entities or of the workflow. */
       readonly machine: string;

@@ -42,6 +42,8 @@ export interface ErasableReplica extends ReplicaCore {
 export interface Matcher {
   readonly hasPrincipal: (id: string) => boolean;
   readonly hasEntity: (address: EntityAddress) => boolean;
+  /** See `DataSubject`. A restore needs none of this rule, because each erased entity has its fingerprint. */
+  readonly includesCreated?: boolean;
 }
 
 export interface Finding extends EntityAddress {
@@ -153,6 +155,8 @@ function isOwned(replica: ErasableReplica, matcher: Matcher, entity: StoredEntit
   }
   // The first message to the wallet of another user, or to the stock of a product, also creates an entity.
   if (access === 'owner' || (access === undefined && !hasPrincipal(key))) return false;
+  // Members who only read a team, or change it without adding bytes, leave no trace in its meter.
+  if (!matcher.includesCreated && !hasPrincipal(key)) return false;
   const { meter } = header;
   if (!meter || !hasPrincipal(meter.creator)) return false;
   return listWriters(meter).every((user) => user === meter.creator);
