@@ -96,7 +96,7 @@ it(
   'neither a standby nor a weaker token of the active ID acknowledges events or keeps its place',
   { tags: 'slow' },
   async () => {
-    const { admin, cluster, ledger } = await start({ quotas: { sessionTimeoutMs: 1_000 } });
+    const { admin, cluster, ledger } = await start({ quotas: () => ({ sessionTimeoutMs: 1_000 }) });
     await subscribeToBookings(admin).create();
     await ledger.book('tea');
     const open = async (id: string, ...roles: string[]) => {
