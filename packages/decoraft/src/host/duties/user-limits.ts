@@ -196,8 +196,8 @@ export class SessionQuotas {
 }
 
 /**
- * The end of each session may add data to single machines, and no quota refuses that. A user far above a quota
- * still needs a session to delete data, so it gets new ones slowly.
+ * The end of each session may add data to single machines, and no quota refuses that. A user far above a
+ * quota still needs a session to delete data, so it gets new ones slowly.
  */
 function chargeSessionInDebt(replica: Replica, account: Account): void {
   const { id, quotas } = account;

@@ -3,9 +3,9 @@
  * each write before it happens, so the estimate only has to compare the values that were overwritten with those that
  * have replaced them. `machine-meters.ts` charges the result to users, so it is part of the log's semantics.
  *
- * Whether the undo log can record a command may differ between replicas, for example with the version of Node.js.
- * So the estimate depends only on the states before and after the command, and not on the order of writes or fields.
- * {@link GrowthObserver} and {@link observeWithoutLog} must give the same number.
+ * Whether the undo log can record a command may differ between replicas, for example with the version of
+ * Node.js. So the estimate depends only on the states before and after the command, and not on the order of
+ * writes or fields. {@link GrowthObserver} and {@link observeWithoutLog} must give the same number.
  */
 import { isEvent } from '../../api/event.js';
 import {
@@ -133,8 +133,12 @@ export function observeWithoutLog(machine: object): (maxFreedBytes?: number) => 
   countAll(-1);
   return (maxFreedBytes = 0) => {
     countAll(1);
-    const isOld = (object: object) => old.has(object);
-    return balance.settle({ maxFreedBytes, isOld, read: (object) => object, cleared: [] });
+    return balance.settle({
+      maxFreedBytes,
+      isOld: (object) => old.has(object),
+      read: (object) => object,
+      cleared: [],
+    });
   };
 }
 
@@ -162,7 +166,7 @@ class Balance {
     }
   }
 
-  /** Adds the content of the new objects, subtracts that of the removed ones, and returns the sum. Call it once. */
+  /** Adds the content of the new objects, subtracts that of the removed ones, and returns the sum. */
   settle({ cleared, isOld, maxFreedBytes, read }: SettleOptions): number {
     // Both walks share this set. So an object that was removed in one place and added in another frees no bytes.
     const seen = new Set<object>();
@@ -201,8 +205,8 @@ function readEntry(target: object, key: unknown): Entry {
 }
 
 /**
- * Yields the estimated size of everything inside of `root`, and adds each object to `seen`. Does not look inside an
- * object that is in `seen` already, or for which `read` returns nothing.
+ * Yields the estimated size of everything inside of `root`, and adds each object to `seen`. Does not look
+ * inside an object that is in `seen` already, or for which `read` returns nothing.
  */
 function* listSizes(
   root: object,

@@ -163,9 +163,10 @@ class Charge implements CommandMeter {
     const { machine, position } = run;
     if (this.#fieldBytesBefore !== undefined) {
       this.#addedBytes = weighAtOnce(machine) - this.#fieldBytesBefore;
-    } else if (this.observer) {
+    } else {
       const ownBytes = meters.get(machine.id)?.fields.get(this.#user);
-      this.#addedBytes = log ? this.observer.countBytes(log, [], ownBytes) : this.#countWithoutLog!(ownBytes);
+      const counted = log ? this.observer?.countBytes(log, [], ownBytes) : this.#countWithoutLog?.(ownBytes);
+      this.#addedBytes = counted ?? this.#addedBytes;
     }
     const shortage =
       quotas.findShortage(position, 'machineBytes', this.#addedBytes) ??
