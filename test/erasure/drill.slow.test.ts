@@ -34,7 +34,10 @@ it.each(['without', 'with'])(
     for (const folder of FOLDERS)
       await until(`${folder} has all markers`, () => findOnDisk(folder, marker).length === PLACES.length);
 
-    const { goneFromBackupMs, goneFromNodesMs } = await town.admin.erase({ principal: id, includesCreated: true });
+    const { goneFromBackupMs, goneFromNodesMs } = await town.admin.erase({
+      principal: id,
+      includesCreated: true,
+    });
     let writes = 0;
     const serveUntil = (timeMs: number) =>
       until('the reported date', async () => {

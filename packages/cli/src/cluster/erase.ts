@@ -43,7 +43,11 @@ export const eraseCommand = defineClusterCommand({
   },
 });
 
-function parseSubject({ group, options: { created, principal }, positionals: [name] }: Invocation): DataSubject {
+function parseSubject({
+  group,
+  options: { created, principal },
+  positionals: [name],
+}: Invocation): DataSubject {
   if (typeof principal === 'string') {
     if (name === undefined && group === undefined) return { principal, includesCreated: created === true };
     throw new UsageError('--principal covers all groups and entities; pass neither --group nor MACHINE/KEY');
