@@ -3,6 +3,7 @@ import { type Cluster, connect, type Dialer, Secret, webSocketDialer } from 'dec
 import { DASHBOARD_SERVICE, DashboardsClient, DATA_BROWSER } from 'decoraft/internal/dashboard';
 import { OPERATOR_METADATA, toEditCall } from 'decoraft/internal/protocol';
 import { entities, startNode } from 'decoraft/server';
+import { readFileSync } from 'node:fs';
 import { inspect } from 'node:util';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { Workspace } from '../../packages/cli/test/command.js';
@@ -29,6 +30,7 @@ it('the application receives its secrets, and no output for operators contains o
   await useWorkflows(world);
   await useConsole(world);
   await useCommandLine(world);
+  await exportForCustomer(world);
   await replayAndRepair(world);
   expectMasked(
     world.log.join('\n'),
@@ -159,6 +161,15 @@ async function useCommandLine({ client, decoraft }: World): Promise<void> {
   expect(key!.reveal()).toBe(MARKER);
 }
 
+async function exportForCustomer({ decoraft, workspace }: World): Promise<void> {
+  for (const [number, subject] of ['wallets/ada', 'signups/return'].entries()) {
+    await decoraft(`erase ${subject} --export ${number}.jsonl`);
+    const exported = readFileSync(workspace.path(`${number}.jsonl`), 'utf8');
+    for (const line of exported.trim().split('\n')) expect(line).toContain(`"${CARD}"`);
+    expect(exported).not.toContain('"[secret]"');
+  }
+}
+
 async function replayAndRepair({ client, decoraft, whileStopped }: World): Promise<void> {
   await getWallet(client).save({ label: 'mistake', number: new Secret(`wrong ${MARKER}`) });
   await whileStopped(async () => {
@@ -235,6 +246,7 @@ async function start() {
     address,
     client,
     log,
+    workspace,
     /** Searches the output of each command. */
     decoraft: async (line: string): Promise<string> => {
       const { errors, output } = await workspace.run(...line.split(' '));

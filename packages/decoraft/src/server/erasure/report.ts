@@ -49,7 +49,7 @@ export interface ErasureReport extends DataReport {
   readonly goneFromBackupMs: number | undefined;
 }
 
-/** One item of an export. `data` is JSON: Maps and Sets are lists, and bytes are Base64. */
+/** One item of an export. `data` is JSON: Maps and Sets are lists, bytes are Base64, and secrets are text. */
 export type ExportedData =
   | (DataLocation & { readonly kind: 'entity'; readonly data: unknown })
   | (DataLocation & { readonly kind: 'row'; readonly table: string; readonly data: unknown })

@@ -1,6 +1,9 @@
-/** Reads the data that an erasure would remove, as JSON. Runs outside of the log. */
+/**
+ * Reads the data that an erasure would remove, as JSON. Runs outside of the log. Secrets are revealed: the
+ * export is for their owner, and may be the last copy.
+ */
 import { keyToBytes } from '../../../base/index.js';
-import { type EntityAddress, toJson } from '../../../protocol/index.js';
+import { type EntityAddress, toRevealedJson } from '../../../protocol/index.js';
 import type { Letter } from '../../replica/messages/message.js';
 import { formatCommand } from '../../replica/messages/selection.js';
 import { decodeState } from '../../state/decoder.js';
@@ -40,10 +43,10 @@ export function exportEntity(
   }));
   const { tables } = store.machine;
   try {
-    return { json: toJson({ ...describeState(replica, decodeState(state)), timers }), tables };
+    return { json: toRevealedJson({ ...describeState(replica, decodeState(state)), timers }), tables };
   } catch {
     // JSON cannot express a cycle, or the chunks of a streaming `snapshot()`.
-    return { json: toJson({ encodedFields: state, timers }), tables };
+    return { json: toRevealedJson({ encodedFields: state, timers }), tables };
   }
 }
 
@@ -78,7 +81,7 @@ export function exportRows(
   return calls.runLocal({ machine: active, method: `an export of ${active.name}`, key }, () => {
     const open = tables.open({ ...active, key })!;
     const { items, next } = open.get(table).page({ after, limit: ROWS_PER_PAGE });
-    return { json: toJson(items), next };
+    return { json: toRevealedJson(items), next };
   });
 }
 
@@ -89,5 +92,11 @@ export function exportLetter(replica: ErasableReplica, id: number): string | und
   if (!letter) return undefined;
   const { args, key, sender, timeMs } = letter.message;
   const values = (replica.codec.decode(args) as unknown[]).slice(key === undefined ? 0 : 1);
-  return toJson({ command: formatCommand(replica, letter.message), key, args: values, sender, timeMs });
+  return toRevealedJson({
+    command: formatCommand(replica, letter.message),
+    key,
+    args: values,
+    sender,
+    timeMs,
+  });
 }
