@@ -138,6 +138,10 @@ it('an interrupted erasure can be repeated, and spares what the user has merely 
   await call(ada.group('far'), 'diaries', ADA).run('write', 'private-far');
   await call(ada, 'diaries', 'team').run('write', 'founded');
   await call(town.backend, 'diaries', 'team').run('write', 'invoices');
+  await call(town.backend, 'errands', 'vote').run('start', 'vote', 0);
+  await call(ada, 'errands', 'vote').run('note', 'ballot');
+  const readConsole = () => JSON.stringify([...town.nodes[0]!.raft.groupStatus.history.newestFirst()]);
+  expect(readConsole()).toContain('private');
   await town.untilUploaded();
   const before = town.nodes[0]!.raft.replica.appliedIndex + 1;
 
@@ -153,6 +157,9 @@ it('an interrupted erasure can be repeated, and spares what the user has merely 
   expect(shared).toContainEqual({ group: 'main', machine: 'diaries', key: 'team' });
   expect(town.readState().match(/private[\w-]*|.{0,20}ada-lovelace/g)).toBeNull();
   expect(await call(town.backend, 'diaries', 'team').read('read')).toEqual(['founded', 'invoices']);
+  expect(readConsole()).not.toMatch(/private|ada-lovelace/);
+  await call(town.backend, 'errands', 'vote').run('note', 'another');
+  expect(town.findInState('ballot')).toEqual(['signal']);
   await town.untilUploaded();
   await town.restore('earlier', { before });
   expect(town.findFiles('earlier', 'private')).toEqual([]);

@@ -78,7 +78,7 @@ export class Diary extends StateMachine {
 
 /** A chain of runs, whose last one sleeps. */
 export class Errand extends Workflow {
-  static override readonly access = Workflow.starterOnly;
+  static override readonly access = 'everybody';
   static override readonly roles = ['*'];
 
   @workflow *run(text: string, depth: number): Steps<void> {

@@ -41,6 +41,11 @@ export class CommandHistory {
     writeCommand(page.writer, call, position, outcome);
   }
 
+  clear(): void {
+    this.#current = undefined;
+    this.#previous = undefined;
+  }
+
   /** Must be read in one turn of the event loop. */
   *newestFirst(isHidden?: IsHidden): Iterable<CommandRecord> {
     let left = MAX_COMMANDS;

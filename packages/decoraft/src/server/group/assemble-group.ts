@@ -285,6 +285,8 @@ function createState(
       }),
     },
   );
+  // A command does not say whose data it has.
+  replica.erasures.onApplied = () => history.clear();
   const state: LocalState = { replica, history, group: new GroupState(new MemberDirectory(), replica) };
   const { dispatcher, machines } = replica;
   dispatcher.observers.cmd = (machine, method) => meters.getCommand(machine, method);

@@ -4,6 +4,7 @@ import {
   type EntityAddress,
   type EraseProposal,
   hasEnded,
+  isWorkflow,
   KEYS_MACHINE,
   type MessageError,
   operationId,
@@ -30,6 +31,7 @@ import {
   matchesAddress,
   readJournal,
 } from './search.js';
+import { removeSenders } from './senders.js';
 
 const ERASED: MessageError = { code: 'NotFound', message: 'the data of this step was erased' };
 
@@ -64,6 +66,8 @@ export class Erasures implements Feature {
   memory = new ErasureMemory();
   /** Set by a replay. Called after an entity was erased, and must not throw. */
   onErased: ((address: EntityAddress) => void) | undefined;
+  /** Set by a node. Called after each erasure, and must not throw. */
+  onApplied: (() => void) | undefined;
   readonly #replica: ErasableReplica;
   #sweeps: ReplySweep[] = [];
 
@@ -88,6 +92,7 @@ export class Erasures implements Feature {
     meters.removeUsers(erasure.principals);
     this.memory.add(erasure);
     this.#scheduleSweep(erasure.replyGraceMs);
+    this.onApplied?.();
   }
 
   /** Takes over the memory of the group from which this one was split. */
@@ -158,7 +163,7 @@ export class Erasures implements Feature {
     });
   }
 
-  /** Removes the IDs of the principals from the accounts of an entity that stays. */
+  /** Removes the IDs of the principals from the accounts and signals of an entity that stays. */
   #leaveEntity({ key, machine }: EntityAddress, { hasPrincipal }: Matcher): void {
     const { features, live } = this.#replica;
     const store = findStore(this.#replica, machine);
@@ -168,7 +173,8 @@ export class Erasures implements Feature {
     if (!header.meter) return;
     const meter = removeWriters(header.meter, hasPrincipal);
     features.ownership.noteChange(machine, key);
-    store.replace(key, encodeRecord({ header: { ...header, meter }, state }));
+    const rest = isWorkflow(store.machine.table) ? removeSenders(state, hasPrincipal) : state;
+    store.replace(key, encodeRecord({ header: { ...header, meter }, state: rest }));
     // Live queries watch the instance that has just left the cache.
     live.find(machine)?.runCommand({ ...store.machine, key }, () => undefined);
   }

@@ -26,6 +26,7 @@ import type { NamedTopic } from '../named/named-topic.js';
 import type { MachineMeters } from '../space/machine-meters.js';
 import type { Journal } from '../workflows/journal.js';
 import type { RunRecord } from '../workflows/run.js';
+import { listSenders } from './senders.js';
 
 /** A page of a scan delays the commands of its node by a few milliseconds. */
 const KEYS_PER_PAGE = 500;
@@ -137,17 +138,26 @@ function findRelation(
   matcher: Matcher,
   entity: StoredEntity,
 ): Finding['relation'] | undefined {
-  if (isOwned(replica, matcher, entity)) return 'owned';
-  return [entity.key, ...listHeaderPrincipals(entity)].some(matcher.hasPrincipal) ? 'shared' : undefined;
+  const run = readRun(entity.store, entity.state);
+  if (isOwned(replica, matcher, entity, run?.journal)) return 'owned';
+  // Tests every ID, because the matcher of a restore learns its principals here.
+  const matches = [entity.key, ...listHeaderPrincipals(entity), ...listSenders(run)].filter(
+    matcher.hasPrincipal,
+  );
+  return matches.length > 0 ? 'shared' : undefined;
 }
 
-function isOwned(replica: ErasableReplica, matcher: Matcher, entity: StoredEntity): boolean {
-  const { header, key, state, store } = entity;
+function isOwned(
+  replica: ErasableReplica,
+  matcher: Matcher,
+  entity: StoredEntity,
+  journal: Journal | undefined,
+): boolean {
+  const { header, key, store } = entity;
   const { hasEntity, hasPrincipal } = matcher;
   if (hasEntity({ machine: store.machine.id, key })) return true;
   const access = getAccess(store.machine.instance);
   if (access === 'owner' && hasPrincipal(key)) return true;
-  const journal = readJournal(store, state);
   if (journal) {
     const parent = getParentAddress(replica, journal);
     if (parent && hasEntity(parent)) return true;
@@ -174,8 +184,12 @@ export function listPrincipals(record: Uint8Array): readonly string[] {
 
 /** Returns `undefined` unless the state is that of a run which has started. */
 export function readJournal(store: EntityStore, state: Uint8Array): Journal | undefined {
+  return readRun(store, state)?.journal;
+}
+
+function readRun(store: EntityStore, state: Uint8Array): RunRecord | undefined {
   if (!isWorkflow(store.machine.table)) return undefined;
-  return (decodeState(state) as { readonly $run?: RunRecord }).$run?.journal;
+  return (decodeState(state) as { readonly $run?: RunRecord }).$run;
 }
 
 export function getParentAddress({ machines }: ReplicaCore, { parent }: Journal): EntityAddress | undefined {
