@@ -166,6 +166,25 @@ it('an interrupted erasure can be repeated, and spares what the user has merely 
   expect(town.findFiles('earlier', 'invoices')).not.toEqual([]);
 });
 
+it(
+  'a restore keeps new data, although 100,000 later erasures have displaced the first',
+  { tags: 'long' },
+  async () => {
+    const town = await Town.start(['a'], FAST);
+    const { addresses, backend, secret, workspace } = town;
+    await call(backend, 'diaries', 'ada').run('write', 'private');
+    await town.admin.erase({ machine: 'diaries', key: 'ada' });
+    await call(backend, 'diaries', 'ada').run('write', 'returned');
+    const { replica } = town.nodes[0]!.raft;
+    const fingerprints = Array.from({ length: 100_000 }, (_, number) => String(number));
+    replica.erasures.memory.add({ fingerprints, timeMs: Math.ceil(replica.time) + 1 });
+    const file = workspace.path('file');
+    await takeBackup({ from: addresses, secret, to: file });
+    await town.restore('restored', { from: file, erasures: town.backup });
+    expect(town.findFiles('restored', 'returned')).not.toEqual([]);
+  },
+);
+
 it('an erasure finds each of many entities, also during a split', { tags: 'long' }, async () => {
   const town = await Town.start(['a'], FAST);
   const ada = await town.connect(ADA);

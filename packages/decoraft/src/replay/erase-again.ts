@@ -59,7 +59,9 @@ export class ErasureRepeater {
   async repeat(group: string, replica: Replica, records: readonly ErasureRecord[]): Promise<void> {
     const { erasures, rows, split, tables } = replica;
     // The user may have returned after an erasure that the state already includes.
-    const missing = records.flatMap(({ fingerprints, timeMs }) =>
+    const { forgottenUntilMs } = erasures.memory;
+    const recent = records.filter(({ timeMs }) => timeMs > forgottenUntilMs);
+    const missing = recent.flatMap(({ fingerprints, timeMs }) =>
       fingerprints.filter((fingerprint) => erasures.memory.getTimeMs(fingerprint) < timeMs),
     );
     if (missing.length === 0) return;
@@ -74,7 +76,7 @@ export class ErasureRepeater {
       keepsParents: true,
       replyGraceMs: 0,
     });
-    for (const record of records) erasures.memory.add(record);
+    for (const record of recent) erasures.memory.add(record);
     for (const store of tables.listUsed()) {
       while (store.summary.ownersWithGarbage > 0) {
         store.collectGarbage(ROWS_PER_ROUND);

@@ -23,6 +23,11 @@ export class ErasureMemory {
     return this.#times.size === 0;
   }
 
+  /** Erasures up to this time may have made room for newer ones; 0 if none has. */
+  get forgottenUntilMs(): number {
+    return this.#times.size < MAX_FINGERPRINTS ? 0 : this.#times.values().next().value!;
+  }
+
   /** Returns `ErasureRecord.timeMs`, or 0 if no such erasure is known. */
   getTimeMs(fingerprint: string): number {
     return this.#times.get(fingerprint) ?? 0;
