@@ -146,7 +146,7 @@ it('an interrupted erasure can be repeated, and spares what the user has merely 
   const before = town.nodes[0]!.raft.replica.appliedIndex + 1;
 
   // The second group has recorded its erasure in the backup by then.
-  const { proposer } = town.nodes[0]!.groups.get('far')!;
+  const { proposer } = town.nodes[0]!.groups.get('far')!.groupStatus.node!;
   const failure = vi.spyOn(proposer, 'proposeStamped');
   failure.mockRejectedValue(new DecoraftError('InvalidArgument', 'interrupted'));
   await expect(town.admin.erase({ principal: ADA })).rejects.toThrow('interrupted');

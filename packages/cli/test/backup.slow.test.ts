@@ -202,7 +202,7 @@ describe('decoraft restore', () => {
     const newAddress = await findFreeAddress();
     const restored = await restore(workspace, newAddress);
     expect(restored.errors).toBe('');
-    expect(restored.output).toMatch(/^Restored restored as the new cluster [0-9a-f]{16}\./m);
+    expect(restored.output).toMatch(/^Restored restored as the new cluster [0-9a-f]{8}\./m);
     expect(restored.code).toBe(0);
     expect(workspace.list()).toEqual(['a', 'backup', 'restored']);
     expect(readFileSync(findSnapshot(workspace)).equals(before)).toBe(true);

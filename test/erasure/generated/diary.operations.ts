@@ -22,7 +22,7 @@ export const Diary: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../people.machine.ts': '39592d97',
+    '../people.machine.ts': 'ce9e2265',
   },
 });
 export type Diary = Source;

@@ -6,10 +6,10 @@ import { TABLE } from './errand.table.js';
 
 export const Errand: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '441c2b9ac8bf',
+    id: 'a7335ebb0b5e',
     release: 1,
     fingerprint: {
-      access: '9090ece07f0e',
+      access: '7cca320f4012',
       'command $advance': '33ea8a78f520',
       'command $resume': '33ea8a78f520',
       'command $stop': '33ea8a78f520',
@@ -19,14 +19,14 @@ export const Errand: typeof Source = defineOperations(Source, TABLE, {
       'command resolveStep': '33ea8a78f520',
       'command start': '838113b6aaea',
       'command terminate': '33ea8a78f520',
-      hooks: 'e4cf1f66329f',
+      hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',
       'index $running': '33602bca03ec',
       'index byState': '33602bca03ec',
     },
   },
   sources: {
-    '../people.machine.ts': '39592d97',
+    '../people.machine.ts': 'ce9e2265',
   },
 });
 export type Errand = Source;

@@ -29,7 +29,7 @@ export const Person: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../people.machine.ts': '39592d97',
+    '../people.machine.ts': 'ce9e2265',
   },
 });
 export type Person = Source;
