@@ -1,6 +1,6 @@
 /**
  * After a restore, no node continues the histories of the earlier cluster, so its successor lets them expire.
- * The store cannot tell a successor from a copy beside an idle or stopped cluster, so the operator says it:
+ * The store cannot tell a successor from a copy of an idle or stopped cluster, so the operator says it:
  * with `replacesSource`, the ID of a restored cluster names the history that it came from. Others are never
  * deleted: a cluster that has lost all disks must not destroy the backup that could save it.
  */
