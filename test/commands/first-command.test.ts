@@ -131,7 +131,7 @@ async function start(leadOfBMs = 0) {
   for (const id of ['a', 'b', 'c']) {
     await cluster.startNode(id, {
       auth: ({ token = '' }) => ({ id: `user:${token}`, roles: [token] }),
-      quotas: { sessions: 1 },
+      quotas: () => ({ sessions: 1 }),
     });
   }
   await cluster.leadBy('a');
