@@ -10,6 +10,8 @@ const BURST_SECONDS = 0.6;
 const SUSPECT_BURST_SECONDS = 3;
 /** The most that a call's timeouts cost on an idle computer. On a busy one, starting a thread takes milliseconds. */
 const USUAL_COST_MS = 0.5;
+/** A timeout counts for at most this cost. Otherwise one stall of the process would leave a method unprotected. */
+const MAX_COST_MS = 10;
 
 /** A token bucket. Its level may be negative, so that it stays empty for as long as its rate is exceeded. */
 class Bucket {
@@ -54,6 +56,6 @@ export class TimeoutBudget {
   /** Counts a slow timeout as several, so that timeouts cannot keep a busy method below its rate. */
   charge({ call, isSuspect }: LimitedRun, nowMs: number, costMs: number): void {
     const bucket = isSuspect ? this.#suspects : this.#methods.get(call.method);
-    if (costMs > USUAL_COST_MS) bucket?.take(nowMs, costMs / USUAL_COST_MS - 1);
+    if (costMs > USUAL_COST_MS) bucket?.take(nowMs, Math.min(costMs, MAX_COST_MS) / USUAL_COST_MS - 1);
   }
 }
