@@ -9,6 +9,7 @@ import {
   CURRENT_MEMBER,
   DecoraftError,
   IS_LEADER,
+  Secret,
   vectorClock,
 } from '../base/index.js';
 import { createDashboard } from '../dashboard/index.js';
@@ -55,6 +56,7 @@ const MAIN_EXPORTS = {
   qry,
   rpc,
   RpcService,
+  Secret,
   signal,
   StateMachine,
   sub,
