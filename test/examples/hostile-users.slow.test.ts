@@ -23,6 +23,14 @@ const EXPENSE = 'guide/workflows.md: Budget, Expense';
 /** The samples that another file attacks, with the title of that test. */
 const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
   'concepts/security.md: secure.ts': [PACKED, 'a token grants its roles'],
+  'concepts/security.md: await startNode({': [
+    '../../packages/decoraft/test/rpc/security.test.ts',
+    'are selected from hundreds of groups by a mapping',
+  ],
+  "operations/erase.md: import { ClusterAdmin } from 'decoraft/server';": [
+    '../erasure/erase.slow.test.ts',
+    'a backend erases entities and runs',
+  ],
   'guide/model-your-data.md: Sales, Cart': [PACKED, 'keeps two users and a stranger apart'],
   'guide/compose-workflows.md: examples/agent/src/agent.machine.ts': ['agent.test.ts', 'a hostile user'],
   'guide/shop.md: Show': ['shop.test.ts', 'cannot hold, release or buy a held seat'],
@@ -203,8 +211,8 @@ attack(
   'concepts/quotas.md: await startNode({ machines, quotas: { connections: 8 } });',
   'a user with the ID backend keeps its quotas',
   async (code) => {
-    for (const line of code.trim().split('\n')) {
-      const cluster = await startWithOptions(line);
+    for (const call of code.split(/^(?=await )/m)) {
+      const cluster = await startWithOptions(call);
       const { client } = await cluster.connect({ token: await cluster.createToken('backend') });
       const prices = new ReplicatedMapClient<string>(client, 'prices').with(PATIENT);
       await expect(prices.set('tea', 'x'.repeat(70_000))).rejects.toThrow('argumentBytes');
