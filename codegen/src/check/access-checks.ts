@@ -1,7 +1,7 @@
 import { type ClassModel, getFirstName, isInternal, type MachineModel, type MemberModel } from '../model.js';
 import type { Finding } from '../problem.js';
 
-/** Warns of the commands that a timer or message runs, and that users can also call with arguments of their choice. */
+/** Warns of the commands that a timer, message or step runs, and that users can also call with arguments of their choice. */
 export function checkDeferredCommands(classes: readonly ClassModel[]): readonly Finding[] {
   const machines = classes.filter((model) => model.kind === 'machine');
   const deferred = new Set(machines.flatMap(({ code }) => code.defers));
@@ -13,7 +13,7 @@ export function checkDeferredCommands(classes: readonly ClassModel[]): readonly 
         position,
         subject: `${machine.name}.${name}`,
         message:
-          'is the target of a timer or message, but users can also call it, at any time and with any arguments',
+          'is the target of a timer, message or step, but users can also call it, at any time and with any arguments',
         remedy:
           'Write `@cmd({ internal: true })`, or add `// decoraft-allow deferred-command-public: REASON`.',
       })),

@@ -23,7 +23,7 @@ export const eraseCommand = defineClusterCommand({
       .option('--principal <id>', 'The data of this user, in all groups.')
       .option('--created', 'Also the entities that only this user has filled, even if others read them.')
       .option('--export <file>', 'First write the data to a new file, as one JSON object per line.')
-      .option('--force', 'Erase the data. This cannot be undone, not even by a restore.'),
+      .option('--force', 'Erase the data. This cannot be undone.'),
   nextSteps: { NotFound: 'Check the name and --group.', InvalidArgument: 'Try `decoraft erase --help`.' },
   async run(invocation) {
     const { group, options, terminal } = invocation;
@@ -61,7 +61,10 @@ function parseSubject({
 /** Never overwrites: a repeated erasure would replace the complete export with the data that is left. */
 async function writeExport(path: string, items: AsyncIterable<ExportedData>): Promise<void> {
   const file = await open(path, 'wx', 0o600).catch((cause: unknown) => {
-    throw new UsageError(`--export needs a new file: ${getErrorMessage(cause)}`, { cause });
+    throw new UsageError(
+      `--export needs a new file (${getErrorMessage(cause)}); to continue an erasure, omit it`,
+      { cause },
+    );
   });
   try {
     for await (const item of items) await file.appendFile(`${JSON.stringify(item)}\n`);
@@ -77,8 +80,9 @@ async function writeExport(path: string, items: AsyncIterable<ExportedData>): Pr
 function describeData(verb: string, report: DataReport): readonly string[] {
   const { entities, events, idempotencyKeys, messages, sessions, shared, unknown } = report;
   const sharedTitle = 'These entities stay, because the user does not own them. They may hold its data:';
+  const count = entities.length + events + idempotencyKeys + messages + sessions;
   return [
-    `${verb}:`,
+    count === 0 ? `${verb} nothing. If you expected data, check the spelling of the ID or key.` : `${verb}:`,
     `  entities and runs, with their tables, index entries and timers: ${formatNumber(entities.length)}`,
     ...entities.map((location) => `    ${formatLocation(location)}`),
     `  messages and dead letters: ${formatNumber(messages)}`,

@@ -7,7 +7,7 @@ import { getOperations } from '../../replica/machines/definition.js';
 
 export const ADVICE =
   "write `static override readonly access = 'owner'` in the class if the key is the ID of the user, " +
-  "a function `(caller, key, state) => boolean`, or 'everybody'";
+  "`Workflow.starterOnly` for a workflow, a function `(caller, key, state) => boolean`, or 'everybody'";
 
 export const getAccess = (machine: StateMachine): (typeof StateMachine)['access'] =>
   (machine.constructor as typeof StateMachine).access;
