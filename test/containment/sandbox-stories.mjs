@@ -77,6 +77,14 @@ const STORIES = {
     for (let call = 0; call < 10_000; call++) run(() => undefined);
     return run(() => /^(a+)+$/.test(`${'a'.repeat(60)}b`));
   },
+  slowStack() {
+    const backtrack = () => /^(a+)+$/.test(`${'a'.repeat(60)}b`);
+    let tries = 0;
+    // Each stack that the watchdog reads during the first try lasts until the timeout.
+    Error.prepareStackTrace = (_error, frames) =>
+      tries === 1 && frames.some((frame) => frame.getFunctionName() === 'backtrack') ? backtrack() : '';
+    return run(() => ++tries && backtrack(), { limitMs: 10 });
+  },
   allocating: () => run(() => Object.assign([], { length: 1e9 }).fill(0), { limitMs: 60_000 }),
   growing: () =>
     run(

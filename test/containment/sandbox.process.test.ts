@@ -43,6 +43,10 @@ it('a call of a busy method that ignores the signal ends the process, and the ne
   ]);
 });
 
+it('a timeout that is about to pass is not lost on the reading of a stack', async () => {
+  expect((await tell('slowStack')).result).toMatchObject({ kind: 'fault', fault: { cause: 'time' } });
+});
+
 it('an allocation that ends the process leaves a promise', async () => {
   expect((await tell('allocating', '--max-old-space-size=64')).errors).toContain('out of memory');
   expect((await tell('records')).result).toMatchObject([{ position: POSITION, terms: [2, 5] }]);

@@ -128,7 +128,7 @@ class Runner implements Interrupter {
     // Node.js aborts the process if a timeout finds no descriptors. The watchdog still limits the call.
     const hasTimeout = isTimeoutDue && canOpen(TIMEOUT_DESCRIPTORS);
     if (this.signal[0] !== 0) callGuard.stop();
-    this.watchdog.enterUserCode(hasTimeout);
+    this.watchdog.enterUserCode(hasTimeout ? Date.now() + this.#timeoutMs : Infinity);
     try {
       return hasTimeout ? this.#runWithTimeout(code) : code();
     } finally {

@@ -24,8 +24,10 @@ export interface SharedState {
   readonly call: Int32Array;
   /** See `CallGuard.signal`. */
   readonly signal: Int32Array;
-  /** 1 while the call is within the user's code, and 2 if a timeout will end that code. */
+  /** 1 while the call is within the user's code. */
   readonly inUserCode: Int32Array;
+  /** When a timeout will end that code, in milliseconds since 1970; `Infinity` if none will. */
+  readonly deadlineMs: Float64Array;
   /** 1 while the watchdog waits for a notification on {@link call}, because there were no calls. */
   readonly isAsleep: Int32Array;
   /** The descriptor of the file that has the record of the running call, or 0. The main thread closes it. */
@@ -85,6 +87,8 @@ interface Measurement {
   maxSilenceMs: number;
   /** Whether the inspector has been silent for longer than that. */
   isInNativeCode: boolean;
+  /** Whether the timeout has ended an evaluation of the inspector, and not the user's code. */
+  hasLostTimeout: boolean;
   startHeapBytes: number | undefined;
   heapBytes: number;
   /** The cause that the record names. */
@@ -116,6 +120,8 @@ export function runWatchdog({
   /** Several times slower than a full garbage collection on one core. */
   const COLLECTED_BYTES_PER_MS = 100_000;
   const MAX_STACK_LENGTH = 3_000;
+  /** The time that reading a stack may take on a busy computer. */
+  const STACK_MS = 100;
   /** Makes room for the record of a call if the process is out of file descriptors. */
   let spare: number | undefined;
 
@@ -158,6 +164,7 @@ export function runWatchdog({
         isProbing: false,
         maxSilenceMs: Infinity,
         isInNativeCode: false,
+        hasLostTimeout: false,
         startHeapBytes: undefined,
         heapBytes: 0,
         cause: 'crash',
@@ -203,7 +210,8 @@ export function runWatchdog({
         return this.endProcess(measurement, stop?.fault ?? this.createFault('time'));
       if (stop) {
         // A timeout ends a regular expression, but no native function.
-        const isOutOfReach = shared.inUserCode[0] === 1 || measurement.isInNativeCode;
+        const hasTimeout = shared.deadlineMs[0] !== Infinity && !measurement.hasLostTimeout;
+        const isOutOfReach = (shared.inUserCode[0] === 1 && !hasTimeout) || measurement.isInNativeCode;
         const ignoresSignal = usedMs > stop.usedMs + GRACE_MS && isOutOfReach;
         return ignoresSignal ? this.endProcess(measurement, stop.fault) : undefined;
       }
@@ -220,7 +228,9 @@ export function runWatchdog({
 
     /** Makes released code throw. Reads the stack first, because other code ends without one. */
     async signal(measurement: Measurement, cause: Fault['cause']): Promise<void> {
-      const stack = await this.evaluate(measurement, 'new Error().stack');
+      // A timeout during the evaluation would end only that, and a regular expression would continue.
+      const isTimeoutNear = shared.deadlineMs[0]! - Date.now() < STACK_MS;
+      const stack = isTimeoutNear ? '' : await this.evaluate(measurement, 'new Error().stack');
       const fault = this.createFault(cause, stack.slice(0, MAX_STACK_LENGTH));
       measurement.stop = { fault, usedMs: measurement.usedMs };
       this.whileRunning(measurement.call, () => {
@@ -318,11 +328,12 @@ export function runWatchdog({
     },
 
     /** Evaluates an expression on the main thread, during its call. Empty without a quick response. */
-    evaluate({ session }: Measurement, expression: string): Promise<string> {
+    evaluate(measurement: Measurement, expression: string): Promise<string> {
       const response = new Promise<string>((resolve) => {
-        session?.post('Runtime.evaluate', { expression }, (_error, value) =>
-          resolve(String(value?.result.value ?? '')),
-        );
+        measurement.session?.post('Runtime.evaluate', { expression }, (error, value) => {
+          if (error) measurement.hasLostTimeout = true;
+          resolve(String(value?.result.value ?? ''));
+        });
       });
       return Promise.race([response, timers.setTimeout(5 * TICK_MS, '')]);
     },

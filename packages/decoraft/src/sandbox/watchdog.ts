@@ -69,9 +69,10 @@ export class Watchdog {
     if (Atomics.load(shared.isAsleep, 0) === 1) Atomics.notify(shared.call, 0);
   }
 
-  /** @param hasTimeout Whether the code ends also if it ignores the signal. If not, the watchdog ends the process. */
-  enterUserCode(hasTimeout: boolean): void {
-    this.#shared.inUserCode[0] = hasTimeout ? 2 : 1;
+  /** @param deadlineMs See {@link SharedState}. Without one, code that ignores the signal ends the process. */
+  enterUserCode(deadlineMs: number): void {
+    this.#shared.deadlineMs[0] = deadlineMs;
+    this.#shared.inUserCode[0] = 1;
   }
 
   leaveUserCode(): void {
@@ -132,6 +133,7 @@ function createSharedState(): SharedState {
     call: createInteger(),
     signal: createInteger(),
     inUserCode: createInteger(),
+    deadlineMs: createNumber(),
     isAsleep: createInteger(),
     file: createInteger(),
     index: createNumber(),
