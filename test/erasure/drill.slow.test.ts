@@ -5,26 +5,18 @@
 import { randomBytes } from 'node:crypto';
 import { expect, it } from 'vitest';
 import { until } from '../support/node-process.js';
-import { call, findPlaces, PLACES, Town } from './town.js';
+import { call, LASTING_PLACES, PLACES, SHORT_AGES, Town } from './town.js';
 
 const NODES = ['a', 'b', 'c'];
 const FOLDERS = [...NODES, 'backup'];
-const AGES = {
-  settings: { maxHistoryMs: 10_000 },
-  backup: { retentionMs: 4_000, snapshotIntervalMs: 1_000 },
-};
 
 it.each(['without', 'with'])(
   'no file has erased data after the reported date, %s traffic',
   { tags: 'long', timeout: 240_000 },
   async (traffic) => {
-    const town = await Town.start(NODES, AGES);
+    const town = await Town.start(NODES, SHORT_AGES);
     const marker = randomBytes(12).toString('hex');
     const id = `${marker}-id`;
-    const findOnDisk = (folder: string, text: string): readonly string[] => {
-      const found = Array.from(town.readFiles(folder), ([, content]) => findPlaces(content, text)).flat();
-      return PLACES.filter((place) => found.includes(place));
-    };
     await town.settle('grace', 'kept');
     await town.settle(id, marker);
     // This session stays idle, so it never acknowledges the reply.
@@ -32,7 +24,10 @@ it.each(['without', 'with'])(
     await town.nodes[0]!.splitGroup('main');
     for (const replica of town.replicas) await replica.takeSnapshot();
     for (const folder of FOLDERS)
-      await until(`${folder} has all markers`, () => findOnDisk(folder, marker).length === PLACES.length);
+      await until(
+        `${folder} has all markers`,
+        () => town.findOnDisk(folder, marker).length === PLACES.length,
+      );
 
     const { goneFromBackupMs, goneFromNodesMs } = await town.admin.erase({
       principal: id,
@@ -49,15 +44,13 @@ it.each(['without', 'with'])(
     await serveUntil(goneFromBackupMs!);
     expect(town.findFiles('.', marker)).toEqual([]);
 
-    // An erasure also drops the old replies of all other sessions.
-    const lasting = PLACES.filter((place) => place !== 'reply');
-    expect(town.findInState('kept')).toEqual(lasting);
+    expect(town.findInState('kept')).toEqual(LASTING_PLACES);
     expect(town.replicas.filter(({ groupStatus }) => groupStatus.meters.hasDiverged)).toHaveLength(0);
     await town.untilUploaded();
     // With these ages, running nodes would delete the objects that the restore is reading.
     await Promise.all(town.nodes.map((node) => node.close()));
     const restored = await town.restore('restored');
-    expect(findOnDisk('restored', 'kept')).toEqual(lasting);
+    expect(town.findOnDisk('restored', 'kept')).toEqual(LASTING_PLACES);
     const client = await restored.start();
     expect(await call(client, 'people', 'grace').read('read')).toEqual(['kept-field', 2]);
     expect(await call(client, 'diaries', 'busy').read('read')).toHaveLength(writes);

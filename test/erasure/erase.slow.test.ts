@@ -7,7 +7,8 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { MOVES } from '../split/support.js';
 import { until } from '../support/node-process.js';
 import { ErrandClient } from './generated/errand.client.js';
-import { call, createCode, echoOnce, findPlaces, PLACES, Town } from './town.js';
+import { createCode } from './code.js';
+import { call, echoOnce, findPlaces, PLACES, Town } from './town.js';
 
 const ADA = 'ada-lovelace';
 const FAST = { settings: { electionTicks: 3 } };

@@ -10,7 +10,6 @@ import {
   createSecret,
   createToken,
   type DecoraftNode,
-  entities,
   type NodeOptions,
   restoreBackup,
   type RestoreOptions,
@@ -21,10 +20,10 @@ import { Workspace } from '../../packages/cli/test/command.js';
 import { createCall } from '../split/group-log.js';
 import { freePeers, until } from '../support/node-process.js';
 import { call as callWithDefaults, type Caller } from '../swarm/feature.js';
-import { Diary, Errand, Person } from './generated/operations.js';
+import { createCode } from './code.js';
 import { PersonClient } from './generated/person.client.js';
 
-/** The suffixes with which {@link Town.settle} stores a text, one for each place. */
+/** The suffixes with which {@link Town.store} stores a text, one for each place. */
 export const PLACES = [
   'field',
   'field-index',
@@ -48,16 +47,14 @@ export const PLACES = [
   'reply',
 ];
 
-export const createCode = () => ({
-  machines: {
-    people: entities(Person),
-    diaries: entities(Diary),
-    paused: entities(Diary),
-    errands: entities(Errand),
-    board: new Diary(),
-  },
-  groups: { far: () => ({ machines: { diaries: entities(Diary) } }) },
-});
+/** An erasure also drops the old replies of all other sessions. */
+export const LASTING_PLACES = PLACES.filter((place) => place !== 'reply');
+
+/** Options with which history expires within a test. */
+export const SHORT_AGES = {
+  settings: { maxHistoryMs: 10_000 },
+  backup: { retentionMs: 4_000, snapshotIntervalMs: 1_000 },
+};
 
 /** Real nodes with disks and a continuous backup. Everything closes with the test. */
 export class Town {
@@ -76,18 +73,23 @@ export class Town {
     const town = new Town();
     const peers = await freePeers(ids);
     const backup = { to: town.backup, intervalMs: 100, ...options.backup };
-    town.addresses = Object.values(peers);
     town.nodes = await Promise.all(ids.map((id) => town.#startNode({ ...options, id, peers, backup })));
-    town.admin = await town.openAdmin();
-    town.backend = await town.connect();
-    const people = PersonClient.entities(town.backend, 'people');
+    await town.open(Object.values(peers));
+    return town;
+  }
+
+  /** Connects to running nodes, and makes events and messages pile up in them. */
+  async open(addresses: readonly string[]): Promise<void> {
+    this.addresses = addresses;
+    this.admin = await this.openAdmin();
+    this.backend = await this.connect();
+    const people = PersonClient.entities(this.backend, 'people');
     await new NamedSubscription(people, {
       name: 'search',
       events: ['onStored'],
       whenFull: 'refuse',
     }).create();
-    await town.admin.pause('paused');
-    return town;
+    await this.admin.pause('paused');
   }
 
   get replicas() {
@@ -112,7 +114,7 @@ export class Town {
   }
 
   /** Lets a user store a text in all {@link PLACES}, and write to two places that it shares. */
-  async settle(id: string, text: string): Promise<Cluster> {
+  async store(id: string, text: string): Promise<Cluster> {
     const user = await this.connect(id);
     await call(user, 'people', id).listen('onStored', () => {});
     await call(user, 'people', id).run('store', text);
@@ -125,6 +127,12 @@ export class Town {
     await echoOnce(user, `${text}-idempotency-key`, [id, text, 'result']);
     await echoOnce(this.backend, crypto.randomUUID(), [id, text, 'backend-result']);
     await call(user, 'people', id).run('echo', text, 'reply');
+    return user;
+  }
+
+  /** Like {@link store}, and waits until the nodes in this process have the text in all places. */
+  async settle(id: string, text: string): Promise<Cluster> {
+    const user = await this.store(id, text);
     await until(
       'the state has the text in all places',
       () => this.findInState(text).length === PLACES.length,
@@ -159,14 +167,20 @@ export class Town {
     return found;
   }
 
+  findOnDisk(folder: string, text: string): readonly string[] {
+    const found = Array.from(this.readFiles(folder), ([, content]) => findPlaces(content, text)).flat();
+    return PLACES.filter((place) => found.includes(place));
+  }
+
   async untilUploaded(): Promise<void> {
-    for (const { group, replica } of this.replicas) {
-      const index = replica.appliedIndex;
-      await until(`${group} is uploaded`, async () => {
-        const { histories } = await (await openSource(this.backup)).readHistories(group);
-        return histories.some(({ chains }) => chains.at(-1)!.end.index >= index);
-      });
-    }
+    for (const { group, replica } of this.replicas) await this.untilBackupHas(group, replica.appliedIndex);
+  }
+
+  async untilBackupHas(group: string, index: number): Promise<void> {
+    await until(`${group} is uploaded`, async () => {
+      const { histories } = await (await openSource(this.backup)).readHistories(group);
+      return histories.some(({ chains }) => chains.at(-1)!.end.index >= index);
+    });
   }
 
   /** Restores into the folder `id`. */

@@ -50,6 +50,10 @@ export class NodeProcess {
     );
   }
 
+  get wasKilled(): boolean {
+    return this.#process?.signalCode === 'SIGKILL';
+  }
+
   /** @throws Error With the signal or exit code, and the output. */
   assertRunning(): void {
     if (this.isRunning) return;
@@ -70,12 +74,16 @@ export class NodeProcess {
    * failure.
    */
   async whenReady(): Promise<void> {
-    await until(`${this.id} is ready`, async () => {
+    await until(`${this.id} is ready`, () => {
       this.assertRunning();
-      const response = await fetch(`http://${this.address}/readyz`).catch(() => undefined);
-      await response?.body?.cancel();
-      return response?.ok;
+      return this.isReady();
     });
+  }
+
+  async isReady(): Promise<boolean> {
+    const response = await fetch(`http://${this.address}/readyz`).catch(() => undefined);
+    await response?.body?.cancel();
+    return response?.ok === true;
   }
 
   /** Returns 0 while the node does not respond. */
