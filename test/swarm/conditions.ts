@@ -1,7 +1,7 @@
 import { DEFAULT_SETTINGS } from 'decoraft/internal/host';
 import { FAULT_KINDS, type FaultKind, type TunedSimulationOptions } from 'decoraft/internal/testing';
 import type { Run } from './feature.js';
-import { GREEDY_QUOTAS } from './features/greed.js';
+import { ATTACKERS } from './attacks.js';
 
 export const drawLeaseReads = (draws: Run['draws']): boolean => draws.sometimes('leaseReads', 0.15) > 0;
 
@@ -13,8 +13,8 @@ export const HONEST_USERS = {
   ],
   access: {
     defaultRoles: ['*'],
-    authorize: ({ id }) => ['ada', 'backend', 'eve'].includes(id),
-    quotas: ({ id }) => (id === 'eve' ? GREEDY_QUOTAS : undefined),
+    authorize: ({ id }) => ['ada', 'backend'].includes(id) || ATTACKERS.has(id),
+    quotas: ({ id }) => ATTACKERS.get(id)?.quotas,
   },
 } satisfies Partial<TunedSimulationOptions>;
 

@@ -1,6 +1,7 @@
 import { simulate } from 'decoraft/testing';
 import { expect, test } from 'vitest';
 import { scaled, SEED, seeds } from '../support/seeds.js';
+import { ATTACKERS } from './attacks.js';
 import { FEATURES } from './features/index.js';
 import { Ledger } from './ledger/ledger.js';
 import { Overlaps } from './overlaps.js';
@@ -96,6 +97,14 @@ test('the books of sagas balance through bugs, repairs, limits and expiry', { ta
   const situations =
     'paid child race undo continue-as-new bug upgrade pause resume abort cancel limit expiry';
   expect(situations.split(' ').filter((name) => !counts[`sagas.${name}`])).toEqual([]);
+});
+
+test('each attack of the hostile user reaches its limit', { tags: 'long' }, async () => {
+  const focus = 'single-machine hostile snapshot nodes=3 clients=3 thinkMs=150 durationMs=10000';
+  const { counts, violation } = await new Swarm(1, focus).run();
+  expect(violation).toBeUndefined();
+  const limits = Array.from(ATTACKERS.values(), ({ limit }) => limit);
+  expect(limits.filter((limit) => !counts[`greed.${limit}`])).toEqual([]);
 });
 
 test('pauses during a split lose no timer or message', { tags: 'long' }, async () => {

@@ -1,77 +1,53 @@
 import type { Cluster } from 'decoraft/client';
-import { getDetail, getErrorMessage, type LimitName, LIMITS } from 'decoraft/internal/base';
+import { getDetail, getErrorMessage } from 'decoraft/internal/base';
 import { choose } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { Pool, Relay, Sink } from '../../limits/generated/operations.js';
-import { PoolClient } from '../../limits/generated/pool.client.js';
-import { RelayClient } from '../../limits/generated/relay.client.js';
-import { SinkClient } from '../../limits/generated/sink.client.js';
-import type { Action } from '../../limits/sink.machine.js';
+import { Echo, Pool, Relay, Sink } from '../../limits/generated/operations.js';
+import { ATTACKERS, byAnyRoute, open, type Request, SHARED } from '../attacks.js';
 import { check, createViolation, type Feature, sum } from '../feature.js';
 
-export const GREEDY_QUOTAS = {
-  entities: 12,
-  storedBytes: 12_000,
-  timers: 12,
-  messages: 8,
-  loggedBytes: 100_000,
-};
-const KEYS = [undefined, 'shared'];
+const KEYS = [undefined, SHARED];
+const ATTACKS_PER_ROUND = 2;
 const LIFE_MS = 700;
 const PAUSE_MS = 1_500;
-const GREEDY_ACTIONS: readonly Action[] = [
-  { kind: 'store', length: 5_000 },
-  { kind: 'schedule', length: 5 },
-  { kind: 'send', length: 4_000 },
-  { kind: 'throw', padding: 'x'.repeat(3_000) },
-];
-
-/** @param id Unique, for a new entity or run. */
-type Route = (client: Cluster, action: Action, id: string) => Promise<unknown>;
-
-const open = (client: Cluster, key?: string) =>
-  key === undefined ? new PoolClient(client, 'pool') : SinkClient.entities(client, 'sinks').get(key);
-
-/** The simulator's hostile client adds HTTP, and the limits of a node. */
-const ROUTES: readonly Route[] = [
-  (client, action) => open(client, action.key).act(action),
-  (client, action) => open(client, action.key).actLater(action),
-  (client, action, id) => open(client, id).tell(action),
-  (client, action, id) => RelayClient.entities(client, 'relays').get(id).start([action]),
-  async (client, action, id) => {
-    const run = RelayClient.entities(client, 'relays').get(id);
-    await run.start([]);
-    await run.order(action);
-  },
-];
+/** Ada can fill these by herself: her killed clients count for a while, and her requests pile up in a fault. */
+const OWN_LIMITS = new Set<unknown>(['connections', 'sessions', 'calls', 'commands']);
 
 /**
- * Part of every world with a hostile user. Eve presses against her quotas by commands, timers, messages, steps
- * and signals. Ada uses the same machines by the same routes: no limit refuses her, and all her work runs.
+ * Part of every world with a hostile user. The attackers of `attacks.ts` take turns to press against their
+ * limits. Ada uses the same machines by the same routes: no limit refuses her, and all her work runs.
  */
 export const greed: Feature = {
   name: 'greed',
   create({ count, fail, random }) {
+    const attackers = [...ATTACKERS];
+    let turn = Math.floor(random() * attackers.length);
     let lastId = 0;
     let acceptedCount = 0;
 
-    function perform(client: Cluster, action: Action): Promise<unknown> {
-      const key = KEYS[Math.floor(random() * KEYS.length)];
+    function send(client: Cluster, request: Request): Promise<unknown> {
       lastId += 1;
-      return choose(random, ROUTES)(client, { ...action, ...(key && { key }) }, `${lastId}`);
+      return request({ client, id: `${lastId}`, random });
     }
 
-    async function visit(client: Cluster, user: string, action: Action): Promise<void> {
-      try {
-        await perform(client, action);
-        if (user === 'ada') acceptedCount += 1;
-      } catch (thrown) {
-        const quota = getDetail(thrown, 'quota') as LimitName | undefined;
-        // Faults cause all other errors. The connections and sessions of killed clients also count for a while.
-        if (!quota || (LIMITS[quota].keptBy === 'node' && quota !== 'loggedBytes')) return;
-        if (user === 'ada') fail(createViolation('quotas-stop-one-user', getErrorMessage(thrown)));
-        count(quota, `${lastId}`);
-      }
+    const act: Request = async (visit) => {
+      const key = KEYS[Math.floor(random() * KEYS.length)];
+      const kind = choose(random, ['store', 'schedule', 'send'] as const);
+      await byAnyRoute({ kind, ...(key && { key }) })(visit);
+      acceptedCount += 1;
+    };
+
+    function checkFailure(thrown: unknown): void {
+      const quota = getDetail(thrown, 'quota');
+      // Faults cause all other errors.
+      if (quota && !OWN_LIMITS.has(quota))
+        fail(createViolation('quotas-stop-one-user', getErrorMessage(thrown)));
+    }
+
+    /** Counts a message that names the limit of this attacker. */
+    function countRefusal(user: string, message: string): void {
+      const limit = ATTACKERS.get(user)?.limit;
+      if (limit && new RegExp(`(?:\\d |quotas\\.)${limit}`).test(message)) count(limit, `${turn}`);
     }
 
     return {
@@ -81,20 +57,34 @@ export const greed: Feature = {
         sinks: () => entities(Sink),
         relays: () => entities(Relay),
       },
+      services: { echo: () => new Echo() },
+      // A client retries some refusals by itself, so only the network shows them.
+      observe({ detail = '' }) {
+        const refusals = Buffer.from(detail)
+          .toString('latin1')
+          .matchAll(/"(eve-\w+)" ([\w ]+)/g);
+        for (const [, user, message] of refusals) countRefusal(user!, message!);
+      },
       use: ({ client: reader, sleep, spawn }) => ({
         async round() {
-          const signIn = (id: string, actions: readonly Action[]) =>
-            spawn(
-              async (client) => void (await Promise.all(actions.map((action) => visit(client, id, action)))),
-              {
-                token: JSON.stringify({ id, roles: [] }),
-                sessionTimeoutMs: 5_000,
-              },
-            );
-          const users = [
-            signIn('eve', GREEDY_ACTIONS),
-            signIn('ada', [{ kind: choose(random, ['store', 'schedule', 'send'] as const) }]),
-          ];
+          const signIn = (id: string, requests: readonly Request[], onError: (thrown: unknown) => void) =>
+            spawn((client) => Promise.all(requests.map((request) => send(client, request).catch(onError))), {
+              token: JSON.stringify({ id, roles: [] }),
+              sessionTimeoutMs: 5_000,
+            });
+          const users = [];
+          const honestRequests = [act];
+          for (let left = ATTACKS_PER_ROUND; left > 0; left--) {
+            turn += 1;
+            const [id, { clients = 1, press, probe, times }] = attackers[turn % attackers.length]!;
+            const requests = Array.from({ length: times }, () => press);
+            const onError = (thrown: unknown): void => countRefusal(id, getErrorMessage(thrown));
+            users.push(...Array.from({ length: clients }, () => signIn(id, requests, onError)));
+            if (probe) honestRequests.push(probe);
+          }
+          // Ada arrives when the attackers hold all that they can get.
+          await sleep(LIFE_MS / 2);
+          users.push(signIn('ada', honestRequests, checkFailure));
           await sleep(LIFE_MS);
           for (const user of users) user.kill();
           await sleep(PAUSE_MS);
