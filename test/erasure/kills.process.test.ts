@@ -1,4 +1,4 @@
-/** The search of `drill.slow.test.ts`, with three processes that get SIGKILL at the steps of `mortal-node.ts`. */
+/** The search of `drill.slow.test.ts`, with processes that get SIGKILL at the steps of `mortal-node.ts`. */
 import { randomBytes } from 'node:crypto';
 import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

@@ -116,7 +116,7 @@ const ATTACKS: Record<LimitName, Attack | string> = {
     times: 6,
     async press(visit) {
       await inAnyPlace({ kind: 'send', length: 4_000 })(visit);
-      // Those messages may leave as fast as they arrive. This one exceeds the quota by its size alone.
+      // Small messages may leave as fast as they arrive. This one exceeds the quota by its size alone.
       await open(visit.client).act({ kind: 'send', length: 10_000 });
     },
   },

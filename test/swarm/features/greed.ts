@@ -10,7 +10,7 @@ const KEYS = [undefined, SHARED];
 const ATTACKS_PER_ROUND = 2;
 const LIFE_MS = 700;
 const PAUSE_MS = 1_500;
-/** Ada can fill these by herself: her killed clients count for a while, and her requests pile up in a fault. */
+/** Ada can fill these by herself: her killed clients count for a while, and requests pile up in a fault. */
 const OWN_LIMITS = new Set<unknown>(['connections', 'sessions', 'calls', 'commands']);
 
 /**
