@@ -20,6 +20,20 @@ export const USERS: readonly Mutation[] = [
     replace: '+ 0 / ACCEPTED_SHARE',
   },
   {
+    name: 'a user piles up messages in another part',
+    test: 'test/security/backlogs.test.ts',
+    file: 'packages/decoraft/src/state-machine/features/split/backlogs.ts',
+    find: 'Math.max(own, this.getRemote(user, group))',
+    replace: 'Math.min(own, this.getRemote(user, group))',
+  },
+  {
+    name: 'two parts that are full for a user wait for each other',
+    test: 'test/security/backlogs.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/group-ledger.ts',
+    find: 'if (claim.isReplacement) return undefined;',
+    replace: '',
+  },
+  {
     name: 'a rule of access does not see commands',
     test,
     file: `${CALLS}/run-command.ts`,

@@ -156,6 +156,7 @@ export {
 } from './sandbox.js';
 export {
   type Claim,
+  type Excess,
   findExcess,
   getCeiling,
   Ledger,

@@ -16,6 +16,7 @@ import {
   ByteReader,
   ByteWriter,
   type Claim,
+  type Excess,
   findExcess,
   getCeiling,
   getUser,
@@ -136,7 +137,8 @@ export class GroupLedger {
   getUsed(user: string, holding: Holding): number {
     const { features, machines, messages, timers } = this.#core;
     const { byUser } = messages.state.mailboxes;
-    if (holding === 'messages') return byUser.message.get(user);
+    if (holding === 'messages')
+      return byUser.message.get(user) + (features.ownership.backlogs?.outgoing.get(user) ?? 0);
     let used = holding === 'timers' ? timers.byUser.get(user) + byUser.timer.get(user) : 0;
     for (const holder of features.holders) used += holder.getUsed(user, holding);
     if (holding === 'machineBytes' || holding === 'keyBytes') return used;
@@ -147,7 +149,10 @@ export class GroupLedger {
   /** Returns how much all users together hold of the room that they share. */
   getTotal(holding: Exclude<Holding, 'entities' | 'timers'>): number {
     const { features, machines, messages } = this.#core;
-    if (holding === 'messages') return messages.state.mailboxes.byUser.message.total;
+    if (holding === 'messages')
+      return (
+        messages.state.mailboxes.byUser.message.total + (features.ownership.backlogs?.outgoing.total ?? 0)
+      );
     let total = 0;
     for (const holder of features.holders) total += holder.getTotal(holding);
     if (holding === 'storedBytes') for (const keys of machines.keyed) total += keys.userBytes;
@@ -160,6 +165,7 @@ export class GroupLedger {
     const ledgers = [timers.byUser, ...Object.values(messages.state.mailboxes.byUser)];
     const lists = [
       ...ledgers.map((ledger) => Array.from(ledger.entries(), ([user]) => user)),
+      Array.from(features.ownership.backlogs?.outgoing.entries() ?? [], ([user]) => user),
       ...features.holders.map((holder) => [...holder.listUsers()]),
       ...Array.from(machines.keyed, (keys) => keys.listUsers(MAX_SCANNED_USERS)),
     ];
@@ -174,6 +180,21 @@ export class GroupLedger {
     if (!principal?.quotas) return 0;
     const claim = this.#toClaim(this.#createNeed(principal, holding, added));
     return (claim.held + added) / getCeiling(claim);
+  }
+
+  /**
+   * Returns the highest allowance of messages that a user has used up here, by its quota or share; 0 if
+   * none. Other groups compare it with their own allowances, so a raised quota takes effect there at once.
+   */
+  getExhausted(user: LoggedPrincipal): number {
+    if (this.getUsed(user.id, 'messages') === 0) return 0;
+    let exhausted = 0;
+    for (const overdraft of [STOPS_AT.client, STOPS_AT.message, CLEANUP_STOPS_AT]) {
+      const need = this.#createNeed(user, 'messages', 1, overdraft);
+      if (!findExcess(this.#toClaim(need))) break;
+      exhausted = toAllowance(need);
+    }
+    return exhausted;
   }
 
   /**
@@ -221,12 +242,23 @@ export class GroupLedger {
     const { added, holding, overdraft, user } = need;
     const ofEntry = this.#core.principal;
     const current = ofEntry?.id === user ? this.#createNeed(ofEntry, holding, added, overdraft) : need;
-    return !findExcess(this.#toClaim(current, letter, store));
+    return !this.#findExcess(current, letter, store);
   }
 
   #check(need: QuotaNeed, store?: TimerStore): Shortage | undefined {
-    const excess = findExcess(this.#toClaim(need, this.#core.messages.running, store));
+    const excess = this.#findExcess(need, this.#core.messages.running, store);
     return excess && { ...excess, need };
+  }
+
+  #findExcess(need: QuotaNeed, letter?: Message, store?: TimerStore): Excess | undefined {
+    const { ownership } = this.#core.features;
+    const claim = this.#toClaim(need, letter, store);
+    if (need.holding !== 'messages' || !ownership.hasNeighbours) return findExcess(claim);
+    // Arriving messages can take a user above any limit. If these waited, two groups could deadlock.
+    if (claim.isReplacement) return undefined;
+    const remote = ownership.backlogs?.getRemote(need.user) ?? 0;
+    const isFullElsewhere = remote > 0 && remote >= toAllowance(need);
+    return findExcess(claim) ?? (isFullElsewhere ? createRemoteExcess(need.user) : undefined);
   }
 
   /** Prefers the quotas in the current entry, if it is the user's: deferred work has inherited older ones. */
@@ -245,7 +277,11 @@ export class GroupLedger {
   }
 
   /** @param letter The message or timer that makes the claim. */
-  #toClaim(need: QuotaNeed, letter?: Message, store?: TimerStore): Claim {
+  #toClaim(
+    need: QuotaNeed,
+    letter?: Message,
+    store?: TimerStore,
+  ): Claim & { readonly isReplacement: boolean } {
     const { added, holding: name, overdraft, user } = need;
     const { held, limit, used } = this.#readRoom(need, store);
     // A letter frees its own room when it succeeds. If it counted, it could wait for itself.
@@ -256,7 +292,8 @@ export class GroupLedger {
     const isReplacement = freed > 0 && added <= freed && !letter?.reply;
     const needsShare = overdraft < CLEANUP_STOPS_AT && !isReplacement;
     const shared = needsShare ? { limit, used: used - freed } : undefined;
-    return { user, name, added, held: held - freed, quota: need.limit ?? Infinity, overdraft, shared };
+    const quota = need.limit ?? Infinity;
+    return { user, name, added, held: held - freed, quota, overdraft, shared, isReplacement };
   }
 
   /** Returns the room that all users share, and the part of it that one of them holds. */
@@ -330,4 +367,15 @@ export class GroupLedger {
       }
     };
   }
+}
+
+/** Returns the quota with its overdraft. It is finite, so that overdrafts also differ without a quota. */
+function toAllowance({ limit, overdraft }: QuotaNeed): number {
+  return overdraft * Math.min(limit ?? Infinity, Number.MAX_SAFE_INTEGER);
+}
+
+function createRemoteExcess(user: string): Excess {
+  const problem = `${JSON.stringify(user)} is at its limit of messages in another part of the group`;
+  const remedy = 'retry later, see `decoraft messages`, or raise quotas.messages in startNode';
+  return { isTooLarge: false, message: `${problem}; ${remedy}`, data: { quota: 'messages' } };
 }

@@ -2,7 +2,7 @@
  * The seams between the core of a replica and its features. A feature imports the core; the core only calls
  * these interfaces, `Instances`, `EventSink` and `Section`. They are internal, not an API for plug-ins.
  */
-import type { CheckAccess, Principal, RowKey } from '../../base/index.js';
+import type { CheckAccess, Ledger, Principal, RowKey } from '../../base/index.js';
 import type {
   Call,
   ChildGroup,
@@ -127,8 +127,19 @@ export interface Ownership {
   /** Returns the messages that a neighbour has not confirmed; by default, those of all neighbours. */
   getOutgoing(neighbour?: string): Backlog;
   forward(neighbour: string, message: Message): void;
+  readonly backlogs?: UserBacklogs;
   /** Whether the machines that this class may send messages to are active in the other groups. */
   mayActivate(own: RegisteredMachine): boolean;
+}
+
+/** The messages of users that are in other groups, or on their way there. */
+export interface UserBacklogs {
+  /** The messages that no neighbour has confirmed yet. */
+  readonly outgoing: Pick<Ledger, 'entries' | 'get' | 'total'>;
+  /** Returns the highest result of `GroupLedger.getExhausted` that another group has reported, or 0. */
+  getRemote(user: string): number;
+  /** Updates the reports of this group at once. */
+  review(): void;
 }
 
 const OWNS_EVERYTHING: Ownership = {

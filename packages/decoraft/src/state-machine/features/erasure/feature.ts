@@ -90,6 +90,8 @@ export class Erasures implements Feature {
       quotas.beginTurn(principal);
     }
     meters.removeUsers(erasure.principals);
+    // At once, because an erasure only waits for the items that are already queued for other parts.
+    this.#replica.features.ownership.backlogs?.review();
     this.memory.add(erasure);
     this.#scheduleSweep(erasure.replyGraceMs);
     this.onApplied?.();

@@ -7,6 +7,7 @@ import {
   SEMANTICS_MACHINE,
   type SplitProposal,
 } from '../../../protocol/index.js';
+import { Backlogs } from './backlogs.js';
 import type { Item } from './items.js';
 import { MessageRouter } from './messages.js';
 import { RootState } from './root.js';
@@ -17,6 +18,7 @@ import type { SplittableReplica } from './splittable-replica.js';
 
 /** Applies the entries through which a group exchanges items with its parent and its children. */
 export class SplitExchange {
+  readonly backlogs: Backlogs;
   readonly messages: MessageRouter;
   readonly root: RootState;
   readonly splitter: Splitter;
@@ -26,7 +28,8 @@ export class SplitExchange {
   constructor(replica: SplittableReplica, split: SplitGroup) {
     this.#replica = replica;
     this.#split = split;
-    this.messages = new MessageRouter(replica, split);
+    this.backlogs = new Backlogs(replica, split);
+    this.messages = new MessageRouter(replica, split, this.backlogs);
     this.root = new RootState(replica, split);
     this.splitter = new Splitter(replica, split, this.messages, this.root);
   }
@@ -73,6 +76,9 @@ export class SplitExchange {
     switch (item.kind) {
       case 'message':
         return this.messages.receive(item, from);
+      case 'backlog':
+        this.backlogs.receive(item, from);
+        return undefined;
       case 'settings':
       case 'pauses':
       case 'session-opened':
@@ -98,6 +104,9 @@ export class SplitExchange {
     if (link.isOutdated && this.#split.hasRoom(group, lane)) this.root.update(group);
     const { copy } = this.#split.state;
     if (copy?.child.group === group) this.splitter.step(copy, tables === this.tables, timeMs);
+    if (lane === 'messages') this.backlogs.confirm(group, through);
+    // The neighbour may have just received its slots, or its queue may have been full.
+    if (lane === 'state') this.backlogs.update(group);
   }
 }
 

@@ -11,6 +11,7 @@ import type { EventSink } from '../../replica/events/event-sink.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { EntryHandlers, Feature, Ownership } from '../../replica/seams.js';
 import type { Session } from '../../replica/sessions.js';
+import type { Backlogs } from './backlogs.js';
 import { SplitExchange } from './exchange.js';
 import { SplitGroup } from './split-group.js';
 import { createSplitSection } from './split-section.js';
@@ -19,6 +20,7 @@ import type { RegisteredMachine } from '../../replica/machines/registration.js';
 
 /** Attaches a split to the seams of a replica. See `split.ts` for the overview. */
 export class Split extends SplitGroup implements Feature, Ownership {
+  readonly backlogs: Backlogs;
   readonly entries: EntryHandlers;
   readonly events: EventSink;
   readonly ownership: Ownership = this;
@@ -38,6 +40,7 @@ export class Split extends SplitGroup implements Feature, Ownership {
     this.#replica = replica;
     this.#exchange = new SplitExchange(replica, this);
     this.entries = { split: apply, deliver: apply, delivered: apply };
+    this.backlogs = this.#exchange.backlogs;
     this.events = this.#exchange.root;
   }
 

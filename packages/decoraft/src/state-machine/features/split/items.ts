@@ -11,7 +11,7 @@ import type { Removal } from '../../replica/machines/machine-registry.js';
 import type { Kept } from '../keys/idempotency-keys.js';
 import type { PauseOrder } from '../pauses/pauses.js';
 
-export type Item = CopyItem | RootItem | MessageItem | EventItem;
+export type Item = CopyItem | RootItem | MessageItem | BacklogItem | EventItem;
 
 /** From a parent to its new child, in this order. */
 export type CopyItem =
@@ -72,6 +72,14 @@ export interface MessageItem {
   readonly bytes: Uint8Array;
   /** The release of the machine in which the call is valid; -1 if it is not. */
   readonly release: number;
+}
+
+/** To any neighbour: see `backlogs.ts`. A later one for the same user replaces it. */
+export interface BacklogItem {
+  readonly kind: 'backlog';
+  readonly user: string;
+  /** The highest result of `GroupLedger.getExhausted` in the sender and the groups beyond it. */
+  readonly exhausted: number;
 }
 
 /** From a descendant to the named subscriptions of the root. */

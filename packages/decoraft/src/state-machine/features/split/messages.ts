@@ -9,6 +9,7 @@ import {
 } from '../../../protocol/index.js';
 import type { Message } from '../../replica/messages/delivery.js';
 import { readMessage, writeMessage } from '../../replica/messages/message.js';
+import type { Backlogs } from './backlogs.js';
 import type { MessageItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import type { SplittableReplica } from './splittable-replica.js';
@@ -20,10 +21,12 @@ import type { SplittableReplica } from './splittable-replica.js';
 export class MessageRouter {
   readonly #replica: SplittableReplica;
   readonly #split: SplitGroup;
+  readonly #backlogs: Backlogs;
 
-  constructor(replica: SplittableReplica, split: SplitGroup) {
+  constructor(replica: SplittableReplica, split: SplitGroup, backlogs: Backlogs) {
     this.#replica = replica;
     this.#split = split;
+    this.#backlogs = backlogs;
   }
 
   forward(neighbour: string, message: Message, lane: Lane = 'messages'): void {
@@ -32,6 +35,7 @@ export class MessageRouter {
     const release = checked ? this.#replica.machines.findTable(message.machine)!.release : -1;
     const bytes = writeMessage(new ByteWriter(), { ...message, args: checked ?? message.args }).finish();
     this.#split.send(neighbour, { kind: 'message', bytes, release }, lane);
+    if (lane === 'messages') this.#backlogs.noteQueued(neighbour, message);
     if (lane === 'messages' && message.principal?.quotas)
       this.#replica.quotas.onForward?.(message.principal, bytes.length);
   }
@@ -49,11 +53,15 @@ export class MessageRouter {
     if (next !== undefined) {
       if (!this.#split.hasRoom(next, 'messages')) return `room in the queue to ${next}`;
       this.#split.send(next, item, 'messages');
+      this.#backlogs.noteQueued(next, message);
+      this.#backlogs.noteArrived(message);
       return undefined;
     }
     const waitsFor = this.#split.isReady ? this.#findObstacle(message, item.release, from) : undefined;
-    if (waitsFor === undefined) this.#replica.messages.post(message);
-    return waitsFor;
+    if (waitsFor !== undefined) return waitsFor;
+    this.#replica.messages.post(message);
+    this.#backlogs.noteArrived(message);
+    return undefined;
   }
 
   #findObstacle(message: Message, release: number, from: string): string | undefined {

@@ -75,7 +75,7 @@ export class Capacity {
    */
   getDeadLetterFraction({ principal }: Message): number {
     const { failed, failedOfUsers, mailboxes } = this.#owner.state;
-    // No ledger refuses the messages that arrive from another part of a split group.
+    // Messages from another part of a split group still arrive until that part learns of the full quota.
     const isAboveQuota =
       principal?.quotas && mailboxes.byUser.message.get(principal.id) > principal.quotas.messages;
     return (weighDead(failed) - (isAboveQuota ? 0 : weighDead(failedOfUsers))) / this.#budgetBytes;

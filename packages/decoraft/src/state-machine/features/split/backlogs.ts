@@ -1,0 +1,220 @@
+/**
+ * Keeps the messages of a user within its limit across the parts of a split group.
+ *
+ * A part cannot refuse an arriving message without blocking the whole lane. So it reports a user that is
+ * at its limit to its neighbours, which pass that on, and their ledgers refuse the user's new messages. Until
+ * then, few are in flight, because a queued message counts in the ledger of the part that queues it.
+ *
+ * A report stops new messages in all directions, as the limit does in an unsplit group. Otherwise a user
+ * could send them through a nearby entity: a message that only passes itself on is never stopped.
+ *
+ * Reports take the lane `state`, where no message delays them. None returns to its sender,
+ * so in a tree none can keep itself alive.
+ */
+import { ByteReader, ByteWriter, getUser, Ledger, type LoggedPrincipal } from '../../../base/index.js';
+import { readMany, readPrincipal, writePrincipal } from '../../../protocol/index.js';
+import { type Message, weighCall } from '../../replica/messages/delivery.js';
+import type { Feature, UserBacklogs } from '../../replica/seams.js';
+import type { Section } from '../../replica/snapshot/sections.js';
+import type { BacklogItem } from './items.js';
+import type { SplitGroup } from './split-group.js';
+import type { SplittableReplica } from './splittable-replica.js';
+
+/** The pause between two reviews, unless a backlog has grown. */
+const REVIEW_MS = 100;
+
+/** `BacklogItem.exhausted` by user, without zeros. */
+type Reports = Map<string, number>;
+
+interface Neighbour {
+  readonly heard: Reports;
+  readonly told: Reports;
+  /** The unconfirmed messages of users, each with the number of its last part. */
+  readonly queued: { readonly number: number; readonly user: string; readonly weight: number }[];
+}
+
+interface BacklogState {
+  /** The users that an arriving message has taken to their limit here, with the result of the last review. */
+  readonly watched: Map<string, { readonly principal: LoggedPrincipal; exhausted: number }>;
+  readonly neighbours: Map<string, Neighbour>;
+  /** The sums of all `Neighbour.queued`. */
+  readonly outgoing: Ledger;
+  /** The earliest log time of the next review, and the stamp at the last one. */
+  dueMs: number;
+  stamp: string;
+}
+
+export class Backlogs implements Feature, UserBacklogs {
+  readonly section: Section = {
+    name: 'backlogs',
+    save: () => {
+      const { neighbours, stamp, watched } = this.#state;
+      return watched.size + neighbours.size > 0 || stamp !== '' ? { head: encode(this.#state) } : undefined;
+    },
+    decode: (data) => {
+      const state = data ? decode(data.head) : createState();
+      return () => void (this.#state = state);
+    },
+    // A restore keeps the queues, so each neighbour still receives every report.
+    convertForRestore: (head) => encode({ ...decode(head), dueMs: 0 }),
+  };
+  readonly #replica: SplittableReplica;
+  readonly #split: SplitGroup;
+  #state = createState();
+
+  constructor(replica: SplittableReplica, split: SplitGroup) {
+    this.#replica = replica;
+    this.#split = split;
+  }
+
+  get outgoing(): Ledger {
+    return this.#state.outgoing;
+  }
+
+  /** Dead letters may stay for days, and must not keep an idle group appending entries. */
+  get nextDueMs(): number {
+    const { dueMs, stamp, watched } = this.#state;
+    return watched.size > 0 && stamp !== this.#stamp ? dueMs : Infinity;
+  }
+
+  runDue(): void {
+    this.review();
+  }
+
+  /** @param except A neighbour whose report does not count. */
+  getRemote(user: string, except?: string): number {
+    let highest = 0;
+    for (const [group, { heard }] of this.#state.neighbours)
+      if (group !== except) highest = Math.max(highest, heard.get(user) ?? 0);
+    return highest;
+  }
+
+  /** Must be called right after a message was added to the lane `messages`. */
+  noteQueued(group: string, message: Message): void {
+    const user = getUser(message.principal);
+    if (user === undefined) return;
+    const weight = weighCall(message);
+    this.#getNeighbour(group).queued.push({ number: this.#split.state.lastNumber, user, weight });
+    this.outgoing.add(user, weight);
+  }
+
+  /** Relieves the users of the messages that a neighbour has taken. */
+  confirm(group: string, through: number): void {
+    const queued = this.#state.neighbours.get(group)?.queued ?? [];
+    const count = queued.findIndex(({ number }) => number > through);
+    for (const { user, weight } of queued.splice(0, count < 0 ? Infinity : count))
+      this.outgoing.add(user, -weight);
+  }
+
+  /** Must be called when a message from a neighbour counts in the ledger. */
+  noteArrived({ principal }: Message): void {
+    if (!principal?.quotas) return;
+    const exhausted = this.#state.watched.get(principal.id)?.exhausted ?? 0;
+    if (this.#replica.quotas.getExhausted(principal) <= exhausted) return;
+    this.#state.watched.set(principal.id, { principal, exhausted });
+    // Only the next entry reports it, because most messages run at the end of this one.
+    this.#state.dueMs = 0;
+  }
+
+  review(): void {
+    const { watched } = this.#state;
+    if (watched.size === 0) return;
+    for (const [user, own] of watched) {
+      own.exhausted = this.#replica.quotas.getExhausted(own.principal);
+      if (own.exhausted === 0) watched.delete(user);
+      for (const group of this.#groups) this.#tell(group, user);
+    }
+    this.#state.dueMs = this.#replica.time + REVIEW_MS;
+    this.#state.stamp = this.#stamp;
+  }
+
+  receive({ exhausted, user }: BacklogItem, from: string): void {
+    setReport(this.#getNeighbour(from).heard, user, exhausted);
+    for (const group of this.#groups) this.#tell(group, user);
+  }
+
+  /** Sends the reports that a neighbour has missed. */
+  update(group: string): void {
+    if (!this.#groups.includes(group)) return;
+    const { neighbours, watched } = this.#state;
+    const reported = [...neighbours.values()].flatMap(({ heard, told }) => [...heard.keys(), ...told.keys()]);
+    for (const user of new Set([...watched.keys(), ...reported])) this.#tell(group, user);
+  }
+
+  #tell(group: string, user: string): void {
+    const own = this.#state.watched.get(user)?.exhausted ?? 0;
+    const exhausted = Math.max(own, this.getRemote(user, group));
+    const told = this.#state.neighbours.get(group)?.told.get(user) ?? 0;
+    // A neighbour that is down must not fill the memory of this group.
+    if (exhausted === told || !this.#split.hasRoom(group, 'state')) return;
+    setReport(this.#getNeighbour(group).told, user, exhausted);
+    this.#split.send(group, { kind: 'backlog', user, exhausted });
+  }
+
+  /** The neighbours, without a child that is being copied to: a copy that starts again empties its queue. */
+  get #groups(): readonly string[] {
+    const children = this.#split.children.map(({ group }) => group);
+    return this.#split.isChild ? [this.#split.state.parent, ...children] : children;
+  }
+
+  /** Changes whenever a message of a user is added or removed, or the room of all users changes. */
+  get #stamp(): string {
+    const { limits, messages, quotas } = this.#replica;
+    const added = messages.state.lastId + this.#split.state.lastNumber;
+    return `${added}/${quotas.getTotal('messages')}/${limits.current.messageBytes}`;
+  }
+
+  #getNeighbour(group: string): Neighbour {
+    const neighbour = this.#state.neighbours.get(group) ?? { heard: new Map(), told: new Map(), queued: [] };
+    this.#state.neighbours.set(group, neighbour);
+    return neighbour;
+  }
+}
+
+function setReport(reports: Reports, user: string, exhausted: number): void {
+  if (exhausted > 0) reports.set(user, exhausted);
+  else reports.delete(user);
+}
+
+function createState(): BacklogState {
+  return { watched: new Map(), neighbours: new Map(), outgoing: new Ledger(), dueMs: 0, stamp: '' };
+}
+
+function encode({ dueMs, neighbours, stamp, watched }: BacklogState): Uint8Array {
+  const writer = new ByteWriter().f64(dueMs).text(stamp).u32(watched.size);
+  for (const { exhausted, principal } of watched.values()) writePrincipal(writer, principal).f64(exhausted);
+  writer.u32(neighbours.size);
+  for (const [group, { heard, queued, told }] of neighbours) {
+    writer.text(group);
+    for (const reports of [heard, told]) {
+      writer.u32(reports.size);
+      for (const [user, exhausted] of reports) writer.text(user).f64(exhausted);
+    }
+    writer.u32(queued.length);
+    for (const { number, user, weight } of queued) writer.u53(number).text(user).u32(weight);
+  }
+  return writer.finish();
+}
+
+function decode(bytes: Uint8Array): BacklogState {
+  const reader = new ByteReader(bytes);
+  const readReports = (): Reports => new Map(readMany(reader, () => [reader.text(), reader.f64()] as const));
+  const readQueued = () => ({ number: reader.u53(), user: reader.text(), weight: reader.u32() });
+  const state = { ...createState(), dueMs: reader.f64(), stamp: reader.text() };
+  for (let left = reader.u32(); left > 0; left--) {
+    const principal = readPrincipal(reader);
+    state.watched.set(principal.id, { principal, exhausted: reader.f64() });
+  }
+  for (let left = reader.u32(); left > 0; left--) {
+    const group = reader.text();
+    const neighbour = {
+      heard: readReports(),
+      told: readReports(),
+      queued: [...readMany(reader, readQueued)],
+    };
+    state.neighbours.set(group, neighbour);
+    for (const { user, weight } of neighbour.queued) state.outgoing.add(user, weight);
+  }
+  reader.end();
+  return state;
+}
