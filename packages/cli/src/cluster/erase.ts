@@ -61,10 +61,9 @@ function parseSubject({
 /** Never overwrites: a repeated erasure would replace the complete export with the data that is left. */
 async function writeExport(path: string, items: AsyncIterable<ExportedData>): Promise<void> {
   const file = await open(path, 'wx', 0o600).catch((cause: unknown) => {
-    throw new UsageError(
-      `--export needs a new file (${getErrorMessage(cause)}); to continue an erasure, omit it`,
-      { cause },
-    );
+    throw new UsageError(`--export needs a new file (${getErrorMessage(cause)}); choose another path`, {
+      cause,
+    });
   });
   try {
     for await (const item of items) await file.appendFile(`${JSON.stringify(item)}\n`);
