@@ -6,8 +6,9 @@ import type { StateMachine } from '../../api/machine.js';
 import { getOperations } from '../../replica/machines/definition.js';
 
 export const ADVICE =
-  "write `static override readonly access = 'owner'` in the class if the key is the ID of the user, " +
-  "`Workflow.starterOnly` for a workflow, a function `(caller, key, state) => boolean`, or 'everybody'";
+  "write `static override readonly access = 'owner'` in the class if the key is the ID of the user; " +
+  'otherwise use `Workflow.starterOnly` for a workflow, a function `(caller, key, state) => boolean`, ' +
+  "or `'everybody'` to admit all users";
 
 export const getAccess = (machine: StateMachine): (typeof StateMachine)['access'] =>
   (machine.constructor as typeof StateMachine).access;

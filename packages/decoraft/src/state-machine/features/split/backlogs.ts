@@ -27,8 +27,8 @@ const REVIEW_MS = 100;
 type Reports = Map<string, number>;
 
 interface Neighbour {
-  readonly heard: Reports;
-  readonly told: Reports;
+  readonly received: Reports;
+  readonly sent: Reports;
   /** The unconfirmed messages of users, each with the number of its last part. */
   readonly queued: { readonly number: number; readonly user: string; readonly weight: number }[];
 }
@@ -84,8 +84,8 @@ export class Backlogs implements Feature, UserBacklogs {
   /** @param except A neighbour whose report does not count. */
   getRemote(user: string, except?: string): number {
     let highest = 0;
-    for (const [group, { heard }] of this.#state.neighbours)
-      if (group !== except) highest = Math.max(highest, heard.get(user) ?? 0);
+    for (const [group, { received }] of this.#state.neighbours)
+      if (group !== except) highest = Math.max(highest, received.get(user) ?? 0);
     return highest;
   }
 
@@ -122,32 +122,35 @@ export class Backlogs implements Feature, UserBacklogs {
     for (const [user, own] of watched) {
       own.exhausted = this.#replica.quotas.getExhausted(own.principal);
       if (own.exhausted === 0) watched.delete(user);
-      for (const group of this.#groups) this.#tell(group, user);
+      for (const group of this.#groups) this.#report(group, user);
     }
     this.#state.dueMs = this.#replica.time + REVIEW_MS;
     this.#state.stamp = this.#stamp;
   }
 
   receive({ exhausted, user }: BacklogItem, from: string): void {
-    setReport(this.#getNeighbour(from).heard, user, exhausted);
-    for (const group of this.#groups) this.#tell(group, user);
+    setReport(this.#getNeighbour(from).received, user, exhausted);
+    for (const group of this.#groups) this.#report(group, user);
   }
 
   /** Sends the reports that a neighbour has missed. */
   update(group: string): void {
     if (!this.#groups.includes(group)) return;
     const { neighbours, watched } = this.#state;
-    const reported = [...neighbours.values()].flatMap(({ heard, told }) => [...heard.keys(), ...told.keys()]);
-    for (const user of new Set([...watched.keys(), ...reported])) this.#tell(group, user);
+    const reported = [...neighbours.values()].flatMap(({ received, sent }) => [
+      ...received.keys(),
+      ...sent.keys(),
+    ]);
+    for (const user of new Set([...watched.keys(), ...reported])) this.#report(group, user);
   }
 
-  #tell(group: string, user: string): void {
+  #report(group: string, user: string): void {
     const own = this.#state.watched.get(user)?.exhausted ?? 0;
     const exhausted = Math.max(own, this.getRemote(user, group));
-    const told = this.#state.neighbours.get(group)?.told.get(user) ?? 0;
+    const sent = this.#state.neighbours.get(group)?.sent.get(user) ?? 0;
     // A neighbour that is down must not fill the memory of this group.
-    if (exhausted === told || !this.#split.hasRoom(group, 'state')) return;
-    setReport(this.#getNeighbour(group).told, user, exhausted);
+    if (exhausted === sent || !this.#split.hasRoom(group, 'state')) return;
+    setReport(this.#getNeighbour(group).sent, user, exhausted);
     this.#split.send(group, { kind: 'backlog', user, exhausted });
   }
 
@@ -165,7 +168,11 @@ export class Backlogs implements Feature, UserBacklogs {
   }
 
   #getNeighbour(group: string): Neighbour {
-    const neighbour = this.#state.neighbours.get(group) ?? { heard: new Map(), told: new Map(), queued: [] };
+    const neighbour = this.#state.neighbours.get(group) ?? {
+      received: new Map(),
+      sent: new Map(),
+      queued: [],
+    };
     this.#state.neighbours.set(group, neighbour);
     return neighbour;
   }
@@ -184,9 +191,9 @@ function encode({ dueMs, neighbours, stamp, watched }: BacklogState): Uint8Array
   const writer = new ByteWriter().f64(dueMs).text(stamp).u32(watched.size);
   for (const { exhausted, principal } of watched.values()) writePrincipal(writer, principal).f64(exhausted);
   writer.u32(neighbours.size);
-  for (const [group, { heard, queued, told }] of neighbours) {
+  for (const [group, { received, queued, sent }] of neighbours) {
     writer.text(group);
-    for (const reports of [heard, told]) {
+    for (const reports of [received, sent]) {
       writer.u32(reports.size);
       for (const [user, exhausted] of reports) writer.text(user).f64(exhausted);
     }
@@ -208,8 +215,8 @@ function decode(bytes: Uint8Array): BacklogState {
   for (let left = reader.u32(); left > 0; left--) {
     const group = reader.text();
     const neighbour = {
-      heard: readReports(),
-      told: readReports(),
+      received: readReports(),
+      sent: readReports(),
       queued: [...readMany(reader, readQueued)],
     };
     state.neighbours.set(group, neighbour);
