@@ -15,6 +15,7 @@ import { PLACEMENT } from './list/placement.js';
 import { READS } from './list/reads.js';
 import { ROLLBACKS } from './list/rollbacks.js';
 import { SECRETS } from './list/secrets.js';
+import { SEMANTICS } from './list/semantics.js';
 import { SIMULATOR } from './list/simulator.js';
 import { SNAPSHOTS } from './list/snapshots.js';
 import { SPLITS } from './list/splits.js';
@@ -40,6 +41,7 @@ export const MUTATIONS: readonly Mutation[] = [
   ...INDEXES,
   ...WORKFLOWS,
   ...SECRETS,
+  ...SEMANTICS,
   ...COLLECTIONS,
   ...SNAPSHOTS,
   ...READS,

@@ -42,8 +42,9 @@ defineRelease(FirstErrand);
 
 class LateErrand extends FirstErrand {
   override *run(): Steps<string> {
+    const note = yield* super.run();
     yield* this.sleep(1);
-    return `late ${yield* super.run()}`;
+    return `late ${note}`;
   }
 }
 defineRelease(LateErrand, FirstErrand);

@@ -1,4 +1,4 @@
-/** `recordings/older-format` was written by the last build without a `SEMANTICS_VERSION`. */
+/** `recordings/older-format` was written by the last build without a version of the semantics. */
 import { noopLogger } from 'decoraft/internal/base';
 import { restoreBackup, startNode } from 'decoraft/server';
 import { cpSync, readdirSync, readFileSync } from 'node:fs';

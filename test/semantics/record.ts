@@ -34,7 +34,9 @@ const DAY_MS = 86_400_000;
 const RECORDING = getRecording();
 
 if (existsSync(RECORDING)) {
-  console.error(`${RECORDING} exists and is never overwritten; raise SEMANTICS_VERSION to record again`);
+  console.error(
+    `${RECORDING} exists and is never overwritten; add a version of the semantics to record again`,
+  );
   process.exit(1);
 }
 

@@ -151,10 +151,13 @@ export class Errand extends Workflow {
   /** A node must find the recorded runs in any later year. */
   static override readonly retentionMs = 1e13;
 
+  protected parcel = '';
+
   @workflow *run(): Steps<string> {
+    this.parcel = this.context.randomUUID();
     const courier = this.service<Courier>('courier', { backoffMs: 10 });
     yield* this.all([
-      courier.carry(this.context.randomUUID()),
+      courier.carry(this.parcel),
       this.sleep(5),
       this.asSystem
         .call(Purse, 'purses', this.key)
@@ -165,6 +168,10 @@ export class Errand extends Workflow {
     const note = yield* this.receive(this.finish);
     yield* this.asSystem.call(Purse, 'purses', '0').add(note === 'wrong' ? -1e9 : 0);
     return note;
+  }
+
+  @qry getParcel(): string {
+    return this.parcel;
   }
 
   @signal({ beforeStart: true }) finish(note: string): string {

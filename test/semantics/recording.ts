@@ -1,8 +1,8 @@
 /** The code that the recorder and the test share. */
 import { type Cluster, connect, type ConnectOptions } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
-import { SEMANTICS_VERSION } from 'decoraft/internal/protocol';
 import { openSource, select, toProgram } from 'decoraft/internal/replay';
+import { getNewestSemantics } from 'decoraft/internal/state-machine';
 import { createToken, type DecoraftNode, entities, type NodeOptions, startNode } from 'decoraft/server';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,7 +14,7 @@ import { Courier } from './generated/operations.js';
 import { PurseClient } from './generated/purse.client.js';
 
 /** Returns the folder with `data`, `archive` and `expected.json`. */
-export const getRecording = (version = SEMANTICS_VERSION): string =>
+export const getRecording = (version = getNewestSemantics().version): string =>
   join(import.meta.dirname, 'recordings', String(version));
 export const GROUPS = ['main', 'shop', 'shop--2'] as const;
 /** Purses in both parts of the split. */

@@ -1,4 +1,4 @@
-import { SEMANTICS_VERSION } from 'decoraft/internal/protocol';
+import { getNewestSemantics } from 'decoraft/internal/state-machine';
 import { restoreBackup } from 'decoraft/server';
 import { cpSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -21,12 +21,12 @@ import {
 
 const RULE =
   'A changed hash needs a new version: nodes of two builds would apply one log differently. Undo the ' +
-  'change, or raise SEMANTICS_VERSION and run `npm run record:semantics`. Never edit a recording.';
+  'change, or add a version as state-machine/semantics/versions.ts describes. Never edit a recording.';
 
 /** Every build must run the data of this version and of all later ones. Never raise it after a publication. */
 const FROZEN_VERSION = 6;
 
-const recordings = Array.from({ length: SEMANTICS_VERSION - FROZEN_VERSION + 1 }, (_, at) =>
+const recordings = Array.from({ length: getNewestSemantics().version - FROZEN_VERSION + 1 }, (_, at) =>
   ['data', 'archive'].map((folder) => [folder, FROZEN_VERSION + at] as const),
 ).flat();
 

@@ -59,6 +59,8 @@ export interface Part
   restored?(client: Cluster): Promise<void>;
   /** Called outside of the simulation, after it has passed. */
   afterwards?(ended: EndedRun): Promise<void>;
+  /** Called at the very end, also after a violation. */
+  close?(): void;
 }
 
 /** The share of a feature in one client. */

@@ -142,6 +142,7 @@ export class Swarm {
       };
     } finally {
       process.env = env;
+      for (const part of this.#parts) part.close?.();
     }
     const counts = Array.from(this.#subjectsBySituation, ([situation, { size }]) => [situation, size]);
     return { report, violation, pairs: this.#activity.pairs, counts: Object.fromEntries(counts) };

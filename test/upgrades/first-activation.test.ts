@@ -1,9 +1,7 @@
-import { SEMANTICS_NAME, SEMANTICS_VERSION } from 'decoraft/internal/protocol';
-import { defineOperations, getDefinition, StateMachine } from 'decoraft/internal/state-machine';
+import { SEMANTICS_NAME } from 'decoraft/internal/protocol';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
-import { Semantics } from '../../packages/decoraft/src/state-machine/replica/machines/semantics.js';
-import { defineMigration } from '../support/releases.js';
+import { addVersion, CURRENT, NEXT } from '../semantics/next-version.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 
 const NODES = ['a', 'b', 'c'];
@@ -37,21 +35,8 @@ it('the first machine of a group takes no command until all members have it', as
 });
 
 describe("the version of Decoraft's semantics", () => {
-  const NEXT = SEMANTICS_VERSION + 1;
   const switches: string[] = [];
-  const REFUSAL = `the group runs version ${NEXT} of Decoraft's semantics, but this release has version ${SEMANTICS_VERSION}`;
-
-  /** Restarts a node as the next release of Decoraft. */
-  async function update(id: string, keepsCurrent = true): Promise<void> {
-    class Current extends StateMachine {}
-    class Next extends Current {}
-    defineOperations(Current, getDefinition(Semantics).table);
-    if (keepsCurrent) defineMigration(Next, Current);
-    else defineOperations(Next, { ...getDefinition(Semantics).table, version: NEXT });
-    // Makes `new Semantics()` return the next class.
-    Object.setPrototypeOf(Semantics, new Proxy(StateMachine, { construct: () => new Next() }));
-    await restart(id).finally(() => Object.setPrototypeOf(Semantics, StateMachine));
-  }
+  let nextRelease: Disposable;
 
   beforeEach(async () => {
     switches.length = 0;
@@ -60,18 +45,22 @@ describe("the version of Decoraft's semantics", () => {
     };
     cluster = await VirtualCluster.start({}, { logger: { log } });
     await cluster.during(new CounterClient(await cluster.connect(), 'counter').add(1));
+    // From now on, a node restarts as the next release of Decoraft.
+    nextRelease = addVersion(NEXT);
   });
+
+  afterEach(() => nextRelease[Symbol.dispose]());
 
   it('changes at one entry, when all members have it and upgrades are not held', async () => {
     const waitsFor = (what: string): Promise<unknown> =>
       cluster.until(what, () => cluster.node('a').waiting.some((wait) => wait.what.startsWith(what)));
-    await update('a');
-    await update('b');
+    await restart('a');
+    await restart('b');
     await cluster.leadBy('a');
-    await waitsFor(`all members to run version ${NEXT}`);
+    await waitsFor(`all members to run version ${NEXT.version}`);
     await cluster.during(cluster.node('a').holdUpgrades());
-    await update('c');
-    await waitsFor(`an operator to allow version ${NEXT}`);
+    await restart('c');
+    await waitsFor(`an operator to allow version ${NEXT.version}`);
     expect(switches).toEqual([]);
 
     await cluster.during(cluster.node('a').releaseUpgrades());
@@ -80,13 +69,12 @@ describe("the version of Decoraft's semantics", () => {
   });
 
   it('keeps the previous release from starting once it is active', async () => {
-    for (const id of NODES) await update(id);
+    for (const id of NODES) await restart(id);
     await cluster.until('all have switched', () => switches.length === 3);
     await cluster.during(cluster.node('c').takeSnapshot());
-    await expect(restart('c')).rejects.toThrow(REFUSAL);
-  });
-
-  it('keeps a release from starting that no longer has it', async () => {
-    await expect(update('c', false)).rejects.toThrow(`this release has version ${NEXT}`);
+    nextRelease[Symbol.dispose]();
+    await expect(restart('c')).rejects.toThrow(
+      `the group runs version ${NEXT.version} of Decoraft's semantics, but this release has version ${CURRENT.version}`,
+    );
   });
 });

@@ -27,6 +27,11 @@ export class ErrandClient extends WorkflowClient {
     return this.command('start', []);
   }
 
+  /** @see {@link Errand.getParcel} */
+  getParcel(): Promise<string> {
+    return this.query('getParcel', []);
+  }
+
   /** @see {@link Errand.finish} */
   finish(note: string): Promise<string> {
     return this.command('finish', [note]);
@@ -118,8 +123,9 @@ export class ErrandClient extends WorkflowClient {
   }
 
   /** The queries as live queries: the current value, then each change. */
-  get live(): LiveQueries<ErrandClient, 'status' | 'args'> {
+  get live(): LiveQueries<ErrandClient, 'getParcel' | 'status' | 'args'> {
     return this.liveQueries({
+      getParcel: 'session',
       status: 'session',
       args: 'session',
     });

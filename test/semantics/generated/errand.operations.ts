@@ -5,8 +5,13 @@ import { Errand as Source } from '../recorded.machine.js';
 import { TABLE } from './errand.table.js';
 
 export const Errand: typeof Source = defineOperations(Source, TABLE, {
+  state: {
+    fields: {
+      parcel: 'string',
+    },
+  },
   code: {
-    id: '2218490631d6',
+    id: 'fc6ccf677d3a',
     release: 1,
     fingerprint: {
       access: '7cca320f4012',
@@ -17,8 +22,9 @@ export const Errand: typeof Source = defineOperations(Source, TABLE, {
       'command finish': '6fcc36a4a9d7',
       'command manage': '33ea8a78f520',
       'command resolveStep': '33ea8a78f520',
-      'command start': '767078c1affc',
+      'command start': '1a13be6a66f0',
       'command terminate': '33ea8a78f520',
+      'field parcel': 'b133ce779030',
       hooks: '769d79a75e0b',
       'index $calls': '33602bca03ec',
       'index $running': '33602bca03ec',
@@ -26,7 +32,7 @@ export const Errand: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': '373f82e2',
+    '../recorded.machine.ts': 'da5cf3be',
   },
 });
 export type Errand = Source;

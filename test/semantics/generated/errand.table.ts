@@ -5,6 +5,7 @@
 export const TABLE = `
 machine Errand
 cmd start(): void
+qry getParcel(): string
 cmd finish(note: string): string
 qry status(): RunStatus<string> | undefined
 qry args(): [] | undefined

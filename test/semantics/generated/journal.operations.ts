@@ -34,7 +34,7 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': '373f82e2',
+    '../recorded.machine.ts': 'da5cf3be',
   },
 });
 export type Journal = Source;

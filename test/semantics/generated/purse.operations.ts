@@ -28,7 +28,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': '373f82e2',
+    '../recorded.machine.ts': 'da5cf3be',
   },
 });
 export type Purse = Source;

@@ -29,6 +29,7 @@ import { quotas } from './quotas.js';
 import { rollbacks } from './rollbacks.js';
 import { repairs } from './repairs.js';
 import { sagas } from './sagas.js';
+import { semantics } from './semantics.js';
 import { semaphores } from './semaphores.js';
 import { sessions } from './sessions.js';
 import { singleMachine } from './single-machine.js';
@@ -74,6 +75,7 @@ export const FEATURES: readonly Feature[] = [
   drains,
   splits,
   upgrades,
+  semantics,
   versions,
   rollbacks,
   backups,

@@ -235,7 +235,7 @@ export {
   SUBSCRIPTIONS_NAME,
   type WhenFull,
 } from './named-subscriptions.js';
-export { isSystemMachine, SEMANTICS_MACHINE, SEMANTICS_NAME, SEMANTICS_VERSION } from './system-machines.js';
+export { isSystemMachine, SEMANTICS_MACHINE, SEMANTICS_NAME } from './system-machines.js';
 export {
   assertNotChildGroup,
   type ChildGroup,

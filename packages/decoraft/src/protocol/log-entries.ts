@@ -260,7 +260,7 @@ export function compareEventPositions(left: EventPosition, right: EventPosition)
 /**
  * One byte on the wire and on disk. Never renumber, and do not reuse 1 or 7. A node stops at an entry that it
  * cannot decode, so a release that adds a kind or a field must not log it before the group has activated a
- * new `SEMANTICS_VERSION`.
+ * new version of the semantics: see `state-machine/semantics/versions.ts`.
  */
 const CLIENT_KIND = {
   command: 15,

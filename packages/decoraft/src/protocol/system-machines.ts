@@ -2,13 +2,7 @@ import { type MachineId, machineId } from './ids.js';
 import { KEYS_MACHINE } from './keyed-calls.js';
 import { SUBSCRIPTIONS_MACHINE } from './named-subscriptions.js';
 
-/**
- * The version of Decoraft's own semantics: all rules and numbers by which a log becomes a state. Raise it
- * whenever an existing log would give another state, reply or event. See `test/semantics`.
- */
-export const SEMANTICS_VERSION = 6;
-
-/** A group activates {@link SEMANTICS_VERSION} as the version of this machine, which has no state. */
+/** A group activates a version of Decoraft's own semantics as the version of this machine, which has no state. */
 export const SEMANTICS_NAME = 'decoraft.semantics';
 export const SEMANTICS_MACHINE = /* @__PURE__ */ machineId(SEMANTICS_NAME);
 

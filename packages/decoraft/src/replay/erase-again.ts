@@ -76,7 +76,7 @@ export class ErasureRepeater {
       keepsParents: true,
       replyGraceMs: 0,
     });
-    for (const record of recent) erasures.memory.add(record);
+    for (const record of recent) erasures.memory.add(record, replica.semantics.erasures.maxFingerprints);
     for (const store of tables.listUsed()) {
       while (store.summary.ownersWithGarbage > 0) {
         store.collectGarbage(ROWS_PER_ROUND);

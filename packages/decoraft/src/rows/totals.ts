@@ -28,7 +28,7 @@ export interface RowDigest {
 
 const hasher = new Hasher128();
 
-/** A change of the hash needs a new `SEMANTICS_VERSION`, and a new format of snapshots. */
+/** Snapshots store the sum of these hashes, so another hash needs a new format of snapshots. */
 export function digestRow(key: RowKey, value: Uint8Array): RowDigest {
   return {
     prefix: key.slice(0, MACHINE_PREFIX_BYTES),

@@ -1,15 +1,16 @@
 import { expect, it } from 'vitest';
 import type { SessionId } from '../../src/protocol/index.js';
 import { SessionTickets } from '../../src/state-machine/replica/session-tickets.js';
+import { FIRST_SEMANTICS } from '../../src/state-machine/semantics/versions.js';
 
 const opening = (issuedAtMs: number) =>
   ({ kind: 'open-session', timeoutMs: 5_000, ticket: { issuedAtMs, nonce: 7 } }) as const;
 
 it('refuses the tickets that it has dropped, and keeps those of open sessions, also in a snapshot', () => {
-  const first = new SessionTickets();
+  const first = new SessionTickets({ semantics: FIRST_SEMANTICS });
   for (let id = 1; id <= 5_000; id++) first.record(id as SessionId, opening(id));
   for (let id = 2; id < 5_000; id++) first.sessionRemoved(id as SessionId);
-  const restored = new SessionTickets();
+  const restored = new SessionTickets({ semantics: FIRST_SEMANTICS });
   restored.section.decode(first.section.save(), undefined as never)();
   for (const tickets of [first, restored]) {
     expect(() => tickets.findSession(opening(903))).toThrow('SessionExpired');

@@ -3,6 +3,7 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import type { DecoraftError } from '../../src/base/index.js';
 import type { Outcome, RequestId, SessionId } from '../../src/protocol/index.js';
 import { AgreedLimits, type Session, Sessions } from '../../src/state-machine/replica/sessions.js';
+import { FIRST_SEMANTICS } from '../../src/state-machine/semantics/versions.js';
 
 const id = 1 as SessionId;
 const VALUE: Outcome = { kind: 'value', value: Uint8Array.of(1, 2, 3) };
@@ -13,7 +14,7 @@ let applied: number[];
 
 beforeEach(() => {
   limits = new AgreedLimits();
-  sessions = new Sessions(limits);
+  sessions = new Sessions({ limits, semantics: FIRST_SEMANTICS });
   applied = [];
 });
 
@@ -74,7 +75,7 @@ describe('a request of a session', () => {
     fc.assert(
       fc.property(fc.array(delivery, { maxLength: 80 }), (deliveries) => {
         limits = new AgreedLimits();
-        sessions = new Sessions(limits);
+        sessions = new Sessions({ limits, semantics: FIRST_SEMANTICS });
         applied = [];
         open();
         let [acknowledged, given] = [0, new Set<number>()];

@@ -5,6 +5,7 @@ import type { MachineId, OperationId, TimerId } from '../../src/protocol/index.j
 import { AgreedLimits } from '../../src/state-machine/replica/sessions.js';
 import { type Timer, Timers } from '../../src/state-machine/replica/timers.js';
 import { AlarmLog, alarmReplica } from './alarm.js';
+import { FIRST_SEMANTICS } from '../../src/state-machine/semantics/versions.js';
 
 type Step =
   | { readonly kind: 'add'; readonly machine: number; readonly dueMs: number }
@@ -44,7 +45,7 @@ const step: fc.Arbitrary<Step> = fc.oneof(
 /** Timers of one machine that fire in one step. */
 const LIMIT = 3;
 
-const createTimers = (): Timers => new Timers(new AgreedLimits());
+const createTimers = (): Timers => new Timers({ limits: new AgreedLimits(), semantics: FIRST_SEMANTICS });
 
 const byTurn = (left: Timer, right: Timer): number =>
   left.dueMs - right.dueMs || left.machine - right.machine || left.id - right.id;

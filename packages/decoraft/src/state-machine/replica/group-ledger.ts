@@ -7,18 +7,14 @@
  * **Holdings** are counted where they are stored, like an index, so the counts follow them through snapshots,
  * splits and restores. This file adds them up, and applies the rule of `base/ledger.ts`.
  *
- * **Time** differs between replicas, so they count runs. After `RUNS_PER_TURN` of them, the deferred work of a
+ * **Time** differs between replicas, so they count runs. After `runsPerTurn` of them, the deferred work of a
  * user waits for a turn: an entry that `host/duties/user-limits.ts` appends when the user's time is paid for.
- *
- * The numbers in this file are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
 import {
   ByteReader,
   ByteWriter,
   type Claim,
   type Excess,
-  findExcess,
-  getCeiling,
   getUser,
   LIMITS,
   type LoggedPrincipal,
@@ -36,19 +32,8 @@ import type { Holding, QuotaNeed, Shortage } from './shortage.js';
 import type { Section, SectionData } from './snapshot/sections.js';
 import type { Timers, TimerStore } from './timers.js';
 import type { Features } from './seams.js';
+import type { Semantics } from '../semantics/versions.js';
 
-/** The runs of each kind of deferred work between two turns of a user. */
-export const RUNS_PER_TURN = 32;
-
-/** The part of a quota that each cause may fill. Accepted work needs room to finish: see `getAllowance`. */
-const STOPS_AT = { client: 1, message: 2, timer: 2 } as const;
-/** The same for a command that cleans up, which must still run after accepted work has filled its part. */
-const CLEANUP_STOPS_AT = 4;
-
-/** The most heap that a message or timer takes for each time that it counts, even as a dead letter. */
-const CALL_BYTES = 2_048;
-/** A user whose data is above its quota may still have this many small messages, which may delete data. */
-const MESSAGES_ABOVE_QUOTA = 16;
 /** A list for operators looks at this many users of each store. */
 const MAX_SCANNED_USERS = 10_000;
 
@@ -95,14 +80,18 @@ export class GroupLedger {
     this.#core = core;
   }
 
+  get #rules(): Semantics['quotas'] {
+    return this.#core.semantics.quotas;
+  }
+
   /** Whether deferred work of the principal may run now. Otherwise it must wait for the user's turn. */
   mayRun(principal: LoggedPrincipal | undefined, kind: DeferredWork): boolean {
-    return !principal?.quotas || (this.active.get(principal.id)?.[kind] ?? 0) < RUNS_PER_TURN;
+    return !principal?.quotas || (this.active.get(principal.id)?.[kind] ?? 0) < this.#rules.runsPerTurn;
   }
 
   /** Stops the timers and messages of a user until its turn. */
   hold(user: LoggedPrincipal): void {
-    this.#count(user, 'calls', RUNS_PER_TURN);
+    this.#count(user, 'calls', this.#rules.runsPerTurn);
   }
 
   /** Runs a timer, a message or `sessionEnded()` at the expense of the principal that has caused it. */
@@ -179,7 +168,7 @@ export class GroupLedger {
   getFraction(principal: LoggedPrincipal | undefined, holding: Holding, added: number): number {
     if (!principal?.quotas) return 0;
     const claim = this.#toClaim(this.#createNeed(principal, holding, added));
-    return (claim.held + added) / getCeiling(claim);
+    return (claim.held + added) / this.#rules.getCeiling(claim);
   }
 
   /**
@@ -189,7 +178,8 @@ export class GroupLedger {
   getExhausted(user: LoggedPrincipal): number {
     if (this.getUsed(user.id, 'messages') === 0) return 0;
     let exhausted = 0;
-    for (const overdraft of [STOPS_AT.client, STOPS_AT.message, CLEANUP_STOPS_AT]) {
+    const { findExcess, stopsAt } = this.#rules;
+    for (const overdraft of [stopsAt.client, stopsAt.message, stopsAt.cleanup]) {
       const need = this.#createNeed(user, 'messages', 1, overdraft);
       if (!findExcess(this.#toClaim(need))) break;
       exhausted = toAllowance(need);
@@ -211,7 +201,7 @@ export class GroupLedger {
     if (!principal?.quotas || added <= 0 || cleanup === 'begins') return undefined;
     // A refusal would leave the session's locks taken. `findDebt` limits the user's new sessions instead.
     if (cause === 'session-end') return undefined;
-    const overdraft = cleanup ? CLEANUP_STOPS_AT : STOPS_AT[cause];
+    const overdraft = this.#rules.stopsAt[cleanup ? 'cleanup' : cause];
     return this.#check(this.#createNeed(principal, holding, added, overdraft), store);
   }
 
@@ -222,11 +212,12 @@ export class GroupLedger {
    */
   findDebt({ cause, cleanup, principal }: Claimant, messageWeight?: number): Shortage | undefined {
     if (!principal?.quotas || cause !== 'client' || cleanup) return undefined;
-    const overdraft = messageWeight === undefined ? CLEANUP_STOPS_AT : 1;
+    const overdraft = messageWeight === undefined ? this.#rules.stopsAt.cleanup : 1;
     const check = (holding: Holding) => this.#check(this.#createNeed(principal, holding, 0, overdraft));
     if (messageWeight === undefined)
       return check('storedBytes') ?? check('machineBytes') ?? check('timers') ?? check('messages');
-    const mayDelete = messageWeight + this.getUsed(principal.id, 'messages') <= MESSAGES_ABOVE_QUOTA;
+    const mayDelete =
+      messageWeight + this.getUsed(principal.id, 'messages') <= this.#rules.messagesAboveQuota;
     return check('entities') ?? (mayDelete ? undefined : (check('storedBytes') ?? check('machineBytes')));
   }
 
@@ -252,6 +243,7 @@ export class GroupLedger {
 
   #findExcess(need: QuotaNeed, letter?: Message, store?: TimerStore): Excess | undefined {
     const { ownership } = this.#core.features;
+    const { findExcess } = this.#rules;
     const claim = this.#toClaim(need, letter, store);
     if (need.holding !== 'messages' || !ownership.hasNeighbours) return findExcess(claim);
     // Arriving messages can take a user above any limit. If these waited, two groups could deadlock.
@@ -290,7 +282,7 @@ export class GroupLedger {
     // A share shrinks when other users arrive. That must stop neither a cleanup nor a message that only
     // replaces itself. If the message has a reply, that takes its place.
     const isReplacement = freed > 0 && added <= freed && !letter?.reply;
-    const needsShare = overdraft < CLEANUP_STOPS_AT && !isReplacement;
+    const needsShare = overdraft < this.#rules.stopsAt.cleanup && !isReplacement;
     const shared = needsShare ? { limit, used: used - freed } : undefined;
     const quota = need.limit ?? Infinity;
     return { user, name, added, held: held - freed, quota, overdraft, shared, isReplacement };
@@ -299,8 +291,9 @@ export class GroupLedger {
   /** Returns the room that all users share, and the part of it that one of them holds. */
   #readRoom({ holding, room, user }: QuotaNeed, store?: TimerStore): SharedRoom & { readonly held: number } {
     const { limits, messages, timers } = this.#core;
+    const { callBytes } = this.#rules;
     const roomBytes = room ?? Infinity;
-    const maxCalls = Math.ceil(Math.min(limits.current.messageBytes, 2 * roomBytes) / CALL_BYTES);
+    const maxCalls = Math.ceil(Math.min(limits.current.messageBytes, 2 * roomBytes) / callBytes);
     const due = messages.state.mailboxes.byUser.timer;
     switch (holding) {
       case 'entities':
@@ -312,7 +305,7 @@ export class GroupLedger {
         // Due timers count too: they leave their machine, but not the heap.
         const { held, limit, used } = timers.getRoom(user);
         const ofOthers = used - timers.byUser.total;
-        const maxTimers = Math.min(limit, ofOthers + Math.ceil(roomBytes / CALL_BYTES));
+        const maxTimers = Math.min(limit, ofOthers + Math.ceil(roomBytes / callBytes));
         return { held: held + due.get(user), used: used + due.total, limit: maxTimers };
       }
       case 'dueTimers':
@@ -325,11 +318,12 @@ export class GroupLedger {
   }
 
   #count(principal: LoggedPrincipal, kind: DeferredWork, runs: number): void {
+    const { runsPerTurn } = this.#rules;
     const user = this.active.get(principal.id) ?? { principal, calls: 0, releases: 0 };
-    user[kind] = Math.min(user[kind] + runs, RUNS_PER_TURN);
+    user[kind] = Math.min(user[kind] + runs, runsPerTurn);
     this.active.set(principal.id, user);
     // Early, so that a user within its quota seldom waits.
-    if (2 * user[kind] >= RUNS_PER_TURN || this.#core.messages.state.mailboxes.held.has(principal.id))
+    if (2 * user[kind] >= runsPerTurn || this.#core.messages.state.mailboxes.held.has(principal.id))
       this.urgent.add(user);
   }
 
@@ -341,7 +335,12 @@ export class GroupLedger {
     this.active.delete(id);
     this.urgent.delete(user);
     sessions.resume(id);
-    if (messages.state.mailboxes.resume(id, RUNS_PER_TURN)) this.#count(user.principal, 'calls', 0);
+    if (messages.state.mailboxes.resume(id, this.#rules.runsPerTurn)) this.#count(user.principal, 'calls', 0);
+  }
+
+  beginAllTurns(): void {
+    // A copy, because a user whose work still waits is added again.
+    for (const id of Array.from(this.active.keys())) this.beginTurn(id);
   }
 
   #save(): SectionData | undefined {

@@ -7,12 +7,13 @@ import type { ApplyEffects } from './entry-result.js';
 import type { MachineRegistry } from './machines/machine-registry.js';
 import type { Features } from './seams.js';
 import type { AgreedLimits } from './sessions.js';
+import type { SemanticsSource } from '../semantics/versions.js';
 
 /**
  * The members of `ReplicaCore` that its messages, tables, indexes and quotas use. These parts cannot import the
  * class itself, because it imports them.
  */
-export interface ReplicaContext {
+export interface ReplicaContext extends SemanticsSource {
   readonly codec: ValueCodec;
   readonly limits: AgreedLimits;
   readonly machines: MachineRegistry;

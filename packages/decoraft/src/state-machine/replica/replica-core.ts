@@ -22,6 +22,7 @@ import {
   type SessionId,
   type SubscribeProposal,
   type SubscriptionId,
+  type UpgradeMachinesProposal,
 } from '../../protocol/index.js';
 import { GroupRows, type RowImport } from '../../rows/index.js';
 import type { StateMachine, ValueCodec } from '../api/machine.js';
@@ -48,7 +49,7 @@ import { assertNoIndexes, EntityIndexes } from './indexes/entity-indexes.js';
 import type { Instances } from './machines/instances.js';
 import { MachineRegistry } from './machines/machine-registry.js';
 import { PinnedCode } from './machines/pinned-code.js';
-import { Semantics } from './machines/semantics.js';
+import { createSemanticsMachine } from './machines/semantics-machine.js';
 import { Upgrades } from './machines/upgrades.js';
 import type { Project, VersionedMachine } from './machines/versioned-machine.js';
 import { Messages } from './messages/messages.js';
@@ -64,16 +65,7 @@ import { type ChunksBySection, decodeSections, type Section, type SectionData } 
 import { type ReplicaSnapshot, SnapshotReader } from './snapshot/snapshot-stream.js';
 import { TableStores } from './tables/table-stores.js';
 import { Timers } from './timers.js';
-
-/**
- * The number of due timers per machine that fire at one entry, and of items that ended sessions release
- * there. Counts, so that all replicas agree. The leader appends further entries at once for the rest. Client
- * commands do only little of this work, to keep their latency low. A change needs a new `SEMANTICS_VERSION`.
- */
-const WORK_PER_ENTRY = 500;
-const WORK_PER_COMMAND = 20;
-/** The cost of an ended session that holds nothing: every machine is still called. */
-const WORK_PER_SESSION = 10;
+import type { Semantics } from '../semantics/versions.js';
 
 /** An entry that is being applied. */
 interface StartedEntry {
@@ -122,10 +114,10 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly calls = new UserCalls();
 
   // The replicated state.
-  readonly tickets = new SessionTickets();
+  readonly tickets: SessionTickets = new SessionTickets(this);
   readonly limits = new AgreedLimits();
-  readonly sessions = new Sessions(this.limits, (user) => this.quotas.mayRun(user, 'releases'));
-  readonly timers = new Timers(this.limits, (machine) => this.messages.takesTimers(machine));
+  readonly sessions: Sessions = new Sessions(this, (user) => this.quotas.mayRun(user, 'releases'));
+  readonly timers: Timers = new Timers(this, (machine) => this.messages.takesTimers(machine));
   readonly messages: Messages = new Messages(this);
   readonly quotas: GroupLedger = new GroupLedger(this);
   readonly tables: TableStores = new TableStores(this);
@@ -210,7 +202,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     this.queries = new QueryRunner({ ...common, checker: this.checker, indexes, views, rows: this.rows });
     this.upgrades = new Upgrades({ ...common, rows: this.rows });
     this.sections.push(this.upgrades.history.section);
-    machines.register(SEMANTICS_NAME, new Semantics());
+    machines.register(SEMANTICS_NAME, createSemanticsMachine());
   }
 
   /** Attaches a feature. Its hooks run after those of the earlier ones. */
@@ -240,6 +232,11 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
    */
   register(name: string, instance: StateMachine): void {
     this.machines.register(name, instance);
+  }
+
+  /** The version of Decoraft's own rules that the group has activated: see `semantics/versions.ts`. */
+  get semantics(): Semantics {
+    return this.machines.activations.semantics;
   }
 
   /** The log time: see `CommandContext.time`. */
@@ -567,10 +564,9 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   *#run(entry: LogEntry, proposal: Proposal): PausableWork<Applied> {
     this.effects.reset();
     const { kind } = proposal;
+    const { perCommand, perEntry } = this.semantics.dueWork;
     const limit =
-      kind === 'advance-time' || kind === 'deliver' || kind === 'user-turns'
-        ? WORK_PER_ENTRY
-        : WORK_PER_COMMAND;
+      kind === 'advance-time' || kind === 'deliver' || kind === 'user-turns' ? perEntry : perCommand;
     // The entry that makes a group ready runs no messages yet. It moves the log time after its start, so their
     // commands would see the old time.
     const wasReady = this.features.ownership.isReady;
@@ -717,8 +713,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
         this.features.settingsChanged();
         return reply(EMPTY_OUTCOME);
       case 'agree-machines':
-        yield* this.upgrades.activate(proposal, index, this.#time);
-        this.messages.wakeAll();
+        yield* this.#activate(proposal, index);
         return reply(EMPTY_OUTCOME);
       default: {
         const apply = this.features.entries[proposal.kind] as (own: Proposal) => Uint8Array | undefined;
@@ -726,6 +721,14 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
         return reply({ kind: 'value', value: value ?? NO_BYTES });
       }
     }
+  }
+
+  *#activate(proposal: UpgradeMachinesProposal, index: number): PausableWork {
+    const semanticsBefore = this.semantics;
+    yield* this.upgrades.activate(proposal, index, this.#time);
+    // The old length of a turn has decided which work waits. A restored replica would decide that with the new length.
+    if (this.semantics !== semanticsBefore) this.quotas.beginAllTurns();
+    this.messages.wakeAll();
   }
 
   #subscribe(proposal: SubscribeProposal, id: SubscriptionId): Outcome {
@@ -746,7 +749,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
 
   *#endSessions(sessions: readonly SessionId[]): PausableWork<Outcome> {
     for (const session of sessions) this.sessions.end(session);
-    if (!this.#defersWork) yield* this.#releaseSessions(WORK_PER_ENTRY);
+    if (!this.#defersWork) yield* this.#releaseSessions(this.semantics.dueWork.perEntry);
     return EMPTY_OUTCOME;
   }
 
@@ -763,7 +766,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       this.sessions.removeEnded(session.id);
       this.tickets.sessionRemoved(session.id);
       for (const feature of this.features.all) feature.sessionRemoved?.(session.id);
-      left -= WORK_PER_SESSION;
+      left -= this.semantics.dueWork.perSession;
     }
   }
 }

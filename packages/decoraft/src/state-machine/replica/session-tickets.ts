@@ -1,9 +1,7 @@
 import { ByteReader, ByteWriter, createRefusal, Heap, NO_BYTES } from '../../base/index.js';
 import type { OpenSessionProposal, SessionId, SessionTicket } from '../../protocol/index.js';
 import type { Section, SectionData } from './snapshot/sections.js';
-
-/** How many tickets are kept after their sessions. A change needs a new `SEMANTICS_VERSION`. */
-const MAX_ENDED_TICKETS = 4_096;
+import type { SemanticsSource } from '../semantics/versions.js';
 
 interface UsedTicket extends SessionTicket {
   readonly session: SessionId;
@@ -18,6 +16,7 @@ interface UsedTicket extends SessionTicket {
  * and Wroclawski: "Efficient at-most-once messages based on synchronized clocks".)
  */
 export class SessionTickets {
+  readonly #core: SemanticsSource;
   /** In the order of their sessions. */
   readonly #used = new Map<string, UsedTicket>();
   readonly #alive = new Map<SessionId, UsedTicket>();
@@ -32,6 +31,10 @@ export class SessionTickets {
     convertForRestore: (head) => head,
   };
 
+  constructor(core: SemanticsSource) {
+    this.#core = core;
+  }
+
   /** Whether the proposal repeats one that has opened a session. */
   isRepeat({ ticket }: OpenSessionProposal): boolean {
     return ticket !== undefined && this.#used.has(toKey(ticket));
@@ -42,7 +45,8 @@ export class SessionTickets {
     if (!ticket) return undefined;
     const used = this.#used.get(toKey(ticket));
     if (used || ticket.issuedAtMs > this.#droppedUpToMs) return used?.session;
-    const message = `the request to open a session is older than the last ${MAX_ENDED_TICKETS} ended sessions`;
+    const { maxEndedTickets } = this.#core.semantics.sessions;
+    const message = `the request to open a session is older than the last ${maxEndedTickets} ended sessions`;
     throw createRefusal('SessionExpired', `${message}; open another one`);
   }
 
@@ -55,7 +59,7 @@ export class SessionTickets {
     if (!used) return;
     this.#alive.delete(id);
     this.#ended.push(used);
-    if (this.#used.size - this.#alive.size <= MAX_ENDED_TICKETS) return;
+    if (this.#used.size - this.#alive.size <= this.#core.semantics.sessions.maxEndedTickets) return;
     const oldest = this.#ended.take()!;
     this.#used.delete(toKey(oldest));
     this.#droppedUpToMs = Math.max(this.#droppedUpToMs, oldest.issuedAtMs);

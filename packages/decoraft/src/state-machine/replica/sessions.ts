@@ -15,6 +15,7 @@ import {
   type SessionId,
   type SetGroupLimitsProposal,
 } from '../../protocol/index.js';
+import type { SemanticsSource } from '../semantics/versions.js';
 
 /** The limits that the group has committed. Part of the replicated state: only `apply` changes them. */
 export class AgreedLimits {
@@ -44,6 +45,11 @@ export class AgreedLimits {
   }
 }
 
+/** A replica, for its parts that only check limits. */
+export interface LimitsSource extends SemanticsSource {
+  readonly limits: AgreedLimits;
+}
+
 /**
  * The timeout that marks an ended session which still holds subscriptions or items in machines. No client can
  * request it.
@@ -68,9 +74,6 @@ export interface Session {
   replyBytes: number;
 }
 
-/** In addition to the limit `sessions`, for nodes and operators. A change needs a new `SEMANTICS_VERSION`. */
-const RESERVED_SESSIONS = 1_000;
-
 /** Whether `sessionEnded()` may run for a session of this principal now, or must wait for the user's turn. */
 type MayRelease = (principal: LoggedPrincipal | undefined) => boolean;
 
@@ -79,7 +82,7 @@ type MayRelease = (principal: LoggedPrincipal | undefined) => boolean;
  * replicated state: only `apply` changes it.
  */
 export class Sessions {
-  readonly #limits: AgreedLimits;
+  readonly #core: LimitsSource;
   readonly #sessions = new Map<SessionId, Session>();
   /** The sessions that have not ended, by the ID of their principal. */
   readonly #byPrincipal = new Map<string, Set<Session>>();
@@ -89,16 +92,16 @@ export class Sessions {
   readonly #held = new Map<string, SessionId[]>();
   readonly #mayRelease: MayRelease;
 
-  constructor(limits: AgreedLimits, mayRelease: MayRelease = () => true) {
+  constructor(core: LimitsSource, mayRelease: MayRelease = () => true) {
     this.#mayRelease = mayRelease;
-    this.#limits = limits;
+    this.#core = core;
   }
 
   /** @throws DecoraftError `Overloaded` if the group's limit of sessions is reached. */
   open(id: SessionId, { isReserved, timeoutMs }: OpenSessionProposal, principal?: LoggedPrincipal): Session {
-    const { sessions: limit } = this.#limits.current;
+    const { sessions: limit } = this.#core.limits.current;
     const mayUseReserve = isReserved && (principal?.roles.includes(ADMIN_ROLE) ?? true);
-    if (this.#sessions.size >= limit + (mayUseReserve ? RESERVED_SESSIONS : 0)) {
+    if (this.#sessions.size >= limit + (mayUseReserve ? this.#core.semantics.sessions.reserved : 0)) {
       throw new DecoraftError(
         'Overloaded',
         `the group has reached its limit of ${limit} sessions; close some, or raise the limit \`sessions\``,
@@ -267,7 +270,7 @@ export class Sessions {
       const message = `request ${sequence} arrived before request ${Math.max(lastApplied, acknowledged) + 1}`;
       throw createRefusal('Unavailable', message, { outOfOrder: true });
     }
-    const { cachedReplies, cachedReplyBytes } = this.#limits.current;
+    const { cachedReplies, cachedReplyBytes } = this.#core.limits.current;
     if (replies.size < cachedReplies && bytes < cachedReplyBytes) return;
     const message = `the session has ${replies.size} unacknowledged replies (${bytes} bytes); retry after receiving some of them`;
     throw createRefusal('Overloaded', message);

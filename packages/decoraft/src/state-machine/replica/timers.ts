@@ -6,13 +6,11 @@ import {
   type TimerId,
 } from '../../protocol/index.js';
 import { type CommandCause, countCall, getAllowance } from './messages/delivery.js';
-import type { AgreedLimits } from './sessions.js';
+import type { LimitsSource } from './sessions.js';
 import type { Shortage } from './shortage.js';
 
 /** A queue is rebuilt when more cancelled timers than this, and more than are waiting, are left in it. */
 const MIN_CANCELLED = 1_024;
-/** Timers above the limit of the group, for `StateMachine.scheduleReserved`. */
-const RESERVED_TIMERS = 1_000;
 
 /** A command that runs when log time reaches its due time. */
 export interface Timer {
@@ -53,15 +51,15 @@ interface DueTogether {
  */
 export class Timers {
   byUser = new Ledger();
-  readonly #limits: AgreedLimits;
+  readonly #core: LimitsSource;
   readonly #mayFire: (machine: MachineId) => boolean;
   readonly #byMachine = new Map<MachineId, Schedule>();
   #count = 0;
 
   /** @param mayFire See `Delivery.takesTimers`. */
-  constructor(limits: AgreedLimits, mayFire: (machine: MachineId) => boolean = () => true) {
+  constructor(core: LimitsSource, mayFire: (machine: MachineId) => boolean = () => true) {
     this.#mayFire = mayFire;
-    this.#limits = limits;
+    this.#core = core;
   }
 
   /** The number of pending timers. */
@@ -92,9 +90,10 @@ export class Timers {
    * @param reservedFor The machine, if the timer may use the reserve.
    */
   findShortage(uncommitted: number, cause: CommandCause, reservedFor?: MachineId): Shortage | undefined {
-    const { timers: limit } = this.#limits.current;
-    const reserve = reservedFor === undefined ? 0 : RESERVED_TIMERS;
-    const allowance = getAllowance(cause, limit, DEFAULT_GROUP_LIMITS.timers) + reserve;
+    const { timers: limit } = this.#core.limits.current;
+    const { overdraft, reserved } = this.#core.semantics.timers;
+    const reserve = reservedFor === undefined ? 0 : reserved;
+    const allowance = getAllowance(cause, overdraft, limit, DEFAULT_GROUP_LIMITS.timers) + reserve;
     if (this.#count + uncommitted < allowance) return undefined;
     if (reservedFor !== undefined) {
       // The timers of messages may have used up the reserve.
@@ -111,7 +110,7 @@ export class Timers {
   /** Returns the room for timers here, and the part of it that a user holds. */
   getRoom(user: string): SharedRoom & { readonly held: number } {
     const used = Math.max(this.#count, this.byUser.total);
-    return { limit: this.#limits.current.timers, used, held: this.byUser.get(user) };
+    return { limit: this.#core.limits.current.timers, used, held: this.byUser.get(user) };
   }
 
   add(timer: Omit<Timer, 'id'>): TimerId {

@@ -3,7 +3,7 @@ import { isSecret, readSecret } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
 import { getKind, getParts, isReference } from './object-graph.js';
 
-// These three are part of the log's semantics, through `weighState`.
+// Stored totals include these three weights, through `weighState`. Never change them: see `semantics/versions.ts`.
 const SLOT_BYTES = 16;
 const OBJECT_BYTES = 48;
 const NATIVE_BYTES = 192;

@@ -9,14 +9,15 @@ import type { EntityStore } from './entity-store.js';
 import { NO_ENTRIES } from '../../replica/indexes/stored-entries.js';
 import type { Entity } from './entity.js';
 import { MeteredCommand } from './meter.js';
-import { RUNS_PER_TURN } from '../../replica/group-ledger.js';
 
 /** A machine with one instance per key. */
 export function createEntityInstances(
   store: EntityStore,
-  { calls, quotas, tables }: ReplicaCore,
+  core: ReplicaCore,
   beforeChange: ((machine: MachineId, key: string) => void) | undefined,
 ): Instances {
+  const { calls, quotas, tables } = core;
+
   function wakeAndRun(
     entity: Entity,
     execute: Execute,
@@ -109,7 +110,7 @@ export function createEntityInstances(
       return calls.runLogged(call, () => wakeAndRun(entity, execute, method, args, position));
     },
     *endSession(ended, limit, release) {
-      const maxKeys = ended.principal?.quotas ? Math.min(limit, RUNS_PER_TURN) : limit;
+      const maxKeys = ended.principal?.quotas ? Math.min(limit, core.semantics.quotas.runsPerTurn) : limit;
       const keys = store.listOfSession(ended.id, maxKeys);
       const share = Math.ceil(limit / keys.length);
       let hasMore = keys.length === maxKeys;

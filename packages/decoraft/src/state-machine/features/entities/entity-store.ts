@@ -40,17 +40,10 @@ import type { MachineIndexes } from '../../replica/indexes/machine-indexes.js';
 import { decodeRecord, type EndedSession, type EntityHeader } from './record.js';
 import { EntityRows, NOT_INDEXED } from './rows.js';
 import type { Usage } from '../../replica/shortage.js';
+import type { SemanticsSource } from '../../semantics/versions.js';
 
 /** Waking a larger entity takes more than about 5 ms. */
 const LARGE_BYTES = 1_000_000;
-/**
- * The pace of a migration: fast while an index or a failed entity waits for it. Commands wait for at most one step.
- * A change needs a new `SEMANTICS_VERSION`.
- */
-const SLOW_SWEEP = { keysPerStep: 20, intervalMs: 100 };
-const FAST_SWEEP = { keysPerStep: 100, intervalMs: 20 };
-/** The delay of the due timers of a user for which the heap has no room. Also part of the semantics. */
-const POSTPONE_MS = 10_000;
 const MAX_FAILURE_LENGTH = 500;
 
 /** An entity whose size deserves a warning. */
@@ -61,6 +54,7 @@ export interface LargeEntity {
 }
 
 export interface EntityStoreOptions {
+  readonly core: SemanticsSource;
   readonly machine: VersionedMachine;
   readonly ownership: Ownership;
   readonly cacheBytes: number;
@@ -160,7 +154,7 @@ export class EntityStore {
       this.#cache.delete(cached);
     }
     checkEntityKey(this.machine.name, key);
-    const entity = new Entity(key, this.#rows.get(key));
+    const entity = new Entity(this.#options.core, key, this.#rows.get(key));
     entity.switchCount = this.#switchCount;
     if (entity.exists) this.#cache.add(entity);
     return entity;
@@ -199,7 +193,7 @@ export class EntityStore {
 
   /** See `InstanceKeys.copy`. */
   copy(key: string, record = this.readRecord(key)): RunnableVersion {
-    return this.#wakeLocally(new Entity(key, record));
+    return this.#wakeLocally(new Entity(this.#options.core, key, record));
   }
 
   /** Returns an entity with hooks as it would wake, so that its derived fields are equal on all replicas. */
@@ -327,7 +321,7 @@ export class EntityStore {
 
   /** Replaces an entity by a record from another group, or removes it. Runs none of its code. */
   replace(key: string, record: Uint8Array | undefined): void {
-    this.#destroy(this.#cache.get(key) ?? new Entity(key, this.#rows.get(key)));
+    this.#destroy(this.#cache.get(key) ?? new Entity(this.#options.core, key, this.#rows.get(key)));
     if (!record) return;
     const { header } = decodeRecord(record);
     this.#rows.set(key, record);
@@ -377,7 +371,11 @@ export class EntityStore {
       for (const timer of due.toSorted((one, other) => one.dueMs - other.dueMs).slice(0, left)) {
         left -= 1;
         if (!hasRoom(timer.principal)) {
-          this.#postpone(this.load(key), getUser(timer.principal), timeMs + POSTPONE_MS);
+          this.#postpone(
+            this.load(key),
+            getUser(timer.principal),
+            timeMs + this.#options.core.semantics.timers.postponeMs,
+          );
           break;
         }
         if (this.takeTimer(this.load(key), timer.id)) yield { ...timer, machine, key };
@@ -440,7 +438,8 @@ export class EntityStore {
   *migrateSome(timeMs: number): PausableWork {
     if (!this.#migration || this.#migration.dueMs > timeMs) return;
     const { after, isRetry } = this.#migration;
-    const { intervalMs, keysPerStep } = isRetry || this.indexer.isBuilding ? FAST_SWEEP : SLOW_SWEEP;
+    const { fastSweep, slowSweep } = this.#options.core.semantics.releases;
+    const { intervalMs, keysPerStep } = isRetry || this.indexer.isBuilding ? fastSweep : slowSweep;
     const keys = this.#rows.listKeys(after, keysPerStep);
     let last = after;
     const { calls } = this.#options;

@@ -24,9 +24,7 @@ import { Footprint, TIMER_BYTES } from './footprint.js';
 import { weighEntries } from '../../replica/indexes/stored-entries.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer } from './record.js';
 import { type Indexed, NOT_INDEXED } from './rows.js';
-
-/** Each sleep encodes all of them. */
-const MAX_TIMERS = 1_000;
+import type { SemanticsSource } from '../../semantics/versions.js';
 
 /** One entity in the heap: its record, and its instance once a call has needed it. */
 export class Entity implements TimerStore {
@@ -54,13 +52,15 @@ export class Entity implements TimerStore {
   bytes = 0;
   /** The header as the indexes show it. */
   indexed: Indexed;
+  readonly #core: SemanticsSource;
   /** Key and state at the last {@link measure}, plus all that was stored since. Differs between replicas. */
   #maxBytes = Infinity;
 
   /** @param record `undefined` for an entity that does not exist. */
-  constructor(key: string, record: Uint8Array | undefined) {
+  constructor(core: SemanticsSource, key: string, record: Uint8Array | undefined) {
     // A copy, because a view would keep a larger buffer.
     const stored = record && decodeRecord(new Uint8Array(record));
+    this.#core = core;
     this.key = key;
     this.header = stored?.header ?? {
       timers: NOT_INDEXED.timers,
@@ -182,14 +182,15 @@ export class Entity implements TimerStore {
   }
 
   findShortage(uncommitted: number, cause: CommandCause): Shortage | undefined {
-    const allowance = getAllowance(cause, MAX_TIMERS);
+    const { maxPerEntity, overdraft } = this.#core.semantics.timers;
+    const allowance = getAllowance(cause, overdraft, maxPerEntity);
     if (this.header.timers.length + uncommitted < allowance) return undefined;
-    const message = `entity ${this.key} has reached its limit of ${MAX_TIMERS} pending timers; keep due times in a field, and one timer for the earliest`;
+    const message = `entity ${this.key} has reached its limit of ${maxPerEntity} pending timers; keep due times in a field, and one timer for the earliest`;
     return { need: { kind: 'timers', uncommitted }, isTooLarge: uncommitted >= allowance, message };
   }
 
   getRoom(user: string): ReturnType<TimerStore['getRoom']> {
-    const room = { limit: MAX_TIMERS, used: 0, held: 0 };
+    const room = { limit: this.#core.semantics.timers.maxPerEntity, used: 0, held: 0 };
     for (const timer of this.header.timers) {
       const owner = getUser(timer.principal);
       room.used += owner === undefined ? 1 : weighCall(timer);

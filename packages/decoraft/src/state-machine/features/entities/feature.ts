@@ -35,6 +35,7 @@ export class EntityStores implements Feature {
     if (!entityOptions) return undefined;
     const { calls, commands, features, indexes, machines, options, rows, tables } = this.#core;
     const store = new EntityStore({
+      core: this.#core,
       ...entityOptions,
       machine,
       memory: options.entityMemory ?? new EntityMemory(),

@@ -2,8 +2,6 @@
  * Divides the size of an entity among those that have written it. A measurement visits the whole state, so
  * the writers of a large entity share the growth of several commands, each up to its allowance. A command that
  * takes the entity beyond all allowances has caused the excess itself, and pays for it at once.
- *
- * The numbers in this file are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
 import { type ByteReader, type ByteWriter, getUser } from '../../../base/index.js';
 import { readMany } from '../../../protocol/index.js';
@@ -13,19 +11,12 @@ import type { GroupLedger } from '../../replica/group-ledger.js';
 import { type Shortage, ShortageError, type Usage } from '../../replica/shortage.js';
 import { weighCall } from '../../replica/messages/delivery.js';
 import type { Timer } from '../../replica/timers.js';
+import type { Semantics } from '../../semantics/versions.js';
 
 /** Stands for all principals without quotas. */
 export const NO_USER = '';
 
-/** The allowance of any command. */
-const COMMAND_BYTES = 384;
-/** The further allowance for each byte of a command's arguments. */
-const ARGUMENT_FACTOR = 4;
-/** An entity is measured when the allowances reach this part of its size. */
-const UNMEASURED_FRACTION = 1 / 16;
-/** A large entity is measured earlier, when the allowances reach this many bytes. */
-const MAX_UNMEASURED_BYTES = 32_768;
-const MAX_UNMEASURED_MS = 1_000;
+type Rules = Semantics['entityMeters'];
 
 export type Share = readonly [user: string, bytes: number];
 
@@ -51,13 +42,14 @@ function createMeter(creator: string, version: number): Meter {
   return { creator, version, timeMs: 0, shares: [], writes: [] };
 }
 
-function addWrite(meter: Meter, user: string, argumentBytes: number): Meter {
-  return { ...meter, writes: [...meter.writes, [user, COMMAND_BYTES + ARGUMENT_FACTOR * argumentBytes]] };
+function addWrite(meter: Meter, user: string, argumentBytes: number, rules: Rules): Meter {
+  const allowance = rules.commandBytes + rules.argumentFactor * argumentBytes;
+  return { ...meter, writes: [...meter.writes, [user, allowance]] };
 }
 
-function needsMeasurement({ shares, timeMs, writes }: Meter, nowMs: number): boolean {
-  if (nowMs - timeMs >= MAX_UNMEASURED_MS) return true;
-  return sumBytes(writes) >= Math.min(UNMEASURED_FRACTION * sumBytes(shares), MAX_UNMEASURED_BYTES);
+function needsMeasurement({ shares, timeMs, writes }: Meter, nowMs: number, rules: Rules): boolean {
+  if (nowMs - timeMs >= rules.maxUnmeasuredMs) return true;
+  return sumBytes(writes) >= Math.min(rules.unmeasuredFraction * sumBytes(shares), rules.maxUnmeasuredBytes);
 }
 
 /** Charges growth to the recent writers. Freed bytes relieve them first, and then the oldest shares. */
@@ -115,9 +107,6 @@ export function readMeter(reader: ByteReader): Meter {
     writes: readShares(),
   };
 }
-
-/** Above this part of `storedBytes`, each command is measured. */
-const EXACT_FRACTION = 0.5;
 
 /** The parts of an entity's header that count for users. */
 interface Counted {
@@ -180,13 +169,14 @@ export class MeteredCommand {
   constructor(options: MeteredOptions) {
     const { argumentBytes, entity, position, quotas, version } = options;
     const { meter } = entity.header;
+    const rules = position.semantics.entityMeters;
     this.#options = options;
     this.#user = getUser(position.principal) ?? NO_USER;
     this.#debt = options.addsSession ? quotas.findDebt(position) : undefined;
     this.#isExact =
       !entity.exists ||
       this.#debt !== undefined ||
-      quotas.getFraction(position.principal, 'storedBytes', argumentBytes) > EXACT_FRACTION;
+      quotas.getFraction(position.principal, 'storedBytes', argumentBytes) > rules.exactFraction;
     this.meter = meter ?? createMeter(entity.exists ? NO_USER : this.#user, version);
     if (!entity.exists) return;
     if (this.#isExact) entity.keepState();
@@ -199,9 +189,14 @@ export class MeteredCommand {
   verify(tableBytes = 0): void {
     const { argumentBytes, entity, position, quotas } = this.#options;
     const { shares } = this.meter;
-    this.meter = addWrite(this.meter, this.#user, argumentBytes);
+    const rules = position.semantics.entityMeters;
+    this.meter = addWrite(this.meter, this.#user, argumentBytes, rules);
     const allowedBytes = sumBytes(shares) + sumBytes(this.meter.writes) - tableBytes;
-    if (this.#isExact || needsMeasurement(this.meter, position.time) || entity.isLargerThan(allowedBytes))
+    if (
+      this.#isExact ||
+      needsMeasurement(this.meter, position.time, rules) ||
+      entity.isLargerThan(allowedBytes)
+    )
       this.#measure(this.#user, tableBytes);
     if (!this.#isExact) return;
     const addedBytes = sumBytes(this.meter.shares) - sumBytes(shares);

@@ -1,4 +1,4 @@
-/** Applies `erase` entries. The texts and numbers in this file are part of the log's semantics. */
+/** Applies `erase` entries. The texts in this file are part of the log's semantics. */
 import { ByteReader, ByteWriter, DecoraftError, NO_BYTES } from '../../../base/index.js';
 import {
   type EntityAddress,
@@ -32,6 +32,7 @@ import {
   readJournal,
 } from './search.js';
 import { removeSenders } from './senders.js';
+import type { Semantics } from '../../semantics/versions.js';
 
 const ERASED: MessageError = { code: 'NotFound', message: 'the data of this step was erased' };
 
@@ -41,9 +42,6 @@ const FORGOTTEN_REPLY: Outcome = {
   message: 'the command has run, but an erasure has since deleted its reply; query the state',
   data: NO_BYTES,
 };
-
-/** Erasures share one sweep if they are within this part of the grace time, because it visits all sessions. */
-const SHARED_SWEEP_FRACTION = 0.1;
 
 /**
  * A session keeps its last replies until its next command, which an idle backend may never send. A reply does
@@ -75,6 +73,10 @@ export class Erasures implements Feature {
     this.#replica = replica;
   }
 
+  get #rules(): Semantics['erasures'] {
+    return this.#replica.semantics.erasures;
+  }
+
   /** Only an entry may call this, or a restore that prepares the first state of a new cluster. */
   apply(erasure: EraseProposal): void {
     const { keys, machines, meters, named, quotas, sessions } = this.#replica;
@@ -92,7 +94,7 @@ export class Erasures implements Feature {
     meters.removeUsers(erasure.principals);
     // At once, because an erasure only waits for the items that are already queued for other parts.
     this.#replica.features.ownership.backlogs?.review();
-    this.memory.add(erasure);
+    this.memory.add(erasure, this.#rules.maxFingerprints);
     this.#scheduleSweep(erasure.replyGraceMs);
     this.onApplied?.();
   }
@@ -123,7 +125,7 @@ export class Erasures implements Feature {
     const { time, visibleIndex: index } = this.#replica;
     const dueMs = time + graceMs;
     const last = this.#sweeps.at(-1);
-    if (last && last.dueMs >= dueMs - SHARED_SWEEP_FRACTION * graceMs) last.index = index;
+    if (last && last.dueMs >= dueMs - this.#rules.sharedSweepFraction * graceMs) last.index = index;
     else this.#sweeps.push({ dueMs, index });
   }
 

@@ -1,12 +1,11 @@
 /**
- * The outcomes of commands with idempotency keys: see `keyed-calls.ts` of `protocol/`. The fields and numbers
- * in this file are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
+ * The outcomes of commands with idempotency keys: see `keyed-calls.ts` of `protocol/`. Snapshots store the fields of
+ * this class, so they are a format that every later release must read.
  */
 import {
   bytesToKey,
   createRefusal,
   DecoraftError,
-  findExcess,
   hash128,
   keyToBytes,
   type LoggedPrincipal,
@@ -15,20 +14,10 @@ import { type EntityAddress, type KeyedCall, ONCE, type Outcome } from '../../..
 import { cmd } from '../../api/decorators.js';
 import { StateMachine, type ValueCodec } from '../../api/machine.js';
 import { defineOperations } from '../../replica/machines/definition.js';
+import type { Semantics } from '../../semantics/versions.js';
 
-const MAX_AGE_MS = 24 * 3_600_000;
-/** A younger key is never removed to make room: its principal must wait instead. */
-const MIN_AGE_MS = 5 * 60_000;
-const MAX_BYTES = 128 * 2 ** 20;
-/** With less room than this, the keys of other principals are removed too. */
-const LOW_BYTES = MAX_BYTES / 16;
-/** The same, when users have filled this part of their room. */
-const CROWDED_FRACTION = 0.9;
-const MAX_RESULT_BYTES = 16_384;
 /** The memory of a key in addition to its texts. */
 const KEY_BYTES = 256;
-/** Per command. Frees more than the largest result takes. */
-const MAX_REMOVALS = 128;
 
 /** A result of this size is `undefined`, a boolean or a small number. An erasure leaves it. */
 export const MAX_TRIVIAL_RESULT_BYTES = 3;
@@ -62,6 +51,7 @@ export interface KeyedCommand extends KeyedCall {
   readonly principal: string;
   readonly time: number;
   readonly quotas: LoggedPrincipal['quotas'];
+  readonly semantics: Semantics;
 }
 
 /** Keeps each key for a day if there is room. A principal never holds more than is free. */
@@ -84,17 +74,19 @@ export class IdempotencyKeys extends StateMachine {
   /** Removes some keys that have expired, or whose room is needed. */
   makeRoom(command: KeyedCommand): void {
     const { principal, time } = command;
-    for (let left = MAX_REMOVALS; left > 0 && this.oldest < this.count; left--) {
+    const rules = command.semantics.idempotencyKeys;
+    for (let left = rules.maxRemovals; left > 0 && this.oldest < this.count; left--) {
       const oldest = this.kept.get(this.oldest);
       const isLow =
-        MAX_BYTES - this.bytes < LOW_BYTES || this.userBytes > CROWDED_FRACTION * getUserRoom(command);
-      const ageMs = isLow ? MIN_AGE_MS : MAX_AGE_MS;
+        rules.maxBytes - this.bytes < rules.lowBytes ||
+        this.userBytes > rules.crowdedFraction * getUserRoom(command);
+      const ageMs = isLow ? rules.minAgeMs : rules.maxAgeMs;
       if (oldest && time - oldest.time < ageMs) break;
       if (oldest) this.removeOldest(oldest.principal);
       this.oldest += 1;
     }
-    for (let left = MAX_REMOVALS; left > 0 && this.findProblem(command) !== undefined; left--) {
-      if (this.getWaitMs(principal, time) > 0) break;
+    for (let left = rules.maxRemovals; left > 0 && this.findProblem(command) !== undefined; left--) {
+      if (this.getWaitMs(command) > 0) break;
       this.removeOldest(principal);
     }
   }
@@ -110,12 +102,13 @@ export class IdempotencyKeys extends StateMachine {
    *   `Overloaded` if there is no room for a new key.
    */
   find(command: KeyedCommand, codec: ValueCodec): Outcome | undefined {
-    const { key, principal, time } = command;
+    const { key } = command;
+    const rules = command.semantics.idempotencyKeys;
     const kept = this.kept.get(this.numbers.get(getId(command)) ?? -1);
     if (!kept) {
       const problem = this.findProblem(command);
       if (problem === undefined) return undefined;
-      const retryAfterMs = Math.max(1, this.getWaitMs(principal, time));
+      const retryAfterMs = Math.max(1, this.getWaitMs(command));
       const message = `no room for more idempotency keys, so retry in ${retryAfterMs} ms: ${problem}`;
       throw createRefusal('Overloaded', message, { quota: 'keyBytes', retryAfterMs });
     }
@@ -130,7 +123,7 @@ export class IdempotencyKeys extends StateMachine {
     if (kept.status === 'erased')
       throw new DecoraftError('NotFound', `${first} was executed, but its entity and its result were erased`);
     if (kept.status === 'too-large') {
-      const message = `${first} was executed, but only results up to ${MAX_RESULT_BYTES} bytes are kept; query the state`;
+      const message = `${first} was executed, but only results up to ${rules.maxResultBytes} bytes are kept; query the state`;
       throw new DecoraftError('ResultTooLarge', message);
     }
     const message = `${first} has failed; use a new key to try again`;
@@ -149,7 +142,7 @@ export class IdempotencyKeys extends StateMachine {
       key,
       request: getRequest(command),
       time,
-      ...reduce(outcome, codec),
+      ...reduce(outcome, codec, command.semantics.idempotencyKeys.maxResultBytes),
       ...(entity && { entity: hashEntity(entity) }),
       next: -1,
     });
@@ -226,20 +219,22 @@ export class IdempotencyKeys extends StateMachine {
 
   /** Returns the reason why the principal may add no key, if there is one. */
   private findProblem(command: KeyedCommand): string | undefined {
-    const { principal: user, quotas } = command;
+    const { principal: user, quotas, semantics } = command;
+    const rules = semantics.idempotencyKeys;
     const held = this.getBytes(user);
-    if (held >= MAX_BYTES - this.bytes) return `${JSON.stringify(user)} has used its share`;
+    if (held >= rules.maxBytes - this.bytes) return `${JSON.stringify(user)} has used its share`;
     if (!quotas) return undefined;
     const shared = { limit: getUserRoom(command), used: this.userBytes };
     // The size of the result is not known yet, so the last key may exceed the limit.
-    return findExcess({ user, name: 'keyBytes', held, added: 1, quota: quotas.storedBytes / 2, shared })
-      ?.message;
+    const quota = quotas.storedBytes / 2;
+    return semantics.quotas.findExcess({ user, name: 'keyBytes', held, added: 1, quota, shared })?.message;
   }
 
   /** Returns the time until the oldest key of a principal may be removed. */
-  private getWaitMs(principal: string, time: number): number {
+  private getWaitMs({ principal, semantics, time }: KeyedCommand): number {
+    const rules = semantics.idempotencyKeys;
     const owner = this.owners.get(principal);
-    return owner ? Math.ceil(this.kept.get(owner.first)!.time + MIN_AGE_MS - time) : MIN_AGE_MS;
+    return owner ? Math.ceil(this.kept.get(owner.first)!.time + rules.minAgeMs - time) : rules.minAgeMs;
   }
 
   private removeOldest(principal: string): void {
@@ -258,8 +253,8 @@ export class IdempotencyKeys extends StateMachine {
 defineOperations(IdempotencyKeys, { format: 1, machine: 'IdempotencyKeys', operations: [ONCE], types: {} });
 
 /** Returns the bytes that all users may fill. Keys take up to twice their counted size in the heap. */
-const getUserRoom = ({ quotas }: KeyedCommand): number =>
-  Math.min(MAX_BYTES, Math.ceil((quotas?.heapBytes ?? Infinity) / 4));
+const getUserRoom = ({ quotas, semantics }: KeyedCommand): number =>
+  Math.min(semantics.idempotencyKeys.maxBytes, Math.ceil((quotas?.heapBytes ?? Infinity) / 4));
 
 const getId = ({ key, principal }: Pick<Kept, 'key' | 'principal'>): string =>
   `${principal.length}/${principal}${key}`;
@@ -276,9 +271,13 @@ const countBytes = ({ key, principal, request, result }: Kept): number =>
   KEY_BYTES + 2 * (key.length + principal.length) + request.length + result.length;
 
 /** Drops the text and the data of an error: they may differ between builds, and the state must not. */
-function reduce(outcome: Outcome, codec: ValueCodec): Pick<Kept, 'status' | 'result'> {
+function reduce(
+  outcome: Outcome,
+  codec: ValueCodec,
+  maxResultBytes: number,
+): Pick<Kept, 'status' | 'result'> {
   if (outcome.kind === 'value') {
-    const fits = outcome.value.length <= MAX_RESULT_BYTES;
+    const fits = outcome.value.length <= maxResultBytes;
     return fits
       ? { status: 'value', result: bytesToKey(outcome.value) }
       : { status: 'too-large', result: '' };

@@ -66,7 +66,8 @@ export class KeyedCommands implements Feature {
       dispatcher.resolve('cmd', call);
       const keyed = readKeyedCall(call, codec);
       const quotas = principal?.quotas;
-      const command = { ...keyed, quotas, principal: (principal ?? ANONYMOUS).id, time: position.time };
+      const { semantics, time } = position;
+      const command = { ...keyed, quotas, principal: (principal ?? ANONYMOUS).id, semantics, time };
       const isResumed =
         this.#suspended?.index === position.index && this.#suspended.ordinal === position.ordinal;
       if (!isResumed) this.change((keys) => keys.makeRoom(command), position);

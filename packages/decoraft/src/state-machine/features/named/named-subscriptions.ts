@@ -1,7 +1,4 @@
-/**
- * Subscriptions that outlive sessions: see `named-subscriptions.ts` of `protocol/`. The numbers in this file
- * are part of the log's semantics.
- */
+/** Subscriptions that outlive sessions: see `named-subscriptions.ts` of `protocol/`. */
 import {
   bytesToKey,
   compareText,
@@ -32,12 +29,7 @@ import {
 } from '../../../protocol/index.js';
 import type { DeliveryNotice } from '../../replica/entry-result.js';
 import { eventPrefix, getEventPrefix, parseEventPrefix } from '../../replica/events/event-keys.js';
-import {
-  ACCEPTED_FRACTION,
-  type EventSink,
-  type NewEvent,
-  type SinkTopics,
-} from '../../replica/events/event-sink.js';
+import { type EventSink, type NewEvent, type SinkTopics } from '../../replica/events/event-sink.js';
 import type { PublishedEvent } from '../../replica/events/topic.js';
 import type { ActivatedOperations } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
@@ -47,9 +39,8 @@ import { ShortageError } from '../../replica/shortage.js';
 import { NamedCalls, SubscriptionsMachine } from './named-calls.js';
 import { createNamedSection } from './named-section.js';
 import { getTopicKey, NamedTopic, type PendingLimits } from './named-topic.js';
+import type { Semantics } from '../../semantics/versions.js';
 
-/** How many subscriptions may each use the limits in full. More share this total equally. */
-const FULL_SHARES = 4;
 const MAX_SHOWN_LENGTH = 10_000;
 
 /** The named subscriptions of a group. Part of the replicated state: only `apply` changes it. */
@@ -73,6 +64,10 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
     this.#core = core;
     this.calls = new NamedCalls(core, this);
     core.register(SUBSCRIPTIONS_NAME, new SubscriptionsMachine());
+  }
+
+  get #rules(): Semantics['events'] {
+    return this.#core.semantics.events;
   }
 
   get all(): readonly NamedTopic[] {
@@ -196,7 +191,7 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
     for (const topic of this.all) {
       if (topic.machine !== machine.id || topic.whenFull !== 'refuse' || topic.hasOverflowed) continue;
       const own = events?.filter(({ key }) => this.ofEvent(key).includes(topic));
-      if (own?.length === 0 || (isAccepted && topic.getUsedFraction(share) < ACCEPTED_FRACTION)) continue;
+      if (own?.length === 0 || (isAccepted && topic.getUsedFraction(share) < this.#rules.overdraft)) continue;
       const bytes = own?.reduce((sum, { key, value }) => sum + key.length + value.length, 0) ?? 1;
       if (topic.getUsedFraction(share, own?.length ?? 1, bytes) <= 1) continue;
       // A message or timer may add any number of events, as soon as the subscription is below its limit.
@@ -209,7 +204,7 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
 
   isFull(queue: string): boolean {
     const topic = this.#byKey.get(queue);
-    return topic?.whenFull === 'refuse' && topic.getUsedFraction(this.share) >= ACCEPTED_FRACTION;
+    return topic?.whenFull === 'refuse' && topic.getUsedFraction(this.share) >= this.#rules.overdraft;
   }
 
   /** Returns the condition that an event from another group must wait for, if any. */
@@ -298,7 +293,8 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
 
   #getShare(count: number): PendingLimits {
     const { pendingEventBytes, pendingEvents } = this.#core.limits.current;
-    const divide = (limit: number) => Math.ceil((limit * FULL_SHARES) / Math.max(count, FULL_SHARES));
+    const { fullShares } = this.#rules;
+    const divide = (limit: number) => Math.ceil((limit * fullShares) / Math.max(count, fullShares));
     return { pendingEvents: divide(pendingEvents), pendingEventBytes: divide(pendingEventBytes) };
   }
 
@@ -309,7 +305,7 @@ export class NamedSubscriptions implements Feature, EventSink, SinkTopics {
       const message = `the group has reached its limit of ${MAX_NAMED_SUBSCRIPTIONS} named subscriptions`;
       throw new DecoraftError('Overloaded', `${message}; delete one`);
     }
-    if (count <= FULL_SHARES) return;
+    if (count <= this.#rules.fullShares) return;
     const share = this.#getShare(count);
     const full = this.all.find((topic) => topic.getUsedFraction(share) > 1);
     if (full) throw createFullError(full, `would exceed its share among ${count} named subscriptions`);

@@ -195,7 +195,8 @@ export class OperatorCalls implements Feature {
     if (instances.keys?.exists(key) === false)
       throw new DecoraftError('NotFound', `${name} has no entity ${JSON.stringify(key)}; check the key`);
     const where = [key === undefined ? name : `${name}[${JSON.stringify(key)}]`, ...rest].join('.');
-    const openSlot = ({ instance }: RegisteredMachine) => new ValueSlot(instance, state, rest, where);
+    const openSlot = ({ instance }: RegisteredMachine) =>
+      new ValueSlot(instance, state, rest, where, this.#core.semantics.edits);
     return { machine, instances, key, where, openSlot };
   }
 

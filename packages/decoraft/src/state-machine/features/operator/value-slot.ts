@@ -17,13 +17,7 @@ import {
   toJson,
   toObjectSchema,
 } from '../../../protocol/index.js';
-
-/**
- * The limits of a value: its parts, characters and bytes, and its levels. A change needs a new
- * `SEMANTICS_VERSION`.
- */
-const MAX_SIZE = 20_000;
-const MAX_DEPTH = 32;
+import type { Semantics } from '../../semantics/versions.js';
 
 /** A property of an object, an element of an array, or an entry of a Map. */
 interface Place {
@@ -35,6 +29,7 @@ interface Place {
 /** One value in the fields of an instance, with its declared type. Depends only on replicated state. */
 export class ValueSlot {
   readonly #where: string;
+  readonly #limits: Semantics['edits'];
   readonly #types: NamedTypes;
   readonly #place: Place;
   /**
@@ -53,7 +48,9 @@ export class ValueSlot {
     state: StateTypes,
     [field = '', ...segments]: readonly string[],
     where: string,
+    limits: Semantics['edits'],
   ) {
+    this.#limits = limits;
     this.#where = where;
     const type = findFieldType(state, field);
     if (!type) throw new DecoraftError('NotFound', `${where}: the group stores no field ${field}`);
@@ -95,7 +92,7 @@ export class ValueSlot {
   write(json: string): void {
     const { container, key, schema } = this.#place;
     const value = this.#parse(json);
-    if (!isSmall(value)) throw this.#refuse('the new value is too large; call a command');
+    if (!isSmall(value, this.#limits)) throw this.#refuse('the new value is too large; call a command');
     if (checkValue(schema, this.#types, value, this.#where) !== value)
       throw this.#refuse(`the new value has a property that ${this.type} does not declare; remove it`);
     if (container instanceof Map) container.set(key, value);
@@ -106,7 +103,7 @@ export class ValueSlot {
 
   #assertEditable(): void {
     const value = readPlace(this.#place);
-    if (!isSmall(readPlace(this.#union ?? this.#place)))
+    if (!isSmall(readPlace(this.#union ?? this.#place), this.#limits))
       throw this.#refuse('the value is too large to check; edit one of its parts, or call a command');
     // An edit is JSON in the log. It would replace a secret by its mask, or show the new text to all
     // operators.
@@ -161,15 +158,20 @@ function listPartSchemas(schema: Schema, container: unknown, key: string | numbe
 }
 
 /** Stops at the limits, so it also ends for a cycle. */
-function isSmall(value: unknown, budget = { left: MAX_SIZE }, depth = 0): boolean {
+function isSmall(
+  value: unknown,
+  limits: Semantics['edits'],
+  budget = { left: limits.maxSize },
+  depth = 0,
+): boolean {
   const isBinary = ArrayBuffer.isView(value) || value instanceof ArrayBuffer;
   budget.left -= 1;
   if (typeof value === 'string') budget.left -= value.length;
   if (isBinary) budget.left -= value.byteLength;
-  if (budget.left < 0 || depth > MAX_DEPTH) return false;
+  if (budget.left < 0 || depth > limits.maxDepth) return false;
   if (typeof value !== 'object' || value === null || isBinary) return true;
   const isCollection = Array.isArray(value) || value instanceof Map || value instanceof Set;
   const parts: Iterable<unknown> = isCollection ? value : Object.entries(value);
-  for (const part of parts) if (!isSmall(part, budget, depth + 1)) return false;
+  for (const part of parts) if (!isSmall(part, limits, budget, depth + 1)) return false;
   return true;
 }

@@ -9,8 +9,6 @@
  * 4. Later entries delete the hidden rows in rounds.
  *
  * Messages to the machine belong to their senders, so they stay: they fail like any invalid message.
- *
- * The numbers in this file are part of the log's semantics.
  */
 import { ByteReader, ByteWriter, DecoraftError } from '../../../base/index.js';
 import type { MachineId } from '../../../protocol/index.js';
@@ -19,10 +17,7 @@ import type { ActivatedOperations } from '../../replica/machines/machine-version
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { EntryHandlers, Feature } from '../../replica/seams.js';
 import type { Section, SectionData } from '../../replica/snapshot/sections.js';
-
-const ROWS_PER_ROUND = 1_000;
-const BYTES_PER_ROUND = 2 ** 20;
-const ROUND_INTERVAL_MS = 20;
+import type { Semantics } from '../../semantics/versions.js';
 
 interface SavedState {
   readonly removals: readonly Removal[];
@@ -65,6 +60,10 @@ export class MachineRemovals implements Feature {
     this.#pauses = pauses;
   }
 
+  get #rules(): Semantics['removals'] {
+    return this.#core.semantics.removals;
+  }
+
   get all(): readonly Removal[] {
     return [...this.#core.machines.removals.values()];
   }
@@ -104,8 +103,9 @@ export class MachineRemovals implements Feature {
   runDue(_limit: number, isIdle: boolean): void {
     if (!isIdle) return;
     const { effects, rows, time, visibleIndex: index } = this.#core;
-    for (const machine of rows.hidden) rows.deleteHidden(machine, ROWS_PER_ROUND, BYTES_PER_ROUND);
-    this.#nextRoundMs = time + ROUND_INTERVAL_MS;
+    for (const machine of rows.hidden)
+      rows.deleteHidden(machine, this.#rules.rowsPerRound, this.#rules.bytesPerRound);
+    this.#nextRoundMs = time + this.#rules.roundIntervalMs;
     if (rows.hidden.size === 0) effects.addEffects([{ kind: 'entities-purged', index }]);
   }
 
@@ -152,7 +152,7 @@ export class MachineRemovals implements Feature {
     rows.hidden.add(machine);
     this.#resetInstances(machine);
     // One round is enough for most machines.
-    rows.deleteHidden(machine, ROWS_PER_ROUND, BYTES_PER_ROUND);
+    rows.deleteHidden(machine, this.#rules.rowsPerRound, this.#rules.bytesPerRound);
     tables.forget(machine);
     timers.restore(timers.all().filter((pending) => pending.machine !== machine));
     messages.cancelTimersOfMachine(machine);

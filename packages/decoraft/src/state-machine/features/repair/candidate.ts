@@ -346,6 +346,7 @@ export class Candidate {
       const call = { ...timer, machine: tracked.machine };
       const { messages } = shadow.run(call, {
         ...commands.entry,
+        semantics: actual.semantics,
         time: timer.dueMs,
         // No command of the entry has such an ordinal, so the timer gets random numbers of its own.
         ordinal: 2 ** 31 + shadow.replica.calls.commandCount++,

@@ -3,7 +3,6 @@ import { areEqualBytes, keyToBytes, NO_BYTES } from '../../../base/index.js';
 import { encodeProposal, type RepairProposal, type RowRepair } from '../../../protocol/index.js';
 import { listFields } from '../../replica/machines/machine-versions.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
-import { MAX_WRITES } from '../../replica/tables/call-tables.js';
 import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
 import { decodeWhole } from '../../state/machine-decoder.js';
@@ -103,8 +102,9 @@ export function findRemedy(options: RemedyOptions): Remedy {
   };
   const bytes = encodeProposal(repair).length;
   const writes = repair.rows.length + (clearsTables ? candidate.tables.length : 0);
-  if (bytes <= MAX_REPAIR_BYTES && writes <= MAX_WRITES) return { kind: 'repair', repair };
-  const problem = `it needs ${writes} rows and ${bytes} bytes, but a repair may have ${MAX_WRITES} and ${MAX_REPAIR_BYTES}`;
+  const { maxWrites } = actual.semantics.tables;
+  if (bytes <= MAX_REPAIR_BYTES && writes <= maxWrites) return { kind: 'repair', repair };
+  const problem = `it needs ${writes} rows and ${bytes} bytes, but a repair may have ${maxWrites} and ${MAX_REPAIR_BYTES}`;
   return { kind: 'impossible', reason: `${problem}; correct it with commands of your own` };
 }
 

@@ -7,8 +7,7 @@
  *    `growth.ts`. If replicas could disagree about that, the estimate is the size of its arguments.
  * 2. After many commands, or some time, the whole state is weighed, and the recent writers share the error.
  *
- * A machine that no user has written has no meter, and pays nothing for this. The numbers in this file are
- * part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
+ * A machine that no user has written has no meter, and pays nothing for this.
  */
 import { ByteReader, ByteWriter, getUser, Ledger } from '../../../base/index.js';
 import { isSystemMachine, type MachineId, readMany } from '../../../protocol/index.js';
@@ -28,21 +27,8 @@ import type { UndoLog } from '../../state/undo-log.js';
 import { NO_USER } from '../entities/meter.js';
 import { GrowthObserver, observeWithoutLog } from './growth.js';
 import { assertUncorrupted } from '../../replica/snapshot/replica-snapshot.js';
+import type { Semantics } from '../../semantics/versions.js';
 
-/** The estimate for a command that is not observed, in addition to its arguments. */
-const COMMAND_BYTES = 128;
-/** Each command pays for weighing this many values, so that its cost does not grow with the state. */
-const VALUES_PER_COMMAND = 4;
-const MIN_COMMANDS = 64;
-/** Without enough commands, a changed machine is weighed at this pace: about a thousandth of the time. */
-const VALUES_PER_MS = 10;
-const MIN_PAUSE_MS = 1_000;
-/** The pace while a user is near its limit, and may be waiting for the room that another caller has freed. */
-const URGENT_VALUES_PER_MS = 100;
-/** The assumed size of a state whose `snapshot()` has failed, so that the next attempt comes late. */
-const VALUES_AFTER_FAILURE = 100_000_000;
-/** Encoding this many bytes takes about as long as weighing one value. */
-const ENCODED_BYTES_PER_VALUE = 64;
 const USERS_PER_CHUNK = 256;
 
 const NUMBERS = ['version', 'bytes', 'values', 'timeMs', 'commands', 'urgentBytes'] as const;
@@ -64,13 +50,13 @@ class MachineMeter {
   /** The total of {@link fields} when a user last came near its limit; 0 after half of that was freed. */
   urgentBytes = 0;
 
-  /** The log time of the next weighing. */
-  get dueMs(): number {
+  /** Returns the log time of the next weighing. */
+  getDueMs(rules: Semantics['machineMeters']): number {
     const { commands, timeMs, values } = this;
     if (commands === 0) return Infinity;
-    if (commands >= MIN_COMMANDS + values / VALUES_PER_COMMAND) return timeMs;
-    if (this.urgentBytes > 0) return timeMs + Math.floor(values / URGENT_VALUES_PER_MS);
-    return timeMs + MIN_PAUSE_MS + Math.floor(values / VALUES_PER_MS);
+    if (commands >= rules.minCommands + values / rules.valuesPerCommand) return timeMs;
+    if (this.urgentBytes > 0) return timeMs + Math.floor(values / rules.urgentValuesPerMs);
+    return timeMs + rules.minPauseMs + Math.floor(values / rules.valuesPerMs);
   }
 
   /** Divides the difference between the real size and the estimates among the recent writers. */
@@ -128,6 +114,7 @@ class Charge implements CommandMeter {
   constructor(options: ChargeOptions) {
     const { argumentBytes, method, quotas, run } = options;
     const { machine, position } = run;
+    const rules = position.semantics.machineMeters;
     this.#options = options;
     this.#user = getUser(position.principal) ?? NO_USER;
     this.#rowBytesBefore = run.tables?.bytes ?? 0;
@@ -138,13 +125,14 @@ class Charge implements CommandMeter {
       // long, only the whole state shows whether a command adds data.
       // `sessionEnded()` is never refused, and must not risk its time limit for a copy of the state.
       this.needsCheckpoint =
-        position.cause !== 'session-end' && quotas.getUsed(this.#user, 'machineBytes') > 2.5 * quota;
+        position.cause !== 'session-end' &&
+        quotas.getUsed(this.#user, 'machineBytes') > rules.exactOverdraft * quota;
       this.observer = new GrowthObserver(machine.instance);
       return;
     }
     const addsData = claimsRoom(machine.instance, method) || machine.addsData.get(method);
     if (!(addsData ?? machine.isTransactional)) return;
-    this.#addedBytes = COMMAND_BYTES + argumentBytes;
+    this.#addedBytes = rules.commandBytes + argumentBytes;
     const shortage = quotas.findShortage(position, 'machineBytes', this.#addedBytes);
     if (shortage && addsData) throw new ShortageError(shortage);
     // The command may be the one that frees space.
@@ -179,6 +167,7 @@ class Charge implements CommandMeter {
   commit(): void {
     const { argumentBytes, meters, quotas, run } = this.#options;
     const { machine, position } = run;
+    const rules = position.semantics.machineMeters;
     const addedBytes = this.#addedBytes;
     const rowBytes = this.#addedRowBytes;
     let meter = meters.get(machine.id);
@@ -188,10 +177,10 @@ class Charge implements CommandMeter {
       meters.set(machine.id, meter);
     }
     meter.commands += 1;
-    meter.writes.add(this.#user, Math.max(COMMAND_BYTES + argumentBytes, Math.abs(addedBytes)));
+    meter.writes.add(this.#user, Math.max(rules.commandBytes + argumentBytes, Math.abs(addedBytes)));
     meter.bytes += meter.fields.add(this.#user, addedBytes);
     if (rowBytes !== 0) relieve(meter.rows, meter.rows.add(this.#user, rowBytes) - rowBytes, meter.rows);
-    if (addedBytes > 0 && quotas.getFraction(position.principal, 'machineBytes', 0) > 0.5)
+    if (addedBytes > 0 && quotas.getFraction(position.principal, 'machineBytes', 0) > rules.urgentFraction)
       meter.urgentBytes = meter.fields.total;
   }
 
@@ -224,6 +213,10 @@ export class MachineMeters implements Feature {
     core.features.openMeter = this.#openMeter;
   }
 
+  get #rules(): Semantics['machineMeters'] {
+    return this.#core.semantics.machineMeters;
+  }
+
   readonly #openMeter = (
     method: string,
     argumentBytes: number,
@@ -239,7 +232,7 @@ export class MachineMeters implements Feature {
 
   get nextDueMs(): number {
     let dueMs = Infinity;
-    for (const meter of this.#meters.values()) dueMs = Math.min(dueMs, meter.dueMs);
+    for (const meter of this.#meters.values()) dueMs = Math.min(dueMs, meter.getDueMs(this.#rules));
     // A time in the past would make the leader append an entry at once. The next command is early enough.
     return Math.max(dueMs, this.#core.time);
   }
@@ -247,7 +240,7 @@ export class MachineMeters implements Feature {
   *runDue(): PausableWork {
     const { calls, machines, messages, time } = this.#core;
     for (const [id, meter] of this.#meters) {
-      if (meter.dueMs > time) continue;
+      if (meter.getDueMs(this.#rules) > time) continue;
       const machine = machines.getInstances(id).read(undefined);
       const version = machines.activations.of(id)?.activated.version ?? machine.version;
       const { bytes, values } = yield* machine.instance.snapshot
@@ -276,11 +269,11 @@ export class MachineMeters implements Feature {
     const call = { machine, method: `${machine.name}.snapshot` };
     try {
       const bytes = this.#core.calls.runLogged(call, () => weighAtOnce(machine));
-      return { bytes, values: Math.ceil(bytes / ENCODED_BYTES_PER_VALUE) };
+      return { bytes, values: Math.ceil(bytes / this.#rules.encodedBytesPerValue) };
     } catch (thrown) {
       if (thrown === SUSPENDED) throw thrown;
       // The hook has reported its error, or a verdict has. The estimates stay.
-      return { bytes: meter.bytes, values: VALUES_AFTER_FAILURE };
+      return { bytes: meter.bytes, values: this.#rules.valuesAfterFailure };
     }
   }
 

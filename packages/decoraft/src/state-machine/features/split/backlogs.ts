@@ -20,9 +20,6 @@ import type { BacklogItem } from './items.js';
 import type { SplitGroup } from './split-group.js';
 import type { SplittableReplica } from './splittable-replica.js';
 
-/** The pause between two reviews, unless a backlog has grown. */
-const REVIEW_MS = 100;
-
 /** `BacklogItem.exhausted` by user, without zeros. */
 type Reports = Map<string, number>;
 
@@ -124,7 +121,7 @@ export class Backlogs implements Feature, UserBacklogs {
       if (own.exhausted === 0) watched.delete(user);
       for (const group of this.#groups) this.#report(group, user);
     }
-    this.#state.dueMs = this.#replica.time + REVIEW_MS;
+    this.#state.dueMs = this.#replica.time + this.#replica.semantics.splits.reviewMs;
     this.#state.stamp = this.#stamp;
   }
 

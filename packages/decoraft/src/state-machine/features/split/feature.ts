@@ -35,7 +35,7 @@ export class Split extends SplitGroup implements Feature, Ownership {
   readonly #exchange: SplitExchange;
 
   constructor(replica: SplittableReplica) {
-    super(replica.codec, replica.limits);
+    super(replica.codec, replica);
     const apply = (proposal: SplitProposal): Uint8Array => this.#exchange.apply(proposal, replica.time);
     this.#replica = replica;
     this.#exchange = new SplitExchange(replica, this);

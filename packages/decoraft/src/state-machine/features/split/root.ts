@@ -9,7 +9,7 @@ import {
 } from '../../../protocol/index.js';
 import type { DeliveryNotice } from '../../replica/entry-result.js';
 import { getEventPrefix, parseEventPrefix } from '../../replica/events/event-keys.js';
-import { ACCEPTED_FRACTION, type EventSink, type NewEvent } from '../../replica/events/event-sink.js';
+import { type EventSink, type NewEvent } from '../../replica/events/event-sink.js';
 import {
   type ActivatedOperations,
   indexByNames,
@@ -174,7 +174,7 @@ export class RootState implements EventSink {
     events: readonly NewEvent[] | undefined,
     isAccepted: boolean,
   ): void {
-    if (this.#usedFraction < (isAccepted ? ACCEPTED_FRACTION : 1)) return;
+    if (this.#usedFraction < (isAccepted ? this.#replica.semantics.events.overdraft : 1)) return;
     const prefixes = events?.map(({ key }) => getEventPrefix(key)) ?? [...this.#events.keys()];
     if (!prefixes.some((one) => this.#events.get(one) && parseEventPrefix(one).machine === id)) return;
     const message = `${name}.${method}: the events for named subscriptions are not taken by the group ${this.#split.state.parent}; start their consumers, or check that group`;
@@ -182,7 +182,7 @@ export class RootState implements EventSink {
   }
 
   isFull(queue: string): boolean {
-    return queue === TO_PARENT && this.#usedFraction >= ACCEPTED_FRACTION;
+    return queue === TO_PARENT && this.#usedFraction >= this.#replica.semantics.events.overdraft;
   }
 
   publish(event: NewEvent, _position: EventPosition, timeMs: number): readonly DeliveryNotice[] {
@@ -196,7 +196,7 @@ export class RootState implements EventSink {
     const prefix = getEventPrefix(key);
     if (!this.takes(prefix)) return;
     // Only subscriptions that never refuse a command lose events.
-    if (this.#events.get(prefix) || this.#usedFraction < ACCEPTED_FRACTION) {
+    if (this.#events.get(prefix) || this.#usedFraction < this.#replica.semantics.events.overdraft) {
       const { version } = machines.activations.of(parseEventPrefix(key).machine)!.activated;
       return this.#split.send(parent, { kind: 'event', key, value, timeMs, version }, 'events');
     }

@@ -14,12 +14,9 @@ import {
 import type { ValueCodec } from '../../api/machine.js';
 import type { Backlog } from '../../replica/messages/delivery.js';
 import type { Ownership } from '../../replica/seams.js';
-import type { AgreedLimits } from '../../replica/sessions.js';
+import type { LimitsSource } from '../../replica/sessions.js';
 import type { Item, RootItem } from './items.js';
 import { createSplitState, type Link, type SplitState } from './split-state.js';
-
-/** With more changed entities or rows, the copy starts again: its child is down. Part of the log's semantics. */
-const MAX_CHANGED = 100_000;
 
 /** Says which keys a group holds, and queues items for its neighbours. See `split.ts` for the overview. */
 export class SplitGroup implements Omit<
@@ -29,11 +26,11 @@ export class SplitGroup implements Omit<
   /** Only `apply` and a restore may change it. */
   state: SplitState = createSplitState();
   readonly #codec: ValueCodec;
-  readonly #limits: AgreedLimits;
+  readonly #core: LimitsSource;
 
-  constructor(codec: ValueCodec, limits: AgreedLimits) {
+  constructor(codec: ValueCodec, core: LimitsSource) {
     this.#codec = codec;
-    this.#limits = limits;
+    this.#core = core;
   }
 
   /** Whether the group has a parent, or has ever begun a split. */
@@ -105,7 +102,7 @@ export class SplitGroup implements Omit<
   /** Returns whether the queue to a neighbour has room for another item. */
   hasRoom(group: string, lane: Lane): boolean {
     const { outgoing = [], outgoingBytes = 0 } = this.findLink(group, lane) ?? {};
-    const { messageBytes, messages } = this.#limits.current;
+    const { messageBytes, messages } = this.#core.limits.current;
     return outgoing.length < messages && (lane !== 'messages' || outgoingBytes < messageBytes);
   }
 
@@ -129,7 +126,7 @@ export class SplitGroup implements Omit<
 
   /** @param changed One of the sets of the copy. */
   addChange(changed: Set<string>, machine: MachineId, key: string): void {
-    if (changed.add(`${machine}/${key}`).size <= MAX_CHANGED) return;
+    if (changed.add(`${machine}/${key}`).size <= this.#core.semantics.splits.maxChanged) return;
     this.state.copy!.hasBegun = false;
     changed.clear();
   }

@@ -16,17 +16,9 @@
  * The queues stay. `messages.ts` passes messages through them, and `root.ts` sessions and settings down, and
  * the events of named subscriptions up. `exchange.ts` applies the entries. The leader's part, which only carries
  * bytes, is `server/placement/courier.ts`.
- *
- * The numbers in this folder are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
 import { DecoraftError } from '../../../base/index.js';
-import {
-  type ChildGroup,
-  getSlot,
-  hasSlot,
-  type MachineId,
-  MAX_PART_BYTES,
-} from '../../../protocol/index.js';
+import { type ChildGroup, getSlot, hasSlot, type MachineId } from '../../../protocol/index.js';
 import { parseEventParameters, parseEventPrefix } from '../../replica/events/event-keys.js';
 import { decodeSubscriptions, encodeSubscriptions } from '../../replica/snapshot/replica-snapshot.js';
 import type { EntityStore } from '../entities/entity-store.js';
@@ -37,17 +29,7 @@ import type { SplitGroup } from './split-group.js';
 import { type Copy, type Cursor, parseChange } from './split-state.js';
 import type { SplittableReplica } from './splittable-replica.js';
 import { TableMover } from './table-mover.js';
-
-/** The keys that one step of a copy or purge visits. */
-const KEYS_PER_STEP = 500;
-/** Higher, so that a copy keeps up with the commands between two steps. */
-const CHANGES_PER_STEP = 4_096;
-/** A step stops adding changes at this size of the queue, and other entities at twice that. */
-const STEP_BYTES = MAX_PART_BYTES;
-const ROW_CHANGE_BYTES = 16 * STEP_BYTES;
-/** With more changes, the hand-over waits: every replica holds the queue in memory, and moved keys wait for it. */
-const HAND_OVER_BYTES = 64 * 2 ** 20;
-const PURGE_INTERVAL_MS = 20;
+import type { Semantics } from '../../semantics/versions.js';
 
 const createCursor = (): Cursor => ({ machine: 0 as MachineId, after: '' });
 
@@ -65,6 +47,10 @@ export class Splitter {
     this.#messages = messages;
     this.#root = root;
     this.tables = new TableMover(replica, split);
+  }
+
+  get #rules(): Semantics['splits'] {
+    return this.#replica.semantics.splits;
   }
 
   /** Has no effect if the group already has that child. @throws DecoraftError `InvalidArgument` */
@@ -99,22 +85,23 @@ export class Splitter {
     if (!copy.hasBegun) return this.#begin(copy);
     const link = this.#split.getLink(copy.child.group);
     // The sessions must arrive before their subscriptions.
-    if (link.isOutdated || link.outgoingBytes >= STEP_BYTES || link.outgoing.length >= KEYS_PER_STEP) return;
-    this.#sendChanges(copy, CHANGES_PER_STEP, () => link.outgoingBytes < STEP_BYTES);
+    const { keysPerStep, stepBytes } = this.#rules;
+    if (link.isOutdated || link.outgoingBytes >= stepBytes || link.outgoing.length >= keysPerStep) return;
+    this.#sendChanges(copy, this.#rules.changesPerStep, () => link.outgoingBytes < stepBytes);
     if (copy.cursor) {
       const hasMore = this.#visit(copy.cursor, (store, key) => {
         if (hasSlot(copy.child, getSlot(key))) this.#sendEntity(copy.child, store, key);
-        return link.outgoingBytes < 2 * STEP_BYTES;
+        return link.outgoingBytes < 2 * stepBytes;
       });
       if (!hasMore) copy.cursor = undefined;
       return;
     }
     // Changes first, with more room: the copy starts again unless it keeps up with them.
-    this.tables.sendChanges(copy, () => link.outgoingBytes < ROW_CHANGE_BYTES);
-    const fullBytes = link.outgoingBytes + 2 * STEP_BYTES;
+    this.tables.sendChanges(copy, () => link.outgoingBytes < this.#rules.rowChangeBytes);
+    const fullBytes = link.outgoingBytes + 2 * this.#rules.stepBytes;
     this.tables.sendNext(copy, () => link.outgoingBytes < fullBytes);
     if (copy.rowCursor) return;
-    const { isComplete, kept, next } = keys.state.list(copy.nextKept, KEYS_PER_STEP);
+    const { isComplete, kept, next } = keys.state.list(copy.nextKept, this.#rules.keysPerStep);
     for (const one of kept) this.#split.send(copy.child.group, { kind: 'idempotency-key', kept: one });
     copy.nextKept = next;
     if (isComplete && mayHandOver) this.#handOver(copy, timeMs);
@@ -131,7 +118,7 @@ export class Splitter {
         store.discardIfMoved(key);
         return true;
       });
-    state.purge.dueMs = timeMs + PURGE_INTERVAL_MS;
+    state.purge.dueMs = timeMs + this.#rules.purgeIntervalMs;
     if (hasMore) return;
     state.purge = undefined;
     effects.addEffects([{ kind: 'entities-purged', index }]);
@@ -196,8 +183,8 @@ export class Splitter {
     const { child } = copy;
     const link = this.#split.getLink(child.group);
     // The only part that may throw.
-    this.#sendChanges(copy, Infinity, () => link.outgoingBytes < HAND_OVER_BYTES);
-    this.tables.sendChanges(copy, () => link.outgoingBytes < HAND_OVER_BYTES);
+    this.#sendChanges(copy, Infinity, () => link.outgoingBytes < this.#rules.handOverBytes);
+    this.tables.sendChanges(copy, () => link.outgoingBytes < this.#rules.handOverBytes);
     if (copy.changed.size + copy.changedRows.size > 0) return;
     this.#messages.sendPending(child);
     const { notices, ...moved } = subscriptions.extract((key) => {
@@ -247,13 +234,13 @@ export class Splitter {
       // Only some replicas may have a machine that is not activated.
       if (machine < cursor.machine || !machines.activations.of(machine)) continue;
       if (machine > cursor.machine) Object.assign(cursor, { machine, after: '' });
-      const keys = store.listStored(cursor.after, KEYS_PER_STEP);
+      const keys = store.listStored(cursor.after, this.#rules.keysPerStep);
       for (const key of keys) {
         const hasRoom = visit(store, key);
         cursor.after = key;
         if (!hasRoom) return true;
       }
-      if (keys.length === KEYS_PER_STEP) return true;
+      if (keys.length === this.#rules.keysPerStep) return true;
     }
     return false;
   }

@@ -7,8 +7,6 @@ import type { SplitGroup } from './split-group.js';
 import { type Copy, parseChange } from './split-state.js';
 import type { SplittableReplica } from './splittable-replica.js';
 
-const ROWS_PER_ITEM = 1_000;
-
 /**
  * Moves the rows of the entities' tables, apart from their records. A row that changes after it was sent is sent
  * again, so the size of a table does not matter. The child reads none before it has all.
@@ -32,7 +30,7 @@ export class TableMover {
       while (id === cursor.machine) {
         const next = rows.list(
           { from: cursor.after ? `${cursor.after}\0` : from, to },
-          ROWS_PER_ITEM,
+          this.#replica.semantics.splits.rowsPerItem,
           MAX_PART_BYTES,
         );
         if (next.length === 0) break;
@@ -82,7 +80,9 @@ export class TableMover {
   /** Deletes some rows of the slots from `slot` on. Returns whether rows may be left. */
   removeSome(slot: number): boolean {
     const { from, to } = toSlotRows({ from: slot, to: SLOT_COUNT });
-    return this.#listStores().some((store) => store.deleteSome(from, to, ROWS_PER_ITEM) > 0);
+    return this.#listStores().some(
+      (store) => store.deleteSome(from, to, this.#replica.semantics.splits.rowsPerItem) > 0,
+    );
   }
 
   #send({ child }: Copy, machine: MachineId, changes: readonly RowChange[]): void {

@@ -10,7 +10,7 @@ import { getErrorMessageWithoutCode, rethrowFault } from '../../../base/index.js
 import type { StateMachine } from '../../api/machine.js';
 import { reportBug } from '../../state/bugs.js';
 import {
-  AT_LIMIT,
+  createLimitError,
   endStep,
   getLimitUsage,
   getStep,
@@ -132,7 +132,7 @@ export class Execution {
     const recorded = journal.steps[number];
     let pause: Pause | undefined;
     if (!recorded && getLimitUsage(journal) > USAGE.pauses) {
-      pause = { reason: `the undos do not fit the journal: ${AT_LIMIT.message}` };
+      pause = { reason: `the undos do not fit the journal: ${createLimitError(journal).message}` };
     } else if (!recorded || recorded.block === 'refused') {
       pause = this.#starter.begin(number, awaited);
     } else if (recorded.block) {

@@ -38,8 +38,8 @@
  * 7. This file: connects workflows to the replica, and reads runs for the leader and the console.
  *    `step-query.ts` runs the query of a step for the leader.
  *
- * The limits and error messages in this folder end up in the replicated state, so changing one needs a new
- * `SEMANTICS_VERSION`.
+ * The error messages in this folder end up in the replicated state, so they can only change with a new version of the
+ * semantics: see `semantics/versions.ts`.
  */
 import { assertInvariant, DecoraftError, forbidContext } from '../../../base/index.js';
 import {

@@ -1,6 +1,6 @@
 /** Lets the leader report a service step or a query step that no further attempt can help. */
-import { MAX_REPLY_BYTES } from '../../replica/messages/delivery.js';
 import type { StepReply } from './step-replies.js';
+import { getNewestSemantics } from '../../semantics/versions.js';
 
 /**
  * The message becomes the `reason` in the status of the run, which users read. So it must quote no value, and
@@ -28,9 +28,11 @@ export function encodeReply(
   } catch (cause) {
     throw new HopelessStep(otherwise, `${subject} is not plain data`, cause);
   }
-  if (data.length <= MAX_REPLY_BYTES) return { kind, data };
+  // Only the leader checks this, before it logs the outcome. So other replicas need not have the same limit.
+  const { maxReplyBytes } = getNewestSemantics().messages;
+  if (data.length <= maxReplyBytes) return { kind, data };
   throw new HopelessStep(
     otherwise,
-    `${subject} has ${data.length} bytes, above the limit of ${MAX_REPLY_BYTES}; return less, such as an ID`,
+    `${subject} has ${data.length} bytes, above the limit of ${maxReplyBytes}; return less, such as an ID`,
   );
 }

@@ -22,8 +22,8 @@ export class JournalCodec {
    * @throws DecoraftError `InvalidArgument` if the value is too large, or is not data.
    */
   encode(value: unknown, description: string): Encoded {
-    const bytes = this.#command.group.codec.encode(value);
-    return bytesToKey(checkReplySize(bytes, description));
+    const { group, run } = this.#command;
+    return bytesToKey(checkReplySize(group.codec.encode(value), description, run.position.semantics));
   }
 
   /** Returns the outcome of a step that returns `value`. Throws like {@link encode}. */
@@ -65,7 +65,7 @@ export class JournalCodec {
     const code = thrown instanceof DecoraftError ? thrown.code : undefined;
     if (code === 'Cancelled') return { code, message: getErrorMessageWithoutCode(thrown) };
     const rejection = code === 'CommandRejected' ? thrown : toRejection(thrown, where);
-    return group.codec.decode(encodeStableError(group, rejection, where)) as RunError;
+    return group.codec.decode(encodeStableError(group, run.position.semantics, rejection, where)) as RunError;
   }
 }
 

@@ -8,10 +8,7 @@ import { assertInvariant, type LoggedPrincipal } from '../../../base/index.js';
 import type { RunStatus, StableError } from '../../../protocol/index.js';
 import type { CodePin } from '../../replica/calls/running-command.js';
 import type { ServiceStepOptions, StepRequest } from './steps.js';
-
-/** The limits on the steps of a journal, and on {@link Journal.bytes}. See {@link USAGE} for their effects. */
-export const MAX_STEPS = 2_000;
-export const MAX_BYTES = 4 * 2 ** 20;
+import { getSemantics, type Semantics } from '../../semantics/versions.js';
 
 /** The stages of a journal that keeps growing, in multiples of its limits: see {@link getLimitUsage}. */
 export const USAGE = {
@@ -24,14 +21,6 @@ export const USAGE = {
   /** Even an undo begins no further step. */
   pauses: 4,
 } as const;
-
-export const AT_LIMIT: StableError = {
-  code: 'InvalidArgument',
-  message: `a run may have ${MAX_STEPS} steps, with ${MAX_BYTES} bytes of values; use continueAsNew or child runs`,
-};
-
-/** A step keeps arguments up to this size for operators. Larger ones would soon fill the journal. */
-export const SMALL_VALUE_BYTES = 4_096;
 
 /** A run counts as stuck when one of its steps has taken this much longer than expected. */
 export const STUCK_AFTER_MS = 60_000;
@@ -68,6 +57,8 @@ export interface Journal extends CodePin {
   /** The secret from which the random values, the idempotency keys and the seeds of children follow. */
   readonly seed: Encoded;
   readonly createdMs: number;
+  /** Every replay must take the same course, so the journal keeps the semantics under which it was created. */
+  readonly semanticsVersion: number;
   /** Set after `continueAsNew`: the number of earlier journals, and a hash of the arguments of `start`. */
   readonly continued: { readonly count: number; readonly startHash: string } | undefined;
   /** The step of another run that waits for the end of this one. */
@@ -134,7 +125,7 @@ export interface Step {
   readonly after: number;
   /** The key of the entity, or the ID of the child run. */
   key?: string;
-  /** The list of arguments of a call, up to {@link SMALL_VALUE_BYTES}. */
+  /** The list of arguments of a call, up to `smallValueBytes`. */
   args?: Encoded;
   /** For a service or a child: equal in all attempts of this step, and different for any other request. */
   idempotencyKey?: string;
@@ -236,11 +227,24 @@ function weighStep({ args, call, outcome }: Step): number {
  * @param addedSteps The number of steps that the caller is about to add.
  */
 export function getLimitUsage(journal: Journal, addedSteps = 0): number {
-  return Math.max((journal.steps.length + addedSteps) / MAX_STEPS, journal.bytes / MAX_BYTES);
+  const { maxBytes, maxSteps } = getRules(journal);
+  return Math.max((journal.steps.length + addedSteps) / maxSteps, journal.bytes / maxBytes);
 }
 
 /** Returns the time from which a pending step counts as stuck. A child run reports its own problems. */
 export function getStuckMs({ call, dueMs = Infinity, kind, startedMs }: Step): number {
   if (call) return startedMs + call.timeoutMs + STUCK_AFTER_MS;
   return (kind === 'command' ? startedMs : dueMs) + STUCK_AFTER_MS;
+}
+
+export function getRules({ semanticsVersion }: Journal): Semantics['workflows'] {
+  return getSemantics(semanticsVersion).workflows;
+}
+
+export function createLimitError(journal: Journal): StableError {
+  const { maxBytes, maxSteps } = getRules(journal);
+  return {
+    code: 'InvalidArgument',
+    message: `a run may have ${maxSteps} steps, with ${maxBytes} bytes of values; use continueAsNew or child runs`,
+  };
 }

@@ -12,12 +12,13 @@ import type { StateMachine, ValueCodec } from '../../api/machine.js';
 import type { MachineClass } from '../../replica/machines/definition.js';
 import { unwrap } from '../../state/undo-log.js';
 import { createRejection } from './journal-codec.js';
-import { AT_LIMIT, getStep, type Journal, type RunEvent, type Step } from './journal.js';
+import { createLimitError, getStep, type Journal, type RunEvent, type Step } from './journal.js';
 import { type AwaitedStep, type Completion, Replay } from './replay.js';
 import { StepFactory } from './step-factory.js';
 import type { Runnable, StepRequest } from './steps.js';
 import type { Wait } from './waits.js';
 import { createWorkflowInstance, WorkflowContext } from './workflow-instance.js';
+import { getSemantics } from '../../semantics/versions.js';
 
 export interface PlaybackOptions {
   readonly type: MachineClass;
@@ -49,7 +50,7 @@ export class Playback {
   constructor(journal: Journal, options: PlaybackOptions) {
     const { codec, id, isTracing = false, type } = options;
     this.#options = options;
-    this.steps = new StepFactory(codec, isTracing);
+    this.steps = new StepFactory(codec, getSemantics(journal.semanticsVersion), isTracing);
     this.#context = new WorkflowContext(this.steps, journal);
     this.instance = createWorkflowInstance(type, id, journal, this.#context);
     const args = codec.decode(codec.encode(unwrap(journal.args))) as never[];
@@ -105,7 +106,7 @@ export class Playback {
     const error =
       event === 'abort'
         ? createRejection('run-aborted', 'an operator has aborted the run')
-        : fromRunError(AT_LIMIT);
+        : fromRunError(createLimitError(journal));
     this.replay.abort(error, (path) => this.numbers.has(path));
   }
 

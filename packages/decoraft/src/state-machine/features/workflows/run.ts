@@ -5,7 +5,7 @@
  * signal, and send the run a message that calls `advance`. So no bug of the workflow can roll back the record of
  * a charge. Events that arrive together share one such message.
  */
-import { ANONYMOUS, getUser, type LoggedPrincipal } from '../../../base/index.js';
+import { ANONYMOUS, type LoggedPrincipal } from '../../../base/index.js';
 import { canonicalKey, type EndStatus, hasEnded, type RunError } from '../../../protocol/index.js';
 import { hashString } from '../../../rows/index.js';
 import type { RunningCommand } from '../../replica/calls/running-command.js';
@@ -120,8 +120,7 @@ export class Run {
   /** Keeps the result of a `@signal` method until the workflow receives it. */
   signal(name: string, result: unknown): void {
     const { journal } = this.record;
-    const user = getUser(this.command.run.position.principal);
-    keepSignal(this.record, name, this.codec.encode(result, `the signal ${name}`), this.#nowMs, user);
+    keepSignal(this.record, name, this.codec.encode(result, `the signal ${name}`), this.command.run.position);
     if (journal) this.#requestAdvance(journal);
     else this.#timer.expireAfter(this.#retentionMs);
   }
@@ -250,6 +249,7 @@ export class Run {
       uuid: context.randomUUID(),
       seed,
       createdMs: this.#nowMs,
+      semanticsVersion: run.position.semantics.version,
       continued,
       parent,
       steps: [],

@@ -1,7 +1,9 @@
 /** The signals that a run keeps until its workflow receives them. */
-import { assertInvariant, findExcess } from '../../../base/index.js';
+import { assertInvariant, getUser } from '../../../base/index.js';
 import { createRejection } from './journal-codec.js';
-import { type Encoded, MAX_BYTES, MAX_STEPS } from './journal.js';
+import type { Encoded } from './journal.js';
+import type { CommandPosition } from '../../replica/calls/running-command.js';
+import type { Semantics } from '../../semantics/versions.js';
 
 /** The result of a call of a `@signal` method. */
 export interface KeptSignal {
@@ -28,28 +30,35 @@ export function keepSignal(
   record: SignalRecord,
   name: string,
   value: Encoded,
-  timeMs: number,
-  user: string | undefined,
+  { principal, semantics, time: timeMs }: CommandPosition,
 ): void {
+  const { maxBytes, maxSteps } = semantics.workflows;
+  const user = getUser(principal);
   const queue = findQueue(record, name);
   const signal = { value, timeMs, sequence: record.signalCount, ...(user !== undefined && { user }) };
   record.signalCount += 1;
   if (!queue) return void record.queues.push({ name, signals: [signal], bytes: value.length });
-  if (queue.signals.length >= MAX_STEPS || queue.bytes + value.length > MAX_BYTES)
+  if (queue.signals.length >= maxSteps || queue.bytes + value.length > maxBytes)
     throw createRejection(
       'too-many-signals',
       `the run has not received ${queue.signals.length} earlier signals ${name}; retry later`,
     );
-  if (user !== undefined) assertShare(queue.signals, signal, user);
+  if (user !== undefined) assertShare(queue.signals, signal, user, semantics);
   queue.signals.push(signal);
   queue.bytes += value.length;
 }
 
-/** A large signal counts as several, so that one share covers both limits of a queue. */
-const weighSignal = ({ value }: KeptSignal): number => 1 + Math.floor((value.length * MAX_STEPS) / MAX_BYTES);
-
-function assertShare(queued: readonly KeptSignal[], signal: KeptSignal, user: string): void {
-  const shared = { limit: MAX_STEPS, used: 0 };
+function assertShare(
+  queued: readonly KeptSignal[],
+  signal: KeptSignal,
+  user: string,
+  semantics: Semantics,
+): void {
+  const { findExcess } = semantics.quotas;
+  const { maxBytes, maxSteps } = semantics.workflows;
+  // A large signal counts as several, so that one share covers both limits of a queue.
+  const weighSignal = ({ value }: KeptSignal): number => 1 + Math.floor((value.length * maxSteps) / maxBytes);
+  const shared = { limit: maxSteps, used: 0 };
   let held = 0;
   for (const other of queued) {
     const weight = weighSignal(other);

@@ -19,11 +19,9 @@ import {
   type WaitRequest,
   type Winner,
 } from './steps.js';
+import type { Semantics } from '../../semantics/versions.js';
 
 const MAX_SERVICE_NAME_LENGTH = 100;
-
-/** The most parts of one `all` or `race` that run at once. */
-const MAX_RUNNING_PARTS = 1_000;
 
 type Parts = readonly Steps<unknown>[];
 
@@ -62,11 +60,13 @@ class SingleStep {
 export class StepFactory {
   readonly ledger: StepLedger = new StepLedger();
   readonly #codec: ValueCodec;
+  readonly #semantics: Semantics;
   /** Whether each request records the line that has created it. That is slow. */
   readonly #isTracing: boolean;
 
-  constructor(codec: ValueCodec, isTracing: boolean) {
+  constructor(codec: ValueCodec, semantics: Semantics, isTracing: boolean) {
     this.#codec = codec;
+    this.#semantics = semantics;
     this.#isTracing = isTracing;
   }
 
@@ -101,7 +101,10 @@ export class StepFactory {
       this.ledger.refuse(
         `service takes the name of one of your services, with at most ${MAX_SERVICE_NAME_LENGTH} characters`,
       );
-    const options = this.#check(`the options of ${target}`, () => parseServiceOptions(given));
+    const { serviceDefaults } = this.#semantics.workflows;
+    const options = this.#check(`the options of ${target}`, () =>
+      parseServiceOptions(given, serviceDefaults),
+    );
     const { isCancellable } = options;
     return this.#createStub(target, (name, method, args) => ({
       kind: 'service',
@@ -120,16 +123,18 @@ export class StepFactory {
     return this.#create({ kind, name, isCancellable: options.isCancellable !== false, durationMs });
   }
 
-  all(parts: Parts, limit = MAX_RUNNING_PARTS): Steps<never> {
-    if (!Number.isInteger(limit) || limit < 1 || limit > MAX_RUNNING_PARTS)
-      this.ledger.refuse(`the limit of all must be an integer from 1 to ${MAX_RUNNING_PARTS}, got ${limit}`);
+  all(parts: Parts, limit = this.#semantics.workflows.maxRunningParts): Steps<never> {
+    const { maxRunningParts } = this.#semantics.workflows;
+    if (!Number.isInteger(limit) || limit < 1 || limit > maxRunningParts)
+      this.ledger.refuse(`the limit of all must be an integer from 1 to ${maxRunningParts}, got ${limit}`);
     return this.#fork({ kind: 'all', parts: [...parts], limit });
   }
 
   race(given: Parts | Readonly<Record<string, Steps<unknown>>>): Steps<unknown> {
     const parts = Object.values(given);
-    if (parts.length === 0 || parts.length > MAX_RUNNING_PARTS)
-      this.ledger.refuse(`race takes 1 to ${MAX_RUNNING_PARTS} steps, got ${parts.length}`);
+    const { maxRunningParts } = this.#semantics.workflows;
+    if (parts.length === 0 || parts.length > maxRunningParts)
+      this.ledger.refuse(`race takes 1 to ${maxRunningParts} steps, got ${parts.length}`);
     for (const part of parts) if (part instanceof SingleStep) this.#assertCanLose(part.request);
     const race = this.#fork({ kind: 'race', parts, limit: parts.length });
     const steps = this.track(readWinner(race, Array.isArray(given) ? undefined : Object.keys(given)));
@@ -153,7 +158,9 @@ export class StepFactory {
 
   /** @param description Names the value in the message of the mistake, such as `the result`. */
   encode(value: unknown, description: string): Uint8Array {
-    return this.#check(description, () => checkReplySize(this.#codec.encode(value), 'too large'));
+    return this.#check(description, () =>
+      checkReplySize(this.#codec.encode(value), 'too large', this.#semantics),
+    );
   }
 
   /** A call that loses a race still has its effect, and the workflow would never learn of it. */

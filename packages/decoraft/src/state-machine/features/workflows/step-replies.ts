@@ -3,20 +3,19 @@ import { bytesToKey } from '../../../base/index.js';
 import type { StableError } from '../../../protocol/index.js';
 import { describeDoubt } from './execution.js';
 import {
-  AT_LIMIT,
+  createLimitError,
   endStep,
   findReadyCall,
   getLimitUsage,
+  getRules,
   isPending,
   type Pause,
   type ServiceCall,
-  SMALL_VALUE_BYTES,
   type Step,
   type StepOutcome,
   USAGE,
 } from './journal.js';
 import type { RunParts } from './step-starter.js';
-import { SERVICE_DEFAULTS } from './steps.js';
 
 /** A backoff doubles at most this often, because `1 << 31` is negative. */
 const MAX_DOUBLINGS = 30;
@@ -77,9 +76,15 @@ function isIndeterminate({ data }: StableError): boolean {
 
 function recordOutcome(parts: Parts, number: number, step: Step, outcome: StepOutcome): Pause | undefined {
   const { codec, command, journal } = parts;
-  const fits = outcome.data.length <= SMALL_VALUE_BYTES || getLimitUsage(journal) <= USAGE.dropsResults;
+  const fits =
+    outcome.data.length <= getRules(journal).smallValueBytes || getLimitUsage(journal) <= USAGE.dropsResults;
   if (!fits && step.hasUndo) return block(number, step);
-  endStep(journal, step, fits ? outcome : codec.toErrorOutcome(AT_LIMIT), command.run.position.time);
+  endStep(
+    journal,
+    step,
+    fits ? outcome : codec.toErrorOutcome(createLimitError(journal)),
+    command.run.position.time,
+  );
   return undefined;
 }
 
@@ -99,9 +104,9 @@ function recordFailure({ codec, command, journal }: Parts, number: number, step:
 }
 
 /** Pauses a run whose child does not fit its user's quotas. Other runs may end, so it tries again by itself. */
-function postponeChild({ command }: Parts, number: number, step: Step): Pause {
+function postponeChild({ command, journal }: Parts, number: number, step: Step): Pause {
   const { failures = 1, lastFailure, name } = step;
-  const delayMs = drawBackoffMs(SERVICE_DEFAULTS, failures, command.context.random());
+  const delayMs = drawBackoffMs(getRules(journal).serviceDefaults, failures, command.context.random());
   step.block = 'refused';
   return {
     reason: `${name} cannot start yet: ${lastFailure}`,

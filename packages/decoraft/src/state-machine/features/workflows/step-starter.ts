@@ -5,27 +5,23 @@ import { hashString } from '../../../rows/index.js';
 import type { RunningCommand } from '../../replica/calls/running-command.js';
 import type { JournalCodec } from './journal-codec.js';
 import {
-  AT_LIMIT,
+  createLimitError,
   getLimitUsage,
+  getRules,
   type Journal,
   type Pause,
   putStep,
   QUERY_SERVICE,
-  SMALL_VALUE_BYTES,
   type Step,
   USAGE,
 } from './journal.js';
 import type { Playback } from './playback.js';
 import type { AwaitedStep } from './replay.js';
 import type { RunMessages } from './run-messages.js';
-import { type MachineRequest, SERVICE_DEFAULTS, type ServiceRequest, type StepRequest } from './steps.js';
+import type { MachineRequest, ServiceRequest, StepRequest } from './steps.js';
 import { isInterrupted } from './waits.js';
 
 export const CANCELLED: StableError = { code: 'Cancelled', message: 'the run was cancelled' };
-
-/** The bounds of the pause after which a run looks for a missing machine or command again. */
-const MIN_RETRY_MS = 100;
-const MAX_RETRY_MS = 3_600_000;
 
 /** The parts of a run that one command works with. */
 export interface RunParts {
@@ -60,7 +56,8 @@ export class StepStarter {
     const step: Step = { kind, name, path, startedMs: this.#nowMs, after: journal.order.length };
     if (request.undo) step.hasUndo = true;
     if (branch.undoes) step.undoes = numbers.get(branch.undoes.path);
-    if ('args' in request && request.args.length <= SMALL_VALUE_BYTES) step.args = bytesToKey(request.args);
+    if ('args' in request && request.args.length <= getRules(journal).smallValueBytes)
+      step.args = bytesToKey(request.args);
 
     const error = this.#findError(awaited);
     if (error) Object.assign(step, { outcome: codec.toErrorOutcome(error), endedMs: this.#nowMs });
@@ -77,7 +74,7 @@ export class StepStarter {
     if (isInterrupted(awaited) || branch.cancellation === 'abandoned') return CANCELLED;
     if (!journal.isAtLimit && !branch.undoes && getLimitUsage(journal, 1) > USAGE.throws) {
       journal.isAtLimit = true;
-      return AT_LIMIT;
+      return createLimitError(journal);
     }
     try {
       if ('key' in request && request.key !== undefined) checkEntityKey(request.target, request.key);
@@ -105,7 +102,8 @@ export class StepStarter {
       step.failures = (journal.steps[number]?.failures ?? 0) + 1;
       step.lastFailure = getErrorMessageWithoutCode(thrown);
       // The group activates a new machine or command at its first use, so the receiver may appear by itself.
-      const delayMs = Math.min(MIN_RETRY_MS * 2 ** (step.failures - 1), MAX_RETRY_MS);
+      const { maxRetryMs, minRetryMs } = getRules(journal);
+      const delayMs = Math.min(minRetryMs * 2 ** (step.failures - 1), maxRetryMs);
       const retryMs = isMissing ? this.#nowMs + delayMs : undefined;
       return { reason: `${step.name} cannot run: ${step.lastFailure}`, step: number, retryMs };
     }
@@ -129,7 +127,8 @@ export class StepStarter {
     } else if (kind === 'query') {
       // The code of a query may differ between replicas. So only the leader runs it, and logs the result.
       const query = { machine: target, key, firstName, isGuarded: messages.isGuarded(request) };
-      step.call = { service: QUERY_SERVICE, query, ...this.#describeCall(request), ...SERVICE_DEFAULTS };
+      const { serviceDefaults } = getRules(journal);
+      step.call = { service: QUERY_SERVICE, query, ...this.#describeCall(request), ...serviceDefaults };
     } else {
       // The backoff of a child that has not fitted a quota keeps growing.
       const failures = journal.steps[number]?.failures;

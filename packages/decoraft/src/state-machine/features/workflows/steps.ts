@@ -186,15 +186,6 @@ export interface Continuation {
 
 export type Request = StepRequest | Fork | Continuation;
 
-/** These defaults are stored in journals, so changing one needs a new `SEMANTICS_VERSION`. */
-export const SERVICE_DEFAULTS: Required<ServiceStepOptions> = {
-  timeoutMs: 30_000,
-  backoffMs: 200,
-  maxBackoffMs: 60_000,
-  maxAttempts: Infinity,
-  isCancellable: false,
-};
-
 const DAY_MS = 86_400_000;
 const SERVICE_OPTIONS = is.options<ServiceStepOptions>({
   timeoutMs: is.number(1, DAY_MS),
@@ -209,9 +200,12 @@ const SERVICE_OPTIONS = is.options<ServiceStepOptions>({
  *
  * @throws DecoraftError `InvalidArgument` for an unknown option, or a value outside of its range.
  */
-export function parseServiceOptions(options: ServiceStepOptions | undefined): Required<ServiceStepOptions> {
-  if (!options) return SERVICE_DEFAULTS;
+export function parseServiceOptions(
+  options: ServiceStepOptions | undefined,
+  defaults: Required<ServiceStepOptions>,
+): Required<ServiceStepOptions> {
+  if (!options) return defaults;
   const parsed = parseOptions('service', SERVICE_OPTIONS, options);
   const defined = Object.entries(parsed).filter(([, value]) => value !== undefined);
-  return { ...SERVICE_DEFAULTS, ...Object.fromEntries(defined) };
+  return { ...defaults, ...Object.fromEntries(defined) };
 }

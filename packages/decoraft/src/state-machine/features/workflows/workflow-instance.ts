@@ -12,11 +12,11 @@ import {
   setRunning,
   StateMachine,
 } from '../../api/machine.js';
-import { createRandom } from '../../replica/calls/random.js';
 import type { MachineClass } from '../../replica/machines/definition.js';
 import type { Journal } from './journal.js';
 import type { StepFactory } from './step-factory.js';
 import type { Runnable, Steps } from './steps.js';
+import { getSemantics } from '../../semantics/versions.js';
 
 type Helper = (this: StateMachine, ...args: unknown[]) => Steps<unknown>;
 
@@ -27,7 +27,8 @@ export class WorkflowContext implements Running {
   timeMs: number;
   readonly #constants: Pick<CommandContext, 'principal' | 'random' | 'randomUUID'>;
 
-  constructor(steps: StepFactory, { createdMs, principal = ANONYMOUS, seed }: Journal) {
+  constructor(steps: StepFactory, { createdMs, principal = ANONYMOUS, seed, semanticsVersion }: Journal) {
+    const { createRandom } = getSemantics(semanticsVersion).commands;
     this.steps = steps;
     this.timeMs = createdMs;
     this.#constants = { principal: copyPrincipal(principal), ...createRandom(keyToBytes(seed), 0, 0) };

@@ -1,24 +1,25 @@
 /** Outcomes that become part of the replicated state, and so must be small and equal on all replicas. */
 import { DecoraftError, getErrorMessageWithoutCode, hasCode } from '../../../base/index.js';
 import type { StableError } from '../../../protocol/index.js';
-import { MAX_REPLY_BYTES } from '../messages/delivery.js';
 import { ShortageError } from '../shortage.js';
 import type { CommandMethod } from './operation.js';
 import type { CommandGroup } from './running-command.js';
 import { findBug, isEngineError } from '../../state/bugs.js';
+import type { Semantics } from '../../semantics/versions.js';
 
-/** @throws DecoraftError `InvalidArgument` above {@link MAX_REPLY_BYTES}. */
-export function checkReplySize(bytes: Uint8Array, what: string): Uint8Array {
-  if (bytes.length <= MAX_REPLY_BYTES) return bytes;
-  const message = `${what}: ${bytes.length} bytes are above the limit of ${MAX_REPLY_BYTES}; store the data elsewhere, and pass its ID`;
+/** @throws DecoraftError `InvalidArgument` above `maxReplyBytes`. */
+export function checkReplySize(bytes: Uint8Array, what: string, semantics: Semantics): Uint8Array {
+  const { maxReplyBytes } = semantics.messages;
+  if (bytes.length <= maxReplyBytes) return bytes;
+  const message = `${what}: ${bytes.length} bytes are above the limit of ${maxReplyBytes}; store the data elsewhere, and pass its ID`;
   throw new DecoraftError('InvalidArgument', message);
 }
 
 /** Returns a method that fails, within its transaction, if its result does not fit a reply. */
-export function limitResult(method: CommandMethod): CommandMethod {
+export function limitResult(method: CommandMethod, semantics: Semantics): CommandMethod {
   const { inspect, machine, name, observer, read, where, verify } = method;
   const run: CommandMethod['run'] = (self, args) =>
-    checkReplySize(method.run(self, args), `the result of ${machine.name}.${name}`);
+    checkReplySize(method.run(self, args), `the result of ${machine.name}.${name}`, semantics);
   return { machine, name, observer, read, where, run, inspect, verify };
 }
 
@@ -34,6 +35,7 @@ export function isDeliberate(thrown: unknown): boolean {
 /** Encodes an error as a `StableError`. A text that may differ between replicas only goes to the log. */
 export function encodeStableError(
   { codec, effects }: Pick<CommandGroup, 'codec' | 'effects'>,
+  semantics: Semantics,
   thrown: unknown,
   where: string,
 ): Uint8Array {
@@ -47,8 +49,10 @@ export function encodeStableError(
     ? `${where}: ${cause.name}: ${cause.message}`
     : getErrorMessageWithoutCode(thrown);
   try {
-    if (hasStableText && !isFromEngine)
-      return checkReplySize(codec.encode({ code, message: reason, data } satisfies StableError), 'its error');
+    if (hasStableText && !isFromEngine) {
+      const bytes = codec.encode({ code, message: reason, data } satisfies StableError);
+      return checkReplySize(bytes, 'its error', semantics);
+    }
   } catch (refusal) {
     reason = `${where}: ${getErrorMessageWithoutCode(refusal)}`;
   }

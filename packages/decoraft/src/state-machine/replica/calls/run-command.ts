@@ -203,7 +203,7 @@ export class CommandRunner {
       bound = dispatcher.resolve('cmd', message);
       const value = this.#call(bound, message.args, position, (method, args) => {
         hasStarted = true;
-        return this.execute(message.reply ? limitResult(method) : method, args, position);
+        return this.execute(message.reply ? limitResult(method, position.semantics) : method, args, position);
       });
       listeners.onCommand?.(message, position, { kind: 'value', value });
       return { kind: 'succeeded', result: value };
@@ -310,6 +310,7 @@ export class CommandRunner {
       time,
       cause,
       seed,
+      semantics: this.#options.machines.activations.semantics,
       session,
       principal,
       transientError: undefined,
@@ -319,7 +320,8 @@ export class CommandRunner {
   /** Returns a position that no command has had, because commands derive new keys from it. */
   peekPosition(session: SessionId, principal: Principal | undefined): CommandPosition {
     const { index, term, time } = this.#entry;
-    const next = { index: index + 1, term, time: time + 1, ordinal: 0, ordinals: { next: 0 } };
+    const { semantics } = this.#options.machines.activations;
+    const next = { index: index + 1, semantics, term, time: time + 1, ordinal: 0, ordinals: { next: 0 } };
     return { ...next, cause: 'client', seed: TRIAL_SEED, session, principal, transientError: undefined };
   }
 

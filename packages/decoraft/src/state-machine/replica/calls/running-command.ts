@@ -6,8 +6,8 @@ import type { MachineClass } from '../machines/definition.js';
 import type { CommandCause, Message } from '../messages/delivery.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from '../tables/open-tables.js';
-import { createRandom } from './random.js';
 import { type Shortage, ShortageError } from '../shortage.js';
+import type { Semantics } from '../../semantics/versions.js';
 
 /** The position and identity of one command, which all attempts to run it share. */
 export interface CommandPosition {
@@ -21,6 +21,7 @@ export interface CommandPosition {
   readonly principal: LoggedPrincipal | undefined;
   /** See `TimestampedProposal.seed`. */
   readonly seed: Uint8Array;
+  readonly semantics: Semantics;
   /** Numbers the events of an entry across all commands that run at it. */
   readonly ordinals: { next: number };
   /** The first transient error that the command has met: see `transient-errors.ts`. */
@@ -127,7 +128,7 @@ export class RunningCommand implements Running {
     const { position } = this.run;
     const { index, ordinal, session, term, time } = position;
     const principal = copyPrincipal(position.principal ?? ANONYMOUS);
-    const { random, randomUUID } = createRandom(position.seed, index, ordinal);
+    const { random, randomUUID } = position.semantics.commands.createRandom(position.seed, index, ordinal);
     return { index, ordinal, term, time, session, principal, random, randomUUID };
   }
 }

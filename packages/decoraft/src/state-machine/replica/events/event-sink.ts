@@ -3,9 +3,6 @@ import type { DeliveryNotice } from '../entry-result.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { Topic } from './topic.js';
 
-/** Messages and timers wait at this multiple of a sink's limits, so that clients cannot take all room from them. */
-export const ACCEPTED_FRACTION = 2;
-
 /** An event of a command. */
 export interface NewEvent {
   /** See `subscriptionKey`. */
@@ -24,7 +21,7 @@ export interface EventSink {
    *
    * @param events `undefined` for a command that cannot be rolled back, before it runs: any event of the
    *   machine must fit then.
-   * @param isAccepted For a message or timer: see {@link ACCEPTED_FRACTION}.
+   * @param isAccepted For a message or timer, which may exceed the limits: see `events.overdraft` of the semantics.
    * @throws ShortageError That refuses the command, or makes it wait.
    */
   assertRoom(

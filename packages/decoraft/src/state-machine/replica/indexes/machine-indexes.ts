@@ -102,7 +102,7 @@ export class MachineIndexes {
   read(entity: RegisteredMachine, stored: Entries | undefined): Entries {
     return this.#active.indexes.map(({ id, name }) => {
       try {
-        return { index: id, ...readEntry(entity, name, this.#core.codec) };
+        return { index: id, ...readEntry(entity, name, this.#core) };
       } catch (thrown) {
         rethrowFault();
         // The state of an existing entity may be older than the index, and never have had a valid entry. The
@@ -116,12 +116,12 @@ export class MachineIndexes {
 
   /** Like {@link read}, for a sweep: errors become part of the result. `entity` is missing if it cannot wake. */
   rebuild(before: Entries, entity: RegisteredMachine | undefined): Entries {
-    const { codec, effects, visibleIndex: index } = this.#core;
+    const { effects, visibleIndex: index } = this.#core;
     return this.#active.indexes.map(({ id, name }) => {
       const failed = { index: id, key: FAILED, value: NO_BYTES };
       if (!entity) return findEntry(before, id) ?? failed;
       try {
-        return { index: id, ...readEntry(entity, name, codec) };
+        return { index: id, ...readEntry(entity, name, this.#core) };
       } catch (thrown) {
         rethrowFault();
         const { code } = thrown as DecoraftError;

@@ -1,6 +1,6 @@
 import { DecoraftError, forbidContext, getErrorMessageWithoutCode, NO_BYTES } from '../../../base/index.js';
 import { encodeKey } from '../../../rows/index.js';
-import type { ValueCodec } from '../../api/machine.js';
+import type { ReplicaContext } from '../replica-context.js';
 import { getMachineMember } from '../calls/operation.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import { copyGraph } from '../../state/object-graph.js';
@@ -8,17 +8,14 @@ import { UndoLog } from '../../state/undo-log.js';
 import type { StoredEntry } from './stored-entries.js';
 import { reportBug } from '../../state/bugs.js';
 
-/** A change needs a new `SEMANTICS_VERSION`. */
-const MAX_VALUE_BYTES = 1_000;
-
 type Entry = Omit<StoredEntry, 'index'>;
 type IndexMethod = () => { readonly key: unknown; readonly value: unknown } | undefined;
 
 /** Runs an index method. @throws DecoraftError `CommandRejected` */
-export function readEntry(entity: RegisteredMachine, name: string, codec: ValueCodec): Entry {
+export function readEntry(entity: RegisteredMachine, name: string, core: ReplicaContext): Entry {
   const where = `the index ${entity.name}.${name}`;
   const method = getMachineMember(entity, name) as IndexMethod;
-  const read = (): Entry => forbidContext(where, () => encodeEntry(method.call(entity.instance), codec));
+  const read = (): Entry => forbidContext(where, () => encodeEntry(method.call(entity.instance), core));
   const log: UndoLog = new UndoLog(entity, { read() {}, expose() {}, write: () => log.abort() });
   try {
     // An entity with hooks is a copy, and may fill its derived fields.
@@ -34,13 +31,14 @@ export function readEntry(entity: RegisteredMachine, name: string, codec: ValueC
   }
 }
 
-function encodeEntry(entry: ReturnType<IndexMethod>, codec: ValueCodec): Entry {
+function encodeEntry(entry: ReturnType<IndexMethod>, { codec, semantics }: ReplicaContext): Entry {
+  const { maxValueBytes } = semantics.indexes;
   if (entry === undefined) return { key: '', value: NO_BYTES };
   const key = encodeKey(entry.key, 'its key is invalid', 'index');
   const value = codec.encode(copyGraph(entry.value));
   // A copy, because the codec's buffer is much larger.
-  if (value.length <= MAX_VALUE_BYTES) return { key, value: new Uint8Array(value) };
+  if (value.length <= maxValueBytes) return { key, value: new Uint8Array(value) };
   throw new RangeError(
-    `its value takes ${value.length} bytes, but the limit is ${MAX_VALUE_BYTES}; return only what a list shows`,
+    `its value takes ${value.length} bytes, but the limit is ${maxValueBytes}; return only what a list shows`,
   );
 }

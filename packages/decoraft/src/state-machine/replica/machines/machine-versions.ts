@@ -12,6 +12,7 @@ import {
 } from '../../../protocol/index.js';
 import type { MachineTimerScheduler } from '../timer-scheduler.js';
 import { type CallTable, indexOperations, type RegisteredMachine } from './registration.js';
+import { FIRST_SEMANTICS, getSemantics, type Semantics } from '../../semantics/versions.js';
 
 /** The operations of a machine as activated by the group, ready to validate calls. */
 export interface ActivatedOperations
@@ -76,8 +77,14 @@ export class ActivatedVersions {
   revision = 0;
   #byId: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
   #byName: ReadonlyMap<MachineId, ActivatedOperations> = new Map();
+  #semantics = FIRST_SEMANTICS;
 
-  /** See `SEMANTICS_VERSION`. `undefined` until the group has applied its first activation. */
+  /** The rules for the entry being applied; between entries, those for the next entry. */
+  get semantics(): Semantics {
+    return this.#semantics;
+  }
+
+  /** `undefined` until the group has applied its first activation. */
   get semanticsVersion(): number | undefined {
     return this.of(SEMANTICS_MACHINE)?.activated.version;
   }
@@ -114,6 +121,7 @@ export class ActivatedVersions {
     const byId = new Map(tables.map((table) => [table.activated.machine, table]));
     this.#byId = new Map([...byId].toSorted(([left], [right]) => left - right));
     this.#byName = indexByNames([...this.#byId.values()]);
+    this.#semantics = getSemantics(this.semanticsVersion ?? FIRST_SEMANTICS.version);
     this.revision += 1;
   }
 }

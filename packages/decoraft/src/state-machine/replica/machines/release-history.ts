@@ -10,9 +10,6 @@ import {
 import type { Section } from '../snapshot/sections.js';
 import { type ActivatedOperations, toActivatedOperations } from './machine-versions.js';
 
-/** For each machine. Every snapshot contains their tables. A change needs a new `SEMANTICS_VERSION`. */
-const MAX_RELEASES = 4;
-
 export interface DeployedRelease {
   readonly table: ActivatedOperations;
   /** The log time of the switch to it, which is equal for all machines of one deployment; 0 if unknown. */
@@ -54,7 +51,7 @@ export class ReleaseHistory {
   }
 
   /** Must be called when the group has switched to the build of its members. */
-  add(before: ActivatedOperations, after: ActivatedOperations, timeMs: number): void {
+  add(before: ActivatedOperations, after: ActivatedOperations, timeMs: number, maxKept: number): void {
     const { machine } = after.activated;
     if (before.release === after.release || isSystemMachine(machine)) return;
     const own = this.list(machine);
@@ -65,7 +62,7 @@ export class ReleaseHistory {
       { table: before, timeMs: own[activeAt]?.timeMs ?? 0 },
       { table: after, timeMs },
     ];
-    this.#releases = [...this.#releases.filter((each) => !own.includes(each)), ...kept.slice(-MAX_RELEASES)];
+    this.#releases = [...this.#releases.filter((each) => !own.includes(each)), ...kept.slice(-maxKept)];
   }
 }
 

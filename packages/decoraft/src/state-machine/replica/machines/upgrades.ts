@@ -102,10 +102,11 @@ export class Upgrades {
       effects.addEffects([yield* calls.step(() => this.#switch(definition, index))]);
       live.invalidateAll();
     }
+    const { maxKept } = this.#machines.activations.semantics.releases;
     for (const before of tables) {
       effects.addNotices(subscriptions.endMismatched(before));
       const after = this.#machines.activations.of(before.activated.machine)!;
-      if (!proposal.replaces) this.history.add(before, after, timeMs);
+      if (!proposal.replaces) this.history.add(before, after, timeMs, maxKept);
       else if (after.release < before.release) this.history.retiredIndex = index;
     }
     features.settingsChanged();

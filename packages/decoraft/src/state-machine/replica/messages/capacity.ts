@@ -17,41 +17,7 @@ import type { GroupLedger } from '../group-ledger.js';
 import type { Features } from '../seams.js';
 import type { TableStores } from '../tables/table-stores.js';
 import type { Timers } from '../timers.js';
-
-/**
- * The total size of pending messages at which each kind of sender is refused, in multiples of the limit `messageBytes`.
- * All are above 1: clients can fill that limit, and their messages still need room to send further ones.
- */
-const STOPS_AT = {
-  /** A message whose chain is large already: probably each message of that chain sends several more. */
-  largeChain: 2,
-  /** A message or timer that sends to a receiver whose mailbox is large already. */
-  largeMailbox: 3.5,
-  /** A client, even if nearly all pending messages belong to chains, which its own limits do not count. */
-  client: 3.75,
-  /** Any other message or timer, and the messages that arrive from another part of a split group. */
-  accepted: 4,
-  /** A relay: a message that sends only one further message, and so does not raise their number. */
-  relay: 4.25,
-} as const;
-
-/** A chain or a mailbox is large above this part of the limit `messageBytes`. */
-const LARGE_FRACTION = 1 / 64;
-
-/** While the first message for a receiver waits, clients may queue this part of the limits after it. */
-const WAITING_FRACTION = 0.1;
-
-/**
- * Clients may queue this part of the limits for paused machines. These messages do not count against those
- * for other machines until the pause ends, and even then must leave room for them.
- */
-const PAUSED_FRACTION = 0.5;
-
-/**
- * Other users may have filled the room for a waiting or paused receiver. A user may still have this part of the
- * limit `messages` pending. The ledger limits the sum over all users.
- */
-const MODEST_FRACTION = 0.001;
+import type { Semantics } from '../../semantics/versions.js';
 
 /**
  * The most characters that a dead letter keeps of its error. Each dead letter counts with this full length: the
@@ -67,6 +33,10 @@ export class Capacity {
   constructor(core: ReplicaContext, owner: { readonly state: MessageState }) {
     this.#core = core;
     this.#owner = owner;
+  }
+
+  get #rules(): Semantics['messages'] {
+    return this.#core.semantics.messages;
   }
 
   /**
@@ -101,13 +71,14 @@ export class Capacity {
 
     const user = getUser(this.#core.principal);
     const held = user === undefined ? 0 : mailboxes.countedByUser.get(user);
-    const isModest = user !== undefined && held + added.count <= Math.ceil(MODEST_FRACTION * maxCount);
+    const isModest =
+      user !== undefined && held + added.count <= Math.ceil(this.#rules.modestFraction * maxCount);
 
     const paused = mailboxes.sumCounted(features.pausedMachines);
     if (features.pausedMachines.has(receiver.machine) && !isModest) {
       const problem = `${paused.count} messages already wait for \`decoraft resume\``;
-      if (paused.count >= PAUSED_FRACTION * maxCount) return noRoom(problem, 'messages');
-      if (weigh(paused) >= PAUSED_FRACTION * maxBytes) return noRoom(problem, 'messageBytes');
+      if (paused.count >= this.#rules.pausedFraction * maxCount) return noRoom(problem, 'messages');
+      if (weigh(paused) >= this.#rules.pausedFraction * maxBytes) return noRoom(problem, 'messageBytes');
     }
 
     // In a split group, the queue to each neighbour has its own limit on the number of messages.
@@ -127,15 +98,15 @@ export class Capacity {
 
     const totalBytes = this.#totalBytes + weigh(added);
     const countedBytes = totalBytes - weigh(mailboxes.exempt) - weigh(paused);
-    if (countedBytes > maxBytes || totalBytes > STOPS_AT.client * this.#budgetBytes)
+    if (countedBytes > maxBytes || totalBytes > this.#rules.stopsAt.client * this.#budgetBytes)
       return noRoom(`the pending messages would take ${totalBytes} bytes`, 'messageBytes');
 
     // One receiver that cannot run must not fill the limits for all other receivers.
     const mailbox = mailboxes.waiting.size > 0 ? mailboxes.findMessages(receiver) : undefined;
     if (!mailbox?.isWaiting || isModest) return undefined;
     const problem = `${mailbox.count} messages already wait for this receiver`;
-    if (mailbox.count > WAITING_FRACTION * maxCount) return noRoom(problem, 'messages');
-    if (weigh(mailbox) > WAITING_FRACTION * maxBytes) return noRoom(problem, 'messageBytes');
+    if (mailbox.count > this.#rules.waitingFraction * maxCount) return noRoom(problem, 'messages');
+    if (weigh(mailbox) > this.#rules.waitingFraction * maxBytes) return noRoom(problem, 'messageBytes');
     return undefined;
   }
 
@@ -155,10 +126,11 @@ export class Capacity {
     // The new message takes the place of the running one. If it is not larger, it needs no room.
     if (isRelay && added.bytes <= running.args.length) return undefined;
 
+    const { largeFraction, stopsAt } = this.#rules;
     const budgetBytes = this.#budgetBytes;
-    const maxBytes = (isRelay ? STOPS_AT.relay : STOPS_AT.accepted) * budgetBytes;
+    const maxBytes = (isRelay ? stopsAt.relay : stopsAt.accepted) * budgetBytes;
     if (weigh(added) > maxBytes) return tooLarge(`it sends more than ${maxBytes} bytes`, 'messageBytes');
-    if (this.#totalBytes + weigh(added) <= STOPS_AT.largeChain * budgetBytes) return undefined;
+    if (this.#totalBytes + weigh(added) <= stopsAt.largeChain * budgetBytes) return undefined;
 
     // The running letter frees its own room when it succeeds. If it counted, it could wait for itself.
     const { mailboxes } = this.#owner.state;
@@ -170,10 +142,10 @@ export class Capacity {
     if (isRelay) return undefined;
 
     const isLarge = (backlog: Backlog | undefined): boolean =>
-      backlog !== undefined && weigh(backlog) - weigh(own) > LARGE_FRACTION * budgetBytes;
-    if (totalBytes > STOPS_AT.largeChain * budgetBytes && isLarge(mailboxes.findChain(running.chain)))
+      backlog !== undefined && weigh(backlog) - weigh(own) > largeFraction * budgetBytes;
+    if (totalBytes > stopsAt.largeChain * budgetBytes && isLarge(mailboxes.findChain(running.chain)))
       return noRoom('one message keeps multiplying', 'messageBytes');
-    if (totalBytes > STOPS_AT.largeMailbox * budgetBytes && isLarge(mailboxes.findMessages(receiver)))
+    if (totalBytes > stopsAt.largeMailbox * budgetBytes && isLarge(mailboxes.findMessages(receiver)))
       return noRoom('the messages for this receiver fill the group', 'messageBytes');
     return undefined;
   }
@@ -184,7 +156,7 @@ export class Capacity {
     // The messages that wait for that same neighbour do not count. Otherwise two full groups could each wait for
     // the other to take its messages.
     const bytes = this.#totalBytes - weigh(features.ownership.getOutgoing(neighbour));
-    if (bytes >= STOPS_AT.accepted * this.#budgetBytes) return true;
+    if (bytes >= this.#rules.stopsAt.accepted * this.#budgetBytes) return true;
 
     // At the limits for clients, the neighbour only pauses while this group is sure to make room by itself. A
     // waiting mailbox may keep its letters for a long time.
@@ -212,7 +184,7 @@ export class Capacity {
   }
 
   /**
-   * The unit of {@link STOPS_AT}: the limit `messageBytes`, but at least its default. So an operator who lowers
+   * The unit of `stopsAt`: the limit `messageBytes`, but at least its default. So an operator who lowers
    * the limit slows down clients, and does not stop the messages that the group has accepted.
    */
   get #budgetBytes(): number {

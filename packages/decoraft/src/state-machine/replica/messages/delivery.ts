@@ -38,9 +38,6 @@ export interface Reply extends Call, Address {
  */
 export type ReplyKind = 'value' | 'error' | 'failure' | 'refused';
 
-/** The largest encoded result or error that a reply can carry. A change needs a new `SEMANTICS_VERSION`. */
-export const MAX_REPLY_BYTES = 256 * 1_024;
-
 /** A message that the group has accepted, or a timer that is due. */
 export interface Message extends NewMessage {
   /** The name of the sending machine, followed by `/key` for an entity. The owner of a timer counts as its sender. */
@@ -93,17 +90,19 @@ export interface Delivery {
   cancelTimers(owner: Address, id?: TimerId): void;
 }
 
-/** Messages and timers may fill this multiple of a limit. A change needs a new `SEMANTICS_VERSION`. */
-const OVERDRAFT = 4;
-
 /**
  * Returns how much of a limited resource a command may fill. Only the commands of clients stop at the limit: the
  * messages and timers that they have caused need room to finish. `sessionEnded()` has no limit, because sessions
  * end in order: if one had to wait, so would all later ones.
  */
-export function getAllowance(cause: CommandCause, limit: number, defaultLimit = limit): number {
+export function getAllowance(
+  cause: CommandCause,
+  overdraft: number,
+  limit: number,
+  defaultLimit = limit,
+): number {
   if (cause === 'client') return limit;
-  return cause === 'session-end' ? Infinity : OVERDRAFT * Math.max(limit, defaultLimit);
+  return cause === 'session-end' ? Infinity : overdraft * Math.max(limit, defaultLimit);
 }
 
 /** A timer or message. */

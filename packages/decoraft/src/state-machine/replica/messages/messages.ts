@@ -29,8 +29,6 @@
  * - This file: accepts letters, runs them, and acts on their outcomes.
  * - `capacity.ts`: the limits on sending, and the end of a wait.
  * - `message-state.ts`: snapshots. `selection.ts`: the lists for operators.
- *
- * The numbers in this folder are part of the log's semantics: a change needs a new `SEMANTICS_VERSION`.
  */
 import type {
   MachineId,
@@ -62,23 +60,7 @@ import type { Mailbox } from './mailboxes.js';
 import { getKind, type Letter } from './message.js';
 import { MessageState } from './message-state.js';
 import { createFilter, formatCommand, listMessages, shorten } from './selection.js';
-
-/**
- * For each message that an entry has added, it may run this many more letters than other entries. Otherwise clients
- * could add messages faster than the group runs them.
- */
-const RUNS_PER_ADDED = 100;
-/** The most messages and due timers that one entry runs, without those that have waited. */
-const MAX_RUNS = 4_000;
-/** After this many hops, a chain continues at the next entry. So an endless chain cannot delay the commands of clients. */
-const HOPS_PER_ENTRY = 16;
-/**
- * The most due timers of one machine in the mailboxes, which are in the heap. Further timers stay with their
- * owners, which may be on disk. The timers of users have their own limit: see `GroupLedger.takesTimer`.
- */
-const MAX_WAITING_TIMERS = 50_000;
-/** A machine without rollback may fill this multiple of the room for dead letters: see `Messages.#attempt`. */
-const RESERVE_WITHOUT_ROLLBACK = 2;
+import type { Semantics } from '../../semantics/versions.js';
 
 const NO_ROOM =
   'there is no room for more dead letters; retry or discard some, or raise the limit `messageBytes`';
@@ -122,7 +104,7 @@ export class Messages implements Delivery {
   readonly #core: Core;
   /** The message or timer whose command is running. */
   #running: Message | undefined;
-  /** The latest entry that has added messages, and their number: see {@link RUNS_PER_ADDED}. */
+  /** The latest entry that has added messages, and their number: see `runsPerAdded`. */
   #added = { index: 0, count: 0 };
   /** Whether the last entry has reached its limit of runs. Not replicated: only {@link nextDueMs} reads it. */
   #isBehind = false;
@@ -130,6 +112,10 @@ export class Messages implements Delivery {
   constructor(core: Core) {
     this.#core = core;
     this.capacity = new Capacity(core, this);
+  }
+
+  get #rules(): Semantics['messages'] {
+    return this.#core.semantics.messages;
   }
 
   /** Replaces the state; by default, with one that has no letters. */
@@ -191,7 +177,7 @@ export class Messages implements Delivery {
   /** Whether {@link fire} accepts more timers of a machine. Until it does, they stay with their owners. */
   takesTimers(machine: MachineId): boolean {
     if (this.#core.features.pausedMachines.has(machine)) return false;
-    return this.state.mailboxes.countTimersWithoutUser(machine) < MAX_WAITING_TIMERS;
+    return this.state.mailboxes.countTimersWithoutUser(machine) < this.#core.semantics.timers.maxWaiting;
   }
 
   /**
@@ -293,7 +279,7 @@ export class Messages implements Delivery {
     const addedCount = this.#added.index === this.#core.visibleIndex ? this.#added.count : 0;
     this.#isBehind = false;
     if (this.state.mailboxes.waiting.size > 0) yield* this.#runWaiting(limit);
-    yield* this.#runReady(Math.min(limit + RUNS_PER_ADDED * addedCount, MAX_RUNS));
+    yield* this.#runReady(Math.min(limit + this.#rules.runsPerAdded * addedCount, this.#rules.maxRuns));
   }
 
   *#runReady(limit: number): PausableWork {
@@ -310,7 +296,7 @@ export class Messages implements Delivery {
       if (!mailbox || calls.verdictCount > verdictCount) break;
       const { id, message } = mailbox.first;
       const isNew = id > lastIdBefore;
-      if (isNew && message.hops % HOPS_PER_ENTRY === 0) {
+      if (isNew && message.hops % this.#rules.hopsPerEntry === 0) {
         skippedInARow += 1;
         mailboxes.requeue(mailbox);
       } else {
@@ -382,7 +368,7 @@ export class Messages implements Delivery {
       usedFraction >= 1 &&
       machines.activations.of(message.machine) !== undefined &&
       machines.find(message.machine)?.active.isTransactional === false;
-    const maxFraction = usesReserve ? RESERVE_WITHOUT_ROLLBACK : 1;
+    const maxFraction = usesReserve ? this.#rules.reserveWithoutRollback : 1;
     const hasRoom = usedFraction < maxFraction;
     if (usesReserve && !hasRoom) return waitForDeadLetter(maxFraction);
 
@@ -399,7 +385,8 @@ export class Messages implements Delivery {
       outcome.kind === 'no-room' && outcome.shortage.need.kind === 'quota' && this.#mayHaveOldQuotas(message);
     if (message.reply && !awaitsQuotas) {
       const thrown = outcome.kind === 'failed' ? outcome.thrown : new ShortageError(outcome.shortage);
-      const error = encodeStableError(this.#core, thrown, formatCommand(this.#core, message));
+      const where = formatCommand(this.#core, message);
+      const error = encodeStableError(this.#core, this.#core.semantics, thrown, where);
       if (fitsLater) this.#reply(message, 'failure', error);
       else this.#reply(message, isDeliberate(thrown) ? 'error' : 'refused', error);
       return undefined;

@@ -10,10 +10,6 @@ import type { Demand, OpenTables } from './open-tables.js';
 import { TableRows } from './table-rows.js';
 import type { TableStore } from './table-store.js';
 
-/** The limits of one command, across all its tables. Its writes stay in memory until it has succeeded. */
-export const MAX_WRITES = 10_000;
-const MAX_WRITTEN_BYTES = 16 * 2 ** 20;
-
 /** Called before the change of a row is stored, so that `decoraft replay` can read the old value. Must not throw. */
 export type RowListener = (machine: RegisteredMachine, table: string, key: OrderedKey) => void;
 
@@ -114,8 +110,9 @@ export class CallTables implements OpenTables {
   }
 
   #admitWrite(write: Write, bytes: number): void {
-    if (this.#writes.length === MAX_WRITES || this.#writtenBytes + bytes > MAX_WRITTEN_BYTES) {
-      const problem = `a command may write ${MAX_WRITES} rows and ${MAX_WRITTEN_BYTES} bytes`;
+    const { maxWrites, maxWrittenBytes } = this.#store.rules;
+    if (this.#writes.length === maxWrites || this.#writtenBytes + bytes > maxWrittenBytes) {
+      const problem = `a command may write ${maxWrites} rows and ${maxWrittenBytes} bytes`;
       const remedy = 'divide the work, for example with this.schedule(0, …)';
       throw new DecoraftError(
         'InvalidArgument',

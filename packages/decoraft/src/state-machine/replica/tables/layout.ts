@@ -15,7 +15,7 @@
  * The third kind of row is called an *entry* of an index. The fourth marks an owner that has rows to delete, so that
  * the background work finds those without reading every directory.
  *
- * A change of this layout needs a new `SEMANTICS_VERSION`.
+ * This layout is a stored format: every later release must read it. See `semantics/versions.ts`.
  */
 import {
   ByteReader,

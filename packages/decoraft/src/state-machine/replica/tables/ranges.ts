@@ -14,9 +14,6 @@ import { type KeyKind, toRowRange } from '../../../rows/index.js';
 import type { TablePage } from '../../api/table.js';
 import type { RowOrder } from './orders.js';
 
-/** Limits the memory of one call of `range`: 1,000 rows of the largest size would take a gigabyte. */
-const MAX_RANGE_BYTES = 16 * 2 ** 20;
-
 const INDEX_FILTERS = [...KEY_FILTERS, 'equals'];
 const RANGE_OPTIONS: Readonly<Record<KeyKind, SelectionOptions>> = {
   table: { filters: KEY_FILTERS, others: ['after', 'reverse', 'limit'] },
@@ -31,6 +28,7 @@ const PAGE_OPTIONS: Readonly<Record<KeyKind, SelectionOptions>> = {
 export function readRange<Item, After>(
   order: RowOrder<Item, After>,
   range: KeyRange<OrderedKey, After>,
+  maxBytes: number,
 ): Item[] {
   const { kind, place } = order;
   checkSelection(place, range, RANGE_OPTIONS[kind]);
@@ -40,8 +38,8 @@ export function readRange<Item, After>(
   let bytes = 0;
   for (const found of order.scan(selected, range.limit)) {
     bytes += found.valueBytes;
-    if (bytes > MAX_RANGE_BYTES) {
-      const problem = `the rows of a range take more than ${MAX_RANGE_BYTES} bytes`;
+    if (bytes > maxBytes) {
+      const problem = `the rows of a range take more than ${maxBytes} bytes`;
       throw new DecoraftError('InvalidArgument', `${place}: ${problem}; lower its limit`);
     }
     items.push(found.decode());

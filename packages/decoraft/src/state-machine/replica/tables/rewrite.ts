@@ -13,10 +13,7 @@ import type { PausableWork } from '../pausable.js';
 import { Draft } from './draft.js';
 import { decodeStoredRow, ENTRIES, GARBAGE, readEntityKey, readOwner, VALUES } from './layout.js';
 import { TableRows } from './table-rows.js';
-import { BYTES_PER_ROUND, DIRECTORY_COST, type TableStore } from './table-store.js';
-
-/** The most rows that one round of background work migrates and indexes. A large row counts as several. */
-export const REWRITTEN_ROWS_PER_ROUND = 200;
+import type { TableStore } from './table-store.js';
 
 /** Receives the error of the user's migration or index function, for the first row of a table that has failed. */
 export type FailureListener = (table: TableRows, key: OrderedKey, thrown: unknown) => void;
@@ -28,7 +25,7 @@ export function* continueSweep(
   onFailure: FailureListener,
 ): PausableWork {
   const { summary } = store;
-  let budget = REWRITTEN_ROWS_PER_ROUND;
+  let budget = store.rules.rewrittenRowsPerRound;
   const { verdictCount } = calls;
   while (budget > 0 && summary.sweepFrom !== undefined && calls.verdictCount === verdictCount) {
     yield;
@@ -41,7 +38,7 @@ export function* continueSweep(
     budget -= yield* calls.step(() => rewriteInstance(store, calls, owner, budget, onFailure));
     // If the budget is used up, this instance may have further rows, so the next round visits it again.
     summary.sweepFrom = budget > 0 ? toPrefixRange(owner).to : owner;
-    budget -= DIRECTORY_COST;
+    budget -= store.rules.directoryCost;
   }
 }
 
@@ -127,13 +124,14 @@ function takeRows(table: TableRows, after: RowKey, budget: number): TakenRows {
   for (const row of table.scan(VALUES, { from: `${VALUES}${after}\0`, to: ENTRIES }, Infinity)) {
     const [key, bytes] = row;
     rows.push(row);
-    used += getRewriteCost(bytes);
+    used += getRewriteCost(bytes, table.draft.store);
     if (used >= budget) return { rows, used, stoppedAt: key };
   }
   return { rows, used, stoppedAt: undefined };
 }
 
-/** Returns 1 for a small row. A large row costs more, so that a round rewrites about {@link BYTES_PER_ROUND}. */
-function getRewriteCost(storedRow: Uint8Array): number {
-  return Math.ceil((REWRITTEN_ROWS_PER_ROUND * storedRow.length) / BYTES_PER_ROUND);
+/** Returns 1 for a small row. A large row costs more, so that a round rewrites about `bytesPerRound`. */
+function getRewriteCost(storedRow: Uint8Array, store: TableStore): number {
+  const { bytesPerRound, rewrittenRowsPerRound } = store.rules;
+  return Math.ceil((rewrittenRowsPerRound * storedRow.length) / bytesPerRound);
 }

@@ -12,8 +12,9 @@ import { toTablePrefix } from './layout.js';
 import type { Demand } from './open-tables.js';
 import { IndexOrder, KeyOrder } from './orders.js';
 import { readPage, readRange } from './ranges.js';
-import { REWRITTEN_ROWS_PER_ROUND, rewriteRows } from './rewrite.js';
+import { rewriteRows } from './rewrite.js';
 import type { DecodedRow, TableRows } from './table-rows.js';
+import type { Semantics } from '../../semantics/versions.js';
 
 /** One call of `set`, `delete` or `clear`. A `delete` has only the key of its row, and a `clear` has no key. */
 export interface Write extends Partial<EncodedRow> {
@@ -41,6 +42,10 @@ export class OpenTable implements AnyTable {
     // the directory.
     const { draft, head } = rows;
     this.#dependOn(head ? toTablePrefix(draft.owner, head) : draft.owner);
+  }
+
+  get #rules(): Semantics['tables'] {
+    return this.#rows.draft.store.rules;
   }
 
   get size(): number {
@@ -84,7 +89,7 @@ export class OpenTable implements AnyTable {
   }
 
   range(range: KeyRange): DecodedRow[] {
-    return readRange(new KeyOrder(this.#rows), range);
+    return readRange(new KeyOrder(this.#rows), range, this.#rules.maxRangeBytes);
   }
 
   page(range: KeyRange<OrderedKey, string> & PageRequest): TablePage<DecodedRow> {
@@ -97,7 +102,10 @@ export class OpenTable implements AnyTable {
       if (this.#command) this.#command.demand(() => this.#assertBuilt(name, place));
       else this.#assertBuilt(name, place);
     });
-    return { range: (range) => readRange(order, range), page: (range) => readPage(order, range) };
+    return {
+      range: (range) => readRange(order, range, this.#rules.maxRangeBytes),
+      page: (range) => readPage(order, range),
+    };
   }
 
   #encodeKey(key: OrderedKey): RowKey {
@@ -119,8 +127,9 @@ export class OpenTable implements AnyTable {
     const { draft, head } = this.#rows;
     const index = draft.identifyIndex(this.#rows.name, name);
     if (!head || head.builtIndexes.includes(index)) return;
+    const budget = this.#rules.rewrittenRowsPerRound;
     // Reading `size` also makes a live query depend on the directory, so it runs again when the index is built.
-    if (this.size < REWRITTEN_ROWS_PER_ROUND) rewriteRows(this.#rows, REWRITTEN_ROWS_PER_ROUND);
+    if (this.size < budget) rewriteRows(this.#rows, budget);
     if (head.builtIndexes.includes(index)) return;
     if (head.failedBehaviour === 0)
       throw new DecoraftError('Unavailable', `${place} is being built; retry later`);

@@ -14,11 +14,7 @@ import {
   toTablePrefix,
 } from './layout.js';
 import { createSummary } from './summary.js';
-
-/** One round of background work ends when its rows reach this size, even if it could take more rows. */
-export const BYTES_PER_ROUND = 2 ** 20;
-/** Background work has a budget in rows. Visiting a directory uses as much of it as this many rows. */
-export const DIRECTORY_COST = 4;
+import type { Semantics } from '../../semantics/versions.js';
 
 /** The stored rows of all tables of one machine, across its entities. Runs no code of the user. */
 export class TableStore {
@@ -36,6 +32,10 @@ export class TableStore {
     this.id = id;
     this.rows = rows;
     this.watched = core.live.watchRows(id, rows);
+  }
+
+  get rules(): Semantics['tables'] {
+    return this.#core.semantics.tables;
   }
 
   get machine(): VersionedMachine {
@@ -79,16 +79,17 @@ export class TableStore {
    */
   deleteSome(from: RowKey, to: RowKey, budget: number): number {
     // The limit of `list` counts memory, which is more than the values. The factor lets the values fill a round.
-    const rows = this.rows.list({ from, to }, budget, 4 * BYTES_PER_ROUND);
+    const rows = this.rows.list({ from, to }, budget, 4 * this.rules.bytesPerRound);
     for (const [key] of rows) this.write(key, undefined);
     const deletedBytes = rows.reduce((sum, [, value]) => sum + value.length, 0);
-    return deletedBytes >= BYTES_PER_ROUND ? budget : rows.length;
+    return deletedBytes >= this.rules.bytesPerRound ? budget : rows.length;
   }
 
   /** Deletes about `budget` rows of tables that were cleared or dropped, or whose instance was destroyed. */
   collectGarbage(budget: number): void {
     let remaining = budget;
-    for (const [mark] of this.rows.list(toPrefixRange(GARBAGE), budget / DIRECTORY_COST)) {
+    const { directoryCost } = this.rules;
+    for (const [mark] of this.rows.list(toPrefixRange(GARBAGE), Math.ceil(budget / directoryCost))) {
       const owner = mark.slice(GARBAGE.length);
       const directory = this.#readDirectory(owner);
       // The garbage is all rows of the owner before, between and after the tables that still have a head.
@@ -101,7 +102,7 @@ export class TableStore {
         gapStart = toPrefixRange(gapEnd).to;
       }
       this.write(owner, encodeDirectory({ ...directory, hasGarbage: false }));
-      remaining -= DIRECTORY_COST;
+      remaining -= directoryCost;
     }
   }
 

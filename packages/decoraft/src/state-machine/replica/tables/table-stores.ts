@@ -28,8 +28,6 @@
  * 6. `table-store.ts`: stores the rows of one machine, and deletes garbage. `summary.ts` counts its tables.
  * 7. `rewrite.ts`: the sweep.
  * 8. This file: what the replica calls. It schedules the rounds, and adds the summaries to snapshots.
- *
- * The limits and budgets in this folder decide what a log entry does, so a change needs a new `SEMANTICS_VERSION`.
  */
 import {
   ByteReader,
@@ -60,11 +58,6 @@ import {
 import type { TableRows } from './table-rows.js';
 import { TableStore } from './table-store.js';
 import { reportBug } from '../../state/bugs.js';
-
-/** The most rows of cleared tables that one round of background work deletes, for each machine. */
-const DELETED_ROWS_PER_ROUND = 1_000;
-/** The pause between two rounds of background work, in log time. */
-const ROUND_INTERVAL_MS = 20;
 
 /** The part of a snapshot that tables need in addition to their rows. */
 interface SavedState {
@@ -183,13 +176,13 @@ export class TableStores {
   *runDue(isIdle: boolean): PausableWork {
     if (!isIdle) return;
     for (const store of this.#stores.filter(({ hasWork }) => hasWork)) {
-      store.collectGarbage(DELETED_ROWS_PER_ROUND);
+      store.collectGarbage(this.#core.semantics.tables.deletedRowsPerRound);
       yield* continueSweep(store, this.#core.calls, (table, key, thrown) =>
         this.#reportFailedRow(table, key, thrown),
       );
     }
     const hasMoreWork = this.nextDueMs !== Infinity;
-    this.#nextRoundMs = hasMoreWork ? this.#core.time + ROUND_INTERVAL_MS : 0;
+    this.#nextRoundMs = hasMoreWork ? this.#core.time + this.#core.semantics.tables.roundIntervalMs : 0;
   }
 
   /** Returns a line for operators about each machine with rows that the active code cannot migrate or index. */

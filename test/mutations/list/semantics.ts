@@ -1,0 +1,21 @@
+import type { Mutation } from '../mutation.js';
+
+const SOURCES = 'packages/decoraft/src/state-machine';
+const test = 'test/semantics/rehearsal/rehearsal.process.test.ts';
+
+export const SEMANTICS: readonly Mutation[] = [
+  {
+    name: 'semantics: the version is ignored',
+    test,
+    file: `${SOURCES}/semantics/versions.ts`,
+    find: '  return semantics;',
+    replace: '  return getNewestSemantics();',
+  },
+  {
+    name: 'semantics: a switch keeps the old rules',
+    test,
+    file: `${SOURCES}/replica/machines/machine-versions.ts`,
+    find: 'getSemantics(this.semanticsVersion ?? FIRST_SEMANTICS.version)',
+    replace: 'getSemantics(FIRST_SEMANTICS.version)',
+  },
+];
