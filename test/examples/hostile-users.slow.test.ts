@@ -22,7 +22,8 @@ const EXPENSE = 'guide/workflows.md: Budget, Expense';
 
 /** The samples that another file attacks, with the title of that test. */
 const ATTACKED_ELSEWHERE: Record<string, [path: string, title: string]> = {
-  'concepts/security.md: secure.ts': [PACKED, 'a token grants its roles'],
+  'guide/users.md: wallets.ts': [PACKED, 'wallets.ts'],
+  'reference/security.md: secure.ts': [PACKED, 'a token grants its roles'],
   'concepts/security.md: await startNode({': [
     '../../packages/decoraft/test/rpc/security.test.ts',
     'are selected from hundreds of groups by a mapping',
@@ -109,7 +110,7 @@ attack(EXPENSE, 'a member cannot change the budget without a payment', async () 
   expect(budget.left()).toBe(1_000);
 });
 
-attack('concepts/security.md: Posts', 'only an editor publishes, and not the post of another', () => {
+attack('guide/users.md: Posts', 'only an editor publishes, and not the post of another', () => {
   const posts = open(new printed.Posts(), user('ada', 'editor'));
   posts.publish('hello');
   posts.$principal = user('eve');
@@ -118,7 +119,7 @@ attack('concepts/security.md: Posts', 'only an editor publishes, and not the pos
   expect(() => posts.publish('hello')).toThrow('another author');
 });
 
-attack('concepts/security.md: Wallet, Team', 'a user cannot take or create coins', () => {
+attack('guide/users.md: Wallet', 'a user cannot take or create coins', () => {
   const wallets: Printed = testMachine(entities(printed.Wallet), { name: 'wallets', principal: user('eve') });
   const own = wallets.get('eve');
   expect(() => wallets.get('ada').tip('eve')).toThrow(DENIED);
@@ -128,7 +129,7 @@ attack('concepts/security.md: Wallet, Team', 'a user cannot take or create coins
   expect(() => own.tip('eve')).toThrow('no coins');
 });
 
-attack('concepts/security.md: Wallet, Team', 'a stranger cannot join or read a team', () => {
+attack('guide/users.md: Team', 'a stranger cannot join or read a team', () => {
   const teams = open(entities(printed.Team));
   teams.get('eve').invite('ada');
   expect(() => teams.get('ada').invite('eve')).toThrow(DENIED);
@@ -160,6 +161,13 @@ attack('guide/indexes.md: Order', 'a user lists only its own orders, and changes
   expect(() => orders.get('eve').place('eve', 1)).toThrow(DENIED);
 });
 
+attack('guide/import.md: Customer', 'a user imports no profile, and reads only its own', () => {
+  const customers = open(entities(printed.Customer));
+  expect(customers.get('eve').read()).toBeUndefined();
+  expect(() => customers.get('eve').importOnce({ name: 'Eve', joined: new Date(0) })).toThrow(DENIED);
+  expect(customers.get('ada').read).toThrow(DENIED);
+});
+
 attack('reference/problems/state.md: Account', 'a user cannot credit itself, or repeat its bonus', () => {
   const accounts = open(entities(printed.Account));
   const own = accounts.get('eve');
@@ -176,12 +184,10 @@ attack('stacks/nextjs.md: Visits', 'a user only reads its own count', () => {
   expect(visits.get('ada').current).toThrow(DENIED);
 });
 
-attack(
-  'stacks/nextjs.md: app/api/token/route.ts',
-  'a token needs a login, and has no roles',
-  async (code) => {
-    // Without its imports, its export and its non-null assertion, the route is a plain script.
-    const script = `${code.replaceAll(/^import .*|^export |\b!/gm, '')} POST(request)`;
+for (const route of ['stacks/nextjs.md: app/api/token/route.ts', 'guide/users.md: // POST /api/token'])
+  attack(route, 'a token needs a login, and has no roles', async (code) => {
+    // Without its imports, its export and its types, the route is a plain script.
+    const script = `${code.replaceAll(/^import .*|^export |: Request|\b!/gm, '')} POST(request)`;
     const request = new Request('http://app.example?id=root', {
       method: 'POST',
       body: '{"roles":["decoraft:admin"]}',
@@ -191,8 +197,7 @@ attack(
       runInNewContext(script, { ...globals, getUser: () => id });
     expect((await post()).status).toBe(401);
     expect(await (await post('eve')).json()).toEqual({ id: 'eve' });
-  },
-);
+  });
 
 attack(
   "concepts/security.md: await startNode({ machines, roles: { 'prices.get': ['*'], locks: ['worker'] } });",
