@@ -20,7 +20,7 @@ const toAnchor = (heading: string): string =>
 
 describe('the documentation', () => {
   it('names a test for each guarantee', () => {
-    const page = new URL('../../docs/concepts/guarantees.md', import.meta.url);
+    const page = new URL('../../docs/reference/guarantees.md', import.meta.url);
     const promises = readFileSync(page, 'utf8').split('## Fail-over')[0]!.match(/^- .*/gm)!;
     const unguarded = promises.filter((line) => {
       const [, path, title = ''] = /\[Test\]\((.+?)\)(?:: “(.+)”)?$/.exec(line) ?? [];
@@ -54,6 +54,37 @@ describe('the documentation', () => {
       'README.md',
       'docs/README.md',
     ]);
+  });
+
+  it('has no table row that is cut off from its table', () => {
+    const orphans = [...PAGES].flatMap(([page, text]) => {
+      const tables = text.replaceAll(/^```[^]*?^```/gm, '').match(/(?:^\|.*\n)+/gm) ?? [];
+      const withoutHeader = tables.filter((table) => !/^.*\n\|[-:| ]+\n/.test(table));
+      return withoutHeader.map((rows) => `${page}: ${rows}`);
+    });
+    expect(orphans).toEqual([]);
+  });
+
+  it('explains each alert in the section of the runbook that the alert links to', () => {
+    const page = 'docs/operations/runbook.md';
+    const rules = readFileSync(inRepository('packages/decoraft/monitoring/alerts.yml'), 'utf8');
+    const shipped = rules
+      .split('- alert: ')
+      .slice(1)
+      .map((rule) => ({
+        name: /^\w+/.exec(rule)?.[0],
+        severity: /severity: (\w+)/.exec(rule)?.[1],
+        url: /runbook_url: '(.*)'/.exec(rule)?.[1],
+      }));
+    const sections = PAGES.get(page)!.split(/^#+ /m);
+    const explained = sections.flatMap((section) => {
+      const [heading = ''] = section.split('\n');
+      const url = `node_modules/@decoraft/cli/${page}#${toAnchor(heading)}`;
+      const alerts = section.matchAll(/^- `(Decoraft\w+)` \((\w+)\)/gm);
+      return Array.from(alerts, ([, name, severity]) => ({ name, severity, url }));
+    });
+    expect(shipped).not.toEqual([]);
+    expect(new Set(shipped)).toEqual(new Set(explained));
   });
 
   it('has plots that match their tables', () => {
@@ -103,7 +134,7 @@ describe('the documentation', () => {
     ['settings', 'docs/reference/options.md', DEFAULT_SETTINGS, checkNodeSettings],
     ['limits', 'docs/reference/options.md', defaultLimits, checkConnectionLimits],
     ['groupLimits', 'docs/reference/options.md', DEFAULT_GROUP_LIMITS, checkGroupLimitOptions],
-    ['quotas', 'docs/concepts/quotas.md', DEFAULT_QUOTAS, (_quotas: object) => undefined],
+    ['quotas', 'docs/reference/quotas.md', DEFAULT_QUOTAS, (_quotas: object) => undefined],
   ])('lists all %s that an application may set, with their defaults', (_, path, defaults, check) => {
     const page = PAGES.get(path) ?? '';
     const wrong = Object.entries(defaults).filter(([name, value]) => {

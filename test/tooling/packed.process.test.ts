@@ -94,6 +94,12 @@ afterAll(() => {
 
 it('the code generator runs from its package and writes the files that the examples import', async () => {
   expect(readdirSync(join(folder, 'generated')).toSorted()).toEqual([
+    'account.client.ts',
+    'account.operations.ts',
+    'account.table.ts',
+    'balances.client.ts',
+    'balances.operations.ts',
+    'balances.table.ts',
     'bank.client.ts',
     'bank.operations.ts',
     'bank.table.ts',
@@ -115,6 +121,9 @@ it('the code generator runs from its package and writes the files that the examp
     'greeter.client.ts',
     'greeter.operations.ts',
     'greeter.table.ts',
+    'invitations.client.ts',
+    'invitations.operations.ts',
+    'invitations.table.ts',
     'leases.client.ts',
     'leases.operations.ts',
     'leases.table.ts',
@@ -177,7 +186,7 @@ it('the counter example counts, and keeps its value after a restart', async () =
 });
 
 it('a node runs from a bundle with the documented flags', async () => {
-  const page = readFileSync(new URL('../../docs/operations/deploy.md', import.meta.url), 'utf8');
+  const page = readFileSync(new URL('../../docs/reference/deployment.md', import.meta.url), 'utf8');
   await run('sh', '-c', /^npx esbuild .*/m.exec(page)?.[0] ?? 'false');
   expect(await run(process.execPath, 'bundle.mjs')).toContain('current is 3');
 });
@@ -223,9 +232,13 @@ it.each([
   'export.ts',
   'chat.ts',
   'carts.ts',
+  'wallets.ts',
+  'failed-move.ts',
   'list-orders.ts',
   'expenses.ts',
   'expense-test.ts',
+  'transfer.ts',
+  'ring.ts',
 ])('%s prints what its comments say', async (file) => {
   const comments = [...(documentedFiles().get(file) ?? '').matchAll(/\/\/ prints: (.*)/g)];
   expect((await runExample(file)).trim().split('\n')).toEqual(comments.map(([, line]) => line));

@@ -1,16 +1,19 @@
 import { toJson } from 'decoraft/internal/protocol';
-import { readFileSync } from 'node:fs';
 import { runInThisContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { compile } from './judge.js';
+import { PAGES } from '../support/documentation.js';
 import { MachineProject } from './machine-project.js';
 
-const PAGE = readFileSync(new URL('../../docs/concepts/types.md', import.meta.url), 'utf8');
+const SECTIONS = [
+  PAGES.get('docs/concepts/types.md')!.split('\n## ')[0]!,
+  PAGES.get('docs/reference/values-and-types.md')!.split('\n## Checks of types')[1]!.split('\n## ')[0]!,
+];
 const NOTHING = 'nothing';
 
 /** A type, an argument, and the value that the command receives; by default, the argument. */
 const ROWS: readonly (readonly string[])[] = [
-  ...PAGE.split('\n## ')[0]!
+  ...SECTIONS.join('\n')
     .match(/^\| `.*/gm)!
     .map((row) =>
       row
