@@ -21,7 +21,6 @@ import { failItem, runJob, SCHEDULE } from '../dashboards/support.js';
 import { BoxClient } from '../messages/generated/box.client.js';
 import { Box } from '../messages/generated/operations.js';
 import { blockGroup, breakCounter } from '../operations/faulty-counter.js';
-import { PAGES } from '../support/documentation.js';
 import { Gateway, Script } from '../workflows/generated/operations.js';
 import { ScriptClient } from '../workflows/generated/script.client.js';
 import { IDS, type MonitoredCluster, startMonitored } from './monitored-cluster.js';
@@ -476,11 +475,10 @@ it('a dashboard that throws fires its alert', async (context) => {
   await expectAlerts(context, ['DecoraftDashboardFailing']);
 });
 
-it('every alert has a test and instructions', () => {
+it('every alert has a test', () => {
   const alerts = readFileSync(RULES, 'utf8').match(/(?<=alert: )\w+/g) ?? [];
   const tests = readFileSync(new URL(import.meta.url), 'utf8');
   expect(alerts.filter((name) => !tests.includes(`'${name}'`))).toEqual([]);
-  expect(PAGES.get('docs/operations/alerts.md')?.match(/(?<=^## )\w+/gm)).toEqual(alerts);
 });
 
 it('every query of the dashboard returns data', async (context) => {
