@@ -351,7 +351,7 @@ it.each(seeds(2))(
       if (getRunning().length === 3 || random() < 0.5) returning.push(lost);
       await stop(lost, ...moving);
       if (random() < 0.5) cluster.loseDisk(lost);
-      // Some member stays visible: see the limits in docs/operations/deploy.md.
+      // Some member stays visible: see the limits in docs/reference/deployment.md.
       for (const id of [...moving, ...returning]) await startAnywhere(id);
     }
   },
