@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Barriers as Source } from '../barriers.machine.js';
+import { default as release2 } from '../releases/barriers/0002-9ca4a24e1dd2.release.js';
 import { TABLE } from './barriers.table.js';
 
 export const Barriers: typeof Source = defineOperations(Source, TABLE, {
@@ -21,7 +22,7 @@ export const Barriers: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: '9ca4a24e1dd2',
-    release: 1,
+    release: 2,
     fingerprint: {
       'command enter': '58f1b6ea1d38',
       'command leave': '5504e45d9ca9',
@@ -34,6 +35,8 @@ export const Barriers: typeof Source = defineOperations(Source, TABLE, {
       hooks: '91429e05ec3e',
     },
   },
+  releases: [release2],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

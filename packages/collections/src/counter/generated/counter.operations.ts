@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Counter as Source } from '../counter.machine.js';
+import { default as release2 } from '../releases/counter/0002-eb6189b5a3a8.release.js';
 import { TABLE } from './counter.table.js';
 
 export const Counter: typeof Source = defineOperations(Source, TABLE, {
@@ -12,7 +13,7 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: 'eb6189b5a3a8',
-    release: 1,
+    release: 2,
     fingerprint: {
       'command compareAndSet': '6bbdba5c2a85',
       'command decrement': '3cd45a762506',
@@ -22,6 +23,8 @@ export const Counter: typeof Source = defineOperations(Source, TABLE, {
       hooks: '070aec2b903f',
     },
   },
+  releases: [release2],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../counter.machine.ts': '3b9430bb',

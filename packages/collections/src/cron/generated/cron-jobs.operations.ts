@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { CronJobs as Source } from '../cron-jobs.machine.js';
+import { default as release2 } from '../releases/cron-jobs/0002-2f6adbd47aa3.release.js';
 import { TABLE } from './cron-jobs.table.js';
 
 export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
@@ -21,7 +22,7 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: '2f6adbd47aa3',
-    release: 1,
+    release: 2,
     fingerprint: {
       'command advance': '6e6277ac5bcc',
       'command define': 'dc7b440f3012',
@@ -37,6 +38,8 @@ export const CronJobs: typeof Source = defineOperations(Source, TABLE, {
       hooks: '885986c96555',
     },
   },
+  releases: [release2],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Elections as Source } from '../elections.machine.js';
+import { default as release2 } from '../releases/elections/0002-b104110b160e.release.js';
 import { TABLE } from './elections.table.js';
 
 export const Elections: typeof Source = defineOperations(Source, TABLE, {
@@ -20,7 +21,7 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: 'b104110b160e',
-    release: 1,
+    release: 2,
     fingerprint: {
       'command campaign': '63c2f5bbb8e2',
       'command proclaim': 'f71810bbfc14',
@@ -31,6 +32,8 @@ export const Elections: typeof Source = defineOperations(Source, TABLE, {
       hooks: '78095bc10289',
     },
   },
+  releases: [release2],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/wait-line.ts': 'be049659',

@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Locks as Source } from '../locks.machine.js';
+import { default as release2 } from '../releases/locks/0002-020b46e55c83.release.js';
 import { TABLE } from './locks.table.js';
 
 export const Locks: typeof Source = defineOperations(Source, TABLE, {
@@ -21,7 +22,7 @@ export const Locks: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: '020b46e55c83',
-    release: 1,
+    release: 2,
     fingerprint: {
       'command acquire': '1794798847ca',
       'command register': '9abcf0342130',
@@ -34,6 +35,8 @@ export const Locks: typeof Source = defineOperations(Source, TABLE, {
       hooks: '69979033150d',
     },
   },
+  releases: [release2],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { Queues as Source } from '../queues.machine.js';
+import { default as release2 } from '../releases/queues/0002-c5b5652e906e.release.js';
 import { TABLE } from './queues.table.js';
 
 export const Queues: typeof Source = defineOperations(Source, TABLE, {
@@ -38,7 +39,7 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: 'c5b5652e906e',
-    release: 1,
+    release: 2,
     fingerprint: {
       'command acknowledge': 'f20d57cf71b0',
       'command configure': 'dc65c16767de',
@@ -74,6 +75,8 @@ export const Queues: typeof Source = defineOperations(Source, TABLE, {
       hooks: '9672d2d4b0d3',
     },
   },
+  releases: [release2],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

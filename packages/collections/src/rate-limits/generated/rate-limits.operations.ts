@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from 'decoraft/generated/server';
 import { RateLimits as Source } from '../rate-limits.machine.js';
+import { default as release2 } from '../releases/rate-limits/0002-31da1d8a3e72.release.js';
 import { TABLE } from './rate-limits.table.js';
 
 export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
@@ -15,7 +16,7 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: '31da1d8a3e72',
-    release: 1,
+    release: 2,
     fingerprint: {
       'command block': 'ee3a861092f8',
       'command countFree': 'f95805c16932',
@@ -25,6 +26,8 @@ export const RateLimits: typeof Source = defineOperations(Source, TABLE, {
       hooks: '110d5fbda8b7',
     },
   },
+  releases: [release2],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../../support/checks.ts': '8f87f340',

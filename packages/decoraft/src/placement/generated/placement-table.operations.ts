@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from '../../state-machine/index.js';
 import { PlacementTable as Source } from '../placement-table.machine.js';
+import { default as release2 } from '../releases/placement-table/0002-24c3959fe113.release.js';
 import { TABLE } from './placement-table.table.js';
 
 export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
@@ -20,7 +21,7 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: '24c3959fe113',
-    release: 1,
+    release: 2,
     fingerprint: {
       'command assign': 'd10ea9bbd051',
       'command claim': '887f8eeb5cb3',
@@ -37,6 +38,8 @@ export const PlacementTable: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'd08928d98354',
     },
   },
+  releases: [release2],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../placement-table.machine.ts': '3a6352b2',

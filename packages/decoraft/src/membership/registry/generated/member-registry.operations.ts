@@ -2,6 +2,7 @@
 /* eslint-disable */
 import { defineOperations } from '../../../state-machine/index.js';
 import { MemberRegistry as Source } from '../member-registry.machine.js';
+import { default as release2 } from '../releases/member-registry/0002-1a528863dab7.release.js';
 import { TABLE } from './member-registry.table.js';
 
 export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
@@ -18,7 +19,7 @@ export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
   },
   code: {
     id: '1a528863dab7',
-    release: 1,
+    release: 2,
     fingerprint: {
       'command createGroup': '92da141b76e1',
       'command deleteGroup': '5f8869b0f525',
@@ -33,6 +34,8 @@ export const MemberRegistry: typeof Source = defineOperations(Source, TABLE, {
       hooks: '070aec2b903f',
     },
   },
+  releases: [release2],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../member-registry.machine.ts': '7d839a64',

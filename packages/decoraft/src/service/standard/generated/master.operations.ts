@@ -2,17 +2,20 @@
 /* eslint-disable */
 import { defineOperations } from '../../../state-machine/index.js';
 import { Master as Source } from '../master.machine.js';
+import { default as release2 } from '../releases/master/0002-38badc722398.release.js';
 import { TABLE } from './master.table.js';
 
 export const Master: typeof Source = defineOperations(Source, TABLE, {
   code: {
     id: '38badc722398',
-    release: 1,
+    release: 2,
     fingerprint: {
       hooks: '4b8c81a397d3',
     },
   },
   takesArguments: true,
+  releases: [release2],
+  isReleased: true,
   isBuiltIn: true,
   sources: {
     '../master.machine.ts': 'd448095a',
