@@ -4,6 +4,7 @@
  */
 import { type Cluster, NamedSubscription } from 'decoraft/client';
 import { machineId } from 'decoraft/internal/protocol';
+import { getNewestSemantics } from 'decoraft/internal/state-machine';
 import { ClusterAdmin, createToken, type DecoraftNode } from 'decoraft/server';
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,6 +12,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { freePeers, until } from '../support/node-process.js';
+import { useBuiltInMachines } from './built-in-machines.js';
 import {
   createCode,
   createWriterToken,
@@ -19,10 +21,11 @@ import {
   getJournal,
   getPurses,
   getRecording,
+  getRelay,
   GROUPS,
   KEYS,
   query,
-  replayHashes,
+  replayGroup,
   SECRET,
   signIn,
   start,
@@ -47,6 +50,7 @@ const options = { dataDir, backup, peers: await freePeers(['a']), http: true };
 try {
   const expected: Expected = { results: await run(), hashes: await readHashes() };
   writeFileSync(join(directory, 'expected.json'), `${JSON.stringify(expected, undefined, 2)}\n`);
+  writeFileSync(join(directory, 'constants.json'), `${JSON.stringify(getNewestSemantics(), undefined, 2)}\n`);
   const filter = (path: string): boolean => !['scratch', 'lock'].includes(basename(path));
   cpSync(directory, RECORDING, { recursive: true, filter });
   console.log(`Recorded ${RECORDING}.`);
@@ -63,6 +67,8 @@ async function run(): Promise<Expected['results']> {
   await untilReleased(cluster);
   await usePurses(first, cluster);
   await startErrands(first);
+  await getRelay(cluster).start(1);
+  await useBuiltInMachines(cluster);
   await first.raft.holdUpgrades();
   const lost = await visit(first);
   await takeSnapshots(first);
@@ -79,6 +85,7 @@ async function run(): Promise<Expected['results']> {
 
   const third = await start(options);
   await changeCode(third, cluster);
+  await rollBackAndErase(third, cluster);
   await takeSnapshots(third);
   await getJournal(cluster).write('after the snapshot');
   assert.equal(await post(third, 'journal/write', 'once', { text: 'keyed' }), 200);
@@ -185,7 +192,7 @@ async function startErrands(node: DecoraftNode): Promise<void> {
   assert.equal(await runs[1]!.result(), 'early');
 }
 
-/** Leaves the run `0`, which the test ends. */
+/** Leaves the runs `0` and `9`, which the test ends. */
 async function endErrands(cluster: Cluster): Promise<void> {
   const errands = getErrands(cluster);
   const finish = (key: string, note: string) => errands.get(key).finish(note).then(errands.get(key).result);
@@ -218,6 +225,19 @@ async function changeCode(node: DecoraftNode, cluster: Cluster): Promise<void> {
     }),
   );
   await getJournal(cluster).write('new code');
+}
+
+async function rollBackAndErase(node: DecoraftNode, cluster: Cluster): Promise<void> {
+  const admin = new ClusterAdmin({ addresses: [node.address], secret: SECRET });
+  await admin.rollBack({ machines: ['journal'] });
+  await getJournal(cluster).write('rolled back');
+  await admin.rollBack({ to: 'newest' });
+  await using user = await signIn(node, {
+    token: await createToken({ secret: SECRET, id: 'ivy', roles: ['writer'] }),
+  });
+  await getPurses(user).get('ivy').add(3);
+  await admin.erase({ principal: 'ivy', includesCreated: true });
+  admin.close();
 }
 
 /** Afterwards, messages, events and the end of a session pass between the parts. */
@@ -272,8 +292,11 @@ async function readHashes(): Promise<Expected['hashes']> {
   for (const group of GROUPS) {
     const own: Record<number, string> = (hashes[group] = {});
     for (const from of [dataDir, archive]) {
-      for await (const [index, hash] of replayHashes(from, group))
-        assert.equal((own[index] ??= hash), hash, `two replays of ${group} differ after entry ${index}`);
+      for await (const [index, replica] of replayGroup(from, group)) {
+        const hash = replica.stateHash();
+        own[index] ??= hash;
+        assert.equal(own[index], hash, `two replays of ${group} differ after entry ${index}`);
+      }
     }
   }
   return hashes;

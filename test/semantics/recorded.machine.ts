@@ -6,6 +6,7 @@ import {
   qry,
   rpc,
   RpcService,
+  Secret,
   type SessionId,
   signal,
   StateMachine,
@@ -26,6 +27,8 @@ export class Journal extends StateMachine {
   /** The limit of each call of `sessionEnded`. */
   protected limits: number[] = [];
   protected values: unknown[] = [];
+
+  protected secret = new Secret('');
 
   @sub onWritten = event<() => string>();
 
@@ -57,6 +60,7 @@ export class Journal extends StateMachine {
   @cmd keepValues(): void {
     const shared = { date: new Date(this.context.time), bytes: Uint8Array.of(1, 2) };
     this.values.push(shared, new Set([shared]), 2n ** 70n, -0.5, undefined, null, 'é😀');
+    this.secret = new Secret('kept');
   }
 
   @cmd hold(count: number): void {
@@ -176,5 +180,16 @@ export class Errand extends Workflow {
 
   @signal({ beforeStart: true }) finish(note: string): string {
     return note;
+  }
+}
+
+/** Continues with new journals, and then waits for a child. */
+export class Relay extends Workflow {
+  static override readonly access = 'everybody';
+  static override readonly roles = ['writer'];
+
+  @workflow *run(journalsLeft: number): Steps<string> {
+    if (journalsLeft > 0) return yield* this.continueAsNew(journalsLeft - 1);
+    return yield* this.child(Errand, 'errands', '9').run();
   }
 }

@@ -1,4 +1,4 @@
-import { getNewestSemantics } from 'decoraft/internal/state-machine';
+import { getNewestSemantics, SEMANTICS_VERSIONS } from 'decoraft/internal/state-machine';
 import { restoreBackup } from 'decoraft/server';
 import { cpSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -11,9 +11,10 @@ import {
   getErrands,
   getJournal,
   getRecording,
+  getRelay,
   GROUPS,
   query,
-  replayHashes,
+  replayGroup,
   SECRET,
   signIn,
   start,
@@ -23,12 +24,18 @@ const RULE =
   'A changed hash needs a new version: nodes of two builds would apply one log differently. Undo the ' +
   'change, or add a version as state-machine/semantics/versions.ts describes. Never edit a recording.';
 
-/** Every build must run the data of this version and of all later ones. Never raise it after a publication. */
+/** The version of 1.0.0-rc.2. Every build must run its data, and that of all later versions. Never raise it. */
 const FROZEN_VERSION = 6;
 
 const recordings = Array.from({ length: getNewestSemantics().version - FROZEN_VERSION + 1 }, (_, at) =>
   ['data', 'archive'].map((folder) => [folder, FROZEN_VERSION + at] as const),
 ).flat();
+
+it.each(SEMANTICS_VERSIONS)('version $version has its recorded constants', (semantics) => {
+  const recorded = readFileSync(join(getRecording(semantics.version), 'constants.json'), 'utf8');
+  // A later release may add a rule to this version, with the behaviour that the version has always had.
+  expect(JSON.parse(JSON.stringify(semantics)), RULE).toMatchObject(JSON.parse(recorded) as object);
+});
 
 describe.each(recordings)('the recorded %s of version %i', (folder, version) => {
   const from = join(getRecording(version), folder);
@@ -43,8 +50,8 @@ describe.each(recordings)('the recorded %s of version %i', (folder, version) => 
     const hashes = expected.hashes[group]!;
     let lastIndex = 0;
     try {
-      for await (const [index, hash] of replayHashes(from, group)) {
-        expect(hash, `the state after entry ${index}`).toBe(hashes[index]);
+      for await (const [index, replica] of replayGroup(from, group)) {
+        expect(replica.stateHash(), `the state after entry ${index}`).toBe(hashes[index]);
         lastIndex = index;
       }
     } catch (cause) {
@@ -65,5 +72,7 @@ describe.each(recordings)('the recorded %s of version %i', (folder, version) => 
     const errand = getErrands(cluster).get('0');
     await errand.finish('at last');
     expect(await errand.result()).toBe('at last');
+    await getErrands(cluster).get('9').finish('of the child');
+    expect(await getRelay(cluster).result()).toBe('of the child');
   });
 });

@@ -126,7 +126,7 @@ const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   // The core, up to `replica`, imports no feature.
   'state-machine': [
     'api',
-    'state',
+    'state semantics',
     'replica',
     'features/access features/keys features/entities features/operator features/pauses features/removal features/rollback',
     'features/checks features/named features/repair features/space features/split features/workflows',

@@ -32,7 +32,7 @@ export const Errand: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': 'da5cf3be',
+    '../recorded.machine.ts': 'c1ff3277',
   },
 });
 export type Errand = Source;

@@ -12,14 +12,15 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
       held: 'Map<number, number>',
       limits: 'number[]',
       values: 'unknown[]',
+      secret: 'Secret',
     },
   },
   code: {
-    id: '908640ddd7a2',
+    id: '7e1443090ff9',
     release: 1,
     fingerprint: {
       'command hold': '1d224c555958',
-      'command keepValues': '72089e51ed42',
+      'command keepValues': '7dffab6b3f4d',
       'command pad': '8c31bb6cc548',
       'command recurse': '7e78fce19170',
       'command tick': '8ded46b58a64',
@@ -28,13 +29,14 @@ export const Journal: typeof Source = defineOperations(Source, TABLE, {
       'field held': '8dd1c3c9f35b',
       'field limits': '17b5f9153100',
       'field lines': '17b5f9153100',
+      'field secret': 'c15caf7a2a0a',
       'field ticks': '8dd1c3c9f35b',
       'field values': '17b5f9153100',
       hooks: '385e9d6a6017',
     },
   },
   sources: {
-    '../recorded.machine.ts': 'da5cf3be',
+    '../recorded.machine.ts': 'c1ff3277',
   },
 });
 export type Journal = Source;

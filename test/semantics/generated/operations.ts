@@ -4,3 +4,4 @@ export * from './courier.operations.js';
 export * from './errand.operations.js';
 export * from './journal.operations.js';
 export * from './purse.operations.js';
+export * from './relay.operations.js';

@@ -28,7 +28,7 @@ export const Purse: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../recorded.machine.ts': 'da5cf3be',
+    '../recorded.machine.ts': 'c1ff3277',
   },
 });
 export type Purse = Source;

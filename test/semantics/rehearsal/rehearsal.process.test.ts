@@ -3,11 +3,13 @@ import { type Cluster, connect } from 'decoraft/client';
 import { hasCode } from 'decoraft/internal/base';
 import { ClusterAdmin, restoreBackup } from 'decoraft/server';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { afterEach, expect, it } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
 import { closeAll, later } from '../../support/later.js';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';
+import { useProductionMode } from '../../support/production.js';
 import { addVersion, CURRENT, NEXT } from '../next-version.js';
 import {
   createCode,
@@ -15,7 +17,7 @@ import {
   getErrands,
   getJournal,
   getPurses,
-  replayHashes,
+  replayGroup,
   SECRET,
   signIn,
   start,
@@ -24,6 +26,8 @@ import {
 type Release = 'current' | 'next';
 
 const IDS = ['a', 'b', 'c'];
+/** Between two rounds of the load. It leaves processor time to the nodes that are starting. */
+const THINK_MS = 100;
 const REFUSAL = `runs version ${NEXT.version} of Decoraft's semantics, but this release has version ${CURRENT.version}`;
 
 /** Three processes with a continuous backup. They compare their states every 20 entries. */
@@ -58,7 +62,7 @@ class Deployment {
   }
 }
 
-/** Calls both groups without a pause, and notes whose rules each command has met. No call may fail otherwise. */
+/** Calls both groups all the time, and notes whose rules each command has met. No call may fail otherwise. */
 class Load {
   /** By the limit of timers, for each round. */
   readonly limits: Release[] = [];
@@ -78,6 +82,7 @@ class Load {
       const key = `load-${this.limits.length}`;
       await getJournal(this.#cluster).write(key);
       this.limits.push(await probeLimit(this.#cluster, key));
+      await pause(THINK_MS);
     }
   }
 
@@ -113,12 +118,13 @@ const dropRepeats = (releases: readonly Release[]) =>
 
 /** Throws if the replay differs from a state check that the cluster has logged. */
 async function replay(archive: string, group: string): Promise<void> {
-  for await (const _ of replayHashes(archive, group));
+  for await (const _ of replayGroup(archive, group));
 }
 
 afterEach(closeAll);
 
 it('rolls to the next semantics under load, goes back, switches, and restores both parts of the log', async () => {
+  useProductionMode();
   const peers = await freePeers(IDS);
   const addresses = Object.values(peers);
   const deployment = later(new Deployment(peers));
