@@ -118,7 +118,7 @@ async function run(patterns: readonly string[], flags: GenerateFlags, terminal: 
   if (flags.check) return check(options, terminal);
   const keepsDrafts = lock && flags.drafts;
   if (!flags.watch) return write(generate(options), terminal, keepsDrafts);
-  await generateOnChange(createGenerator(options), cwd, terminal, keepsDrafts);
+  await generateOnChange(createGenerator(options), terminal, { keepsDrafts });
   return EXIT.done;
 }
 
@@ -279,16 +279,25 @@ function listDirectories(directory: string): readonly string[] {
 /** Editors write a file in several steps; changes within this time count as one. */
 const DEBOUNCE_MS = 40;
 
-/** Generates now, and again after every change below `root` or to another input file, until interrupted. */
+interface WatchOptions {
+  readonly keepsDrafts: boolean;
+  /** Filters the changed paths. `inputs` are the files that the generator has last read. */
+  readonly isRelevant?: (path: string, inputs: readonly string[]) => boolean;
+  /** Called after each run without problems, when all files are written. */
+  readonly onGenerated?: () => void;
+}
+
+/** Generates now, and after every change in the working directory or to an input file, until interrupted. */
 export async function generateOnChange(
   generator: Generator,
-  root: string,
   terminal: Terminal,
-  keepsDrafts = false,
+  { isRelevant = () => true, keepsDrafts, onGenerated }: WatchOptions,
 ): Promise<void> {
   let timer: Timer | undefined;
+  let inputs: readonly string[] = [];
   const watcher = new TreeWatcher({
-    changed: () => {
+    changed: (path) => {
+      if (!isRelevant(path, inputs)) return;
       timer?.cancel();
       timer = systemClock.after(DEBOUNCE_MS, generateOnce);
     },
@@ -297,15 +306,16 @@ export async function generateOnChange(
   const generateOnce = (): void => {
     try {
       const result = generator.generate();
-      watcher.ignore(result.files.map(({ path }) => path));
-      watcher.watchFiles(result.inputs);
-      write(result, terminal, keepsDrafts);
+      inputs = result.inputs;
+      watcher.ignore([...result.files.map(({ path }) => path), ...result.orphans]);
+      watcher.watchFiles(inputs);
+      if (write(result, terminal, keepsDrafts) === EXIT.done) onGenerated?.();
     } catch (error) {
       // Keep watching: the next change may fix the error.
       terminal.printError(`generate: ${getErrorMessage(error)}`);
     }
   };
-  watcher.watchTree(root);
+  watcher.watchTree(terminal.cwd);
   generateOnce();
   terminal.print('Watching for changes; press Ctrl+C to stop.');
   await terminal.untilInterrupted();

@@ -104,6 +104,7 @@ function nextSteps(directory: string, isReact: boolean, terminal: Terminal): rea
       ? ['  npm start           serves the page and runs three nodes']
       : [
           '  npm start           starts a cluster of three nodes on this machine',
+          '  npm run dev         does the same, and restarts the nodes when you save a file',
           '  npm run client      calls the cluster; run it in another terminal',
         ]),
   ];

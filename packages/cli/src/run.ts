@@ -79,6 +79,10 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     summary: 'Generate typed clients and operation tables from machine classes.',
     load: async () => (await import('./generate.js')).generateCommand,
   },
+  dev: {
+    summary: 'Run your nodes; generate and restart them when you save a file.',
+    load: async () => (await import('./dev.js')).devCommand,
+  },
   release: {
     summary: 'Keep the code that is about to be deployed, so that later builds can run its entries.',
     load: async () => (await import('./release/release.js')).releaseCommand,

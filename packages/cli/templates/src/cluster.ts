@@ -3,6 +3,13 @@ import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { peers } from './peers.js';
 
+// Listen first: a signal during the start must not leave nodes running.
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
+  process.once(signal, () => {
+    for (const node of nodes) node.kill('SIGTERM');
+  });
+}
+
 const nodeFile = fileURLToPath(new URL('./node.ts', import.meta.url));
 const list = Object.entries(peers).map(([id, address]) => `${id}=${address}`);
 const nodes = Object.keys(peers).map((id) =>
@@ -13,9 +20,3 @@ const nodes = Object.keys(peers).map((id) =>
   }),
 );
 console.log(`Console: http://${peers.a}/console`);
-
-for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => {
-    for (const node of nodes) node.kill('SIGTERM');
-  });
-}

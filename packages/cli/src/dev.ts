@@ -1,0 +1,85 @@
+import { createGenerator, findLockPath } from '@decoraft/codegen';
+import { type ChildProcess, spawn } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { basename, resolve, sep } from 'node:path';
+import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from './command.js';
+import { readEnvFile } from './credentials.js';
+import { generateOnChange } from './generate.js';
+
+/** `decoraft dev`: the watch mode of the generator, which also restarts a program. */
+export const devCommand: CliCommand = {
+  define: (command) =>
+    command
+      .description(
+        'Generates and starts a program. When you save a TypeScript file, generates again and restarts ' +
+          'the program. The nodes keep their data. If the generator reports a problem, the previous code ' +
+          'keeps running.\n\n' +
+          'The program runs with tsx, which the project must have installed, and with the variables of the ' +
+          'file .env. It must exit on SIGTERM.',
+      )
+      .argument('<program>', 'The file that starts your nodes, such as src/cluster.ts.'),
+  run,
+};
+
+async function run([file = '']: readonly string[], _: object, terminal: Terminal): Promise<ExitCode> {
+  const { cwd } = terminal;
+  if (!existsSync(resolve(cwd, file))) throw new UsageError(`${file} does not exist`);
+  const program = new Program(file, terminal);
+  await generateOnChange(createGenerator({ cwd, lockPath: findLockPath(cwd) }), terminal, {
+    keepsDrafts: true,
+    isRelevant: isSource,
+    onGenerated: () => program.restart(),
+  });
+  await program.close();
+  return EXIT.done;
+}
+
+/** Excludes other JSON files and directories: a node writes those at its start, and would restart forever. */
+function isSource(path: string, inputs: readonly string[]): boolean {
+  if (/\.[cm]?tsx?$|^(package|tsconfig.*)\.json$/.test(basename(path))) return true;
+  return inputs.some((input) => (resolve(input) + sep).startsWith(path + sep));
+}
+
+/** Runs at most one process at a time, because the next process needs the same ports and directories. */
+class Program {
+  readonly #file: string;
+  readonly #terminal: Terminal;
+  #child: ChildProcess | undefined;
+  /** Set while the process is stopping. Runs when the process has exited. */
+  #afterStop: (() => void) | undefined;
+
+  constructor(file: string, terminal: Terminal) {
+    this.#file = file;
+    this.#terminal = terminal;
+  }
+
+  restart(): void {
+    this.#terminal.print(`${this.#child ? 'Restarting' : 'Starting'} ${this.#file}`);
+    this.#stop(() => this.#start());
+  }
+
+  close(): Promise<void> {
+    return new Promise((done) => this.#stop(done));
+  }
+
+  /** Replaces the `next` of an earlier call, so that several saves during one stop cause one start. */
+  #stop(next: () => void): void {
+    if (!this.#child) return next();
+    if (!this.#afterStop) this.#child.kill('SIGTERM');
+    this.#afterStop = next;
+  }
+
+  #start(): void {
+    const { cwd, printError } = this.#terminal;
+    const env = { ...readEnvFile(cwd), ...process.env };
+    this.#child = spawn(process.execPath, ['--import', 'tsx', this.#file], { cwd, env, stdio: 'inherit' });
+    this.#child.on('error', (error) => printError(`${this.#file}: ${error.message}`));
+    this.#child.on('close', () => {
+      const next = this.#afterStop;
+      this.#child = undefined;
+      this.#afterStop = undefined;
+      if (next) next();
+      else printError(`${this.#file} has exited. Save a file to start it again.`);
+    });
+  }
+}
