@@ -96,7 +96,7 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: async () => (await import('./explain.js')).explainCommand,
   },
   simulate: {
-    summary: 'Test machines, or Decoraft itself, on simulated clusters with injected faults.',
+    summary: 'Test your machines on simulated clusters with injected faults.',
     load: async () => (await import('./simulate.js')).simulateCommand,
   },
   secret: {
@@ -176,15 +176,15 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: async () => (await import('./cluster/members.js')).removeCommand,
   },
   drain: {
-    summary: 'Moves all placed groups off a node.',
+    summary: 'Move all placed groups off a node.',
     load: async () => (await import('./cluster/placement.js')).drainCommand,
   },
   'create-group': {
-    summary: 'Creates a placed group.',
+    summary: 'Create a placed group.',
     load: async () => (await import('./cluster/placement.js')).createGroupCommand,
   },
   split: {
-    summary: 'Divides the entities of a group in two.',
+    summary: 'Divide the entities of a group in two.',
     load: async () => (await import('./cluster/placement.js')).splitCommand,
   },
   transfer: {
@@ -224,7 +224,7 @@ const COMMANDS: Readonly<Record<string, CommandEntry>> = {
     load: async () => (await import('./inspect.js')).inspectCommand,
   },
   backup: {
-    summary: 'Back up a running cluster to a file or to S3.',
+    summary: 'Back up a running cluster to a folder or to S3.',
     load: async () => (await import('./backup.js')).backupCommand,
   },
   backups: {
