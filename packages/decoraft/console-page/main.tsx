@@ -31,7 +31,7 @@ const VIEWS = [
   ['Faults', Faults, 'Calls that have run out of time, memory or stack, on any member.'],
 ] as const;
 
-/** The key of each view. A 0 next to Faults would look like their number. */
+/** The key of each view. */
 const SHORTCUTS = '123456789f';
 
 const root = document.querySelector('#app')!;
@@ -115,7 +115,7 @@ function Menu({ current, dashboards, groupName }: MenuProps) {
     >
       {name}
       <kbd class="optional" aria-hidden>
-        {SHORTCUTS[at]}
+        key {SHORTCUTS[at]}
       </kbd>
     </a>
   ));
