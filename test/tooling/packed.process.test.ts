@@ -344,7 +344,7 @@ describe('a new project', () => {
   it('npm run create installs a project without requesting Decoraft from the registry', () => {
     const logs = join(parent, 'logs');
     const commands = createOutput.slice(createOutput.indexOf('Next:')).match(/npm [a-z]+(?: [a-z]+)?/g);
-    expect(commands).toEqual(['npm test', 'npm start', 'npm run client']);
+    expect(commands).toEqual(['npm test', 'npm start', 'npm run dev', 'npm run client']);
     const log = readdirSync(logs)
       .map((name) => readFileSync(join(logs, name), 'utf8'))
       .join('');
