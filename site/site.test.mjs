@@ -12,6 +12,7 @@ import { until } from '../test/support/node-process.js';
 import { findChromium, Page } from '../test/web/chromium.js';
 
 const SITE = import.meta.dirname;
+const PAGES = join(SITE, 'generated');
 const DIST = join(SITE, 'dist');
 /** One page of each kind. */
 const SAMPLES = [
@@ -20,6 +21,10 @@ const SAMPLES = [
   'coming-from/etcd',
   'about/comparisons',
   'api/decoraft.sharding',
+];
+const SCREENS = [
+  [1_280, 'light'],
+  [400, 'dark'],
 ];
 
 const chromium =
@@ -39,6 +44,9 @@ const waitFor = (condition) =>
     assert.fail([error.message, ...page.console].join('\n')),
   );
 const readCount = async (name) => Number(await page.evaluate(`${select(`#${name}`)}.textContent`));
+const listRequests = () => page.evaluate(`performance.getEntriesByType('resource').map(({ name }) => name)`);
+const setScheme = (value) =>
+  page.send('Emulation.setEmulatedMedia', { features: [{ name: 'prefers-color-scheme', value }] });
 
 async function open(name, width = 1_280, scheme = 'light') {
   await page.send('Emulation.setDeviceMetricsOverride', {
@@ -47,9 +55,7 @@ async function open(name, width = 1_280, scheme = 'light') {
     deviceScaleFactor: 1,
     mobile: false,
   });
-  await page.send('Emulation.setEmulatedMedia', {
-    features: [{ name: 'prefers-color-scheme', value: scheme }],
-  });
+  await setScheme(scheme);
   await page.evaluate('window.isPrevious = true');
   await page.send('Page.navigate', { url: `${origin}/${name}.html` });
   await waitFor(`!window.isPrevious && ${select('#app')}?.__vue_app__`);
@@ -67,6 +73,32 @@ async function expectProgress() {
     `${select('#acknowledged')}.textContent >= ${goal} && ${select('#events')}.textContent >= ${goal}`,
   );
   for (const name of ['lost', 'repeated', 'missed']) assert.equal(await readCount(name), 0, name);
+}
+
+async function expectFit(width) {
+  assert.ok((await page.evaluate('document.documentElement.scrollWidth')) <= width);
+}
+
+async function expectNoOtherHosts() {
+  const foreign = (await listRequests()).filter((url) => !url.startsWith(origin));
+  assert.deepEqual(foreign, []);
+}
+
+async function saveScreenshot(name) {
+  const { result } = await page.send('Page.captureScreenshot');
+  mkdirSync(join(SITE, 'screenshots'), { recursive: true });
+  writeFileSync(join(SITE, `screenshots/${name.replaceAll('/', '-')}.png`), result.data, 'base64');
+}
+
+/** Counts in the Markdown, so that a diagram which the site shows as code fails its test. */
+function listPagesWithDiagrams() {
+  return readdirSync(PAGES, { recursive: true, encoding: 'utf8' })
+    .filter((path) => path.endsWith('.md'))
+    .map((path) => ({
+      name: path.slice(0, -'.md'.length),
+      count: readFileSync(join(PAGES, path), 'utf8').match(/^[ >]*```mermaid/gm)?.length ?? 0,
+    }))
+    .filter(({ count }) => count > 0);
 }
 
 void test('all links and anchors exist', () => {
@@ -124,21 +156,12 @@ void test('search finds a page', async () => {
 });
 
 for (const name of SAMPLES) {
-  for (const [width, scheme] of [
-    [1_280, 'light'],
-    [400, 'dark'],
-  ]) {
+  for (const [width, scheme] of SCREENS) {
     void test(`${name} passes axe, fits ${width} pixels, and loads nothing from other hosts`, async () => {
       await open(name, width, scheme);
-      const { result } = await page.send('Page.captureScreenshot');
-      mkdirSync(join(SITE, 'screenshots'), { recursive: true });
-      writeFileSync(join(SITE, `screenshots/${name.replace('/', '-')}-${width}.png`), result.data, 'base64');
-      assert.ok((await page.evaluate('document.documentElement.scrollWidth')) <= width);
-      const loaded = await page.evaluate(`performance.getEntriesByType('resource').map(({ name }) => name)`);
-      assert.deepEqual(
-        loaded.filter((url) => !url.startsWith(origin)),
-        [],
-      );
+      await saveScreenshot(`${name}-${width}`);
+      await expectFit(width);
+      await expectNoOtherHosts();
       const violations = await page.evaluate(
         `${axe.source}; axe.run({ resultTypes: ['violations'] }).then((result) => result.violations)`,
       );
@@ -146,6 +169,39 @@ for (const name of SAMPLES) {
         violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`),
         [],
       );
+    });
+  }
+}
+
+void test('a page without a diagram does not load Mermaid', async () => {
+  await open('api/decoraft.sharding');
+  const chunks = readdirSync(join(DIST, 'assets/chunks')).filter((name) =>
+    readFileSync(join(DIST, 'assets/chunks', name), 'utf8').includes('MermaidError'),
+  );
+  assert.notDeepEqual(chunks, []);
+  const loaded = (await listRequests()).filter((url) => chunks.some((name) => url.endsWith(name)));
+  assert.deepEqual(loaded, []);
+});
+
+for (const { count, name } of listPagesWithDiagrams()) {
+  for (const [width, scheme] of SCREENS) {
+    void test(`${name} draws its diagrams in ${scheme} at ${width} pixels, and in the other theme`, async () => {
+      await open(name, width, scheme);
+      await waitFor(`document.querySelectorAll('.diagram > :is(div, [role=alert])').length === ${count}`);
+      assert.equal(await page.evaluate(`${select('.diagram [role=alert]')}?.textContent`), undefined);
+      for (let at = 0; at < count; at++) {
+        const diagram = `document.querySelectorAll('.diagram > div > svg')[${at}]`;
+        assert.ok(await page.evaluate(`${diagram}.getBBox().height > 0`));
+        await page.evaluate(`${diagram}.scrollIntoView({ block: 'center' })`);
+        await saveScreenshot(`${name}-diagram-${at + 1}-${width}`);
+      }
+      await expectFit(width);
+      await expectNoOtherHosts();
+      const textColors = `[...document.querySelectorAll('.diagram')]
+        .map((diagram) => getComputedStyle(diagram.querySelector('text')).fill)`;
+      const previous = JSON.stringify(await page.evaluate(textColors));
+      await setScheme(scheme === 'dark' ? 'light' : 'dark');
+      await waitFor(`${textColors}.every((color, at) => color !== ${previous}[at])`);
     });
   }
 }

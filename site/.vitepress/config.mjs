@@ -67,10 +67,20 @@ function pairCodeBlocks(markdown) {
   };
 }
 
+/** Passes each `mermaid` block to the component that draws it in the browser. */
+function drawDiagrams(markdown) {
+  const render = markdown.renderer.rules.fence;
+  markdown.renderer.rules.fence = (tokens, at, ...rest) => {
+    const { content, info } = tokens[at];
+    if (info.trim() !== 'mermaid') return render(tokens, at, ...rest);
+    return `<MermaidDiagram source="${markdown.utils.escapeHtml(content)}" />`;
+  };
+}
+
 export default defineConfig({
   title: 'Decoraft',
   description:
-    'Jobs, locks, queues and your own TypeScript classes, replicated inside your Node.js processes.',
+    'Your backend as TypeScript classes: durable entities, live queries and workflows, replicated on your own servers.',
   base: BASE,
   srcDir: 'generated',
   outDir: 'dist',
@@ -88,7 +98,7 @@ export default defineConfig({
           .replaceAll(/\s/g, '-'),
     },
     attrs: { disable: true },
-    config: pairCodeBlocks,
+    config: (markdown) => void markdown.use(drawDiagrams).use(pairCodeBlocks),
   },
   transformPageData({ frontmatter, relativePath }) {
     if (relativePath.startsWith('coming-from/')) frontmatter.aside = false;
