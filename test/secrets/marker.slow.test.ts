@@ -180,6 +180,9 @@ async function replayAndRepair({ client, decoraft, whileStopped }: World): Promi
         lines.find((line) => line.includes(text))!,
         10,
       );
+    const stepReplies = lines.filter((line) => line.includes('$resume')).join('\n');
+    expect(stepReplies).toContain('[secret]');
+    expect(stepReplies).not.toMatch(/Uint8Array|Buffer/);
     expect(await replay('--json')).toContain('$resume');
     for (const text of ['signups.start', '$resume'])
       expect(await replay(`--show ${findIndex(text)}`)).toContain('journal');
