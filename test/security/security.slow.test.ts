@@ -441,7 +441,7 @@ it('the command line creates secrets and tokens, backs up with them, and lists t
   );
   expect(await backUp('two')).toMatchObject({ code: 0 });
   workspace.write('.env', `DECORAFT_TOKEN=${token}`);
-  expect((await backUp('three')).errors).toContain('needs the role decoraft:admin');
+  expect((await backUp('three')).errors).toContain('a backup needs the role decoraft:admin');
 });
 
 it('the commands of a principal have their names and roles after a compaction', async () => {

@@ -233,9 +233,15 @@ async function requestFrom<Result>(
 async function listPlacedGroups({ address, channel, group, signal, timeout }: Attempt): Promise<string[]> {
   timeout.expect(ITEM_TIMEOUT_MS, `${address} did not list its groups`);
   const service = serviceId(groupServiceName(group));
-  return decodeValue(
-    await channel.call(service, methodId(PLACED_GROUPS_METHOD), NO_BYTES, { signal }),
-  ) as string[];
+  try {
+    const response = await channel.call(service, methodId(PLACED_GROUPS_METHOD), NO_BYTES, { signal });
+    return decodeValue(response) as string[];
+  } catch (cause) {
+    if (!hasCode(cause, 'PermissionDenied')) throw cause;
+    // The node's own message names the internal method, which would not help an operator.
+    const message = 'a backup needs the role decoraft:admin; use the secret, or a token with that role';
+    throw new DecoraftError('PermissionDenied', message, { cause });
+  }
 }
 
 async function download(attempt: Attempt, tails: Map<string, Tail>): Promise<BackupDescription> {
