@@ -138,7 +138,8 @@ async function erase(
     host.ports.logger.log('warn', 'a caller requests an erasure', {
       principal: caller?.principal.id,
       fingerprint: record.fingerprints[0],
-      entities: entities.length,
+      // Not a count of entities: an erasure also covers the user's key in machines that have no such entity.
+      checkedKeys: entities.length,
     });
   }
   const { outcome } = await node.proposer.proposeStamped(proposal, caller);
