@@ -1,5 +1,5 @@
 <script lang="ts">
-/** Gives each drawing on a page its own ID. */
+/** Each drawing on a page needs its own ID. */
 let drawingCount = 0;
 </script>
 
