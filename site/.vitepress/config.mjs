@@ -4,54 +4,29 @@ import llms from 'vitepress-plugin-llms';
 
 const PAGES = new URL('../generated/', import.meta.url);
 const BASE = process.env.SITE_BASE ?? '/';
-/** Sections and pages that are not listed here follow in alphabetical order. */
-const SECTIONS = [
-  'guide',
-  'machines',
-  'stacks',
-  'coming-from',
-  'about',
-  'concepts',
-  'operations',
-  'reference',
-  'problems',
-  'api',
-];
-const FIRST_PAGES = [
-  'index',
-  'getting-started',
-  'install',
-  'nightly-job',
-  'three-nodes',
-  'shop',
-  'model-your-data',
-  'workflows',
-  'compose-workflows',
-  'indexes',
-  'collections',
-  'clients',
-];
-const TITLES = { api: 'API', about: 'Is it for you?', problems: 'Generator problems', stacks: 'Your stack' };
 
-const rank = (order, name) => (order.includes(name) ? order.indexOf(name) : order.length);
-const byOrder = (order) => (left, right) =>
-  rank(order, left) - rank(order, right) || left.localeCompare(right);
-
-/** One section for each folder, one item for each page. */
+/** Follows the index of the documentation, so that the next page of a guide is the next step. */
 function createSidebar() {
-  const pages = readdirSync(PAGES, { recursive: true })
-    .filter((path) => path.endsWith('.md') && path !== 'index.md')
-    .map((path) => {
-      const parts = path.slice(0, -'.md'.length).split(/[\\/]/);
-      const [, title = path] = /^# (.*)/m.exec(readFileSync(new URL(path, PAGES), 'utf8')) ?? [];
-      const text = title.replaceAll(/^Coming from |[`\\]/g, '');
-      return { section: parts.at(-2) ?? 'guide', name: parts.at(-1), text, link: `/${parts.join('/')}` };
-    })
-    .toSorted((left, right) => byOrder(FIRST_PAGES)(left.name, right.name));
-  return [...new Set(pages.map(({ section }) => section))].toSorted(byOrder(SECTIONS)).map((name) => ({
-    text: TITLES[name] ?? name[0].toUpperCase() + name.slice(1).replaceAll('-', ' '),
-    items: pages.filter(({ section }) => section === name).map(({ link, text }) => ({ link, text })),
-  }));
+  const index = readFileSync(new URL('../../docs/README.md', import.meta.url), 'utf8');
+  const listed = new Set();
+  const sections = index
+    .split(/^## /m)
+    .slice(1)
+    .map((section) => {
+      const paths = Array.from(section.matchAll(/\]\((\w[\w/-]*\.md)\)/g), ([, path]) => path);
+      const newPaths = paths.filter((path) => !listed.has(path));
+      for (const path of newPaths) listed.add(path);
+      return { text: section.split('\n')[0], items: newPaths.map(createItem) };
+    });
+  const apiPaths = readdirSync(new URL('api/', PAGES), { recursive: true }).filter((path) =>
+    path.endsWith('.md'),
+  );
+  return [...sections, { text: 'API', items: apiPaths.toSorted().map((path) => createItem(`api/${path}`)) }];
+}
+
+function createItem(path) {
+  const [, title = path] = /^# (.*)/m.exec(readFileSync(new URL(path, PAGES), 'utf8')) ?? [];
+  return { text: title.replaceAll(/[`\\]/g, ''), link: `/${path.slice(0, -'.md'.length)}` };
 }
 
 /** On the pages "Coming from…", shows two consecutive code blocks side by side. */
