@@ -91,6 +91,7 @@ function readKubernetes(project: string, secret: string): Platform {
 }
 
 interface ComposeService {
+  readonly profiles?: readonly string[];
   readonly hostname: string;
   readonly environment: Variables;
   readonly networks: { default: { aliases: readonly string[] } };
@@ -113,7 +114,8 @@ function readCompose(project: string, secret: string): Platform {
       volumePath: service.volumes[0].replace(/.*:/, ''),
     };
   };
-  return { replicas: Object.keys(listServices(text)).length, hasFloatingAddresses: true, describe };
+  const replicas = Object.values(listServices(text)).filter(({ profiles }) => !profiles).length;
+  return { replicas, hasFloatingAddresses: true, describe };
 }
 
 function readUnit(project: string, secret: string): Platform {

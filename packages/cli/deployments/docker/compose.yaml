@@ -2,6 +2,7 @@
 #
 #   npx decoraft release
 #   docker compose up --build --wait
+#   docker compose run --rm --build decoraft status
 #
 # To add a node, copy a service and its volume.
 name: '{{service}}'
@@ -50,6 +51,14 @@ services:
       DECORAFT_ADVERTISE: node-3:2100
     ports: ['127.0.0.1:2103:2100']
     volumes: ['data-3:/data']
+  # The command line, in the network of the nodes. Its profile keeps `docker compose up` from starting it.
+  decoraft:
+    profiles: [tools]
+    build: { context: ., target: build }
+    entrypoint: [npx, decoraft]
+    environment:
+      <<: *environment
+      DECORAFT_ADDRESSES: node-1:2100,node-2:2100,node-3:2100
 
 volumes:
   data-1:

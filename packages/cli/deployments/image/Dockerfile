@@ -1,3 +1,4 @@
+# The whole project. Operators run `npx decoraft` in this stage, because the final image lacks that command.
 FROM node:22-slim AS build
 WORKDIR /app
 # Before `npm ci`, because package.json may name tarballs in vendor/.
@@ -6,13 +7,15 @@ RUN npm ci
 # Fails for stale generated files too. Run `npx decoraft release` before the build, and commit its files.
 RUN npx decoraft release --check
 RUN npx tsc --noEmit false --rootDir src --outDir dist
+
+FROM build AS pruned
 RUN npm prune --omit=dev
 
 FROM node:22-slim
 WORKDIR /app
-COPY --from=build /app/package.json ./
-COPY --from=build /app/node_modules node_modules
-COPY --from=build /app/dist dist
+COPY --from=pruned /app/package.json ./
+COPY --from=pruned /app/node_modules node_modules
+COPY --from=pruned /app/dist dist
 RUN install -d -o node -g node /data
 USER 1000:1000
 ENV NODE_ENV=production
