@@ -21,7 +21,11 @@ function createSidebar() {
   const apiPaths = readdirSync(new URL('api/', PAGES), { recursive: true }).filter((path) =>
     path.endsWith('.md'),
   );
-  return [...sections, { text: 'API', items: apiPaths.toSorted().map((path) => createItem(`api/${path}`)) }];
+  return [
+    ...sections,
+    { text: 'API', items: apiPaths.toSorted().map((path) => createItem(`api/${path}`)) },
+    { text: 'More', items: ['guide/index.md', 'reference/changelog.md'].map(createItem) },
+  ];
 }
 
 function createItem(path) {
