@@ -13,6 +13,7 @@ import { decodeValue, encodeValue } from 'decoraft/internal/rpc';
 import { type LogEntry, Replica } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { addVersion, NEXT } from '../semantics/next-version.js';
 import { createCall, GroupLog } from '../split/group-log.js';
 import { MOVES } from '../split/support.js';
 import { defineMigration, defineRelease, listVersions } from '../support/releases.js';
@@ -107,6 +108,13 @@ class Bank {
 }
 
 describe('a candidate', () => {
+  it('has the limits of the semantics under which each command ran', async () => {
+    const bank = new Bank();
+    for (const seconds of [2, 4, 6]) bank.run('later', 'ada', seconds, '');
+    using _ = addVersion(NEXT);
+    expect(await bank.find(1)).toEqual([]);
+  });
+
   it('finds exactly the damaged keys, and a repair changes their fields, rows, indexes and live queries', async () => {
     const bank = new Bank();
     for (const cents of [10, 5, 2]) bank.run('deposit', 'ada', cents);

@@ -280,6 +280,7 @@ export class Candidate {
   #track(actual: EntityReplica, address: Address): Tracked | undefined {
     const { key, machine } = address;
     if (!this.machines.has(machine) || !holds(actual, address)) return undefined;
+    this.#shadow.adoptSemantics(actual);
     const name = this.#getName(address);
     const known = this.#findCurrent(actual, name);
     if (known || this.#options.keys?.has(name) === false || !isValidKey(key)) return known;
@@ -383,6 +384,7 @@ export class Candidate {
     const { key, machine, outputCount, outputs, undoneCount } = tracked;
     const candidate = this.machines.get(machine)!;
     const { sessions = [], timers: storedTimers = [] } = findHeader(actual, tracked) ?? {};
+    shadow.adoptSemantics(actual);
     shadow.endSessions(tracked, actual.time, (id) => !sessions.includes(id) && !actual.sessions.get(id));
     const after = shadow.read(tracked);
     const header = findHeader(shadow.replica, tracked);

@@ -5,6 +5,7 @@ import {
   type MachineDefinition,
   type MachineId,
   type Outcome,
+  SEMANTICS_MACHINE,
   type SessionId,
   type TimerId,
 } from '../../../protocol/index.js';
@@ -73,6 +74,12 @@ export class Shadow {
 
   getMachine(id: MachineId): RunnableVersion {
     return this.replica.machines.find(id)!.active;
+  }
+
+  /** Switches to the semantics of another replica. Under other limits, a successful command could fail here. */
+  adoptSemantics(actual: EntityReplica): void {
+    if (this.replica.semantics === actual.semantics) return;
+    this.replica.machines.activations.activate(actual.machines.activations.of(SEMANTICS_MACHINE)!);
   }
 
   /** Replaces a key by its state in another replica, whose version must not be newer. */
