@@ -41,10 +41,14 @@ export class JournalCodec {
     return this.toErrorOutcome({ code: 'Indeterminate', message: `${reason}; it may have had its effect` });
   }
 
-  /** Returns the outcome of the step that has waited for this run. */
+  /**
+   * Returns the outcome of the step that has waited for this run. Does not check the size again: the group may have
+   * switched to semantics with a lower limit than that of the journal, and the run could then never end.
+   */
   toChildOutcome(status: EndStatus, { hasCancelled }: ParentStep): StepOutcome {
-    if (status.state === 'completed') return this.toValueOutcome(status.result);
-    if (status.state === 'failed' || hasCancelled) return this.toErrorOutcome(status.error);
+    const encode = (value: unknown): Encoded => bytesToKey(this.#command.group.codec.encode(value));
+    if (status.state === 'completed') return { kind: 'value', data: encode(status.result) };
+    if (status.state === 'failed' || hasCancelled) return { kind: 'error', data: encode(status.error) };
     // The parent would take the error `Cancelled` for its own cancellation.
     const message = `the child run was ${status.state}`;
     return this.toErrorOutcome({
