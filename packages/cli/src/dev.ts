@@ -1,10 +1,14 @@
 import { createGenerator, findLockPath } from '@decoraft/codegen';
+import { systemClock } from 'decoraft/internal/base';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { basename, resolve, sep } from 'node:path';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from './command.js';
 import { readEnvFile } from './credentials.js';
 import { generateOnChange } from './generate.js';
+
+/** Longer than the time after which `cluster.ts` of the starter kills its nodes, so that no node outlives it. */
+const KILL_AFTER_MS = 15_000;
 
 /** `decoraft dev`: the watch mode of the generator, which also restarts a program. */
 export const devCommand: CliCommand = {
@@ -15,7 +19,7 @@ export const devCommand: CliCommand = {
           'the program. The nodes keep their data. If the generator reports a problem, the previous code ' +
           'keeps running.\n\n' +
           'The program runs with tsx, which the project must have installed, and with the variables of the ' +
-          'file .env. It must exit on SIGTERM.',
+          `file .env. It must exit on SIGTERM, and is killed after ${KILL_AFTER_MS / 1_000} s otherwise.`,
       )
       .argument('<program>', 'The file that starts your nodes, such as src/cluster.ts.'),
   run,
@@ -65,8 +69,17 @@ class Program {
   /** Replaces the `next` of an earlier call, so that several saves during one stop cause one start. */
   #stop(next: () => void): void {
     if (!this.#child) return next();
-    if (!this.#afterStop) this.#child.kill('SIGTERM');
+    if (!this.#afterStop) this.#terminate(this.#child);
     this.#afterStop = next;
+  }
+
+  #terminate(child: ChildProcess): void {
+    const timer = systemClock.after(KILL_AFTER_MS, () => {
+      this.#terminal.printError(`${this.#file} still runs ${KILL_AFTER_MS} ms after SIGTERM; killing it.`);
+      child.kill('SIGKILL');
+    });
+    child.once('close', () => timer.cancel());
+    child.kill('SIGTERM');
   }
 
   #start(): void {

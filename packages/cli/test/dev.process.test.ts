@@ -1,6 +1,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { freePeers, until } from '../../../test/support/node-process.js';
-import { Workspace } from './command.js';
+import { machine as createMachine, Workspace } from './command.js';
 
 const MACHINE = 'src/key-value.machine.ts';
 
@@ -49,3 +49,16 @@ test(
     for (const pid of listPids()) expect(() => process.kill(pid, 0)).toThrow('ESRCH');
   },
 );
+
+test('a program that ignores SIGTERM is killed', { tags: 'long' }, async () => {
+  const workspace = new Workspace({
+    [MACHINE]: createMachine('KeyValue'),
+    'main.ts': "process.on('SIGTERM', () => {}); setTimeout(() => {}, 25_000); console.log('ready');",
+  }).install();
+  const dev = workspace.start('dev', 'main.ts');
+  await dev.until('the start', () => dev.output.includes('ready'));
+  dev.interrupt();
+  const { code, errors } = await dev.finished;
+  expect(code).toBe(0);
+  expect(errors).toContain('killing it');
+});

@@ -5,8 +5,12 @@ import { peers } from './peers.js';
 
 // Listen first: a signal during the start must not leave nodes running.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) {
-  process.once(signal, () => {
+  process.on(signal, () => {
     for (const node of nodes) node.kill('SIGTERM');
+    // A node in an endless loop cannot handle SIGTERM, and would keep its port.
+    setTimeout(() => {
+      for (const node of nodes) node.kill('SIGKILL');
+    }, 10_000).unref();
   });
 }
 
