@@ -23,7 +23,12 @@ function createSidebar() {
   );
   return [
     ...sections,
-    { text: 'API', items: apiPaths.toSorted().map((path) => createItem(`api/${path}`)) },
+    {
+      text: 'API',
+      items: apiPaths
+        .toSorted((left, right) => left.localeCompare(right))
+        .map((path) => createItem(`api/${path}`)),
+    },
     { text: 'More', items: ['guide/index.md', 'reference/changelog.md'].map(createItem) },
   ];
 }

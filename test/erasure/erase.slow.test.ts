@@ -177,8 +177,9 @@ it(
     await town.admin.erase({ machine: 'diaries', key: 'ada' });
     await call(backend, 'diaries', 'ada').run('write', 'returned');
     const { replica } = town.nodes[0]!.raft;
-    const fingerprints = Array.from({ length: 100_000 }, (_, number) => String(number));
-    replica.erasures.memory.add({ fingerprints, timeMs: Math.ceil(replica.time) + 1 });
+    const { maxFingerprints } = replica.semantics.erasures;
+    const fingerprints = Array.from({ length: maxFingerprints }, (_, number) => String(number));
+    replica.erasures.memory.add({ fingerprints, timeMs: Math.ceil(replica.time) + 1 }, maxFingerprints);
     const file = workspace.path('file');
     await takeBackup({ from: addresses, secret, to: file });
     await town.restore('restored', { from: file, erasures: town.backup });

@@ -1,5 +1,5 @@
 interface Closable {
-  close(): Promise<void>;
+  close(): Promise<void> | void;
 }
 
 const closing: Closable[] = [];

@@ -173,7 +173,7 @@ it('rolls to the next semantics under load, goes back, switches, and restores bo
   // The backup spans both versions, so only the next release can read all of it.
   const { archive, workspace } = deployment;
   await expect(replay(archive, 'main')).rejects.toThrow(REFUSAL);
-  using _nextRelease = addVersion(NEXT);
+  using _ = addVersion(NEXT);
   for (const group of ['main', 'shop']) await replay(archive, group);
   const dataDir = workspace.path('restored');
   const address = peers['a']!;

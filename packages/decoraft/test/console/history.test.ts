@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { CommandHistory } from '../../src/console/index.js';
 import { machineId, operationId, type Outcome } from '../../src/protocol/index.js';
 import { encodeValue } from '../../src/rpc/index.js';
+import { FIRST_SEMANTICS } from '../../src/state-machine/semantics/versions.js';
 
 const CALL = { machine: machineId('users'), operation: operationId('set'), args: encodeValue([]) };
 const POSITION = {
@@ -12,6 +13,7 @@ const POSITION = {
   cause: 'timer' as const,
   session: undefined,
   principal: undefined,
+  semantics: FIRST_SEMANTICS,
   transientError: undefined,
 };
 
