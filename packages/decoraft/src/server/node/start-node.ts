@@ -127,6 +127,16 @@ function offerReset(thrown: unknown, dataDir: string): unknown {
   const { data } = thrown as DecoraftError;
   // The generator repairs that.
   if ('stale' in Object(data)) return thrown;
+  const { unregistered } = Object(data) as { unregistered?: string };
+  // The reset comes first only for a removed machine. Other mismatches have a remedy that keeps the data.
+  if (unregistered !== undefined && !unregistered.startsWith('decoraft.')) {
+    const problem = `this node has data of machine ${unregistered}, which is no longer registered`;
+    const message = `${problem}. ${reset}\n    If you need the data: ${getErrorMessageWithoutCode(thrown)}`;
+    const error = new DecoraftError('SchemaMismatch', message, { data });
+    // The frames would only name this function, and each node of a local cluster would print them.
+    error.stack = String(error);
+    return error;
+  }
   return new DecoraftError('SchemaMismatch', `${getErrorMessageWithoutCode(thrown)}\n    ${reset}`, { data });
 }
 

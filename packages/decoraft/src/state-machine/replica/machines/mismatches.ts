@@ -119,7 +119,9 @@ export function createUnregisteredError({ name, names, release }: ActivatedOpera
     `To delete the machine with its data, run \`npx decoraft remove-machine ${name}\` while a majority ` +
     'runs such a build, and then start this node again';
   const message = `${problem}; start a build that does${name.startsWith('decoraft.') ? '' : remedies}`;
-  return new DecoraftError('SchemaMismatch', message, { data: { missing, unrunnable: name } });
+  return new DecoraftError('SchemaMismatch', message, {
+    data: { missing, unrunnable: name, unregistered: name },
+  });
 }
 
 export function createMismatch(
