@@ -71,7 +71,7 @@ it('an operator lists the victims of a release, and repairs them after a split a
 
   const search = '--from accounts@2 --candidate accounts@1';
   expect(await replay(`${search} --save plan.json`)).toMatch(
-    /^0: 2 keys with another state.*- this.cents: 4\n {2}\+ this.cents: 5.*1 key with other results.*accounts\/told.*- returns 4/s,
+    /^0: 2 keys with another state.*- this.cents: 4\n {2}\+ this.cents: 5.*1 key with other results.*accounts\/told.*- returns 4.*add --force --catch-up/s,
   );
   expect(await replay('--candidate acounts')).toMatch(/^2: .*acounts names none/);
   expect(await replay('--at 2001-01-01T00:00Z --keys @plan.json')).toMatch(/^1: .*before the oldest/);
@@ -88,7 +88,7 @@ it('an operator lists the victims of a release, and repairs them after a split a
   );
   expect(await account('told').read('read')).toMatchObject({ cents: 4 });
   expect(await decoraft('repair plan.json --force --catch-up --with-results')).toMatch(
-    /^0: .*Repaired 2 keys, and skipped 0/s,
+    /^0: .*changed since the plan. The new difference.*Repaired 2 keys, and skipped 0/s,
   );
   expect(await account(MOVES).read('read')).toMatchObject({ cents: 8, lines: [3, 5] });
   expect(await replay(search)).toMatch(/^0: No key differs/);

@@ -52,7 +52,8 @@ export async function findVictims(invocation: Invocation<VictimFlags>): Promise<
   );
   if (save === undefined) return victims.length > 0 ? EXIT.failed : EXIT.done;
   writePlan(resolve(terminal.cwd, save), { source, app, cluster, candidate, groups });
-  printSummary(`Saved the list. Continue with \`decoraft repair ${save}\`.`);
+  const flags = candidate ? '--force --catch-up' : '--force';
+  printSummary(`Saved the list. \`decoraft repair ${save}\` previews the repair; add ${flags} to apply it.`);
   return EXIT.done;
 }
 

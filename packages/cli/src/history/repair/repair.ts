@@ -92,11 +92,19 @@ function reportResults({ report }: Invocation, plan: Plan, results: readonly Key
   const ifChanged = plan.candidate ? 'run this again with --catch-up' : 'make a new plan';
   const lines = [...repaired, ...left].flatMap(({ isRecomputed, result, victim }) => {
     const name = formatName(victim);
-    const details = isRecomputed ? formatVictim(victim).slice(1) : [];
+    const details = isRecomputed
+      ? ['  It has changed since the plan. The new difference:', ...formatVictim(victim).slice(1)]
+      : [];
     if (result.kind === 'repaired') return [`Repaired ${name} at entry ${result.index}.`, ...details];
-    const reason = result.kind === 'refused' ? result.reason : `it has changed since; ${ifChanged}`;
+    const reason =
+      result.kind === 'refused'
+        ? result.reason
+        : `it has changed since the plan, so the saved difference is out of date; ${ifChanged}`;
     return [`Skipped ${name}: ${escapeControls(reason)}.`, ...details];
   });
+  for (const { isRecomputed, result, victim } of results)
+    if (isRecomputed && result.kind === 'right')
+      lines.push(`${formatName(victim)} has changed since the plan, and its state no longer differs.`);
   const rightCount = results.length - repaired.length - left.length;
   const right = rightCount > 0 ? ` ${formatCount(rightCount, 'key needs', 'keys need')} no repair.` : '';
   report(

@@ -442,7 +442,8 @@ export class Candidate {
   }
 }
 
-const SINGLE = 'it is a single machine; correct it with a command';
+const SINGLE =
+  'it is a single machine; correct it with a command, through `decoraft call` or `decoraft call --internal`';
 const GAP = 'the source lacks its first changes after a split; correct it with a command';
 
 function holds({ features, machines }: EntityReplica, { key, machine }: Address): boolean {
