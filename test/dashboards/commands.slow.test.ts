@@ -186,7 +186,10 @@ it('shows and changes the runs of a workflow in the parts of a split group', asy
   expect(await decoraft(`runs show scripts ${MOVES}`)).toMatch(/0\. sleep +discarded/);
   expect(await decoraft(`runs signal scripts ${MOVES} note hello`)).toMatch(/^0: .*sent note/);
   expect(await decoraft(`runs resolve scripts ${STAYS} --step 0 fail`)).toContain('Add --force');
+  expect(await decoraft('status --group shop')).not.toContain('paused runs');
   expect(await decoraft(`runs pause scripts ${STAYS}`)).toMatch(/^0: .*done/);
+  expect(await decoraft('status --group shop')).toMatch(/need attention.*scripts has paused runs/s);
+  await expect.poll(() => decoraft('status'), { timeout: 20_000 }).toContain('scripts has paused runs');
   expect(await decoraft(`runs resolve scripts ${STAYS} --step 0 fail --force`)).toMatch(/^0: .*done/);
   expect(await decoraft('runs terminate scripts --force')).toMatch(/^2: .*needs the ID/);
   expect(await decoraft('runs abort scripts --state open --force')).toMatch(/^1: .*by the reason/);

@@ -69,3 +69,22 @@ it('a signal of the caller ends the wait, and cancel ends the run', async () => 
     code: 'Cancelled',
   });
 });
+
+it('only the leader logs paused runs, and at most ten at a time', async () => {
+  const lines: unknown[][] = [];
+  const logger = { log: (...line: unknown[]) => void lines.push(line) };
+  const cluster = new VirtualCluster({}, { logger, machines: () => ({ scripts: entities(Script) }) });
+  onTestFinished(() => cluster.close());
+  for (const id of 'abc') await cluster.startNode(id, { services: { gateway: new Gateway() } });
+  const scripts = ScriptClient.entities(await cluster.connect(), 'scripts');
+  for (let id = 0; id < 15; id++)
+    await cluster.during(scripts.get(`${id}`).start(['sleep', 1], ['sell', 'main']));
+  await cluster.pass(1_000);
+  expect(lines.filter(([, message]) => String(message).includes('has paused'))).toEqual(
+    Array.from({ length: 10 }, (_, id) => [
+      'warn',
+      expect.stringMatching(/halls.*decoraft runs list scripts --state paused/),
+      expect.objectContaining({ key: `${id}` }),
+    ]),
+  );
+});

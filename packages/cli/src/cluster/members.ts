@@ -42,10 +42,14 @@ export const statusCommand = defineClusterCommand({
   }),
 });
 
-function listProblems({ deadLetters, hasFailedEntities, pausedMachines = [] }: GroupInfo): readonly string[] {
+function listProblems(info: GroupInfo): readonly string[] {
+  const { deadLetters, hasFailedEntities, pausedMachines = [], workflowsWithPausedRuns = [] } = info;
   return [
     ...(deadLetters ? [`${formatNumber(deadLetters)} dead letter(s); run \`decoraft messages\`.`] : []),
     ...pausedMachines.map((name) => `${name} is paused; run \`decoraft resume ${name}\`.`),
+    ...workflowsWithPausedRuns.map(
+      (name) => `${name} has paused runs; run \`decoraft runs list ${name} --state paused\`.`,
+    ),
     ...(hasFailedEntities ? ['Entities cannot wake or migrate; the console names them.'] : []),
   ];
 }

@@ -422,6 +422,8 @@ export interface GroupInfo {
   readonly hasFailedEntities?: boolean;
   /** The machines whose timers, messages and runs an operator has paused. */
   readonly pausedMachines?: readonly string[];
+  /** The workflows that have at least one paused run. Only the leader lists them. */
+  readonly workflowsWithPausedRuns?: readonly string[];
   /** The call that has had a fault, while the group waits for a decision on it. */
   readonly undecided?: { readonly index: number; readonly step: number };
   /** Whether a new version of a machine waits for members or for the end of a hold. */

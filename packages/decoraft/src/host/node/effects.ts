@@ -8,6 +8,7 @@ import type {
   ErrorWithheld,
   MachineUpgraded,
   MigrationFailed,
+  RunPaused,
   SessionEndFailed,
 } from '../../state-machine/index.js';
 import type { NodeView } from '../common/node-view.js';
@@ -26,6 +27,9 @@ const FAILURES = {
   'error-withheld': 'a workflow or one of its steps failed',
 } as const;
 
+/** The most paused runs that are logged in one period of a `ThrottledLogger`. One bug may pause every run. */
+const MAX_LOGGED_PAUSES = 10;
+
 export interface EffectHandlerParts {
   readonly node: Pick<NodeView, 'isLeader'>;
   readonly checker: Pick<DivergenceChecker, 'due'>;
@@ -43,11 +47,13 @@ export class EffectHandler {
   readonly #parts: EffectHandlerParts;
   /** For the failures of timers and messages, which clients can cause. */
   readonly #failureLogger: Logger;
+  readonly #pauseLogger: ThrottledLogger;
 
   constructor(options: RaftNodeOptions, parts: EffectHandlerParts) {
     this.#options = options;
     this.#parts = parts;
     this.#failureLogger = new ThrottledLogger(options.ports.logger, options.ports.clock);
+    this.#pauseLogger = new ThrottledLogger(options.ports.logger, options.ports.clock, MAX_LOGGED_PAUSES);
   }
 
   /** Must be called before any later entry is applied. */
@@ -62,6 +68,7 @@ export class EffectHandler {
         const { action, index, key, operator: principal } = effect;
         this.#options.ports.logger.log('warn', `an operator has ${action}`, { principal, key, index });
       }
+      if (effect.kind === 'run-paused') this.#logPause(effect);
       if (effect.kind === 'machine-removed') this.#parts.snapshots.requireCoverage(effect.index);
       if (effect.kind === 'entities-purged') this.#parts.snapshots.requireCoverage(effect.index);
     }
@@ -81,6 +88,13 @@ export class EffectHandler {
     const { code, kind, message, principal, ...details } = { principal: undefined, ...failure };
     const logger = (principal && this.#options.getUserLogger?.(principal)) ?? this.#failureLogger;
     logger.log('warn', `${FAILURES[kind]}: ${code}: ${message}`, details);
+  }
+
+  #logPause({ key, machine, reason }: RunPaused): void {
+    if (!this.#parts.node.isLeader) return;
+    // A user chooses the ID of a run, so the ID must not be in a command that an operator pastes into a shell.
+    const message = `a run of ${machine} has paused: ${reason}; run \`npx decoraft runs list ${machine} --state paused\``;
+    this.#pauseLogger.logOnce(`${machine}/${key}: ${reason}`, 'warn', message, { machine, key });
   }
 
   /** Called on every server, because each has either switched or not. */

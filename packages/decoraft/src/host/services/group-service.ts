@@ -241,6 +241,7 @@ export class GroupService implements Service {
       deadLetters: node.replica.messages.state.failed.count,
       hasFailedEntities: node.replica.entities.describeFailed().length > 0,
       pausedMachines: node.replica.pauses.names,
+      workflowsWithPausedRuns: node.isLeader ? node.replica.workflows.listWithPausedRuns() : [],
       hasPendingUpgrades: this.#upgrades.waiting.length > 0,
       waiting: this.#host.ports.waits.list(),
       ...this.#duties.describe(node),

@@ -11,6 +11,9 @@ export function findLeaderProblems(group: GroupStatus): readonly string[] {
   return [
     ...findProblems(group, group.backup?.state),
     ...paused,
+    ...group.replica.workflows
+      .listWithPausedRuns()
+      .map((name) => `${name} has paused runs; run \`decoraft runs list ${name} --state paused\``),
     ...(failed + waiting > 0 ? [messages] : []),
   ];
 }

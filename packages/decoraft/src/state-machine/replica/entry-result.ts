@@ -52,6 +52,7 @@ export type Effect =
   | MachineRemoved
   | EntityFailed
   | ErrorWithheld
+  | RunPaused
   | OperatorActed
   | EntitiesPurged;
 
@@ -60,6 +61,15 @@ export interface ErrorWithheld {
   readonly kind: 'error-withheld';
   readonly code: ErrorCode;
   readonly message: string;
+}
+
+/** A run of a workflow cannot continue. Its clients receive no error, so the leader logs it. */
+export interface RunPaused {
+  readonly kind: 'run-paused';
+  readonly machine: string;
+  /** The ID of the run. */
+  readonly key: string | undefined;
+  readonly reason: string;
 }
 
 /** An operator has changed the state in a way that clients cannot. The leader logs it. */

@@ -173,6 +173,9 @@ export class Run {
     journal.readyCall = undefined;
     journal.revision = undefined;
     this.#timer.wakeBy(pause.retryMs ?? Infinity, this.#getStarter(journal));
+    if (pause.isByOperator) return;
+    const { key, name: machine } = this.command.run.machine;
+    this.command.group.effects.addEffects([{ kind: 'run-paused', machine, key, reason: pause.reason }]);
   }
 
   /** Continues a run from a new playback. Also replaces its timer and its message, which may have failed. */
