@@ -65,6 +65,14 @@ describe('decoraft init', () => {
     expect(named.filter((path) => !existsSync(workspace.path(path)))).toEqual([]);
   });
 
+  test('creates a build script with the commands of the Dockerfile', async () => {
+    const workspace = new Workspace();
+    await workspace.run('init');
+    await workspace.run('init', '--docker');
+    const commands = workspace.read('Dockerfile').match(/(?<=^RUN npx ).+/gm) ?? [];
+    expect(workspace.read('package.json')).toContain(`"build": "${commands.join(' && ')}"`);
+  });
+
   test('writes nothing if one of the files exists', async () => {
     const workspace = new Workspace({ 'package.json': '{}\n', 'src/node.ts': '', 'notes.txt': '' });
     const { code, output, errors } = await workspace.run('init');
