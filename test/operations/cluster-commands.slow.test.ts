@@ -110,6 +110,7 @@ it('gets, calls and watches with the types of the cluster', async () => {
   watch.interrupt();
   expect(await watch.exited).toBe(0);
 
+  expect(await decoraft('call users.set 8 1906')).toBe('0: Done.');
   expect(await decoraft('call counter.add -2 --group other')).toBe('0: -2');
   await eventually('get counter.current --group main').toBe('0: 0');
   await eventually('call users').toMatch(/^0: users.set\(key: string, value: string\)/);

@@ -1,5 +1,5 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type CliCommand, EXIT, type ExitCode, type Terminal, UsageError } from './command.js';
 
@@ -44,14 +44,19 @@ function readEntries(): ReadonlyMap<string, string> {
     entries.set(code, previous === undefined ? entry : `${previous}\n\n${entry}`);
   };
   for (const name of readdirSync(join(directory, 'problems')).toSorted()) {
-    const [, ...sections] = readFileSync(join(directory, 'problems', name), 'utf8').split(/^## /m);
+    const [, ...sections] = readPage(join(directory, 'problems', name)).split(/^## /m);
     for (const section of sections) add(section.slice(0, section.indexOf('\n')), section.trim());
   }
-  for (const section of readFileSync(join(directory, 'changes.md'), 'utf8').split(/^## /m)) {
+  for (const section of readPage(join(directory, 'changes.md')).split(/^## /m)) {
     const [verdict = ''] = section.split('\n');
     for (const [, code = '', text = ''] of section.matchAll(/^- `([a-z-]+)`: (.+)$/gm)) {
       add(code, `${code} (decoraft check: ${verdict})\n\n${text}`);
     }
   }
   return entries;
+}
+
+/** Replaces each relative link with the path of the installed page, which the user can open from any directory. */
+function readPage(path: string): string {
+  return readFileSync(path, 'utf8').replaceAll(/(?<=\]\()[\w./-]+\.md/g, (link) => join(dirname(path), link));
 }

@@ -1,4 +1,5 @@
 import { PROBLEM_CODES, RULES } from '@decoraft/codegen';
+import { existsSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { machine, Workspace } from './command.js';
 
@@ -10,6 +11,12 @@ describe('decoraft explain', () => {
     expect(output).toContain('Wrong:');
     expect(output).toContain('Right:');
     expect(output).not.toContain('type-unchecked');
+  });
+
+  test('links to pages by paths that work outside the documentation', async () => {
+    const { output } = await new Workspace().run('explain', 'workflow-form');
+    const [, path = ''] = /\]\((.+?\.md)/.exec(output) ?? [];
+    expect(existsSync(path)).toBe(true);
   });
 
   test('explains changes that check reports', async () => {

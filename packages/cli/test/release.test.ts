@@ -349,3 +349,12 @@ describe('decoraft release', () => {
     },
   );
 });
+
+test('names the run of a workflow that was edited', async () => {
+  const source = `import { type Steps, Workflow, workflow } from 'decoraft';
+  export class Nap extends Workflow { @workflow *run(): Steps<void> { yield* this.sleep(1); } }`;
+  const project = new Workspace({ 'nap.machine.ts': source }).install();
+  await project.run('release');
+  project.write('nap.machine.ts', source.replace('(1)', '(2)'));
+  expect((await project.run('release')).output).toContain('release 2 changes workflow run');
+});

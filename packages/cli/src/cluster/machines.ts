@@ -51,7 +51,8 @@ export const callCommand = defineClusterCommand({
   run: (invocation) =>
     withCall('cmd', invocation, async (cluster, call) => {
       const sent = invocation.options['internal'] ? toInternalCall(call) : call;
-      printValue(invocation, await cluster.command(sent, { timeoutMs: invocation.timeoutMs }));
+      const result = await cluster.command(sent, { timeoutMs: invocation.timeoutMs });
+      invocation.report(result, [result === undefined ? 'Done.' : formatValue(result)]);
     }),
 });
 

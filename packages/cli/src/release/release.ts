@@ -19,6 +19,7 @@ import {
   writeFiles,
   writeRelease,
 } from '@decoraft/codegen';
+import { isWorkflow } from 'decoraft/internal/protocol';
 import { Option } from 'commander';
 import { dirname, relative } from 'node:path';
 import { readReleasedLock } from '../check.js';
@@ -138,8 +139,15 @@ function release(generator: Generator, terminal: Terminal): ExitCode {
   return exitCode;
 }
 
+/** The fingerprint has the code of a workflow under `start`, a command that the user has not written. */
+function listChangedParts(build: Build): readonly string[] | undefined {
+  return listUnreleased(build)?.map((part) =>
+    part === 'command start' && isWorkflow(build) ? 'workflow run' : part,
+  );
+}
+
 function describeRelease(build: Build): string {
-  const changed = listUnreleased(build);
+  const changed = listChangedParts(build);
   if (!changed) return 'is the first';
   if (isReleased(build)) return 'now has the current line numbers';
   if (build.releases.at(-1)!.code.id === build.code.id) return 'now has the current queries';
@@ -156,7 +164,7 @@ function check(result: GenerateResult, terminal: Terminal): ExitCode {
 }
 
 function describeUnreleased(build: Build): string {
-  const changed = listUnreleased(build);
+  const changed = listChangedParts(build);
   if (!changed) return 'no release';
   return `unreleased changes (${changed.join(', ') || 'additions, types, queries or options'})`;
 }
