@@ -14,7 +14,7 @@ import { type Cluster, connect } from 'decoraft/client';
 import { until } from '../support/node-process.js';
 import { Container, getDataDirectory, Network } from './containers.js';
 import { assertStored, type Client, Load, type Store } from './load.js';
-import { type Instance, type Platform, PLATFORMS, readReplicaSnapshot } from './platforms.js';
+import { type Instance, type Platform, PLATFORMS, readDockerfile } from './platforms.js';
 
 const LIMIT_MS = 120_000;
 const CLIENTS = 4;
@@ -43,7 +43,7 @@ async function build(): Promise<void> {
   writeFileSync(machine, readFileSync(machine, 'utf8').replace('@qry', `${query}\n@qry`));
   await run('npx decoraft release', second);
   for (const image of [first, second])
-    for (const step of readReplicaSnapshot(image).buildSteps) await run(step, image);
+    for (const step of readDockerfile(image).buildSteps) await run(step, image);
 }
 
 /** Starts and stops the containers of one platform. */

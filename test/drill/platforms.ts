@@ -39,7 +39,7 @@ function toVariables(assignments: readonly string[]): Variables {
   return Object.fromEntries(assignments.map((line) => line.split(/=(.*)/, 2) as [string, string]));
 }
 
-export function readReplicaSnapshot(project: string) {
+export function readDockerfile(project: string) {
   const text = read(project, 'Dockerfile');
   return {
     buildSteps: findLines(text, 'RUN ').filter((step) => step.startsWith('npx ')),
@@ -74,7 +74,7 @@ function readKubernetes(project: string, secret: string): Platform {
   const [{ env, volumeMounts }] = template.spec.containers;
   const service = others.find(({ metadata }) => metadata.name === serviceName)?.spec;
   const isPublished = service?.clusterIP === 'None' && service.publishNotReadyAddresses;
-  const image = readReplicaSnapshot(project);
+  const image = readDockerfile(project);
   const describe = (ordinal: number): Instance => {
     const hostName = `${set.metadata.name}-${ordinal}`;
     const fields: Variables = { 'metadata.name': hostName, 'metadata.namespace': 'drill' };
@@ -102,7 +102,7 @@ function readCompose(project: string, secret: string): Platform {
   const text = read(project, 'compose.yaml').replace(/\$\{DECORAFT_SECRET.*\}/, `'${secret}'`);
   const listServices = (yaml: string) =>
     (parse(yaml, { merge: true }) as { services: Record<string, ComposeService> }).services;
-  const image = readReplicaSnapshot(project);
+  const image = readDockerfile(project);
   const describe = (ordinal: number): Instance => {
     const name = `node-${ordinal + 1}`;
     const service = listServices(text)[name] ?? listServices(text.replaceAll('node-1', name))[name]!;
