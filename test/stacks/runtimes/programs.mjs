@@ -11,6 +11,8 @@ export class A extends StateMachine {
 
   @cmd add(step: Step): number {
     if (this.steps.length > 1_000) throw new Error('code of the machine');
+    // Takes long enough for the watchdog thread to record and measure the call.
+    if (step === 10) for (let at = 0; at < 100_000; at++) JSON.parse(JSON.stringify({ at }));
     this.onAdded().notify(step);
     return this.steps.push({ size: step });
   }

@@ -30,7 +30,7 @@ export interface SharedState {
   readonly deadlineMs: Float64Array;
   /** 1 while the watchdog waits for a notification on {@link call}, because there were no calls. */
   readonly isAsleep: Int32Array;
-  /** The descriptor of the file that has the record of the running call, or 0. The main thread closes it. */
+  /** The descriptor of the file that has the record of the running call, or 0. */
   readonly file: Int32Array;
   /** The entry of the call; 0 for a call outside of the log. */
   readonly index: Float64Array;
@@ -61,8 +61,10 @@ export interface WatchdogData {
   readonly heapLimitBytes: number;
   /** The inspector only reaches the main thread of a process. */
   readonly isMainThread: boolean;
-  /** On Linux, the open file that has the CPU time of the watched thread. */
-  readonly cpuFile: number | undefined;
+  /** On Linux, the file that has the CPU time of the watched thread. */
+  readonly cpuPath: string | undefined;
+  /** If true, the main thread closes the descriptor of a record. Otherwise, the watchdog must close it. */
+  readonly sharesDescriptors: boolean;
 }
 
 /** The measurements of a slow call. */
@@ -98,11 +100,12 @@ interface Measurement {
 }
 
 export function runWatchdog({
-  cpuFile,
+  cpuPath,
   heapLimitBytes,
   isMainThread,
   recordFormat,
   shared,
+  sharesDescriptors,
 }: WatchdogData): Promise<void> {
   const fs = process.getBuiltinModule('node:fs');
   const timers = process.getBuiltinModule('node:timers/promises');
@@ -124,12 +127,16 @@ export function runWatchdog({
   const STACK_MS = 100;
   /** Makes room for the record of a call if the process is out of file descriptors. */
   let spare: number | undefined;
+  let cpuFile: number | undefined;
+  /** The descriptor of the current record, if the main thread cannot close it. */
+  let unsharedFile: number | undefined;
 
   const watchdog = {
     async run(): Promise<void> {
       let previous = 0;
       for (let idleTicks = 0; ; idleTicks++) {
-        spare ??= this.openSpare();
+        spare ??= this.maybeOpen(process.platform === 'win32' ? undefined : '/dev/null');
+        cpuFile ??= this.maybeOpen(cpuPath);
         // A pause that costs less than a timer. Only this thread changes the value.
         Atomics.wait(shared.isAsleep, 0, 0, TICK_MS);
         const call = Atomics.load(shared.call, 0);
@@ -176,6 +183,8 @@ export function runWatchdog({
         await timers.setTimeout(TICK_MS);
       }
       measurement.session?.disconnect();
+      if (unsharedFile !== undefined) fs.closeSync(unsharedFile);
+      unsharedFile = undefined;
     },
 
     measure(measurement: Measurement): void {
@@ -286,6 +295,7 @@ export function runWatchdog({
         position.index === 0 ? { timeMs, terms: [], call, fault } : { timeMs, terms, position, fault };
       try {
         shared.file[0] ||= this.openRecord(path);
+        if (!sharesDescriptors) unsharedFile = shared.file[0];
         fs.writeSync(shared.file[0], `${JSON.stringify({ format: recordFormat, ...record })}\n`);
       } catch {
         // The limits also apply with a full disk. After a crash, the group then needs an operator.
@@ -303,9 +313,9 @@ export function runWatchdog({
       }
     },
 
-    openSpare(): number | undefined {
+    maybeOpen(path: string | undefined): number | undefined {
       try {
-        return process.platform === 'win32' ? undefined : fs.openSync('/dev/null', 'r');
+        return path === undefined ? undefined : fs.openSync(path, 'r');
       } catch {
         return undefined;
       }

@@ -3,11 +3,13 @@ import { getHeapStatistics } from 'node:v8';
 import { isMainThread, Worker } from 'node:worker_threads';
 import { type Fault, getErrorMessage, type LimitedRun, type Logger } from '../base/index.js';
 import { RECORD_FORMAT } from './record-files.js';
-import { runWatchdog, type SharedState, type WatchdogData } from './watchdog-thread.js';
+import { runWatchdog, type SharedState, type WatchdogData, type WatchedGroup } from './watchdog-thread.js';
 
 /** The part of V8's heap limit that only holds new objects. */
 const YOUNG_GENERATION_BYTES = 48 * 2 ** 20;
 const MAX_TEXT_LENGTH = 20_000;
+/** On Deno, a file descriptor is valid only in the thread that has opened it. */
+const SHARES_DESCRIPTORS = process.versions['deno'] === undefined;
 
 /** The findings of the watchdog about a call that has ended. */
 export interface WatchedCall {
@@ -83,7 +85,7 @@ export class Watchdog {
   end(): WatchedCall {
     const { call, fault, file, index, signal } = this.#shared;
     while (Atomics.compareExchange(call, 0, this.#call, 0) !== this.#call) Atomics.wait(call, 0, -this.#call);
-    const descriptor = file[0]!;
+    const descriptor = file[0] === 0 || SHARES_DESCRIPTORS ? file[0]! : this.#openRecord();
     const wasStopped = signal[0] !== 0;
     if (descriptor === 0 && !wasStopped) return QUICK_CALL;
     signal[0] = 0;
@@ -99,6 +101,11 @@ export class Watchdog {
       hasFile: descriptor !== 0,
     };
   }
+
+  #openRecord(): number {
+    const { path } = JSON.parse(this.#group) as WatchedGroup;
+    return openSync(path!, 'a');
+  }
 }
 
 function startThread(shared: SharedState): Worker {
@@ -107,18 +114,19 @@ function startThread(shared: SharedState): Worker {
     recordFormat: RECORD_FORMAT,
     heapLimitBytes: getHeapStatistics().heap_size_limit - YOUNG_GENERATION_BYTES,
     isMainThread,
-    cpuFile: openCpuFile(),
+    cpuPath: findCpuFile(),
+    sharesDescriptors: SHARES_DESCRIPTORS,
   };
   const program = `(${runWatchdog.toString()})(process.getBuiltinModule('node:worker_threads').workerData)`;
   // Without the options and variables of the process, the thread loads none of its preloaded modules.
   return new Worker(program, { eval: true, workerData, execArgv: [], env: {}, trackUnmanagedFds: false });
 }
 
-/** Opens the file in which Linux counts the CPU time of this thread. Some kernels only write zeros to it. */
-function openCpuFile(): number | undefined {
+/** Finds the file in which Linux counts the CPU time of this thread. Some kernels only write zeros to it. */
+function findCpuFile(): string | undefined {
   try {
     const path = realpathSync('/proc/thread-self/schedstat');
-    return Number.parseInt(readFileSync(path, 'utf8'), 10) > 0 ? openSync(path, 'r') : undefined;
+    return Number.parseInt(readFileSync(path, 'utf8'), 10) > 0 ? path : undefined;
   } catch {
     return undefined;
   }
