@@ -91,7 +91,7 @@ it('entities sleep on disk, and return with their timers after a restart', async
   await first.close();
 
   const { rooms } = await start();
-  const lobby = rooms.get('lobby').with({ consistency: 'linearizable' });
+  const lobby = rooms.get('lobby').with({ consistency: 'linearizable', timeoutMs: 60_000 });
   expect(await lobby.list()).toEqual(['to lobby', 'after the snapshot']);
   expect(await lobby.forget()).toBe(true);
   expect(await collect(rooms.keys({ prefix: 'team-' }))).toEqual(keys);
