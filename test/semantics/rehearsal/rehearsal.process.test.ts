@@ -2,14 +2,14 @@
 import { type Cluster, connect } from 'decoraft/client';
 import { hasCode } from 'decoraft/internal/base';
 import { ClusterAdmin, restoreBackup } from 'decoraft/server';
-import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { afterEach, expect, it } from 'vitest';
+import { afterEach, beforeAll, expect, it } from 'vitest';
 import { Workspace } from '../../../packages/cli/test/command.js';
 import { closeAll, later } from '../../support/later.js';
 import { freePeers, NodeProcess, until } from '../../support/node-process.js';
 import { useProductionMode } from '../../support/production.js';
+import { bundleProgram, getBundlePath } from '../../upgrades/rolling-upgrade/upgraded-node.js';
 import { addVersion, CURRENT, NEXT } from '../next-version.js';
 import {
   createCode,
@@ -25,9 +25,10 @@ import {
 
 type Release = 'current' | 'next';
 
+const PROGRAM = '../../semantics/rehearsal/node.ts';
 const IDS = ['a', 'b', 'c'];
-/** Between two rounds of the load. It leaves processor time to the nodes that are starting. */
-const THINK_MS = 100;
+/** Between two rounds of the load. It keeps the log short, because each restart applies all of it. */
+const THINK_MS = 400;
 const REFUSAL = `runs version ${NEXT.version} of Decoraft's semantics, but this release has version ${CURRENT.version}`;
 
 /** Three processes with a continuous backup. They compare their states every 20 entries. */
@@ -45,7 +46,7 @@ class Deployment {
   async restart(id: string, release: Release): Promise<void> {
     await this.processes.findLast((node) => node.id === id)?.kill('SIGTERM');
     const node = new NodeProcess(id, this.workspace.path(id), this.#peers, {
-      program: ['--import', 'tsx', join(import.meta.dirname, 'node.ts'), release],
+      program: [getBundlePath(PROGRAM), release],
       more: { backup: { to: pathToFileURL(this.archive).href, key: SECRET, intervalMs: 200 } },
     });
     this.processes.push(node);
@@ -121,6 +122,7 @@ async function replay(archive: string, group: string): Promise<void> {
   for await (const _ of replayGroup(archive, group));
 }
 
+beforeAll(() => bundleProgram(PROGRAM));
 afterEach(closeAll);
 
 it('rolls to the next semantics under load, goes back, switches, and restores both parts of the log', async () => {

@@ -21,7 +21,7 @@ export function getBundlePath(program: string): string {
   return fileURLToPath(new URL(`../../../node_modules/.cache/upgrades/${program}/node.mjs`, import.meta.url));
 }
 
-/** Bundles a program of this directory. A bundle starts several times faster than the sources. */
+/** Bundles a program, by its path from this directory. A bundle starts several times faster than the sources. */
 export async function bundleProgram(program: string): Promise<void> {
   const ssr = fileURLToPath(new URL(program, import.meta.url));
   const outDir = dirname(getBundlePath(program));
