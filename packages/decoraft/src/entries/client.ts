@@ -1,5 +1,7 @@
 /**
- * # Decoraft for clients, in Node.js and browsers
+ * Decoraft for clients, in Node.js and browsers
+ *
+ * @module
  */
 export {
   type ArgumentIssue,

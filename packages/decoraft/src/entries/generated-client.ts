@@ -1,7 +1,9 @@
 /**
- * # Only for generated code: what generated clients import
+ * Only for generated code: what generated clients import
  *
  * Applications import `decoraft/client` instead. Like that module, this one runs in browsers.
+ *
+ * @module
  */
 export type { Secret } from '../base/index.js';
 export {

@@ -1,7 +1,9 @@
 /**
- * # Only for generated code: what `*.operations.ts` and release files import
+ * Only for generated code: what `*.operations.ts` and release files import
  *
  * Applications never import this module. Release files are never generated again, so these names must stay.
+ *
+ * @module
  */
 export { callGuard } from '../base/index.js';
 export { defineService } from '../service/index.js';

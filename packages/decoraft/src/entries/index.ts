@@ -7,6 +7,8 @@
  * The entry points only re-export the layers. These three export what an application uses, and a test limits
  * the number of their names. `parts.ts` serves those who assemble a server by hand, and `generated-*.ts` the
  * generated code.
+ *
+ * @module
  */
 export {
   CALL_METADATA,

@@ -1,5 +1,7 @@
 /**
- * # Decoraft membership: the members of a cluster, their groups and leaders, in Node.js and browsers
+ * Decoraft membership: the members of a cluster, their groups and leaders, in Node.js and browsers
+ *
+ * @module
  */
 export {
   type GroupChange,

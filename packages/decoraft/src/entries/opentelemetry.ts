@@ -1,8 +1,10 @@
 /**
- * # Traces with OpenTelemetry
+ * Traces with OpenTelemetry
  *
  * Two interceptors that create spans and carry their context in the metadata of calls. Only this module needs
  * the optional peer dependency `@opentelemetry/api`. It also runs in browsers.
+ *
+ * @module
  */
 import {
   type Context,

@@ -1,8 +1,10 @@
 /**
- * # The parts of a node, for servers that are assembled by hand
+ * The parts of a node, for servers that are assembled by hand
  *
  * `startNode` of `decoraft/server` assembles these parts for you. Import them to choose the nodes of a group
  * yourself, to run services without Raft, or to supply your own storage, clock or network.
+ *
+ * @module
  */
 export {
   addHealth,

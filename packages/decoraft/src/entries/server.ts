@@ -1,5 +1,7 @@
 /**
- * # Decoraft for nodes: start one with `startNode`, and operate its cluster
+ * Decoraft for nodes: start one with `startNode`, and operate its cluster
+ *
+ * @module
  */
 export { Files, FilesClient, type FilesOptions, sendFile, type SendFileOptions } from '../files/index.js';
 export {

@@ -1,5 +1,7 @@
 /**
- * # Decoraft sharding: hash rings for processes that divide work
+ * Decoraft sharding: hash rings for processes that divide work
+ *
+ * @module
  */
 export {
   countSlots,

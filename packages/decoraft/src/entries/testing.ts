@@ -1,8 +1,10 @@
 /**
- * # Decoraft for tests
+ * Decoraft for tests
  *
  * Runs your machines alone, or on simulated clusters with injected faults. The checkers of Raft itself are
  * internal.
+ *
+ * @module
  */
 export {
   type AppendListInput,
