@@ -59,7 +59,12 @@ export async function countWork({ tracesSystemCalls = false } = {}): Promise<
 
 function start(peers: object, ...args: readonly string[]): ChildProcess {
   return fork(getProgramPath('code-path/member'), [JSON.stringify(peers), ...args], {
-    execArgv: ['--import', new URL('counters.mjs', import.meta.url).href, ...TYPESCRIPT_FLAGS],
+    execArgv: [
+      // V8 collects garbage some seconds after the start. In steps, that takes hundreds of turns of the event loop.
+      '--no-incremental-marking',
+      `--import=${new URL('counters.mjs', import.meta.url).href}`,
+      ...TYPESCRIPT_FLAGS,
+    ],
     env: { ...process.env, NODE_ENV: 'production', DECORAFT_TEST_UNRELEASED: 'true' },
   });
 }
