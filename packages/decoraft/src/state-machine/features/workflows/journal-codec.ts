@@ -7,14 +7,27 @@ import type { EndStatus, RunError } from '../../../protocol/index.js';
 import { toRejection } from '../../replica/calls/operation.js';
 import { checkReplySize, encodeStableError } from '../../replica/calls/replies.js';
 import type { RunningCommand } from '../../replica/calls/running-command.js';
-import type { Encoded, ParentStep, StepOutcome } from './journal.js';
+import { getSemantics, type Semantics } from '../../semantics/versions.js';
+import type { Encoded, Journal, ParentStep, StepOutcome } from './journal.js';
+
+interface JournalRecord {
+  readonly journal: Journal | undefined;
+}
 
 /** Encodes the values of a run. An instance belongs to one command, and must not outlive it. */
 export class JournalCodec {
   readonly #command: RunningCommand;
+  readonly #record: JournalRecord;
 
-  constructor(command: RunningCommand) {
+  constructor(command: RunningCommand, record: JournalRecord) {
     this.#command = command;
+    this.#record = record;
+  }
+
+  /** A run keeps the limits of its journal. Under a lower limit, it could never pass on a value that it has accepted. */
+  get #semantics(): Semantics {
+    const { journal } = this.#record;
+    return journal ? getSemantics(journal.semanticsVersion) : this.#command.run.position.semantics;
   }
 
   /**
@@ -22,8 +35,7 @@ export class JournalCodec {
    * @throws DecoraftError `InvalidArgument` if the value is too large, or is not data.
    */
   encode(value: unknown, description: string): Encoded {
-    const { group, run } = this.#command;
-    return bytesToKey(checkReplySize(group.codec.encode(value), description, run.position.semantics));
+    return bytesToKey(checkReplySize(this.#command.group.codec.encode(value), description, this.#semantics));
   }
 
   /** Returns the outcome of a step that returns `value`. Throws like {@link encode}. */
@@ -41,14 +53,10 @@ export class JournalCodec {
     return this.toErrorOutcome({ code: 'Indeterminate', message: `${reason}; it may have had its effect` });
   }
 
-  /**
-   * Returns the outcome of the step that has waited for this run. Does not check the size again: the group may have
-   * switched to semantics with a lower limit than that of the journal, and the run could then never end.
-   */
+  /** Returns the outcome of the step that has waited for this run. */
   toChildOutcome(status: EndStatus, { hasCancelled }: ParentStep): StepOutcome {
-    const encode = (value: unknown): Encoded => bytesToKey(this.#command.group.codec.encode(value));
-    if (status.state === 'completed') return { kind: 'value', data: encode(status.result) };
-    if (status.state === 'failed' || hasCancelled) return { kind: 'error', data: encode(status.error) };
+    if (status.state === 'completed') return this.toValueOutcome(status.result);
+    if (status.state === 'failed' || hasCancelled) return this.toErrorOutcome(status.error);
     // The parent would take the error `Cancelled` for its own cancellation.
     const message = `the child run was ${status.state}`;
     return this.toErrorOutcome({
@@ -69,7 +77,7 @@ export class JournalCodec {
     const code = thrown instanceof DecoraftError ? thrown.code : undefined;
     if (code === 'Cancelled') return { code, message: getErrorMessageWithoutCode(thrown) };
     const rejection = code === 'CommandRejected' ? thrown : toRejection(thrown, where);
-    return group.codec.decode(encodeStableError(group, run.position.semantics, rejection, where)) as RunError;
+    return group.codec.decode(encodeStableError(group, this.#semantics, rejection, where)) as RunError;
   }
 }
 

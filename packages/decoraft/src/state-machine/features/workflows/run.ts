@@ -55,7 +55,7 @@ export class Run {
   constructor(command: RunningCommand, record: RunRecord, retentionMs: number) {
     this.command = command;
     this.record = record;
-    this.codec = new JournalCodec(command);
+    this.codec = new JournalCodec(command, record);
     this.#timer = new RunTimer(command, record);
     this.#retentionMs = retentionMs;
     this.#nowMs = command.run.position.time;
