@@ -47,7 +47,8 @@ export function plan(input: PlannerInput): readonly Assignment[] {
  */
 export function chooseVoters(nodes: readonly PlannedNode[], voters: readonly string[]): readonly string[] {
   const rank = ({ id }: PlannedNode): number => (voters.includes(id) ? voters.indexOf(id) : voters.length);
-  const candidates = nodes.filter((node) => voters.includes(node.id) || isOpen(node));
+  // A draining node comes last, but two voters would survive no failure.
+  const candidates = nodes.filter(({ id, state }) => voters.includes(id) || state === 'up');
   const size = Math.min(candidates.filter(isUsable).length >= 5 ? 5 : 3, candidates.length);
   const chosen: PlannedNode[] = [];
   while (chosen.length < size) {

@@ -182,6 +182,12 @@ describe('the voters of main', () => {
     expect(chooseVoters(inZones('xxyyz'), ['a', 'b', 'c'])).toHaveLength(5);
   });
 
+  it('include a draining learner if only two other nodes remain', () => {
+    const nodes = [createNode('a', { isDraining: true }), createNode('b'), createNode('c')];
+    expect(chooseVoters(nodes, ['b', 'c'])).toEqual(['b', 'c', 'a']);
+    expect(chooseVoters([...nodes, createNode('d')], ['b', 'c'])).toEqual(['b', 'c', 'd']);
+  });
+
   it('are three or five, usable if possible, and stay once they are chosen', () => {
     fc.assert(
       fc.property(anyNodes, fc.shuffledSubarray(IDS, { minLength: 3 }), (nodes, before) => {
