@@ -44,8 +44,10 @@ export class Agency {
   constructor(run: Run) {
     this.provider = new Provider(run.random);
     this.#run = run;
+    // Such a journal would keep the small nodes of `full-nodes` full for good.
+    const share = run.has('full-nodes') ? 0 : 0.2;
     this.#firstTwist = ([undefined, 'overrun', 'runaway'] as const)[
-      run.draws.sometimes('overrun', 0.2, [1, 2])
+      run.draws.sometimes('overrun', share, [1, 2])
     ];
   }
 
