@@ -6,6 +6,27 @@ const test = 'test/access/nodes.test.ts';
 /** One user reaches what belongs to another. */
 export const USERS: readonly Mutation[] = [
   {
+    name: 'a nearly full node turns the message of a user into a dead letter',
+    test: 'test/space/users.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/group-ledger.ts',
+    find: '{ ...need, room: null }',
+    replace: 'need',
+  },
+  {
+    name: 'the message of a user still waits when the node has room again',
+    test: 'test/space/users.test.ts',
+    file: 'packages/decoraft/src/host/duties/space-quota.ts',
+    find: 'if (node.isLeader) this.#retryWaitingForRoom(node);',
+    replace: '',
+  },
+  {
+    name: 'a low limit on messages stops the run of a user',
+    test: 'test/space/users.test.ts',
+    file: 'packages/decoraft/src/state-machine/replica/group-ledger.ts',
+    find: 'return mustFinish ?',
+    replace: 'return false ?',
+  },
+  {
     name: 'the entries of a user cost no loggedBytes',
     test: 'test/limits/logged-bytes.slow.test.ts',
     file: 'packages/decoraft/src/host/node/proposer.ts',

@@ -37,6 +37,8 @@ const REPORT_MS = 2_000;
  * quickly.
  */
 const SAMPLE_BYTES = 2 ** 20;
+/** The pause between two searches for messages and timers that have room again. */
+const RETRY_MS = 2_000;
 
 const REMEDIES = {
   heap: 'delete data, or restart the nodes with a larger --max-old-space-size',
@@ -128,6 +130,7 @@ export class SpaceQuota implements Duty {
   #report: { readonly member: string; readonly description: string; readonly endMs: number } | undefined;
   #isReporting = false;
   #unsampledBytes = 0;
+  #nextRetryMs = 0;
 
   constructor(options: SpaceQuotaOptions) {
     const { ports, settings } = options;
@@ -150,6 +153,7 @@ export class SpaceQuota implements Duty {
 
   maintain(node: RaftNode): void {
     this.#sample(node);
+    if (node.isLeader) this.#retryWaitingForRoom(node);
     const full = this.#findFull();
     const address = node.leaderAddress;
     if (!full || node.isLeader || address === undefined || this.#isReporting) return;
@@ -231,5 +235,20 @@ export class SpaceQuota implements Duty {
       );
     }
     proposer.userRoom = { heapBytes: Math.floor(heapBytes), diskBytes: Math.floor(diskBytes) };
+  }
+
+  /**
+   * A waiting message or timer compares its need with the room of its last attempt. Replicas only learn the current
+   * room from an entry of the same user, who may never return. A retry causes such an entry: the user's turn.
+   */
+  #retryWaitingForRoom({ proposer, replica }: RaftNode): void {
+    const nowMs = this.#options.ports.clock.monotonicMs();
+    if (nowMs < this.#nextRetryMs) return;
+    this.#nextRetryMs = nowMs + RETRY_MS;
+    const ids = replica.quotas.listWaitingForRoom(proposer.userRoom).toSorted((left, right) => left - right);
+    if (ids.length === 0) return;
+    const selection = { state: 'waiting', from: ids[0]!, to: ids.at(-1)! } as const;
+    // The next search repeats an entry that fails.
+    proposer.proposeOwn({ kind: 'resolve-messages', action: 'retry', selection }).catch(() => undefined);
   }
 }

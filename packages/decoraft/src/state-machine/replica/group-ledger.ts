@@ -19,8 +19,9 @@ import {
   LIMITS,
   type LoggedPrincipal,
   type SharedRoom,
+  type UserRoom,
 } from '../../base/index.js';
-import { readMany, readPrincipal, writePrincipal } from '../../protocol/index.js';
+import { DEFAULT_GROUP_LIMITS, readMany, readPrincipal, writePrincipal } from '../../protocol/index.js';
 import type { CommandPosition } from './calls/running-command.js';
 import { SUSPENDED } from './entry-result.js';
 import { type Message, weighCall } from './messages/delivery.js';
@@ -28,7 +29,7 @@ import { getKind } from './messages/message.js';
 import type { MessageState } from './messages/message-state.js';
 import type { ReplicaContext } from './replica-context.js';
 import type { Sessions } from './sessions.js';
-import type { Holding, QuotaNeed, Shortage } from './shortage.js';
+import type { Holding, Need, QuotaNeed, Shortage } from './shortage.js';
 import type { Section, SectionData } from './snapshot/sections.js';
 import type { Timers, TimerStore } from './timers.js';
 import type { Features } from './seams.js';
@@ -236,9 +237,21 @@ export class GroupLedger {
     return !this.#findExcess(current, letter, store);
   }
 
+  /** Returns the IDs of the letters that began to wait when users had less room than `room`. For the leader. */
+  listWaitingForRoom(room: UserRoom): readonly number[] {
+    const hadLess = (need: Need): boolean =>
+      need.kind === 'quota' && (need.room ?? Infinity) < (selectRoom(need.holding, room) ?? Infinity);
+    const mailboxes = this.#core.messages.state.mailboxes.waiting.toArray();
+    return mailboxes.filter(({ need }) => hadLess(need)).map(({ first }) => first.id);
+  }
+
   #check(need: QuotaNeed, store?: TimerStore): Shortage | undefined {
-    const excess = this.#findExcess(need, this.#core.messages.running, store);
-    return excess && { ...excess, need };
+    const { running } = this.#core.messages;
+    const excess = this.#findExcess(need, running, store);
+    if (!excess) return undefined;
+    // The logged room shrinks while the leader is nearly full, so it cannot show that a command will never fit.
+    const lasting = excess.isTooLarge ? this.#findExcess({ ...need, room: null }, running, store) : undefined;
+    return lasting?.isTooLarge ? { ...lasting, need } : { ...excess, isTooLarge: false, need };
   }
 
   #findExcess(need: QuotaNeed, letter?: Message, store?: TimerStore): Excess | undefined {
@@ -264,7 +277,7 @@ export class GroupLedger {
     const { id: user, quotas } = ofEntry?.id === principal.id ? ofEntry : principal;
     const row = LIMITS[holding];
     const limit = ('setting' in row ? quotas?.[row.setting] : null) ?? null;
-    const room = (holding === 'storedBytes' ? quotas?.diskBytes : quotas?.heapBytes) ?? null;
+    const room = selectRoom(holding, quotas) ?? null;
     return { kind: 'quota', user, holding, added, limit, room, overdraft };
   }
 
@@ -289,11 +302,12 @@ export class GroupLedger {
   }
 
   /** Returns the room that all users share, and the part of it that one of them holds. */
-  #readRoom({ holding, room, user }: QuotaNeed, store?: TimerStore): SharedRoom & { readonly held: number } {
-    const { limits, messages, timers } = this.#core;
+  #readRoom(need: QuotaNeed, store?: TimerStore): SharedRoom & { readonly held: number } {
+    const { holding, room, user } = need;
+    const { messages, timers } = this.#core;
     const { callBytes } = this.#rules;
     const roomBytes = room ?? Infinity;
-    const maxCalls = Math.ceil(Math.min(limits.current.messageBytes, 2 * roomBytes) / callBytes);
+    const maxCalls = Math.ceil(Math.min(this.#getMessageBytes(need), 2 * roomBytes) / callBytes);
     const due = messages.state.mailboxes.byUser.timer;
     switch (holding) {
       case 'entities':
@@ -315,6 +329,17 @@ export class GroupLedger {
         return { held: this.getUsed(user, holding), used: this.getTotal(holding), limit };
       }
     }
+  }
+
+  /** A lowered limit slows down clients. Accepted work of a user with few messages, such as a run, must still finish. */
+  #getMessageBytes({ added, holding, overdraft, user }: QuotaNeed): number {
+    const { messageBytes } = this.#core.limits.current;
+    const { messagesAboveQuota, stopsAt } = this.#rules;
+    const mustFinish =
+      holding === 'messages' &&
+      overdraft > stopsAt.client &&
+      this.getUsed(user, holding) + added <= messagesAboveQuota;
+    return mustFinish ? Math.max(messageBytes, DEFAULT_GROUP_LIMITS.messageBytes) : messageBytes;
   }
 
   #count(principal: LoggedPrincipal, kind: DeferredWork, runs: number): void {
@@ -366,6 +391,10 @@ export class GroupLedger {
       }
     };
   }
+}
+
+function selectRoom(holding: QuotaNeed['holding'], room: UserRoom | undefined): number | undefined {
+  return holding === 'storedBytes' ? room?.diskBytes : room?.heapBytes;
 }
 
 /** Returns the quota with its overdraft. It is finite, so that overdrafts also differ without a quota. */

@@ -118,7 +118,10 @@ export const VERSION_6 = {
     stopsAt: { client: 1, message: 2, timer: 2, cleanup: 4 },
     /** The most heap that a message or timer takes for each time that it counts, even as a dead letter. */
     callBytes: 2 * KIB,
-    /** A user whose data is above its quota may still have this many small messages, which may delete data. */
+    /**
+     * A user whose data is above its quota may still have this many small messages, which may delete data. Timers
+     * and messages may also take a user to this many, however low the limit `messageBytes` is.
+     */
     messagesAboveQuota: 16,
   },
 

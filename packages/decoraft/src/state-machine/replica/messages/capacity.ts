@@ -6,7 +6,7 @@
  * waited for room, none would free any. So they may fill a multiple of the limit, in stages: the senders that are
  * most likely a bug stop first, and leave room for the others.
  */
-import { findExcess, getUser, unreachable } from '../../../base/index.js';
+import { getUser, unreachable } from '../../../base/index.js';
 import { DEFAULT_GROUP_LIMITS } from '../../../protocol/index.js';
 import type { ReplicaContext } from '../replica-context.js';
 import type { Need, Shortage } from '../shortage.js';
@@ -62,7 +62,7 @@ export class Capacity {
   }
 
   #findClientExcess(receiver: Address, added: Backlog): Excess | undefined {
-    const { features, limits } = this.#core;
+    const { features, limits, semantics } = this.#core;
     const { messageBytes: maxBytes, messages: maxCount } = limits.current;
     const { mailboxes } = this.#owner.state;
 
@@ -92,7 +92,13 @@ export class Capacity {
 
     if (user !== undefined && neighbour === undefined) {
       const shared = { limit: maxCount, used: queued.count };
-      const excess = findExcess({ user, name: 'messages', held, added: added.count, shared });
+      const excess = semantics.quotas.findExcess({
+        user,
+        name: 'messages',
+        held,
+        added: added.count,
+        shared,
+      });
       if (excess) return excess;
     }
 
