@@ -5,10 +5,11 @@ import { defineOperations } from 'decoraft/internal/state-machine';
 import { entities } from 'decoraft/server';
 import { call, createViolation, type Feature, listReplicas } from '../feature.js';
 
-const MAX_SNAPSHOT_BYTES = 400_000;
+/** The other features keep up to 300 KB. That must stay far from the warning, at which the work of users waits. */
+const MAX_SNAPSHOT_BYTES = 1_000_000;
 /** Together, the pages have the 80 % of that at which a node is full. */
 const PAGES = ['a', 'b', 'c', 'd'];
-const PAGE_BYTES = 80_000;
+const PAGE_BYTES = 200_000;
 /** The pages are filled for the second half of each period. */
 const PERIOD_MS = 5_000;
 
