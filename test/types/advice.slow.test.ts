@@ -4,6 +4,7 @@ import { compile } from './judge.js';
 import { MachineProject } from './machine-project.js';
 
 const DECLARATIONS = `
+  import type { Secret } from 'decoraft';
   import { z } from 'zod';
   interface Feature { properties: Record<string, any> }
   interface Page<Item> { items: Item[] }
@@ -89,6 +90,7 @@ const ROWS: readonly (readonly [string, string, string, string])[] = [
     takes('{ items: string[]; total: number }'),
   ],
   ...['{ vector: Float32Array }', '{ value: string | RegExp }'].map((type) => marked('type-library', type)),
+  ['type-secret-key', takes('Map<Secret, string>'), 'Use an ID as the key', takes('Map<string, Secret>')],
   ['type-parameter', '<Item> extends Store<Item> {}', 'concrete type', ' extends Store<string> {}'],
   [
     'type-rest-parameter',
