@@ -66,6 +66,7 @@ export {
   type RowMigrations,
   type ServiceStepOptions,
   signal,
+  type SignalOptions,
   StateMachine,
   type Steps,
   sub,

@@ -48,6 +48,7 @@ export type { LogStore } from '../raft/index.js';
 export {
   type GroupMachines,
   restoreBackup,
+  type RestoredErasures,
   type RestoredGroup,
   type RestoreOptions,
   type RestoreProgress,

@@ -40,7 +40,8 @@ import { getStepFactory, listUserFields, WorkflowContext } from './workflow-inst
 
 type SignalMethod = (this: Workflow, ...args: unknown[]) => unknown;
 
-interface SignalOptions extends CommandOptions {
+/** The options of `@signal({ … })`. */
+export interface SignalOptions extends CommandOptions {
   /**
    * Whether the signal may arrive before the start of its run, such as a webhook that overtakes the start. Never
    * set this for an approval: the starter could then choose the arguments afterwards. False by default.
