@@ -28,6 +28,7 @@ export {
   type PlacementOptions,
   type Quotas,
   restoreBackup,
+  type RestoredErasures,
   type RestoreOptions,
   type RestoreResult,
   type ServerInterceptor,
