@@ -51,6 +51,10 @@ it('a node loads few files, and a client loads no server code', () => {
   expect(listLoaded('entries/client.js').filter((path) => /(?:machines|server)\.js$/.test(path))).toEqual([]);
 });
 
+it('no file uses import.meta, which Jest cannot convert to CommonJS', () => {
+  expect(files.filter((file) => read(file).includes('import.meta'))).toEqual([]);
+});
+
 it('classes keep their names, although their generated files declare the same ones', () => {
   expect([Files.name, ShardWeights.name]).toEqual(['Files', 'ShardWeights']);
 });

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import type { RocksDatabase, RocksDatabaseOptions } from '@harperfast/rocksdb-js';
-import { DecoraftError, getErrorMessage, sleep, systemClock } from '../../base/index.js';
+import { DecoraftError, findCallerFile, getErrorMessage, sleep, systemClock } from '../../base/index.js';
 import { canOpen, getDescriptorLimit } from '../../descriptors/index.js';
 
 /** Not a literal in the import, so that bundlers leave the native module alone. */
@@ -70,12 +70,11 @@ function getOptions(): RocksDatabaseOptions {
 }
 
 const CREATING_THREAD = `
-const { parentPort, workerData: { options, path, url } } = require('node:worker_threads');
-import(url).then(({ RocksDatabase }) => {
-  const database = RocksDatabase.open(path, options);
-  parentPort.once('message', () => database.close());
-  parentPort.postMessage('open');
-});`;
+const { parentPort, workerData: { importer, options, path } } = require('node:worker_threads');
+const { RocksDatabase } = require('node:module').createRequire(importer)('${PACKAGE}');
+const database = RocksDatabase.open(path, options);
+parentPort.once('message', () => database.close());
+parentPort.postMessage('open');`;
 
 /**
  * Creates a database on another thread, because that blocks for about ten flushes. The threads of a process share
@@ -85,7 +84,7 @@ export async function createOnThread(path: string, open: () => void): Promise<vo
   const workerData = {
     options: { ...getOptions(), keyEncoder: undefined },
     path,
-    url: import.meta.resolve(PACKAGE),
+    importer: findCallerFile(),
   };
   const thread = new Worker(CREATING_THREAD, { eval: true, execArgv: [], workerData });
   await once(thread, 'message');

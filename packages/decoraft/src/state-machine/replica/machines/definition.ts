@@ -1,5 +1,5 @@
 /** Connects a class with the facts that the generator has read from its source. */
-import { bytesToKey, DecoraftError, keyToBytes } from '../../../base/index.js';
+import { bytesToKey, DecoraftError, findCallerFile, keyToBytes } from '../../../base/index.js';
 import {
   type Code,
   isPlainObject,
@@ -72,7 +72,7 @@ export function defineOperations<Class extends MachineClass>(
   const definition = {
     ...facts,
     table: { ...parsed, ...(state && { state }), ...(code && { code }) },
-    origin: facts.sources && findCallerFile(),
+    origin: facts.sources && findCallerFile(defineOperations),
   };
   definitions.set(machine.prototype as object, definition);
   if (definition.origin) byOrigin.set(definition.origin, definition);
@@ -85,19 +85,6 @@ export function defineOperations<Class extends MachineClass>(
 
 /** Returns the last class that each generated file of this process has defined. */
 export const listGeneratedClasses = (): readonly ClassDefinition[] => [...byOrigin.values()];
-
-/** Generated files cannot name themselves: `import.meta` is a syntax error in CommonJS. */
-function findCallerFile(): string | undefined {
-  const original: unknown = Reflect.get(Error, 'prepareStackTrace');
-  const trace: { stack?: readonly { getScriptNameOrSourceURL?(): string | null }[] } = {};
-  Reflect.set(Error, 'prepareStackTrace', (_error: Error, frames: unknown) => frames);
-  try {
-    Error.captureStackTrace(trace, defineOperations);
-    return trace.stack?.[0]?.getScriptNameOrSourceURL?.() ?? undefined;
-  } finally {
-    Reflect.set(Error, 'prepareStackTrace', original);
-  }
-}
 
 export function findDefinition({ prototype }: Pick<Function, 'prototype'>): ClassDefinition | undefined {
   return definitions.get(prototype as object);
