@@ -21,9 +21,10 @@ import {
   type SharedRoom,
   type UserRoom,
 } from '../../base/index.js';
-import { DEFAULT_GROUP_LIMITS, readMany, readPrincipal, writePrincipal } from '../../protocol/index.js';
+import { readMany, readPrincipal, writePrincipal } from '../../protocol/index.js';
 import type { CommandPosition } from './calls/running-command.js';
 import { SUSPENDED } from './entry-result.js';
+import type { Capacity } from './messages/capacity.js';
 import { type Message, weighCall } from './messages/delivery.js';
 import { getKind } from './messages/message.js';
 import type { MessageState } from './messages/message-state.js';
@@ -56,7 +57,11 @@ interface Core extends ReplicaContext {
   readonly features: Pick<Features, 'holders' | 'ownership' | 'pausedMachines'>;
   readonly sessions: Sessions;
   readonly timers: Timers;
-  readonly messages: { readonly state: MessageState; readonly running: Message | undefined };
+  readonly messages: {
+    readonly capacity: Capacity;
+    readonly state: MessageState;
+    readonly running: Message | undefined;
+  };
 }
 
 export class GroupLedger {
@@ -333,13 +338,13 @@ export class GroupLedger {
 
   /** A lowered limit slows down clients. Accepted work of a user with few messages, such as a run, must still finish. */
   #getMessageBytes({ added, holding, overdraft, user }: QuotaNeed): number {
-    const { messageBytes } = this.#core.limits.current;
+    const { limits, messages } = this.#core;
     const { messagesAboveQuota, stopsAt } = this.#rules;
     const mustFinish =
       holding === 'messages' &&
       overdraft > stopsAt.client &&
       this.getUsed(user, holding) + added <= messagesAboveQuota;
-    return mustFinish ? Math.max(messageBytes, DEFAULT_GROUP_LIMITS.messageBytes) : messageBytes;
+    return mustFinish ? messages.capacity.budgetBytes : limits.current.messageBytes;
   }
 
   #count(principal: LoggedPrincipal, kind: DeferredWork, runs: number): void {

@@ -48,7 +48,7 @@ export class Capacity {
     // Messages from another part of a split group still arrive until that part learns of the full quota.
     const isAboveQuota =
       principal?.quotas && mailboxes.byUser.message.get(principal.id) > principal.quotas.messages;
-    return (weighDead(failed) - (isAboveQuota ? 0 : weighDead(failedOfUsers))) / this.#budgetBytes;
+    return (weighDead(failed) - (isAboveQuota ? 0 : weighDead(failedOfUsers))) / this.budgetBytes;
   }
 
   /**
@@ -104,7 +104,7 @@ export class Capacity {
 
     const totalBytes = this.#totalBytes + weigh(added);
     const countedBytes = totalBytes - weigh(mailboxes.exempt) - weigh(paused);
-    if (countedBytes > maxBytes || totalBytes > this.#rules.stopsAt.client * this.#budgetBytes)
+    if (countedBytes > maxBytes || totalBytes > this.#rules.stopsAt.client * this.budgetBytes)
       return noRoom(`the pending messages would take ${totalBytes} bytes`, 'messageBytes');
 
     // One receiver that cannot run must not fill the limits for all other receivers.
@@ -133,7 +133,7 @@ export class Capacity {
     if (isRelay && added.bytes <= running.args.length) return undefined;
 
     const { largeFraction, stopsAt } = this.#rules;
-    const budgetBytes = this.#budgetBytes;
+    const budgetBytes = this.budgetBytes;
     const maxBytes = (isRelay ? stopsAt.relay : stopsAt.accepted) * budgetBytes;
     if (weigh(added) > maxBytes) return tooLarge(`it sends more than ${maxBytes} bytes`, 'messageBytes');
     if (this.#totalBytes + weigh(added) <= stopsAt.largeChain * budgetBytes) return undefined;
@@ -162,7 +162,7 @@ export class Capacity {
     // The messages that wait for that same neighbour do not count. Otherwise two full groups could each wait for
     // the other to take its messages.
     const bytes = this.#totalBytes - weigh(features.ownership.getOutgoing(neighbour));
-    if (bytes >= this.#rules.stopsAt.accepted * this.#budgetBytes) return true;
+    if (bytes >= this.#rules.stopsAt.accepted * this.budgetBytes) return true;
 
     // At the limits for clients, the neighbour only pauses while this group is sure to make room by itself. A
     // waiting mailbox may keep its letters for a long time.
@@ -193,7 +193,7 @@ export class Capacity {
    * The unit of `stopsAt`: the limit `messageBytes`, but at least its default. So an operator who lowers
    * the limit slows down clients, and does not stop the messages that the group has accepted.
    */
-  get #budgetBytes(): number {
+  get budgetBytes(): number {
     return Math.max(this.#core.limits.current.messageBytes, DEFAULT_GROUP_LIMITS.messageBytes);
   }
 }
