@@ -4,7 +4,8 @@
  * One rule holds for the limits on messages, timers and events, and for the quotas of users:
  *
  * - A command that is **too large** would exceed the limit even if nothing else counted towards it. It fails at once:
- *   a client receives `InvalidArgument`, and a message or timer becomes a dead letter.
+ *   a client receives `InvalidArgument`, and a message or timer becomes a dead letter. A user's share of the heap
+ *   or disk varies, so no command is too large for that.
  * - Any other command fits later. A client receives `Overloaded`, and a message or timer waits with its {@link Need}.
  *
  * A need has the arguments of the check that has failed. So the group can repeat that check without running the
