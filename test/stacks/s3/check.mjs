@@ -19,9 +19,11 @@ import { ProcessCluster } from '../../support/process-cluster.js';
 import { startS3 } from './servers.mjs';
 
 const MIB = 1 << 20;
+const { env } = process;
 // In development, nodes repeat every command to check its determinism.
-process.env.NODE_ENV = 'production';
-process.env.DECORAFT_TEST_UNRELEASED = 'true';
+process.env = { ...env, NODE_ENV: 'production', DECORAFT_TEST_UNRELEASED: 'true' };
+// Later checks share this process. In production, npm would skip their development dependencies.
+after(() => void (process.env = env));
 const s3 = await startS3();
 const { proxy } = s3;
 after(() => s3.close());
