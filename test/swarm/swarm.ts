@@ -25,7 +25,7 @@ import {
 } from 'decoraft/internal/testing';
 import { Clients, eventually } from './clients.js';
 import { drawConditions, HONEST_USERS } from './conditions.js';
-import { drawFailsAnyCall, withoutChecks } from './containment/any-call.js';
+import { ALWAYS_CHECKED, drawFailsAnyCall, withoutChecks } from './containment/any-call.js';
 import { Draws } from './draws.js';
 import { listReplicas, type Part } from './feature.js';
 import { greed } from './features/greed.js';
@@ -88,7 +88,7 @@ export class Swarm {
     const { hostile } = drawConditions({ draws, has });
     this.#parts = [...features, ...(hostile ? [greed] : [])].map((feature) => {
       const note = (atMs = this.#nowMs): void => this.#activity.note(feature.name, atMs);
-      const isChecked = !failsAnyCall || feature.name === 'containment';
+      const isChecked = !failsAnyCall || ALWAYS_CHECKED.has(feature.name);
       const part = feature.create({
         draws,
         books,
