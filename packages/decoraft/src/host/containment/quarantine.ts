@@ -125,17 +125,18 @@ export class Quarantine {
     return Math.min(usualMs, Math.max(MIN_LIMIT_MS, Math.round(usualMs * SHORT_LIMIT_FRACTION)));
   }
 
-  /** Returns the error for a new call that must not run now. */
+  /**
+   * Returns the error for a new call that must not run now. `data.hasEndedProcess` is true if the last fault
+   * of its culprit has ended a process.
+   */
   findRefusal(call: CallIdentity, session?: number): DecoraftError | undefined {
     const culprit = getCulprit(call);
     const own = this.#culprits.find(culprit);
     if (own && own.count >= FAULTS_UNTIL_REFUSAL) {
       const durationMs = Math.min(FIRST_REFUSAL_MS * 2 ** (own.count - FAULTS_UNTIL_REFUSAL), MAX_REFUSAL_MS);
-      const refusal = this.#refuse(
-        culprit.replace(/the arguments #\d+$/, 'these arguments'),
-        own.last,
-        durationMs,
-      );
+      const subject = culprit.replace(/the arguments #\d+$/, 'these arguments');
+      const details = own.last.hasEndedProcess ? { hasEndedProcess: true } : {};
+      const refusal = this.#refuse(subject, own.last, durationMs, details);
       if (refusal) return refusal;
     }
     const client = call.user === undefined ? this.#clients.find(getClient(call, session)) : undefined;
@@ -144,12 +145,17 @@ export class Quarantine {
       : undefined;
   }
 
-  #refuse(subject: string, last: FailedCall, durationMs: number): DecoraftError | undefined {
+  #refuse(
+    subject: string,
+    last: FailedCall,
+    durationMs: number,
+    details?: object,
+  ): DecoraftError | undefined {
     const { cause: resource, method, timeMs } = last;
     const retryAfterMs = Math.ceil(timeMs + durationMs - this.#clock.now());
     if (retryAfterMs <= 0) return undefined;
     const message = `calls of ${subject} are refused for ${Math.ceil(retryAfterMs / 1_000)} s, because earlier ones have failed: ${describeFault(method, last)}`;
-    return createRefusal('ResourceExhausted', message, { method, resource, retryAfterMs });
+    return createRefusal('ResourceExhausted', message, { method, resource, retryAfterMs, ...details });
   }
 }
 

@@ -1,5 +1,11 @@
 /** Runs the `@qry` method of a query step. Only a leader does that, outside of the log. */
-import { DecoraftError, getErrorMessageWithoutCode, hasCode, type Principal } from '../../../base/index.js';
+import {
+  DecoraftError,
+  getDetail,
+  getErrorMessageWithoutCode,
+  hasCode,
+  type Principal,
+} from '../../../base/index.js';
 import { isIndex, LIST_KEYS, machineId, operationId } from '../../../protocol/index.js';
 import type { BoundOperation } from '../../replica/calls/operation.js';
 import { AccessUndeclared, isDeliberate } from '../../replica/calls/replies.js';
@@ -64,7 +70,9 @@ function toHopelessStep(error: DecoraftError): HopelessStep | undefined {
   if (bug) return new HopelessStep('refused', `the query has thrown a ${bug.constructor.name}`, error);
   if (hasCode(error, 'InvalidArgument'))
     return new HopelessStep('refused', 'an argument or the result is not data of the declared type', error);
-  if (error instanceof AccessUndeclared || error instanceof CallFailed)
+  // A query that ends its process cannot report its fault. An attempt after the refusal would end it again.
+  const hasFault = error instanceof CallFailed || getDetail(error, 'hasEndedProcess') === true;
+  if (error instanceof AccessUndeclared || hasFault)
     return new HopelessStep('refused', getErrorMessageWithoutCode(error));
   return undefined;
 }
