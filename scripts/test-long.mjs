@@ -1,8 +1,9 @@
 /**
  * `npm run test:long -- [PART…]`: the tests that take hours together, or need other servers. A failure does
- * not stop the others. `.github/workflows/long.yml` lists the parts too.
+ * not stop the others. Ends with a table of each command's commit, duration and result.
+ * `.github/workflows/long.yml` lists the parts too.
  */
-import { spawnSync } from 'node:child_process';
+import { execSync, spawnSync } from 'node:child_process';
 import { ROOT } from './workspace.mjs';
 
 const PARTS = {
@@ -19,6 +20,7 @@ const PARTS = {
   ],
   drills: [
     'npm run drill',
+    'npm run drill:bad-release',
     'npm run drill:checkouts',
     'npm run drill:disk',
     'npm run drill:grow',
@@ -37,10 +39,16 @@ if (unknown !== undefined) {
   process.exit(2);
 }
 
-const commands = names.flatMap((name) => PARTS[name]);
-const failed = commands.filter(
-  (command) => spawnSync(command, { cwd: ROOT, shell: true, stdio: 'inherit' }).status !== 0,
-);
-for (const command of failed) console.log(`FAILED: ${command}`);
-console.log(`${commands.length - failed.length} passed, ${failed.length} failed`);
-process.exitCode = failed.length === 0 ? 0 : 1;
+const results = names.flatMap((name) => PARTS[name]).map(run);
+console.table(results);
+const failures = results.filter(({ result }) => result === 'FAILED').length;
+console.log(`${results.length - failures} passed, ${failures} failed`);
+process.exitCode = failures === 0 ? 0 : 1;
+
+function run(command) {
+  const commit = execSync('git describe --always --dirty', { cwd: ROOT, encoding: 'utf8' }).trim();
+  const startMs = Date.now();
+  const { status } = spawnSync(command, { cwd: ROOT, shell: true, stdio: 'inherit' });
+  const minutes = Math.ceil((Date.now() - startMs) / 60_000);
+  return { command, commit, minutes, result: status === 0 ? 'passed' : 'FAILED' };
+}
