@@ -168,7 +168,7 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
  *
  * The development checks of a node are always on. A query that changes the state throws. Commands run a
  * second time on a copy; after a difference, that command and all later ones throw `Internal`. Large states
- * are only compared for some commands, and states above 1 MB for none.
+ * and methods with over 100 calls are only compared for some calls, and states above 1 MB for none.
  *
  * Only the given class runs, from its initial state. To test a migration, call its `migrate()` with an old
  * state, or see `SimulationOptions.deployments`.

@@ -362,8 +362,12 @@ class Large extends StateMachine {
   @cmd wrong(): void {
     this.rows[0] = `${++outside}`;
   }
+
+  @cmd count(): void {
+    outside++;
+  }
 }
-defineOperations(Large, createTable('Large', { fill: ['cmd', number], wrong: ['cmd'] }));
+defineOperations(Large, createTable('Large', { fill: ['cmd', number], wrong: ['cmd'], count: ['cmd'] }));
 
 it('a large state is compared rarely, and never above a megabyte', () => {
   const large = new Run(new Large());
@@ -374,6 +378,21 @@ it('a large state is compared rarely, and never above a megabyte', () => {
   tooLarge.command('fill', 1_200);
   for (let at = 0; at < 20; at++) tooLarge.command('wrong');
   expect(tooLarge.found).toEqual([]);
+});
+
+it('a busy method is compared less often, and hides no call of another method', () => {
+  const run = new Run(new Large());
+  run.command('fill', 10);
+  const countRuns = (calls: number): number => {
+    const before = outside;
+    for (let at = 0; at < calls; at++) run.command('count');
+    return outside - before;
+  };
+  expect(countRuns(100)).toBe(200);
+  // The state has 9 whole KiB, so every tenth call runs twice.
+  expect(countRuns(101)).toBe(111);
+  run.command('wrong');
+  expect(run.found).toMatchObject([{ command: 'wrong' }]);
 });
 
 it('the clock is back to normal after a command has run twice', () => {

@@ -1,7 +1,6 @@
 import {
   areEqualBytes,
   compareText,
-  concatBytes,
   DecoraftError,
   getErrorMessageWithoutCode,
   ignoreFault,
@@ -23,9 +22,10 @@ import { memoizeOutcome } from '../../replica/calls/transaction.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { CommandVerifier } from '../../replica/seams.js';
 import { describeSegment, type PathSegment } from '../../state/format.js';
-import { adoptState, isState, openMachineState, resetMachineState } from '../../state/machine-state.js';
+import { adoptState, isState, resetMachineState } from '../../state/machine-state.js';
 import { getClassSources, hasPrivateMethods } from '../../state/private-fields.js';
 import { getTable, hideTables } from '../../state/table-fields.js';
+import { encodeForComparison, StateComparisonSampler } from './comparison-sampler.js';
 
 /** A request of a command to its timers, as data. */
 type TimerRequest =
@@ -123,60 +123,6 @@ function copyValue(codec: ValueCodec, value: unknown): unknown {
   } catch {
     return 'not data';
   }
-}
-
-/** States up to this size are compared every time, larger ones less often. */
-const ALWAYS_COMPARED_BYTES = 16 * 1024;
-/** States above this size are not compared. */
-const MAX_COMPARED_BYTES = 1024 * 1024;
-/** How many commands to skip after a state was found to be too large. */
-const TOO_LARGE_SKIPS = 10_000;
-
-/**
- * Decides when to compare the state of a machine before and after a call, in development: always if it is
- * small, rarely or never if it is large.
- */
-export class StateComparisonSampler {
-  /** How many calls to skip before comparing a machine again. */
-  readonly #skips = new WeakMap<object, number>();
-
-  /** Returns the encoded state, or `undefined` if this call is skipped. */
-  maybeEncode(machine: RegisteredMachine): Uint8Array | undefined {
-    const { instance } = machine;
-    const skip = this.#skips.get(instance) ?? 0;
-    if (skip > 0) {
-      this.#skips.set(instance, skip - 1);
-      return undefined;
-    }
-    const state = encodeForComparison(machine);
-    const skips = state ? Math.floor(state.length / ALWAYS_COMPARED_BYTES) : TOO_LARGE_SKIPS;
-    if (skips > 0) this.#skips.set(instance, skips);
-    return state;
-  }
-}
-
-/** Returns the encoded state, or `undefined` if it is too large, streamed or invalid. */
-export function encodeForComparison(machine: RegisteredMachine): Uint8Array | undefined {
-  const pieces: Uint8Array[] = [];
-  // A streaming `snapshot()` first copies the whole state, which is expensive for large states.
-  if (machine.instance.snapshot && machine.instance.snapshot.constructor.name !== 'Function')
-    return undefined;
-  try {
-    const source = openMachineState(machine);
-    let size = 0;
-    for (let piece = source.next(); piece; piece = source.next()) {
-      pieces.push(piece);
-      size += piece.length;
-      if (size > MAX_COMPARED_BYTES) {
-        source.close();
-        return undefined;
-      }
-    }
-  } catch {
-    // Snapshots report states that cannot be encoded.
-    return undefined;
-  }
-  return concatBytes(pieces);
 }
 
 /** The first difference between two values that should be equal. */
@@ -360,12 +306,12 @@ export interface NondeterministicCommand {
 const CLOCK_OFFSET_MS = 3_600_000;
 
 /**
- * Runs every command twice: on the machine, then on a copy restored to the state from before. Result or
+ * Runs commands twice: on the machine, then on a copy restored to the state from before. Result or
  * error, events, timers and state must be equal. Only the first run counts, so nodes with and without this
  * verifier stay equal.
  *
- * Small states are compared every time, larger ones rarely. Machines are not verified if their state is
- * larger than a megabyte, if they stream it, or if they cannot be copied, see {@link ShadowMachine}. Side
+ * {@link StateComparisonSampler} selects the commands that run twice. Machines are not verified if their state
+ * is larger than a megabyte, if they stream it, or if they cannot be copied, see {@link ShadowMachine}. Side
  * effects outside of the machine happen twice. In the second run, `Date.now()` is an hour ahead; `new Date()`
  * is not.
  */
@@ -392,7 +338,7 @@ export class DoubleExecutionVerifier implements CommandVerifier {
   /** Returns or throws what `perform` does. */
   run(command: string, run: CommandRun, perform: ExecuteCommand): CommandExecution {
     const { machine, position } = run;
-    const before = this.#states.maybeEncode(machine);
+    const before = this.#states.maybeEncode(machine, command);
     if (!before) return perform(run);
     const ordinals = { ...position.ordinals };
     const timers = new RecordedTimers(run.timers, this.#codec);

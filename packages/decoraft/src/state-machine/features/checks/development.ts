@@ -6,7 +6,7 @@ import { ReadOnlyQueryVerifier } from './read-only-check.js';
 
 export interface DevelopmentOptions {
   /**
-   * Runs every command a second time on a copy of its machine and reports differences. For development:
+   * Runs commands a second time on a copy of their machine and reports differences. For development:
    * commands take at least four times as long, more for large states, but their effects do not change. Must
    * not throw. See `determinism-check.ts`.
    */

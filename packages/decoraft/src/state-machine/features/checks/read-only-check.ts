@@ -5,14 +5,14 @@ import { memoizeOutcome } from '../../replica/calls/transaction.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import type { QueryVerifier } from '../../replica/seams.js';
 import { isState, resetMachineState } from '../../state/machine-state.js';
-import { encodeForComparison, StateComparisonSampler } from './determinism-check.js';
+import { encodeForComparison, StateComparisonSampler } from './comparison-sampler.js';
 
 /**
  * Detects queries that change their machine, and undoes the change. JavaScript cannot freeze a Map or
  * unfreeze an object, so the state is compared before and after:
  *
  * - For every query, each field: whether it exists, what it refers to, and its number of elements.
- * - For every query on a small state, and for some on a larger one, the whole encoded state.
+ * - For the queries that {@link StateComparisonSampler} selects, the whole encoded state.
  *
  * `@derived` fields are not state and not compared. Not detected: changes deep in a state of more than a
  * megabyte or in a machine that streams its state, and changes that the query reverts itself.
@@ -22,7 +22,7 @@ export class ReadOnlyQueryVerifier implements QueryVerifier {
 
   run<Result>(machine: RegisteredMachine, operation: Pick<Operation, 'name'>, query: () => Result): Result {
     const fields = getFields(machine);
-    const state = this.#states.maybeEncode(machine);
+    const state = this.#states.maybeEncode(machine, operation.name);
     const outcome = memoizeOutcome(query);
     const changed =
       findChangedField(fields, getFields(machine)) ??
