@@ -71,7 +71,7 @@ describe('a replicated set', () => {
     );
   });
 
-  it('is linearizable under faults', { tags: 'slow' }, async () => {
+  it('is linearizable under faults', { tags: 'long' }, async () => {
     type Input = { readonly kind: 'add' | 'delete' | 'has'; readonly value: number };
     const model = sequentialModel<boolean, Input, boolean>({
       name: 'set',

@@ -1,15 +1,13 @@
 import { afterAll, expect, it } from 'vitest';
+import { scaled } from '../../../../test/support/seeds.js';
 import { seededRandom } from '../../src/base/index.js';
 import { SimulatedDisk } from '../../src/storage/simulated.js';
 import { openOn, type Sizes } from './support/durable.js';
 import { batch } from './support/entries.js';
 import { LogTwin } from './support/log-twin.js';
 
-/**
- * Up to this many sectors and names that may be lost, all subsets are tried; above, `SAMPLED` random ones.
- */
-const ALL_SUBSETS_UP_TO = 8;
-const SAMPLED = 2 ** ALL_SUBSETS_UP_TO;
+/** The subsets of lost sectors and names to try at each point. If there are more, a random choice is tried. */
+const MAX_SUBSETS = 256;
 
 const tried = { points: 0, subsets: 0, sampled: 0 };
 
@@ -89,17 +87,19 @@ const SCRIPTS: readonly Script[] = [
 
 it.each(SCRIPTS)(
   '$name: a power failure loses no acknowledged entry and invents none, whatever part of the writes it keeps',
+  { tags: 'sampled' },
   async (script) => {
+    const maxSubsets = scaled(MAX_SUBSETS);
     for (let operations = 0, isCut = true; isCut; operations++) {
       const first = new Decisions(() => 1);
       isCut = await cut(script, operations, first);
       tried.points++;
       tried.subsets++;
       const { requested } = first;
-      const isSampled = requested > ALL_SUBSETS_UP_TO;
+      const isSampled = 2 ** requested > maxSubsets;
       if (isSampled) tried.sampled++;
       const random = seededRandom(operations + 1);
-      for (let outcome = 1; outcome < Math.min(2 ** requested, SAMPLED); outcome++) {
+      for (let outcome = 1; outcome < Math.min(2 ** requested, maxSubsets); outcome++) {
         const decide = isSampled ? () => (random() < 0.5 ? 0 : 1) : (at: number) => ((outcome >> at) & 1) ^ 1;
         await cut(script, operations, new Decisions(decide));
         tried.subsets++;

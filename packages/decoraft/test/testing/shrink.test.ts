@@ -25,7 +25,7 @@ function countFaults({ report }: SimulationFailed): number {
   return Object.values(report.faults).reduce((sum, faults) => sum + faults, 0);
 }
 
-it('a failure is reduced to the faults that it needs', { tags: 'slow' }, async () => {
+it('a failure is reduced to the faults that it needs', { tags: 'long' }, async () => {
   const options = counterRun({ seed: 2, durationMs: 8_000, checks: [noRestarts] });
   const failure = await catchFailure(options);
   const shorter = await shrink(options, failure, { limitMs: Infinity });

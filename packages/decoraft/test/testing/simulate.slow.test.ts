@@ -27,7 +27,7 @@ async function catchFailure(options: Parameters<typeof simulate>[0]): Promise<Si
 }
 
 describe('a seed determines the run', () => {
-  it('when repeated in one process, and another seed gives another run', { tags: 'slow' }, async () => {
+  it('when repeated in one process, and another seed gives another run', { tags: 'long' }, async () => {
     const first = await simulate(counterRun({ seed: 7, durationMs: 5_000 }));
     const second = await simulate(counterRun({ seed: 7, durationMs: 5_000 }));
     const other = await simulate(counterRun({ seed: 1, durationMs: 5_000 }));
