@@ -6,6 +6,7 @@ import {
   readdirSync,
   readFileSync,
   realpathSync,
+  renameSync,
   rmSync,
   symlinkSync,
   writeFileSync,
@@ -18,6 +19,8 @@ import ts from 'typescript';
 import type { Edit, Mutation } from './mutation.js';
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url));
+/** The folders that `scripts/bundle.mjs` writes. */
+const CHUNK_FOLDERS = ['packages/decoraft/dist/node', 'packages/decoraft/dist/unexported'];
 
 /**
  * Number of occurrences of `find` in the mutation's source file. If it is not 1, the mutation is outdated.
@@ -32,9 +35,11 @@ export function countOccurrences({ file, find }: Edit): number {
  */
 export class Mutant {
   readonly directory = realpathSync(mkdtempSync(join(tmpdir(), 'decoraft-mutant-')));
+  readonly #chunkFolders = CHUNK_FOLDERS.map((folder) => join(this.directory, folder));
 
   constructor() {
     copyRepository(this.directory);
+    for (const folder of this.#chunkFolders) cpSync(folder, `${folder}.spare`, { recursive: true });
   }
 
   /** Applies the mutation while `work` runs. At all other times, the copy has the unmodified code. */
@@ -54,14 +59,25 @@ export class Mutant {
     }
   }
 
-  /** Node.js runs the chunks, not the compiler's files. */
+  /**
+   * Node.js runs the chunks, not the compiler's files. Bundling takes seconds, and the copy alternates between
+   * the unmodified code and one mutation. So the chunks of the previous state are kept as a spare. The script
+   * only builds them again if they do not match the files.
+   */
   async #bundle(): Promise<void> {
+    for (const folder of this.#chunkFolders) exchange(folder, `${folder}.spare`);
     await promisify(execFile)(process.execPath, [join(this.directory, 'scripts/bundle.mjs')]);
   }
 
   remove(): void {
     rmSync(this.directory, { recursive: true, force: true });
   }
+}
+
+function exchange(one: string, other: string): void {
+  renameSync(one, `${one}.moving`);
+  renameSync(other, one);
+  renameSync(`${one}.moving`, other);
 }
 
 /** Copies the sources and the built files, and links the libraries. */
