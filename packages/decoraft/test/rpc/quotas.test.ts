@@ -59,6 +59,24 @@ describe('the account of a user', () => {
     expect(workMs / 100_000).toBeLessThan(1 / 3);
   });
 
+  it('logs each long wait once', async () => {
+    const clock = new VirtualClock();
+    const lines: string[] = [];
+    const logger = { log: (_level: string, message: string) => void lines.push(message) };
+    const account = new Accounts({ workMs: 100 }, clock, logger).get(ADA)!;
+    for (const workMs of [1_000, 300]) {
+      account.spend(workMs);
+      for (let ready = account.whenReady(); ready; ready = account.whenReady()) {
+        clock.advance(100);
+        await ready;
+      }
+    }
+    expect(lines).toEqual([
+      expect.stringContaining('a user waits 4000 ms'),
+      expect.stringContaining('a user waits 3000 ms'),
+    ]);
+  });
+
   it('is forgotten only when it holds and owes nothing', () => {
     const clock = new VirtualClock();
     const accounts = new Accounts(undefined, clock, noopLogger);

@@ -159,6 +159,7 @@ export class Account {
   /** Set during {@link measure}. */
   #workingSinceMs: number | undefined;
   #waiting: Promise<void> | undefined;
+  #loggedDelayEndMs = -Infinity;
 
   constructor(id: string, clock: Clock, logger: Logger, shared: UserLoad) {
     this.id = id;
@@ -297,15 +298,23 @@ export class Account {
   whenReady(): Promise<void> | undefined {
     const delayMs = this.getDelayMs();
     if (delayMs === 0) return undefined;
-    if (delayMs >= NOTICEABLE_DELAY_MS && !this.#waiting)
-      this.logger.log(
-        'warn',
-        `a user waits ${delayMs} ms for its quota of ${this.quotas.workMs} workMs; raise it in the option quotas`,
-      );
+    if (delayMs >= NOTICEABLE_DELAY_MS) this.#logDelay(delayMs);
     // Short, so that no timer outlasts a closed server for long.
     return (this.#waiting ??= sleep(this.#clock, Math.min(delayMs, 100)).then(
       () => (this.#waiting = undefined),
     ));
+  }
+
+  /** Logs each delay once, although the waiting requests check it again every 100 ms. */
+  #logDelay(delayMs: number): void {
+    const nowMs = this.#clock.monotonicMs();
+    if (nowMs < this.#loggedDelayEndMs) return;
+    this.#loggedDelayEndMs = nowMs + delayMs;
+    this.logger.log(
+      'warn',
+      `a user waits ${delayMs} ms for its quota of ${this.quotas.workMs} workMs; calls cost more while the ` +
+        'host lacks CPU time, so check its load before you raise quotas.workMs in startNode',
+    );
   }
 
   #spendMeasured(): void {
