@@ -99,9 +99,16 @@ class Tangle extends StateMachine {
       ])();
     }
   }
+
+  @cmd put(index: number): void {
+    if (abortsUndoLog) Object.prototype.toString.call(this.map);
+    const list = ['first'];
+    list[index] = 'last';
+    this.list = list;
+  }
 }
 
-defineOperations(Tangle, '\nmachine Tangle\ncmd change(seed: number): void\n');
+defineOperations(Tangle, '\nmachine Tangle\ncmd change(seed: number): void\ncmd put(index: number): void\n');
 
 class Courier extends StateMachine {
   static override readonly access = 'everybody';
@@ -185,6 +192,15 @@ test('charges the same with the undo log, without it, and after a restore', () =
     if (seed % 20 === 0) logs[2].replica.restore(logs[2].replica.snapshot());
   }
   expect(new Set(logs.map((log) => log.replica.stateHash())).size).toBe(1);
+});
+
+// Counting each hole would take minutes for the second index.
+test.each([2e6, 4e9])('refuses a new array whose last index is %i, without counting its holes', (index) => {
+  for (const aborts of [true, false]) {
+    abortsUndoLog = aborts;
+    const log = new UserLog();
+    expect(() => log.run(createUser('eve'), to('tangle', 'put', index))).toThrow('an array with holes');
+  }
 });
 
 const once = (key: string): Call =>

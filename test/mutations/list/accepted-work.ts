@@ -64,6 +64,14 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     replace: 'if (this.needsCheckpoint || this.observer) this.#fieldBytesBefore',
   },
   {
+    name: 'ledger: the estimate visits billions of holes',
+    test: 'test/security/ledger.test.ts',
+    title: 'last index is 2000000',
+    file: `${MACHINE}/features/space/growth.ts`,
+    find: 'const isLong = array.length >= MAX_VALUE_ITEMS;',
+    replace: 'const isLong = false;',
+  },
+  {
     name: 'ledger: a user may take all of a shared limit',
     test: 'test/security/ledger.test.ts',
     file: `${MACHINE}/replica/group-ledger.ts`,

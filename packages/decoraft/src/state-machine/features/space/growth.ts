@@ -7,6 +7,7 @@
  * Node.js. So the estimate depends only on the states before and after the command, and not on the order of
  * writes or fields. {@link GrowthObserver} and {@link observeWithoutLog} must give the same number.
  */
+import { MAX_VALUE_ITEMS } from '../../../base/index.js';
 import { isEvent } from '../../api/event.js';
 import {
   type AccessObserver,
@@ -222,10 +223,23 @@ function* listSizes(
     if (!content) continue;
     yield weighObject(content);
     if (getKind(object) === 'opaque') continue;
-    // `getParts` would copy a huge array before the caller can stop.
-    for (const part of Array.isArray(content) ? content : getParts(content)) {
+    for (const part of Array.isArray(content) ? listElements(content) : getParts(content)) {
       yield weighValue(part);
       if (isReference(part)) stack.push(unwrap(part) as object);
     }
+  }
+}
+
+/**
+ * Yields the elements one by one, because `getParts` would copy a huge array before the caller can stop.
+ *
+ * Holes take memory, and count as `undefined`. But one assignment can create billions of holes, and the commit
+ * refuses such an array only after this estimate. So the holes of a long array are skipped.
+ */
+function* listElements(array: readonly unknown[]): Iterable<unknown> {
+  const isLong = array.length >= MAX_VALUE_ITEMS;
+  for (let at = 0; at < array.length; at++) {
+    if (isLong && !Object.hasOwn(array, at)) return yield* Object.values(array).slice(at);
+    yield array[at];
   }
 }
