@@ -27,6 +27,22 @@ export const SIMULATOR: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'the simulator ignores the packets on a healed slow link',
+    test: 'packages/decoraft/test/testing/false-alarms.test.ts',
+    title: 'waits for the packets that a slow link has delayed',
+    file: 'packages/decoraft/src/testing/progress.ts',
+    find: ', world.network.links.lastSlowArrivalMs)',
+    replace: ')',
+  },
+  {
+    name: 'the simulator restarts a leader while a dial hangs',
+    test: 'packages/decoraft/test/testing/false-alarms.test.ts',
+    title: 'a rolling restart waits for a dial',
+    file: 'packages/decoraft/src/testing/maintenance.ts',
+    find: '    await until(() => !world.network.hasLostDial);\n',
+    replace: '',
+  },
+  {
     name: 'the simulator blames a new node for its full disk',
     test: 'packages/decoraft/test/testing/false-alarms.test.ts',
     title: 'a new node may stop because its disk is full',

@@ -37,7 +37,10 @@ const TAIL = { share: 0.02, min: 1, end: 8 } as const;
  * add up; a link works again when all of them have ended.
  */
 export class Links {
+  /** The time at which the last packet that a slow link has delayed arrives. That link may have healed. */
+  lastSlowArrivalMs = 0;
   readonly #random: Random;
+  readonly #getNowMs: () => number;
   readonly #cuts: LinkRule[] = [];
   readonly #refusals: LinkRule[] = [];
   readonly #storms: Storm[] = [];
@@ -45,7 +48,8 @@ export class Links {
   /** Called when a cut ends. */
   onHealed: () => void = () => undefined;
 
-  constructor(random: Random) {
+  constructor(random: Random, getNowMs: () => number) {
+    this.#getNowMs = getNowMs;
     this.#random = random;
   }
 
@@ -96,7 +100,11 @@ export class Links {
     const isLate = this.#random() < TAIL.share;
     const { end, min } = isLate ? TAIL : USUAL_MS;
     let latencyMs = millisecondsBetween(this.#random, min, end);
-    for (const { extraMs, rule } of this.#slow) if (rule(from, to)) latencyMs += extraMs;
+    for (const { extraMs, rule } of this.#slow) {
+      if (!rule(from, to)) continue;
+      latencyMs += extraMs;
+      this.lastSlowArrivalMs = Math.max(this.lastSlowArrivalMs, this.#getNowMs() + latencyMs);
+    }
     return latencyMs;
   }
 }
@@ -152,15 +160,22 @@ export class SimulatedNetwork {
   readonly #up = new Set<string>();
   readonly #connections = new Set<Connection>();
   /** Connections whose handshake is in progress. */
-  readonly #opening = new Set<{ readonly port: Port; readonly fail: () => void }>();
+  readonly #opening = new Set<{ readonly call: Dial; readonly port: Port; readonly fail: () => void }>();
+  /** Dials whose handshake a power cut has interrupted. Only their timeout ends them. */
+  readonly #lostDials = new Set<Dial>();
   #dialled = 0;
 
   constructor(options: NetworkOptions) {
     this.#options = options;
-    this.links = new Links(options.latency);
+    this.links = new Links(options.latency, () => options.scheduler.nowMs);
     this.links.onHealed = () => {
       for (const { pipes } of this.#connections) for (const pipe of pipes) pipe.healed();
     };
+  }
+
+  /** Whether a process still waits for a handshake that a power cut has interrupted. */
+  get hasLostDial(): boolean {
+    return [...this.#lostDials].some(({ options, process }) => process.isAlive && !options.signal.aborted);
   }
 
   /** Starts a machine, so that its kernel responds, at this address if given. */
@@ -180,6 +195,7 @@ export class SimulatedNetwork {
       if (opening.port.process !== process) continue;
       this.#opening.delete(opening);
       if (how === 'killed') opening.fail();
+      else this.#lostDials.add(opening.call);
     }
     for (const { ends, pipes } of this.#connections) {
       for (const side of [0, 1] as const) {
@@ -268,6 +284,7 @@ export class SimulatedNetwork {
     const secondMs = links.latencyMs(target, machine) + links.latencyMs(machine, target);
     const openMs = thereMs + secondMs + millisecondsBetween(this.#options.latency, ...HANDSHAKE_MS);
     const opening = {
+      call,
       port,
       fail: () => void process.schedule(links.latencyMs(target, machine), 'reset', fail),
     };

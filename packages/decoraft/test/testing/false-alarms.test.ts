@@ -1,6 +1,7 @@
 /** Situations in which the simulator must not blame a correct cluster. */
 import { describe, expect, it } from 'vitest';
 import { SimulatedCluster } from '../../src/testing/cluster.js';
+import { Maintenance } from '../../src/testing/maintenance.js';
 import { Operator } from '../../src/testing/operator.js';
 import { Progress } from '../../src/testing/progress.js';
 import { Randomness } from '../../src/testing/scheduler.js';
@@ -63,7 +64,40 @@ describe('the check of progress', () => {
       script.cluster.hold(script.node, 'killed');
       await expect(checkClient(script, Infinity)).resolves.toBeUndefined();
     }));
+
+  it('waits for the packets that a slow link has delayed before it healed', () =>
+    runScript(3, async (script) => {
+      const heal = script.world.network.links.slow(() => true, 5_000);
+      await script.pass(1_500);
+      heal();
+      expect(script.cluster.leader).toBeUndefined();
+      await expect(createProgress(script).checkMajority()).resolves.toBeUndefined();
+    }));
 });
+
+it('a rolling restart waits for a dial that a power cut has left without a response', () =>
+  runScript(3, async (script) => {
+    const { cluster, pass, world } = script;
+    const [dialer, target] = cluster.nodes.filter((node) => node !== cluster.leader);
+    target!.process!.pause();
+    cluster.hold(dialer!, 'killed');
+    cluster.release(dialer!);
+    await pass(100);
+    cluster.hold(target!, 'power-cut');
+    cluster.release(target!);
+    await pass(1_000);
+    const maintenance = new Maintenance({
+      world,
+      cluster,
+      operator: new Operator(world, cluster),
+      clients: [],
+      progress: createProgress(script),
+      faults: new Set(['kill']),
+      random: () => 0.9,
+      until: (isDone) => world.run(isDone),
+    });
+    await expect(maintenance.run()).resolves.toBeUndefined();
+  }));
 
 interface Script {
   readonly world: World;
@@ -103,7 +137,8 @@ async function runScript(nodes: number, run: (script: Script) => Promise<void>):
 }
 
 /** Checks the progress of a client that only reaches the first node, and commits after a delay. */
-function checkClient({ cluster, node, world }: Script, delayMs: number): Promise<void> {
+function checkClient(script: Script, delayMs: number): Promise<void> {
+  const { node, world } = script;
   const commitMs = world.nowMs + delayMs;
   const monitor = {
     probe: () => undefined,
@@ -114,12 +149,16 @@ function checkClient({ cluster, node, world }: Script, delayMs: number): Promise
     hasLiveSubscriptions: true,
   };
   const client = { addresses: [node.address], monitor, describe: () => 'the client' };
+  return createProgress(script, [client as unknown as SimulatedClient]).checkMajority();
+}
+
+function createProgress({ cluster, world }: Script, clients: readonly SimulatedClient[] = []): Progress {
   return new Progress({
     world,
     cluster,
     operator: new Operator(world, cluster),
-    clients: [client as unknown as SimulatedClient],
+    clients,
     settings: { electionTicks: 10, tickMs: 20 },
     until: (isDone) => world.run(isDone),
-  }).checkMajority();
+  });
 }
