@@ -71,7 +71,7 @@ class Load {
 
 it(
   'a rolling upgrade of three nodes under load switches versions once, loses and repeats nothing, and cannot be reverted',
-  { tags: 'long' },
+  { tags: 'long', timeout: 300_000 },
   async () => {
     for (const build of ['v1', 'v2']) await bundleProgram(`${build}/node.ts`);
     const peers = await freePeers(IDS);
@@ -142,5 +142,4 @@ it(
       additions.size - 1 + 5,
     );
   },
-  300_000,
 );

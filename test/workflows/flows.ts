@@ -1,4 +1,4 @@
-/** Runs workflows whose code stands in the test. */
+/** Runs workflows whose code is in the test. */
 import type { Steps } from 'decoraft';
 import { entities } from 'decoraft/server';
 import { testMachine } from 'decoraft/testing';

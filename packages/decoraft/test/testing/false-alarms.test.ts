@@ -78,13 +78,14 @@ describe('the check of progress', () => {
 it('a rolling restart waits for a dial that a power cut has left without a response', () =>
   runScript(3, async (script) => {
     const { cluster, pass, world } = script;
-    const [dialer, target] = cluster.nodes.filter((node) => node !== cluster.leader);
-    target!.process!.pause();
-    cluster.hold(dialer!, 'killed');
-    cluster.release(dialer!);
+    const dialer = cluster.nodes.find((node) => node !== cluster.leader)!;
+    const target = cluster.nodes.findLast((node) => node !== cluster.leader)!;
+    target.process!.pause();
+    cluster.hold(dialer, 'killed');
+    cluster.release(dialer);
     await pass(100);
-    cluster.hold(target!, 'power-cut');
-    cluster.release(target!);
+    cluster.hold(target, 'power-cut');
+    cluster.release(target);
     await pass(1_000);
     const maintenance = new Maintenance({
       world,
