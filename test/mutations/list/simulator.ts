@@ -43,6 +43,14 @@ export const SIMULATOR: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'the simulator blames a learner for deleting its empty log',
+    test: 'packages/decoraft/test/testing/false-alarms.test.ts',
+    title: 'may delete the empty log of a learner',
+    file: 'packages/decoraft/src/testing/simulated-node.ts',
+    find: '!status && log?.lastIndex() === 0',
+    replace: 'false',
+  },
+  {
     name: 'the simulator blames a new node for its full disk',
     test: 'packages/decoraft/test/testing/false-alarms.test.ts',
     title: 'a new node may stop because its disk is full',

@@ -179,8 +179,13 @@ export class SimulatedNode {
 
   /** Like {@link placed}, but also while the node starts. For checks that must see every step of a replica. */
   get runningPlaced(): readonly RaftService[] {
-    if (this.assembled) return this.placed;
-    return [...(this.#life?.groups?.values() ?? [])].filter(({ group }) => group !== DEFAULT_GROUP);
+    const replicas = this.assembled
+      ? this.placed
+      : [...(this.#life?.groups?.values() ?? [])].filter(({ group }) => group !== DEFAULT_GROUP);
+    // A new learner may have crashed before it stored anything. Deleting its empty log loses no data.
+    for (const { group, log, status } of replicas)
+      if (!status && log?.lastIndex() === 0) this.#lastPlacedIds.delete(group);
+    return replicas;
   }
 
   findReplica(group: string | undefined): RaftService | undefined {

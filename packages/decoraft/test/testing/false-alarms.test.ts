@@ -1,12 +1,12 @@
 /** Situations in which the simulator must not blame a correct cluster. */
 import { describe, expect, it } from 'vitest';
-import { SimulatedCluster } from '../../src/testing/cluster.js';
+import { type ClusterOptions, SimulatedCluster } from '../../src/testing/cluster.js';
 import { Maintenance } from '../../src/testing/maintenance.js';
 import { Operator } from '../../src/testing/operator.js';
 import { Progress } from '../../src/testing/progress.js';
 import { Randomness } from '../../src/testing/scheduler.js';
 import type { SimulatedClient } from '../../src/testing/simulated-client.js';
-import type { SimulatedNode } from '../../src/testing/simulated-node.js';
+import { PLACED_GROUP, type SimulatedNode } from '../../src/testing/simulated-node.js';
 import { World } from '../../src/testing/world.js';
 import { Counter } from './support/machines.js';
 
@@ -100,6 +100,26 @@ it('a rolling restart waits for a dial that a power cut has left without a respo
     await expect(maintenance.run()).resolves.toBeUndefined();
   }));
 
+it('a node may delete the empty log of a learner that has crashed', { tags: 'slow' }, async () => {
+  const deletedMembers: string[] = [];
+  const placement = { root: PLACED_GROUP, onDeleting: (_: string, id: string) => deletedMembers.push(id) };
+  const script = async ({ cluster, node, pass, world }: Script): Promise<void> => {
+    const spare = cluster.nodes.find((each) => !each.findReplica(PLACED_GROUP))!;
+    const operator = new Operator(world, cluster);
+    operator.request(node, 'drain', (_, running) => running.setDraining(node.id, true));
+    await world.run(() => spare.findReplica(PLACED_GROUP)?.status !== undefined);
+    cluster.hold(spare, 'power-cut');
+    operator.request(node, 'undrain', (_, running) => running.setDraining(node.id, false));
+    await pass(6_000);
+    expect(spare.storedGroups).toContain(PLACED_GROUP);
+    cluster.release(spare);
+    // A simulation looks at the replicas after each step.
+    await world.run(() => spare.runningPlaced.length === 0 && spare.storedGroups.size === 0);
+    expect(deletedMembers).toEqual([]);
+  };
+  await runScript(4, script, placement);
+});
+
 interface Script {
   readonly world: World;
   readonly cluster: SimulatedCluster;
@@ -109,7 +129,11 @@ interface Script {
 }
 
 /** Starts a cluster without clients or faults, and runs the script when it has settled. */
-async function runScript(nodes: number, run: (script: Script) => Promise<void>): Promise<void> {
+async function runScript(
+  nodes: number,
+  run: (script: Script) => Promise<void>,
+  placement?: ClusterOptions['placement'],
+): Promise<void> {
   const randomness = new Randomness(1);
   const world = new World(randomness);
   const cluster = new SimulatedCluster({
@@ -118,6 +142,7 @@ async function runScript(nodes: number, run: (script: Script) => Promise<void>):
     nodes,
     machines: { counter: () => new Counter() },
     membership: false,
+    placement,
     access: undefined,
     settings: {},
     limits: {},
