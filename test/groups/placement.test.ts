@@ -216,6 +216,16 @@ describe('placed groups', () => {
     expect(await listStored(dead)).toEqual([]);
   });
 
+  it('are relayed to another member when one responds, but has closed its replica', async () => {
+    await createCluster('abcd');
+    const { leader } = (await settle()).groups[0]!;
+    const spare = [...cluster.nodes].find(([, node]) => !node.groups.has('orders'))![0];
+    const counter = new CounterClient((await connectOnlyTo(spare)).group('orders'), 'counter');
+    await cluster.during(counter.add(3));
+    await cluster.during(cluster.node(leader, 'orders').close({ handOver: false }));
+    expect(await cluster.during(counter.add(4))).toBe(7);
+  });
+
   it('leave a leader that was removed from main without a drain, and still runs', async () => {
     await createCluster('abcd');
     const { leader, nodes } = (await settle()).groups[0]!;

@@ -50,7 +50,7 @@ export const PLACEMENT: readonly Mutation[] = [
   {
     name: 'a relay never chooses another member',
     test: 'test/groups/placement.test.ts',
-    title: 'replace the replicas of a node that stays dead',
+    title: 'are relayed to another member',
     point: 'C26',
     file: 'packages/decoraft/src/host/services/group-relay.ts',
     find: '    if (this.#address !== address) return;\n',
