@@ -194,13 +194,12 @@ test('charges the same with the undo log, without it, and after a restore', () =
   expect(new Set(logs.map((log) => log.replica.stateHash())).size).toBe(1);
 });
 
-// Counting each hole would take minutes for the second index.
-test.each([2e6, 4e9])('refuses a new array whose last index is %i, without counting its holes', (index) => {
-  for (const aborts of [true, false]) {
-    abortsUndoLog = aborts;
-    const log = new UserLog();
+test.each([true, false])('refuses a long array without counting its holes, aborted: %s', (aborts) => {
+  abortsUndoLog = aborts;
+  const log = new UserLog();
+  // A count of the holes would make the first call exceed a quota, and the second take minutes.
+  for (const index of [2e6, 4e9])
     expect(() => log.run(createUser('eve'), to('tangle', 'put', index))).toThrow('an array with holes');
-  }
 });
 
 const once = (key: string): Call =>

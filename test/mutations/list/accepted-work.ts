@@ -66,7 +66,7 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
   {
     name: 'ledger: the estimate visits billions of holes',
     test: 'test/security/ledger.test.ts',
-    title: 'last index is 2000000',
+    title: 'without counting its holes',
     file: `${MACHINE}/features/space/growth.ts`,
     find: 'const isLong = array.length >= MAX_VALUE_ITEMS;',
     replace: 'const isLong = false;',

@@ -239,7 +239,10 @@ function* listSizes(
 function* listElements(array: readonly unknown[]): Iterable<unknown> {
   const isLong = array.length >= MAX_VALUE_ITEMS;
   for (let at = 0; at < array.length; at++) {
-    if (isLong && !Object.hasOwn(array, at)) return yield* Object.values(array).slice(at);
+    if (isLong && !Object.hasOwn(array, at)) {
+      yield* Object.values(array).slice(at);
+      return;
+    }
     yield array[at];
   }
 }
