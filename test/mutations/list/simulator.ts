@@ -47,7 +47,7 @@ export const SIMULATOR: readonly Mutation[] = [
     test: 'packages/decoraft/test/testing/false-alarms.test.ts',
     title: 'may delete the empty log of a learner',
     file: 'packages/decoraft/src/testing/simulated-node.ts',
-    find: '!status && log?.lastIndex() === 0',
+    find: '!status && log && isEmptyLog(log)',
     replace: 'false',
   },
   {

@@ -130,7 +130,7 @@ export {
 export type { DataLocation, DataReport, DataSubject, ErasureReport, ExportedData } from './erasure/report.js';
 export { RepairClient } from './admin/repair-client.js';
 export type { BackupOptions } from './backup/continuous-backup.js';
-export type { JoinOptions, JoinTarget } from './group/join-cluster.js';
+export { isEmptyLog, type JoinOptions, type JoinTarget } from './group/join-cluster.js';
 export {
   forceNewCluster,
   inspectNode,

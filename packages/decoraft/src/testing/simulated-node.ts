@@ -17,6 +17,7 @@ import type { SecurityOptions } from '../rpc/server/index.js';
 import {
   assembleNode,
   type DecoraftNode,
+  isEmptyLog,
   type JoinOptions,
   type NodeDescription,
   type RaftService,
@@ -182,9 +183,9 @@ export class SimulatedNode {
     const replicas = this.assembled
       ? this.placed
       : [...(this.#life?.groups?.values() ?? [])].filter(({ group }) => group !== DEFAULT_GROUP);
-    // A new learner may have crashed before it stored anything. Deleting its empty log loses no data.
+    // A new replica may have crashed before it stored anything. Deleting its empty log loses no data.
     for (const { group, log, status } of replicas)
-      if (!status && log?.lastIndex() === 0) this.#lastPlacedIds.delete(group);
+      if (!status && log && isEmptyLog(log)) this.#lastPlacedIds.delete(group);
     return replicas;
   }
 

@@ -167,8 +167,9 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
  * generated error guards work. After a bug such as a `TypeError`, the error's stack begins in the machine's code.
  *
  * The development checks of a node are always on. A query that changes the state throws. Commands run a
- * second time on a copy; after a difference, that command and all later ones throw `Internal`. Large states
- * and methods with over 100 calls are only compared for some calls, and states above 1 MB for none.
+ * second time on a copy; after a difference, that command and all later ones throw `Internal`. All calls
+ * are compared while the state has less than 1 KiB, and the first 100 of each method while it has less than
+ * 16 KiB. Larger states are compared for some calls, and states above 1 MB for none.
  *
  * Only the given class runs, from its initial state. To test a migration, call its `migrate()` with an old
  * state, or see `SimulationOptions.deployments`.
