@@ -22,40 +22,44 @@ const inRepository = (path: string): string => fileURLToPath(new URL(`../../${pa
 
 afterEach(closeAll);
 
-it('the shop of the tutorial sells a seat to one of two buyers, and charges once through a reload', async (context) => {
-  const chromium = chromiumFor(context);
-  const { proxy, url } = await startTutorial();
-  const [ada, grace] = await Promise.all([visit(chromium, url, 'ada'), visit(chromium, url, 'grace')]);
+it(
+  'the shop of the tutorial sells a seat to one of two buyers, and charges once through a reload',
+  { tags: 'long' },
+  async (context) => {
+    const chromium = chromiumFor(context);
+    const { proxy, url } = await startTutorial();
+    const [ada, grace] = await Promise.all([visit(chromium, url, 'ada'), visit(chromium, url, 'grace')]);
 
-  await Promise.all([ada.click('[name=C5]'), grace.click('[name=C5]')]);
-  const readCarts = () => Promise.all([ada.read('.cart b'), grace.read('.cart b')]);
-  await expect.poll(async () => (await readCarts()).flat()).toEqual(['Seat C5']);
-  const [winner, loser] = (await ada.read('.cart b')).length > 0 ? [ada, grace] : [grace, ada];
-  await loser.see('.held[name=C5], [role=alert]', '5', 'C5 is taken.');
+    await Promise.all([ada.click('[name=C5]'), grace.click('[name=C5]')]);
+    const readCarts = () => Promise.all([ada.read('.cart b'), grace.read('.cart b')]);
+    await expect.poll(async () => (await readCarts()).flat()).toEqual(['Seat C5']);
+    const [winner, loser] = (await ada.read('.cart b')).length > 0 ? [ada, grace] : [grace, ada];
+    await loser.see('.held[name=C5], [role=alert]', '5', 'C5 is taken.');
 
-  await winner.pay('tok_declined');
-  await winner.see('[role=alert]', 'Your card was declined.');
+    await winner.pay('tok_declined');
+    await winner.see('[role=alert]', 'Your card was declined.');
 
-  proxy.isHolding = true;
-  await winner.pay('tok_visa');
-  await expect.poll(() => proxy.held).not.toHaveLength(0);
-  await winner.page.evaluate('document.body.replaceChildren(); location.reload()');
-  await winner.see('output', 'Confirming your payment…');
-  // The card is charged, but the response is lost.
-  proxy.isHolding = false;
-  for (const response of proxy.held) response.destroy();
-  await winner.see('output, .cart b', expect.stringContaining('is paid'));
-  await loser.see('.sold[name=C5]', '5');
-  expect(await (await fetch(`${proxy.url}/charges`)).json()).toMatchObject([{ cents: 4900 }]);
+    proxy.isHolding = true;
+    await winner.pay('tok_visa');
+    await expect.poll(() => proxy.held).not.toHaveLength(0);
+    await winner.page.evaluate('document.body.replaceChildren(); location.reload()');
+    await winner.see('output', 'Confirming your payment…');
+    // The card is charged, but the response is lost.
+    proxy.isHolding = false;
+    for (const response of proxy.held) response.destroy();
+    await winner.see('output, .cart b', expect.stringContaining('is paid'));
+    await loser.see('.sold[name=C5]', '5');
+    expect(await (await fetch(`${proxy.url}/charges`)).json()).toMatchObject([{ cents: 4900 }]);
 
-  for (const buyer of [winner, loser]) await buyer.click('nav [href="#orders"]');
-  await winner.see('article .badge', 'paid', 'declined');
-  await loser.see('.orders p', 'No orders yet.');
-  await loser.click('header button');
-  await loser.click('[name=sam]');
-  await loser.click('[href="#staff"]');
-  await loser.see('article b, article .name', '€49.00', winner.user, 'paid');
-});
+    for (const buyer of [winner, loser]) await buyer.click('nav [href="#orders"]');
+    await winner.see('article .badge', 'paid', 'declined');
+    await loser.see('.orders p', 'No orders yet.');
+    await loser.click('header button');
+    await loser.click('[name=sam]');
+    await loser.click('[href="#staff"]');
+    await loser.see('article b, article .name', '€49.00', winner.user, 'paid');
+  },
+);
 
 it(
   "two pages of the shop show each other's changes while nodes are killed",

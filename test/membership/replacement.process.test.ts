@@ -46,29 +46,33 @@ const untilRoles = (expected: string): Promise<boolean> =>
   until(`the members are ${expected}`, async () => (await roles().catch(() => '')) === expected);
 
 describe('a process whose disk is lost', () => {
-  it('returns under its id, and can be replaced under a new one, without losing data', async () => {
-    cluster = await ProcessCluster.start();
-    const users = await cluster.users();
-    // The group registers the disk of a node after that node has responded.
-    await users.set('first', '1');
-    await untilAllHave('first');
-    for (let number = 0; number < 200; number++) await users.set(`key-${number}`, `${number}`);
-    const [lost] = cluster.nodes.filter(({ id }) => id === 'c');
-    if (!lost) throw new Error('there is a c');
-    await lost.kill();
-    await rm(lost.dataDir, { recursive: true });
-    lost.start();
-    await until('it has joined', async () => (await roles([lost.address]).catch(() => '')) === 'a b c');
-    await lost.kill();
+  it(
+    'returns under its id, and can be replaced under a new one, without losing data',
+    { tags: 'long' },
+    async () => {
+      cluster = await ProcessCluster.start();
+      const users = await cluster.users();
+      // The group registers the disk of a node after that node has responded.
+      await users.set('first', '1');
+      await untilAllHave('first');
+      for (let number = 0; number < 200; number++) await users.set(`key-${number}`, `${number}`);
+      const [lost] = cluster.nodes.filter(({ id }) => id === 'c');
+      if (!lost) throw new Error('there is a c');
+      await lost.kill();
+      await rm(lost.dataDir, { recursive: true });
+      lost.start();
+      await until('it has joined', async () => (await roles([lost.address]).catch(() => '')) === 'a b c');
+      await lost.kill();
 
-    const replacement = await joining('d', { replaces: 'c' });
-    await untilRoles('a b d');
-    const alone = await connect([replacement.address]);
-    const there = new KeyValueClient(alone, 'users').with({ timeoutMs: 30_000, consistency: 'local' });
-    await until('d has all', async () => (await there.get('key-199')) === '199');
-    for (let number = 0; number < 200; number++) expect(await there.get(`key-${number}`)).toBe(`${number}`);
-    await alone.close();
-  });
+      const replacement = await joining('d', { replaces: 'c' });
+      await untilRoles('a b d');
+      const alone = await connect([replacement.address]);
+      const there = new KeyValueClient(alone, 'users').with({ timeoutMs: 30_000, consistency: 'local' });
+      await until('d has all', async () => (await there.get('key-199')) === '199');
+      for (let number = 0; number < 200; number++) expect(await there.get(`key-${number}`)).toBe(`${number}`);
+      await alone.close();
+    },
+  );
 });
 
 describe('a process stopped with SIGTERM', () => {

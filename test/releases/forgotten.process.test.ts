@@ -55,7 +55,7 @@ it(
   },
 );
 
-it('on a server, refuses the edit with a command that repairs the build', async () => {
+it('on a server, refuses the edit with a command that repairs the build', { tags: 'long' }, async () => {
   expect(run(await project.bundle('node.ts', 'first'))).toContain('left 990');
   project.replace(FILE, '-= 10', '-= 50');
   await project.decoraft('generate');

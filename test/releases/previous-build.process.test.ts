@@ -19,7 +19,7 @@ import { Till } from './generated/operations.js';
 const [id, dataDir, peers = '{}'] = process.argv.slice(2);
 await startNode({ id, dataDir, peers: JSON.parse(peers), machines: { till: new Till() } });`;
 
-it('the previous build names the rollback, and starts node by node after it', async () => {
+it('the previous build names the rollback, and starts node by node after it', { tags: 'long' }, async () => {
   const project = new Project({ [FILE]: TILL, 'node.ts': PROGRAM });
   const peers = await freePeers();
   const addresses = Object.values(peers);

@@ -447,7 +447,7 @@ describe('one user cannot take', () => {
   });
 });
 
-it('no call of a page fails if it makes more at once than its quotas allow', async () => {
+it('no call of a page fails if it makes more at once than its quotas allow', { tags: 'long' }, async () => {
   const { profiles } = await (await start()).signIn('ada');
   const times = <Result>(count: number, call: (at: number) => Promise<Result>) =>
     Promise.all(Array.from({ length: count }, (_, at) => call(at)));

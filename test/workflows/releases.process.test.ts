@@ -94,26 +94,30 @@ async function deploy(name: string, ...earlier: readonly string[]): Promise<stri
   return stdout + stderr;
 }
 
-it('a run ends on its own code unless upgraded, and a build without that code does not start', async () => {
-  expect(await deploy('first')).toMatch(/typo paused .*TypeError\nloop paused .*time limit/);
-  project.replace(FILE, "while (bug === 'loop');", '');
-  project.replace(FILE, "JSON.parse('null')", "JSON.parse('{}')");
-  project.replace(FILE, 'private stage = 0;', "static override readonly dropped = ['stage']; phase = '';");
-  project.replace(FILE, 'yield* this.receive', 'yield* this.sleep(0); yield* this.receive');
-  project.replace(FILE, 'first', 'second');
-  // Each of the two runs has charged once.
-  expect(await deploy('second')).toContain('typo completed 2\nloop completed 2');
+it(
+  'a run ends on its own code unless upgraded, and a build without that code does not start',
+  { tags: 'long' },
+  async () => {
+    expect(await deploy('first')).toMatch(/typo paused .*TypeError\nloop paused .*time limit/);
+    project.replace(FILE, "while (bug === 'loop');", '');
+    project.replace(FILE, "JSON.parse('null')", "JSON.parse('{}')");
+    project.replace(FILE, 'private stage = 0;', "static override readonly dropped = ['stage']; phase = '';");
+    project.replace(FILE, 'yield* this.receive', 'yield* this.sleep(0); yield* this.receive');
+    project.replace(FILE, 'first', 'second');
+    // Each of the two runs has charged once.
+    expect(await deploy('second')).toContain('typo completed 2\nloop completed 2');
 
-  project.remove(
-    `releases/trip/${readdirSync(project.path('releases/trip')).find((name) => name.endsWith('.ts'))}`,
-  );
-  project.replace(FILE, 'second', 'third');
-  const refusal = /has runs that began with release 1, which this build lacks; run `npx decoraft (.+?)`/;
-  const output = await deploy('third');
-  expect(output).toMatch(refusal);
-  await project.decoraft(refusal.exec(output)![1]!);
-  expect(await deploy('third', 'first', 'second')).toContain('ended: first 10,second 10');
-});
+    project.remove(
+      `releases/trip/${readdirSync(project.path('releases/trip')).find((name) => name.endsWith('.ts'))}`,
+    );
+    project.replace(FILE, 'second', 'third');
+    const refusal = /has runs that began with release 1, which this build lacks; run `npx decoraft (.+?)`/;
+    const output = await deploy('third');
+    expect(output).toMatch(refusal);
+    await project.decoraft(refusal.exec(output)![1]!);
+    expect(await deploy('third', 'first', 'second')).toContain('ended: first 10,second 10');
+  },
+);
 
 it('the generator refuses edits that earlier runs would misread', async () => {
   const relatives = 'relatives.machine.ts';

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { scaled } from '../../../../test/support/seeds.js';
 import { stableHash } from '../../src/base/index.js';
 import {
   countSlots,
@@ -86,8 +87,8 @@ describe('the owner of a key', () => {
   it('depends on the ratios of weights alone', () => {
     fc.assert(
       fc.property(members, text, fc.constantFrom(2, 1024, 0.25), (all, key, factor) => {
-        const scaled = all.map(({ id, weight }) => ({ id, weight: weight * factor }));
-        expect(new HashRing(scaled).ownerOf(key)).toBe(new HashRing(all).ownerOf(key));
+        const multiplied = all.map(({ id, weight }) => ({ id, weight: weight * factor }));
+        expect(new HashRing(multiplied).ownerOf(key)).toBe(new HashRing(all).ownerOf(key));
       }),
     );
   });
@@ -124,15 +125,17 @@ describe.each(TENS)('with ten members named by %s', { tags: 'slow' }, (_, ids) =
     for (const id of ids) expect(Math.abs(((counts.get(id) ?? 0) * 10) / SLOT_COUNT - 1)).toBeLessThan(0.05);
   });
 
-  it.each(ids)('when %s leaves, at most 1.3 times the ideal share moves, and only its own keys', (id) => {
-    const after = without(ids, id);
-    const moves = getMovedRanges(ring, after);
-    expect(countSlots(moves) / (SLOT_COUNT / 10)).toBeLessThanOrEqual(1.3);
-    expect(new Set(moves.map(({ from }) => from))).toEqual(new Set([id]));
-    const keys = Array.from({ length: 20_000 }, (__, at) => `key-${at}`);
-    const movedKeys = keys.filter((key) => ring.ownerOf(key) !== after.ownerOf(key));
-    expect(movedKeys.every((key) => ring.ownerOf(key) === id)).toBe(true);
-    expect(movedKeys.length / (keys.length / 10)).toBeLessThanOrEqual(1.3);
+  it('when one leaves, only its keys move: at most 1.3 times the ideal share', { tags: 'sampled' }, () => {
+    for (const id of ids.slice(0, scaled(ids.length))) {
+      const after = without(ids, id);
+      const moves = getMovedRanges(ring, after);
+      expect(countSlots(moves) / (SLOT_COUNT / 10)).toBeLessThanOrEqual(1.3);
+      expect(new Set(moves.map(({ from }) => from))).toEqual(new Set([id]));
+      const keys = Array.from({ length: 20_000 }, (__, at) => `key-${at}`);
+      const movedKeys = keys.filter((key) => ring.ownerOf(key) !== after.ownerOf(key));
+      expect(movedKeys.every((key) => ring.ownerOf(key) === id)).toBe(true);
+      expect(movedKeys.length / (keys.length / 10)).toBeLessThanOrEqual(1.3);
+    }
   });
 
   it('when a member joins, at most 1.3 times the ideal share moves, and only to that member', () => {
