@@ -24,18 +24,30 @@ beforeEach(async () => {
 
 afterEach(() => cluster.close());
 
-/** A transport that drops everything that the nodes send while `link.isDeaf` is set. */
-function createDeafLink() {
-  const link = { isDeaf: false };
-  const transport: Dialer = {
-    dial: (address, events, options) =>
-      cluster.network.dial(
-        address,
-        { ...events, message: (message) => link.isDeaf || events.message(message) },
-        options,
-      ),
+interface LossyLink {
+  /** Drops everything that the nodes send. */
+  isDeaf: boolean;
+  /** Drops the messages of the client that contain this text. */
+  lostText: string | undefined;
+}
+
+function createLossyLink(): { link: LossyLink; transport: Dialer } {
+  const link: LossyLink = { isDeaf: false, lostText: undefined };
+  const isLost = (message: Uint8Array): boolean =>
+    link.lostText !== undefined && Buffer.from(message).includes(link.lostText);
+  const dial: Dialer['dial'] = async (address, events, options) => {
+    const connection = await cluster.network.dial(
+      address,
+      { ...events, message: (message) => link.isDeaf || events.message(message) },
+      options,
+    );
+    return {
+      bufferedBytes: 0,
+      send: (message) => isLost(message) || connection.send(message),
+      close: (code, reason) => connection.close(code, reason),
+    };
   };
-  return { link, transport };
+  return { link, transport: { dial } };
 }
 
 describe('a restart of all nodes loses and repeats nothing', () => {
@@ -124,7 +136,7 @@ describe('a split', () => {
   });
 
   it('returns the cached reply for a command whose reply was lost before the hand-over', async () => {
-    const { link, transport } = createDeafLink();
+    const { link, transport } = createLossyLink();
     const [{ rooms }, other] = [await cluster.connectToRooms({ transport }), await cluster.connectToRooms()];
     const room = rooms.get(MOVES).with(PATIENT);
     await cluster.during(room.post('before'));
@@ -143,20 +155,22 @@ describe('a split', () => {
     expect(await cluster.during(room.list())).toEqual(['before', 'lost', 'other', 'next']);
   });
 
-  it('lets no command overtake one whose reply `Moved` was lost', async () => {
-    const { link, transport } = createDeafLink();
+  it('lets no command overtake one that has not reached the parent yet', async () => {
+    const { link, transport } = createLossyLink();
     const { rooms } = await cluster.connectToRooms({ transport });
     const room = rooms.get(MOVES).with(PATIENT);
     await cluster.during(room.post('before'));
     await cluster.splitUntil('done');
-    link.isDeaf = true;
+    link.lostText = 'first';
     const first = room.post('first');
-    await cluster.pass(500);
-    link.isDeaf = false;
-    // The query finds the child while the command still waits for its reply.
+    await cluster.pass(50);
+    // The query finds the child, so the next command would go there directly.
     expect(await cluster.during(room.list())).toEqual(['before']);
+    const second = room.post('second');
+    await cluster.pass(500);
+    link.lostText = undefined;
 
-    expect(await cluster.during(Promise.all([first, room.post('second')]))).toEqual([2, 3]);
+    expect(await cluster.during(Promise.all([first, second]))).toEqual([2, 3]);
   });
 });
 

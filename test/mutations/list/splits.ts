@@ -127,7 +127,7 @@ export const SPLITS: readonly Mutation[] = [
   {
     name: 'a new command overtakes one that is moving to the child',
     test: 'test/split/scenarios.slow.test.ts',
-    title: 'lets no command overtake one whose reply',
+    title: 'lets no command overtake one that has not reached',
     point: 'C39',
     file: 'packages/decoraft/src/client/commands/command-executor.ts',
     find: '    if (this.#isHeld) return;\n',
