@@ -45,6 +45,8 @@ export const createCall = (name: string, args: readonly unknown[], machine = mac
 export class GroupLog {
   readonly name: string;
   readonly replica: Replica;
+  /** The leader's clock, which stamps the next entries. */
+  clockMs = 1_000_000;
 
   constructor(name = 'chat', parent?: GroupLog, replica = createReplica()) {
     this.replica = replica;
@@ -63,7 +65,7 @@ export class GroupLog {
 
   /** @throws Error If the outcome is one. */
   append(proposal: Proposal, principal?: Principal): Applied & { readonly value: Uint8Array } {
-    const data = encodeTimestampedProposal(1_000_000, encodeProposal(proposal), principal);
+    const data = encodeTimestampedProposal(this.clockMs, encodeProposal(proposal), principal);
     const applied = this.replica.apply({ index: this.replica.appliedIndex + 1, term: 1, data });
     if (applied.outcome.kind === 'error') throw new Error(applied.outcome.message);
     return { ...applied, value: applied.outcome.value };

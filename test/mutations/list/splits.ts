@@ -66,6 +66,8 @@ export const SPLITS: readonly Mutation[] = [
   },
   {
     name: 'the child keeps a log time before that of its parent',
+    test: 'test/split/attacks.test.ts',
+    title: 'starts the child at the log time of the parent',
     point: 'C48',
     focus: 'splits',
     file: `${SPLIT}/split.ts`,
