@@ -100,15 +100,24 @@ class Tangle extends StateMachine {
     }
   }
 
-  @cmd put(index: number): void {
+  @cmd put(index: number, text = 'last'): void {
     if (abortsUndoLog) Object.prototype.toString.call(this.map);
     const list = ['first'];
-    list[index] = 'last';
+    list[index] = text;
     this.list = list;
+  }
+
+  /** Leaves holes in the list, and stores the text elsewhere. */
+  @cmd assign(index: number, text: string): void {
+    this.list[index] = '';
+    this.record = { text };
   }
 }
 
-defineOperations(Tangle, '\nmachine Tangle\ncmd change(seed: number): void\ncmd put(index: number): void\n');
+defineOperations(
+  Tangle,
+  '\nmachine Tangle\ncmd change(seed: number): void\ncmd put(index: number, text?: string): void\ncmd assign(index: number, text: string): void\n',
+);
 
 class Courier extends StateMachine {
   static override readonly access = 'everybody';
@@ -200,6 +209,19 @@ test.each([true, false])('refuses a long array without counting its holes, abort
   // A count of the holes would make the first call exceed a quota, and the second take minutes.
   for (const index of [2e6, 4e9])
     expect(() => log.run(createUser('eve'), to('tangle', 'put', index))).toThrow('an array with holes');
+});
+
+test('frees nothing for the holes of a removed array, because they have cost nothing', () => {
+  const [log, eve] = [new UserLog(), createUser('eve')];
+  log.run(eve, to('tangle', 'assign', 10_000, TEXT));
+  log.run(eve, to('tangle', 'put', 0));
+  expect(log.replica.quotas.getUsed('eve', 'machineBytes')).toBeGreaterThan(TEXT.length);
+});
+
+test.each([1, 5, -1])('charges the text at index %i of a new array', (index) => {
+  const log = new UserLog();
+  log.run(createUser('eve'), to('tangle', 'put', index, TEXT));
+  expect(log.replica.quotas.getUsed('eve', 'machineBytes')).toBeGreaterThan(TEXT.length);
 });
 
 const once = (key: string): Call =>

@@ -64,12 +64,12 @@ export const ACCEPTED_WORK: readonly Mutation[] = [
     replace: 'if (this.needsCheckpoint || this.observer) this.#fieldBytesBefore',
   },
   {
-    name: 'ledger: the estimate visits billions of holes',
+    name: 'ledger: the estimate counts the holes of an array',
     test: 'test/security/ledger.test.ts',
-    title: 'without counting its holes',
+    title: 'frees nothing for the holes',
     file: `${MACHINE}/features/space/growth.ts`,
-    find: 'const isLong = array.length >= MAX_VALUE_ITEMS;',
-    replace: 'const isLong = false;',
+    find: 'Object.hasOwn(array, at); at++',
+    replace: 'at < array.length; at++',
   },
   {
     name: 'ledger: a user may take all of a shared limit',

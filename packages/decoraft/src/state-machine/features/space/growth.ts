@@ -7,7 +7,6 @@
  * Node.js. So the estimate depends only on the states before and after the command, and not on the order of
  * writes or fields. {@link GrowthObserver} and {@link observeWithoutLog} must give the same number.
  */
-import { MAX_VALUE_ITEMS } from '../../../base/index.js';
 import { isEvent } from '../../api/event.js';
 import {
   type AccessObserver,
@@ -231,18 +230,14 @@ function* listSizes(
 }
 
 /**
- * Yields the elements one by one, because `getParts` would copy a huge array before the caller can stop.
+ * Yields the same values as `getParts`, but the elements before the first hole one by one: `getParts` would copy a
+ * huge array before the caller can stop.
  *
- * Holes take memory, and count as `undefined`. But one assignment can create billions of holes, and the commit
- * refuses such an array only after this estimate. So the holes of a long array are skipped.
+ * Holes do not count. One assignment creates any number of them for free, so their removal must not free anything.
  */
 function* listElements(array: readonly unknown[]): Iterable<unknown> {
-  const isLong = array.length >= MAX_VALUE_ITEMS;
-  for (let at = 0; at < array.length; at++) {
-    if (isLong && !Object.hasOwn(array, at)) {
-      yield* Object.values(array).slice(at);
-      return;
-    }
-    yield array[at];
-  }
+  let at = 0;
+  for (; Object.hasOwn(array, at); at++) yield array[at];
+  // The elements after a hole, and properties such as `list[-1]`.
+  yield* Object.values(array).slice(at);
 }
