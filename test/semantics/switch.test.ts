@@ -5,8 +5,8 @@ import { entities } from 'decoraft/server';
 import { expect, it } from 'vitest';
 import { createCall, GroupLog } from '../split/group-log.js';
 import { listVersions } from '../support/releases.js';
-import { defineFlow } from '../workflows/flows.js';
-import { Flow } from '../workflows/generated/operations.js';
+import { createFlow, defineFlow } from '../workflows/flows.js';
+import { Flow, type Gateway } from '../workflows/generated/operations.js';
 import { addVersion, CURRENT, NEXT } from './next-version.js';
 
 const FLOWS = machineId('flows');
@@ -41,6 +41,17 @@ it('a child run returns a result that only the semantics of its journal allow', 
   expect(replica.semantics.version).toBe(NEXT.version);
   for (const id of ['child', 'parent'])
     expect(replica.workflows.findJournal(FLOWS, id)?.status).toMatchObject({ state: 'completed' });
+});
+
+it('a service step has the limit of its journal, and not that of the newest version', async () => {
+  const card = 'x'.repeat(2_000);
+  const { run, test } = createFlow(function* () {
+    return yield* this.service<Gateway>('gateway').charge(1, card);
+  });
+  using _ = addVersion({ ...NEXT, messages: { ...CURRENT.messages, maxReplyBytes: 1_000 } });
+  run.start(0);
+  await test.$advanceAsync();
+  expect(run.status()).toMatchObject({ state: 'completed' });
 });
 
 it('a group skips a version, and its split waits until the child has switched too', () => {

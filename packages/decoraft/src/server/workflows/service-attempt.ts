@@ -15,6 +15,7 @@ export type LocalServices = Pick<RpcServer, 'callLocally' | 'findUnaryMethod'>;
 export async function attemptServiceCall(
   server: LocalServices,
   call: Parameters<LocalServices['callLocally']>[0],
+  maxReplyBytes: number,
 ): Promise<StepReply> {
   const method = server.findUnaryMethod(call.service, call.method);
   if (!method)
@@ -26,9 +27,9 @@ export async function attemptServiceCall(
   try {
     data = await server.callLocally(call);
   } catch (thrown) {
-    return toErrorReply(thrown);
+    return toErrorReply(thrown, maxReplyBytes);
   }
-  const reply = encodeReply('value', 'unusable', () => data);
+  const reply = encodeReply('value', 'unusable', maxReplyBytes, () => data);
   try {
     checkResult(method, data);
   } catch (cause) {
@@ -37,7 +38,7 @@ export async function attemptServiceCall(
   return reply;
 }
 
-function toErrorReply(thrown: unknown): StepReply {
+function toErrorReply(thrown: unknown, maxReplyBytes: number): StepReply {
   const final = findFinalError(thrown);
   if (!final) throw thrown;
   const { error, kind } = final;
@@ -45,5 +46,7 @@ function toErrorReply(thrown: unknown): StepReply {
     throw new HopelessStep('refused', 'an argument is NaN, or does not have the declared type', error);
   if (kind === 'invalid-result') throw new HopelessStep('unusable', 'its result is not plain data', error);
   const message = getErrorMessageWithoutCode(error);
-  return encodeReply('error', 'unusable', () => encodeValue({ code: error.code, message, data: error.data }));
+  return encodeReply('error', 'unusable', maxReplyBytes, () =>
+    encodeValue({ code: error.code, message, data: error.data }),
+  );
 }

@@ -15,6 +15,7 @@ import { encodeValue } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import {
   findReadyCall,
+  getSemantics,
   getUser,
   type Replica,
   type ServiceCall,
@@ -62,6 +63,8 @@ interface Attempt {
   readonly principal: Principal | undefined;
   /** The user whose share of the slots this attempt takes. `undefined` if the starter has no quotas. */
   readonly user: string | undefined;
+  /** The largest encoded outcome that the journal of the run accepts. */
+  readonly maxReplyBytes: number;
 }
 
 /**
@@ -189,6 +192,7 @@ export class ServiceCaller {
         idempotencyKey: step.idempotencyKey ?? '',
         principal,
         user,
+        maxReplyBytes: getSemantics(journal.semanticsVersion).messages.maxReplyBytes,
       });
     }
   }
@@ -216,11 +220,11 @@ export class ServiceCaller {
     this.noteChange(machine, runId);
   }
 
-  #call({ call, idempotencyKey, principal }: Attempt): Promise<StepReply> {
+  #call({ call, idempotencyKey, maxReplyBytes, principal }: Attempt): Promise<StepReply> {
     const { method, query, service, timeoutMs } = call;
     const args = keyToBytes(call.args);
-    if (query) return this.#options.query({ ...query, args, principal });
-    return attemptServiceCall(this.#options.server, {
+    if (query) return this.#options.query({ ...query, args, principal, maxReplyBytes });
+    const request = {
       service,
       method,
       payload: args,
@@ -228,7 +232,8 @@ export class ServiceCaller {
       idempotencyKey,
       timeoutMs,
       signal: this.#stopped.signal,
-    });
+    };
+    return attemptServiceCall(this.#options.server, request, maxReplyBytes);
   }
 
   /** Returns no reply after {@link stop}, which makes all attempts fail. */

@@ -2,7 +2,7 @@ import { concatBytes } from '../../../base/index.js';
 import type { RegisteredMachine } from '../../replica/machines/registration.js';
 import { openMachineState } from '../../state/machine-state.js';
 
-/** After a comparison, a method skips one call per 16 KiB of state. Smaller states are always compared. */
+/** After a comparison, a method skips one call per 16 KiB of state, so none for a smaller state. */
 const BYTES_PER_SKIP = 16 * 1024;
 /** A method that has been compared this often counts as busy. */
 const BUSY_COMPARISONS = 100;

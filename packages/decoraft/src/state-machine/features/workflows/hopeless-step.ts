@@ -1,6 +1,5 @@
 /** Lets the leader report a service step or a query step that no further attempt can help. */
 import type { StepReply } from './step-replies.js';
-import { getNewestSemantics } from '../../semantics/versions.js';
 
 /**
  * The message becomes the `reason` in the status of the run, which users read. So it must quote no value, and
@@ -19,6 +18,7 @@ export class HopelessStep extends Error {
 export function encodeReply(
   kind: 'value' | 'error',
   otherwise: HopelessStep['kind'],
+  maxReplyBytes: number,
   encode: () => Uint8Array,
 ): StepReply {
   const subject = kind === 'value' ? 'its result' : 'its error';
@@ -28,8 +28,6 @@ export function encodeReply(
   } catch (cause) {
     throw new HopelessStep(otherwise, `${subject} is not plain data`, cause);
   }
-  // Only the leader checks this, before it logs the outcome. So other replicas need not have the same limit.
-  const { maxReplyBytes } = getNewestSemantics().messages;
   if (data.length <= maxReplyBytes) return { kind, data };
   throw new HopelessStep(
     otherwise,

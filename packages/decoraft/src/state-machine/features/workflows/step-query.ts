@@ -21,12 +21,14 @@ export interface StepQuery extends NonNullable<ServiceCall['query']> {
   readonly args: Uint8Array;
   /** The starter of the run. `undefined` without authentication. */
   readonly principal: Principal | undefined;
+  /** The largest encoded outcome that the journal of the run accepts. */
+  readonly maxReplyBytes: number;
 }
 
 /** See `Workflows.query`. */
 export function runStepQuery(core: ReplicaCore, query: StepQuery): StepReply {
   const { codec, queries } = core;
-  const { args, key } = query;
+  const { args, key, maxReplyBytes } = query;
   const bound = findQuery(core, query);
   const allArgs = key === undefined ? args : codec.encode([key, ...(codec.decode(args) as unknown[])]);
   let result: Uint8Array;
@@ -38,11 +40,11 @@ export function runStepQuery(core: ReplicaCore, query: StepQuery): StepReply {
     if (hasCode(error.cause, 'Unavailable')) throw error;
     if (!isDeliberate(error)) throw toHopelessStep(error) ?? error;
     const message = getErrorMessageWithoutCode(error);
-    return encodeReply('error', 'refused', () =>
+    return encodeReply('error', 'refused', maxReplyBytes, () =>
       codec.encode({ code: error.code, message, data: error.data }),
     );
   }
-  return encodeReply('value', 'refused', () => result);
+  return encodeReply('value', 'refused', maxReplyBytes, () => result);
 }
 
 function findQuery({ dispatcher, machines }: ReplicaCore, query: StepQuery): BoundOperation {
