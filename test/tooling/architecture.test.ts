@@ -184,7 +184,7 @@ const DOORS: Readonly<Record<string, readonly string[]>> = {
   'node:v8': ['sandbox', 'server'],
   'node:vm': ['sandbox', 'project', 'server'],
   'node:inspector': ['sandbox'],
-  'node:worker_threads': ['sandbox', 'server', 'storage'],
+  'node:worker_threads': ['sandbox', 'server', 'storage', 'cli'],
   'node:events': ['storage'],
   'fs-native-extensions': ['storage'],
   'node:dns/promises': ['server'],

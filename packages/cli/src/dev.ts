@@ -10,6 +10,8 @@ import { generateOnChange } from './generate.js';
 /** Longer than the time after which `cluster.ts` of the starter kills its nodes, so that no node outlives it. */
 const KILL_AFTER_MS = 15_000;
 
+const STOP_WITH_PARENT = new URL('stop-with-parent.js', import.meta.url);
+
 /** `decoraft dev`: the watch mode of the generator, which also restarts a program. */
 export const devCommand: CliCommand = {
   define: (command) =>
@@ -85,6 +87,8 @@ class Program {
   #start(): void {
     const { cwd, printError } = this.#terminal;
     const env = { ...readEnvFile(cwd), ...process.env };
+    // The children of the program inherit this variable, but not the arguments.
+    env['NODE_OPTIONS'] = `${env['NODE_OPTIONS'] ?? ''} --import=${STOP_WITH_PARENT.href}`;
     this.#child = spawn(process.execPath, ['--import', 'tsx', this.#file], { cwd, env, stdio: 'inherit' });
     this.#child.on('error', (error) => printError(`${this.#file}: ${error.message}`));
     this.#child.on('close', () => {

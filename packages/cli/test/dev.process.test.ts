@@ -62,3 +62,17 @@ test('a program that ignores SIGTERM is killed', { tags: 'long' }, async () => {
   expect(code).toBe(0);
   expect(errors).toContain('killing it');
 });
+
+test('the children of a killed program stop too', { tags: 'long' }, async () => {
+  const workspace = new Workspace({
+    [MACHINE]: createMachine('KeyValue'),
+    'main.ts': "import { fork } from 'node:child_process'; fork('child.cjs', { execArgv: [] });",
+    'child.cjs': `process.on('SIGTERM', () => { console.log('stopped'); process.exit(); });
+      setTimeout(() => {}, 60_000);
+      process.kill(process.ppid, 'SIGKILL');`,
+  }).install();
+  const dev = workspace.start('dev', 'main.ts');
+  await dev.until('the child stops', () => dev.output.includes('stopped'));
+  dev.interrupt();
+  expect((await dev.finished).code).toBe(0);
+});
