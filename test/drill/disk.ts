@@ -16,6 +16,7 @@ import { type NodeProcess, until } from '../support/node-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
 const STEPS = '/^(f(data)?sync|(un)?link|rename|mkdir|rmdir)';
+const ROUNDS_PER_STEP = 3;
 const KEYS = Array.from({ length: 300 }, (_, at) => `room-${at}`);
 
 const nodes = await ProcessCluster.start({
@@ -96,6 +97,12 @@ async function transfer(step: number): Promise<boolean> {
   });
 }
 
+/** The number of steps varies, and a victim may catch up from the log. So one short round does not end the series. */
+async function reachesStep(round: () => Promise<boolean>): Promise<boolean> {
+  for (let left = ROUNDS_PER_STEP; left > 0; left--) if (await round()) return true;
+  return false;
+}
+
 async function damage(spoil: (path: string) => Promise<void>): Promise<void> {
   await write();
   await takeSnapshot(victim);
@@ -114,7 +121,7 @@ try {
     transfer,
   })) {
     let step = 1;
-    while (await run(step)) step++;
+    while (await reachesStep(() => run(step))) step++;
     ok(step > 10, `strace has seen only ${step - 1} steps`);
     console.log(`killed at each of ${step - 1} steps of a ${name}: all entities were right`);
   }
