@@ -2,6 +2,8 @@ import { getNewestSemantics, SEMANTICS_VERSIONS } from 'decoraft/internal/state-
 import { restoreBackup } from 'decoraft/server';
 import { cpSync, existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { globSync } from 'tinyglobby';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { Workspace } from '../../packages/cli/test/command.js';
 import { freePeers } from '../support/node-process.js';
@@ -35,6 +37,21 @@ it.each(SEMANTICS_VERSIONS)('version $version has its recorded constants', (sema
   const recorded = readFileSync(join(getRecording(semantics.version), 'constants.json'), 'utf8');
   // A later release may add a rule to this version, with the behaviour that the version has always had.
   expect(JSON.parse(JSON.stringify(semantics)), RULE).toMatchObject(JSON.parse(recorded) as object);
+});
+
+it('no number outside of the records changes unnoticed', async () => {
+  const cwd = fileURLToPath(new URL('../../packages/decoraft/src', import.meta.url));
+  const paths = globSync(['state-machine/**/*.ts', 'protocol/**/*.ts', 'base/data.ts'], { cwd }).toSorted();
+  const lines = paths.flatMap((path) => {
+    const constants = readFileSync(join(cwd, path), 'utf8').matchAll(
+      /^(?:export )?const ([A-Z_]+ = \d.*);/gm,
+    );
+    return Array.from(constants, ([, constant]) => `${path}: ${constant}\n`);
+  });
+  const advice =
+    'If a changed number decides a result, a state or a format, undo the change, and follow ' +
+    'state-machine/semantics/versions.ts. Otherwise, run this test with --update.';
+  await expect(lines.join('')).toMatchFileSnapshot('other-constants.txt', advice);
 });
 
 describe.each(recordings)('the recorded %s of version %i', (folder, version) => {
