@@ -39,15 +39,15 @@ const program = ts.createProgram(
 const checker = program.getTypeChecker();
 const printer = ts.createPrinter({ removeComments: true });
 
+const resolveAlias = (symbol: ts.Symbol): ts.Symbol =>
+  symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol;
+
 /** Returns the exports of an entry point, sorted by name. */
 function listExports({ path }: EntryPoint): readonly { readonly name: string; readonly symbol: ts.Symbol }[] {
   const module = checker.getSymbolAtLocation(program.getSourceFile(path)!)!;
   return checker
     .getExportsOfModule(module)
-    .map((symbol) => ({
-      name: symbol.name,
-      symbol: symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol,
-    }))
+    .map((symbol) => ({ name: symbol.name, symbol: resolveAlias(symbol) }))
     .toSorted((left, right) => (left.name < right.name ? -1 : 1));
 }
 
@@ -59,6 +59,30 @@ function printDeclarations({ declarations = [] }: ts.Symbol): string {
     .map((node) => (ts.isVariableDeclaration(node) ? `const ${print(node)};` : print(node)))
     .join('\n')
     .replaceAll(/^export (declare )?|^ +#private;\n|import\("[#.][^"]*"\)\./gm, '');
+}
+
+/**
+ * Returns our own top-level declarations that the declarations of `symbol` name. Users cannot construct a class that
+ * is not exported, and its members would lead to all internals. So such a class only counts as a base class.
+ */
+function listReferences({ declarations = [] }: ts.Symbol): readonly ts.Symbol[] {
+  const references: ts.Symbol[] = [];
+  const visit = (node: ts.Node): void => {
+    if (ts.getJSDocTags(node).some(({ tagName }) => tagName.text === 'internal')) return;
+    const named = ts.isIdentifier(node) ? checker.getSymbolAtLocation(node) : undefined;
+    const symbol = named && resolveAlias(named);
+    const isOpaque =
+      symbol && symbol.flags & ts.SymbolFlags.Class && !ts.isExpressionWithTypeArguments(node.parent);
+    if (!isOpaque && symbol?.declarations?.some(isOwnStatement)) references.push(symbol);
+    ts.forEachChild(node, visit);
+  };
+  declarations.forEach(visit);
+  return references;
+}
+
+function isOwnStatement(node: ts.Declaration): boolean {
+  if (node.getSourceFile().fileName.includes('/node_modules/')) return false;
+  return ts.isVariableDeclaration(node) || (node.parent && ts.isSourceFile(node.parent));
 }
 
 /**
@@ -155,6 +179,12 @@ describe('the public API', () => {
       });
       return `## ${entryPoint.name}\n\n${lines.join('\n')}\n`;
     });
+    const reachable = new Set(listed.keys());
+    for (const symbol of reachable) for (const reference of listReferences(symbol)) reachable.add(reference);
+    const unexported = [...reachable].filter((symbol) => !listed.has(symbol)).map(printDeclarations);
+    sections.push(
+      `## Not exported, but named by the declarations above\n\n${unexported.toSorted().join('\n')}\n`,
+    );
     await expect(sections.join('\n')).toMatchFileSnapshot('public-api.txt');
   });
 
