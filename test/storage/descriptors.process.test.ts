@@ -18,6 +18,8 @@ const GREETINGS = [
   'GET / HTTP/1.1\r\n',
   'GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n',
 ];
+/** A program that waits forever for its storage fails its test after this time. */
+const HANG_MS = 90_000;
 const POLL = { timeout: 30_000 };
 
 describe.runIf(process.platform === 'linux')('with a low limit of open files', () => {
@@ -81,7 +83,11 @@ function launch(name: string, limit: number, ...more: string[]) {
   const directory = mkdtempSync(join(tmpdir(), 'decoraft-descriptors-'));
   const program = fileURLToPath(new URL(`descriptors/${name}.mjs`, import.meta.url));
   const command = [`ulimit -n ${limit} && exec "$0" "$@"`, process.execPath, program, directory, ...more];
-  const child = spawn('sh', ['-c', ...command], { stdio: ['ignore', 'pipe', 'pipe', 'ipc'] });
+  const child = spawn('sh', ['-c', ...command], {
+    stdio: ['ignore', 'pipe', 'pipe', 'ipc'],
+    timeout: HANG_MS,
+    killSignal: 'SIGKILL',
+  });
   let output = '';
   for (const stream of [child.stdout, child.stderr]) stream!.on('data', (text) => (output += text));
   const ended = once(child, 'close').then(([code]) => ({ code: code as unknown, output }));
