@@ -11,6 +11,15 @@ export const CONNECTIONS: readonly Mutation[] = [
     replace: '',
   },
   {
+    name: 'a vote request waits for the backoff of its connection',
+    test: 'packages/decoraft/test/host/peer-connections.test.ts',
+    title: 'dials a restarted peer at once',
+    point: 'C10',
+    file: 'packages/decoraft/src/host/peers/peer-connections.ts',
+    find: "!message.kind.startsWith('pre-vote')",
+    replace: 'false',
+  },
+  {
     name: 'a vote request is lost on the connection to a node without power',
     test: 'packages/decoraft/test/host/peer-connections.test.ts',
     title: 'repeats a message on the next connection',

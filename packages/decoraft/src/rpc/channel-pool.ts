@@ -42,6 +42,8 @@ interface PoolEntry {
   failureCount: number;
   /** Monotonic time of the earliest next attempt. */
   notBeforeMs: number;
+  /** Ends the wait of the current attempt for that time. */
+  waiting: AbortController | undefined;
   /** Why there is no channel; `undefined` before the first failure and while connected. */
   lastError: DecoraftError | undefined;
 }
@@ -83,6 +85,11 @@ export class ChannelPool {
     entry.attempt ??= this.#attempt(address, entry);
     const { signal } = options;
     return signal ? rejectOnAbort(entry.attempt, signal, () => createCancelledError(signal)) : entry.attempt;
+  }
+
+  /** If an attempt to connect to this address waits for its backoff, starts it now. */
+  skipBackoff(address: string): void {
+    this.#entries.get(address)?.waiting?.abort();
   }
 
   /** Returns the open channel, if any. Never connects. */
@@ -129,7 +136,10 @@ export class ChannelPool {
   /** Closes all channels and cancels all attempts. Later calls fail with `Unavailable`. */
   close(): void {
     this.#closing.abort(new DecoraftError('Unavailable', 'the pool is closed'));
-    for (const entry of this.#entries.values()) entry.channel?.close('the pool is closed');
+    for (const { channel, waiting } of this.#entries.values()) {
+      waiting?.abort();
+      channel?.close('the pool is closed');
+    }
     this.#entries.clear();
   }
 
@@ -152,6 +162,7 @@ export class ChannelPool {
         openingMs: 0,
         failureCount: 0,
         notBeforeMs: -Infinity,
+        waiting: undefined,
         lastError: undefined,
       };
       this.#entries.set(address, entry);
@@ -168,7 +179,7 @@ export class ChannelPool {
 
   async #open(address: string, entry: PoolEntry): Promise<Channel> {
     const { signal } = this.#closing;
-    await this.#sleepUntil(entry.notBeforeMs);
+    await this.#backOff(entry);
     if (signal.aborted) throw signal.reason;
     try {
       const startedMs = this.#clock.monotonicMs();
@@ -201,9 +212,12 @@ export class ChannelPool {
     entry.notBeforeMs = this.#clock.monotonicMs() + delayMs;
   }
 
-  /** Resolves at this time, or when the pool closes. */
-  async #sleepUntil(instantMs: number): Promise<void> {
-    const delayMs = instantMs - this.#clock.monotonicMs();
-    if (delayMs > 0) await sleep(this.#clock, delayMs, this.#closing.signal);
+  /** Resolves at the time of the next attempt, when that wait is skipped, or when the pool closes. */
+  async #backOff(entry: PoolEntry): Promise<void> {
+    const delayMs = entry.notBeforeMs - this.#clock.monotonicMs();
+    if (delayMs <= 0) return;
+    entry.waiting = new AbortController();
+    await sleep(this.#clock, delayMs, entry.waiting.signal);
+    entry.waiting = undefined;
   }
 }

@@ -58,6 +58,20 @@ test('keeps the newest message of each kind until the connection is open', async
   expect(received.toSorted()).toEqual(['granted', 'vote for term 2']);
 });
 
+test.each([
+  ['vote-request', ['text']],
+  ['pre-vote-request', []],
+])('dials a restarted peer at once for a vote, but not for a pre-vote: %s', async (kind, expected) => {
+  const { connections, pass, received, serve } = rig();
+  connections.setMembers(GROUP, new Set([ADDRESS]));
+  await pass(1_000);
+  await serve();
+  connections.sendReliably(ADDRESS, message(kind, 'text'));
+  // The clock only advances at the end of this.
+  await pass(10);
+  expect(received).toEqual(expected);
+});
+
 test('repeats a message on the next connection, because a dying one may have swallowed it', async () => {
   const { channels, connections, pass, received, serve } = rig();
   await serve();

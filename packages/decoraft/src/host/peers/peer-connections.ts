@@ -18,7 +18,7 @@ const MESSAGES = methodId(PEER_SERVICE_METHOD.messages);
 const REPORTED_REFUSALS = 3;
 
 export interface PeerConnectionsOptions {
-  readonly channels: Pick<ChannelPool, 'channel' | 'peek' | 'release'>;
+  readonly channels: Pick<ChannelPool, 'channel' | 'peek' | 'release' | 'skipBackoff'>;
   readonly clock: Clock;
   readonly logger: Logger;
   /** See `HostPorts.soon`. */
@@ -99,6 +99,8 @@ export class PeerConnections {
    */
   sendReliably(address: string, message: KeptMessage): void {
     this.send(address, message.service, STEP, message.payload);
+    // The peer may just have restarted. Pre-votes wait, because a group without a majority repeats them forever.
+    if (!message.kind.startsWith('pre-vote')) this.#options.channels.skipBackoff(address);
     let kept = this.#kept.get(address);
     if (!kept) this.#kept.set(address, (kept = new Map()));
     const sentMs = this.#options.clock.monotonicMs();
