@@ -28,6 +28,8 @@ it('a node without a leader reports unreachable voters, in its log and in info()
   const client = await cluster.connect();
   await cluster.stopNode('a');
   await cluster.stopNode('b');
+  // A vote of b may be in flight, with which c leads for a moment.
+  await cluster.pass(100);
   await cluster.until('c has no leader', () => cluster.node('c').leader === undefined);
   await cluster.pass(REPORT_MS);
   const { waiting } = await cluster.during(client.info(cluster.address('c')));
