@@ -81,7 +81,7 @@ export class Hoard extends Pile {
   override sessionEnded(): void {}
 }
 
-const OPERATIONS = `
+export const OPERATIONS = `
 cmd add(text: string, times: number): void
 cmd keep(value: unknown): void
 cmd clear(): void

@@ -1,7 +1,9 @@
+import { qry } from 'decoraft';
 import type { Cluster } from 'decoraft/client';
+import { defineOperations } from 'decoraft/internal/state-machine';
 import { choose, type Stage } from 'decoraft/internal/testing';
 import { entities } from 'decoraft/server';
-import { type Contents, Hoard } from '../../security/hoard.js';
+import { type Contents, Hoard, OPERATIONS } from '../../security/hoard.js';
 import { call, check, type Feature, isAboveLimit, listReplicas, sum } from '../feature.js';
 
 const USERS = ['ada', 'eve'];
@@ -15,12 +17,30 @@ const LIFE_MS = 1_000;
 
 const getNext = (key: string): string => RING[(RING.indexOf(key) + 1) % RING.length]!;
 
+class SharedHoard extends Hoard {
+  private readonly receivedByUser = new Map<string, number[]>();
+
+  override receive(number: number): void {
+    super.receive(number);
+    const { id } = this.context.principal;
+    this.receivedByUser.set(id, [...(this.receivedByUser.get(id) ?? []), number]);
+  }
+
+  @qry readByUser(): number[][] {
+    return [...this.receivedByUser.values()];
+  }
+}
+
+defineOperations(SharedHoard, `\nmachine SharedHoard${OPERATIONS}qry readByUser(): number[][]\n`);
+
+const sort = (numbers: readonly number[]): number[] => numbers.toSorted((left, right) => left - right);
+
 /** Two users share entities, reach their quotas and wait for turns and for room. Nothing is lost, or stays counted. */
 export const quotas: Feature = {
   name: 'quotas',
   needs: ['entities'],
-  create: ({ note }) => ({
-    machines: { hoards: () => entities(Hoard) },
+  create: ({ has, note }) => ({
+    machines: { hoards: () => entities(SharedHoard) },
     security: { principals: [{ id: 'backend', roles: ['decoraft:admin'] }], access: { quotas: QUOTAS } },
     use({ random, sleep, spawn }) {
       async function work(client: Cluster): Promise<void> {
@@ -54,9 +74,13 @@ export const quotas: Feature = {
       for (const key of RING) {
         const [{ sent }, next] = await Promise.all([read(key), read(getNext(key))]);
         const isComplete =
-          next.received.length === sent && next.received.every((number, at) => number === at + 1);
+          next.received.length === sent && sort(next.received).every((number, at) => number === at + 1);
+        // On a nearly full node, a message waits for its user's share of the space. Other users may then pass it.
+        const sequences = has('full-nodes')
+          ? await call(client, 'hoards', getNext(key)).read<number[][]>('readByUser')
+          : [next.received];
         check(
-          isComplete,
+          isComplete && sequences.every((numbers) => numbers.join() === sort(numbers).join()),
           'turns-keep-order',
           `${key} has sent ${sent} messages, but ${next.received.join()} ran`,
         );
