@@ -160,8 +160,10 @@ const getFirst = (items: AsyncIterable<unknown>): Promise<unknown> => items[Symb
 
 async function getError(call: Promise<unknown>): Promise<string> {
   const thrown = await call.catch((reason: unknown) => reason);
-  // If a check has ended the leader's process, the client cannot know whether its first attempt was logged.
-  const hasLostAttempt = cluster.restartCount > 0 && hasCode(thrown, 'Indeterminate');
+  // If a check has ended the leader's process, or has blocked it until an election, the client cannot know whether
+  // its first attempt was logged.
+  const mayHaveLostLeader = cluster.restartCount > 0 || cluster.output.includes('the process was paused');
+  const hasLostAttempt = mayHaveLostLeader && hasCode(thrown, 'Indeterminate');
   const error = hasLostAttempt ? (thrown as Error).cause : thrown;
   expect(String(error)).toContain('ResourceExhausted');
   return String(error);
