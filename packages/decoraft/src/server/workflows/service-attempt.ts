@@ -1,9 +1,8 @@
 /** Calls a service for a step, and sorts each outcome into a kind of `StepReply`. */
-import { getErrorMessageWithoutCode } from '../../base/index.js';
 import { encodeValue } from '../../rpc/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import { checkResult, findFinalError } from '../../service/index.js';
-import { encodeReply, HopelessStep, type StepReply } from '../../state-machine/index.js';
+import { encodeErrorReply, HopelessStep, type StepReply } from '../../state-machine/index.js';
 
 export type LocalServices = Pick<RpcServer, 'callLocally' | 'findUnaryMethod'>;
 
@@ -15,7 +14,6 @@ export type LocalServices = Pick<RpcServer, 'callLocally' | 'findUnaryMethod'>;
 export async function attemptServiceCall(
   server: LocalServices,
   call: Parameters<LocalServices['callLocally']>[0],
-  maxReplyBytes: number,
 ): Promise<StepReply> {
   const method = server.findUnaryMethod(call.service, call.method);
   if (!method)
@@ -27,26 +25,22 @@ export async function attemptServiceCall(
   try {
     data = await server.callLocally(call);
   } catch (thrown) {
-    return toErrorReply(thrown, maxReplyBytes);
+    return toErrorReply(thrown);
   }
-  const reply = encodeReply('value', 'unusable', maxReplyBytes, () => data);
   try {
     checkResult(method, data);
   } catch (cause) {
     throw new HopelessStep('unusable', 'its result does not have the declared type', cause);
   }
-  return reply;
+  return { kind: 'value', data };
 }
 
-function toErrorReply(thrown: unknown, maxReplyBytes: number): StepReply {
+function toErrorReply(thrown: unknown): StepReply {
   const final = findFinalError(thrown);
   if (!final) throw thrown;
   const { error, kind } = final;
   if (kind === 'invalid-arguments')
     throw new HopelessStep('refused', 'an argument is NaN, or does not have the declared type', error);
   if (kind === 'invalid-result') throw new HopelessStep('unusable', 'its result is not plain data', error);
-  const message = getErrorMessageWithoutCode(error);
-  return encodeReply('error', 'unusable', maxReplyBytes, () =>
-    encodeValue({ code: error.code, message, data: error.data }),
-  );
+  return encodeErrorReply(error, 'unusable', encodeValue);
 }

@@ -17,6 +17,7 @@ import {
   findReadyCall,
   getSemantics,
   getUser,
+  HopelessStep,
   type Replica,
   type ServiceCall,
   type StepQuery,
@@ -211,7 +212,9 @@ export class ServiceCaller {
     const slots = this.#getSlots(call.service);
     this.#inFlight.add(stepId);
     slots.take(user);
-    const reply = await this.#call(attempt).catch((thrown: unknown) => this.#reportFailure(attempt, thrown));
+    const reply = await this.#call(attempt)
+      .then((outcome) => checkSize(attempt, outcome))
+      .catch((thrown: unknown) => this.#reportFailure(attempt, thrown));
     if (reply) await this.#logReply(attempt, reply);
     slots.release(user);
     this.#inFlight.delete(stepId);
@@ -220,10 +223,10 @@ export class ServiceCaller {
     this.noteChange(machine, runId);
   }
 
-  #call({ call, idempotencyKey, maxReplyBytes, principal }: Attempt): Promise<StepReply> {
+  #call({ call, idempotencyKey, principal }: Attempt): Promise<StepReply> {
     const { method, query, service, timeoutMs } = call;
     const args = keyToBytes(call.args);
-    if (query) return this.#options.query({ ...query, args, principal, maxReplyBytes });
+    if (query) return this.#options.query({ ...query, args, principal });
     const request = {
       service,
       method,
@@ -233,7 +236,7 @@ export class ServiceCaller {
       timeoutMs,
       signal: this.#stopped.signal,
     };
-    return attemptServiceCall(this.#options.server, request, maxReplyBytes);
+    return attemptServiceCall(this.#options.server, request);
   }
 
   /** Returns no reply after {@link stop}, which makes all attempts fail. */
@@ -273,6 +276,18 @@ export class ServiceCaller {
     const delay = sleep(this.#options.clock, delayMs, this.#stopped.signal);
     return this.#getSlots(call.service).freeDuring(delay);
   }
+}
+
+/** @throws HopelessStep If the journal cannot store the reply. */
+function checkSize({ call, maxReplyBytes }: Attempt, reply: StepReply): StepReply {
+  const { data, kind } = reply;
+  if (data.length <= maxReplyBytes) return reply;
+  const subject = kind === 'value' ? 'its result' : 'its error';
+  throw new HopelessStep(
+    // Unlike a service, a query has had no effect.
+    call.query ? 'refused' : 'unusable',
+    `${subject} has ${data.length} bytes, above the limit of ${maxReplyBytes}; return less, such as an ID`,
+  );
 }
 
 /** Returns the entry that passes a reply to `Workflow.$resume`. */

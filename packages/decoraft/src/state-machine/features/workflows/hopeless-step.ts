@@ -1,4 +1,5 @@
 /** Lets the leader report a service step or a query step that no further attempt can help. */
+import { type DecoraftError, getErrorMessageWithoutCode } from '../../../base/index.js';
 import type { StepReply } from './step-replies.js';
 
 /**
@@ -14,23 +15,16 @@ export class HopelessStep extends Error {
   }
 }
 
-/** @throws HopelessStep If a journal cannot store the outcome. Its kind is `otherwise`. */
-export function encodeReply(
-  kind: 'value' | 'error',
+/** @throws HopelessStep If the error cannot be encoded. Its kind is `otherwise`. */
+export function encodeErrorReply(
+  error: DecoraftError,
   otherwise: HopelessStep['kind'],
-  maxReplyBytes: number,
-  encode: () => Uint8Array,
+  encode: (value: unknown) => Uint8Array,
 ): StepReply {
-  const subject = kind === 'value' ? 'its result' : 'its error';
-  let data: Uint8Array;
+  const message = getErrorMessageWithoutCode(error);
   try {
-    data = encode();
+    return { kind: 'error', data: encode({ code: error.code, message, data: error.data }) };
   } catch (cause) {
-    throw new HopelessStep(otherwise, `${subject} is not plain data`, cause);
+    throw new HopelessStep(otherwise, 'its error is not plain data', cause);
   }
-  if (data.length <= maxReplyBytes) return { kind, data };
-  throw new HopelessStep(
-    otherwise,
-    `${subject} has ${data.length} bytes, above the limit of ${maxReplyBytes}; return less, such as an ID`,
-  );
 }

@@ -12,7 +12,7 @@ import { AccessUndeclared, isDeliberate } from '../../replica/calls/replies.js';
 import { CallFailed } from '../../replica/calls/user-calls.js';
 import type { ReplicaCore } from '../../replica/replica-core.js';
 import { findBug } from '../../state/bugs.js';
-import { encodeReply, HopelessStep } from './hopeless-step.js';
+import { encodeErrorReply, HopelessStep } from './hopeless-step.js';
 import type { ServiceCall } from './journal.js';
 import type { StepReply } from './step-replies.js';
 
@@ -21,30 +21,23 @@ export interface StepQuery extends NonNullable<ServiceCall['query']> {
   readonly args: Uint8Array;
   /** The starter of the run. `undefined` without authentication. */
   readonly principal: Principal | undefined;
-  /** The largest encoded outcome that the journal of the run accepts. */
-  readonly maxReplyBytes: number;
 }
 
 /** See `Workflows.query`. */
 export function runStepQuery(core: ReplicaCore, query: StepQuery): StepReply {
   const { codec, queries } = core;
-  const { args, key, maxReplyBytes } = query;
+  const { args, key } = query;
   const bound = findQuery(core, query);
   const allArgs = key === undefined ? args : codec.encode([key, ...(codec.decode(args) as unknown[])]);
-  let result: Uint8Array;
   try {
-    result = queries.runDelegated(bound, allArgs, query);
+    return { kind: 'value', data: queries.runDelegated(bound, allArgs, query) };
   } catch (thrown) {
     const error = DecoraftError.from(thrown);
     // The method may have read an index that is still being built.
     if (hasCode(error.cause, 'Unavailable')) throw error;
     if (!isDeliberate(error)) throw toHopelessStep(error) ?? error;
-    const message = getErrorMessageWithoutCode(error);
-    return encodeReply('error', 'refused', maxReplyBytes, () =>
-      codec.encode({ code: error.code, message, data: error.data }),
-    );
+    return encodeErrorReply(error, 'refused', (value) => codec.encode(value));
   }
-  return encodeReply('value', 'refused', maxReplyBytes, () => result);
 }
 
 function findQuery({ dispatcher, machines }: ReplicaCore, query: StepQuery): BoundOperation {
