@@ -39,12 +39,12 @@ it.each(SEMANTICS_VERSIONS)('version $version has its recorded constants', (sema
   expect(JSON.parse(JSON.stringify(semantics)), RULE).toMatchObject(JSON.parse(recorded) as object);
 });
 
-it('no number outside of the records changes unnoticed', async () => {
+it('no named number outside of the records changes unnoticed', async () => {
   const cwd = fileURLToPath(new URL('../../packages/decoraft/src', import.meta.url));
   const paths = globSync(['state-machine/**/*.ts', 'protocol/**/*.ts', 'base/data.ts'], { cwd }).toSorted();
   const lines = paths.flatMap((path) => {
     const constants = readFileSync(join(cwd, path), 'utf8').matchAll(
-      /^(?:export )?const ([A-Z_]+ = \d.*);/gm,
+      /^(?:export )?const ([A-Z][A-Z\d_]*(?:: \w+)? = -?\d.*);/gm,
     );
     return Array.from(constants, ([, constant]) => `${path}: ${constant}\n`);
   });
