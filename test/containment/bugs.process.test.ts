@@ -59,6 +59,8 @@ let cluster: SupervisedCluster;
 let backend: Cluster;
 let admin: ClusterAdmin;
 let callerCount = 0;
+/** The term in which the latest bug was caused. */
+let term = 0;
 
 beforeAll(async () => void (app = await BuggyApp.build()));
 afterAll(() => app.project.remove());
@@ -131,6 +133,7 @@ async function withCluster(story: () => Promise<void>): Promise<void> {
   admin = new ClusterAdmin({ addresses: cluster.addresses, secret: cluster.secret });
   try {
     backend = await cluster.connect();
+    ({ term } = await backend.info());
     await story();
     await cluster.assertEqualStates();
     await cluster.assertBackupReplays();
@@ -145,6 +148,7 @@ async function expectContained(place: Place, bug: Bug): Promise<void> {
   await using user = await cluster.connect(key);
   const cart = app.entities(user, 'Cart').get(key);
   await cart.add('');
+  ({ term } = await backend.info());
   const error = await PLACES[place](bug, { key, user, cart });
   expect(error, `${bug} in ${place}`).toMatch(new RegExp(`(${BUGS[bug].source}) limit`));
   // One item and one row, from the call before the bug.
@@ -162,8 +166,8 @@ async function getError(call: Promise<unknown>): Promise<string> {
   const thrown = await call.catch((reason: unknown) => reason);
   // If a check has ended the leader's process, or has blocked it until an election, the client cannot know whether
   // its first attempt was logged.
-  const mayHaveLostLeader = cluster.restartCount > 0 || cluster.output.includes('the process was paused');
-  const hasLostAttempt = mayHaveLostLeader && hasCode(thrown, 'Indeterminate');
+  const hasLostAttempt =
+    hasCode(thrown, 'Indeterminate') && (cluster.restartCount > 0 || (await backend.info()).term > term);
   const error = hasLostAttempt ? (thrown as Error).cause : thrown;
   expect(String(error)).toContain('ResourceExhausted');
   return String(error);
