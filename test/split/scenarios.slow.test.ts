@@ -155,6 +155,21 @@ describe('a split', () => {
     expect(await cluster.during(room.list())).toEqual(['before', 'lost', 'other', 'next']);
   });
 
+  it('runs a command once, although its reply `Moved` was lost', async () => {
+    const { link, transport } = createLossyLink();
+    const { rooms } = await cluster.connectToRooms({ transport });
+    const room = rooms.get(MOVES).with(PATIENT);
+    await cluster.during(room.post('before'));
+    await cluster.splitUntil('done');
+    link.isDeaf = true;
+    const lost = room.post('lost');
+    await cluster.pass(500);
+    link.isDeaf = false;
+
+    expect(await cluster.during(lost)).toBe(2);
+    expect(await cluster.during(room.list())).toEqual(['before', 'lost']);
+  });
+
   it('lets no command overtake one that has not reached the parent yet', async () => {
     const { link, transport } = createLossyLink();
     const { rooms } = await cluster.connectToRooms({ transport });
