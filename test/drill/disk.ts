@@ -16,7 +16,8 @@ import { type NodeProcess, until } from '../support/node-process.js';
 import { ProcessCluster } from '../support/process-cluster.js';
 
 const STEPS = '/^(f(data)?sync|(un)?link|rename|mkdir|rmdir)';
-const ROUNDS_PER_STEP = 3;
+const STORES_SNAPSHOT = /rename.*\.snapshot"/;
+const MAX_ROUNDS_WITHOUT_SNAPSHOT = 10;
 const KEYS = Array.from({ length: 300 }, (_, at) => `room-${at}`);
 
 const nodes = await ProcessCluster.start({
@@ -54,8 +55,8 @@ async function verify(): Promise<void> {
   deepStrictEqual(await until('the victim has caught up', () => read().catch(() => undefined)), expected);
 }
 
-/** Returns false if the work has fewer steps. */
-async function killAt(step: number, work: () => Promise<unknown>): Promise<boolean> {
+/** Returns the system calls that the victim has made. They are fewer than `step` if the work has ended first. */
+async function killAt(step: number, work: () => Promise<unknown>): Promise<string[]> {
   const options = [
     '-f',
     '-p',
@@ -68,17 +69,17 @@ async function killAt(step: number, work: () => Promise<unknown>): Promise<boole
   const tracer = spawn('strace', options);
   const lines = createInterface(tracer.stderr);
   await once(lines, 'line');
-  let left = step;
+  const calls: string[] = [];
   lines.on('line', (line) => {
-    if (line.includes('DELAYED') && --left === 0) void victim.kill();
+    if (line.includes('DELAYED') && calls.push(line) === step) void victim.kill();
   });
   await work();
   await victim.kill();
   await verify();
-  return left <= 0;
+  return calls;
 }
 
-async function transfer(step: number): Promise<boolean> {
+async function transfer(step: number): Promise<string[]> {
   // The leader keeps its log until a snapshot finds that the last receiver has caught up.
   for (const node of others) await takeSnapshot(node);
   await victim.kill();
@@ -97,10 +98,20 @@ async function transfer(step: number): Promise<boolean> {
   });
 }
 
-/** The number of steps varies, and a victim may catch up from the log. So one short round does not end the series. */
-async function reachesStep(round: () => Promise<boolean>): Promise<boolean> {
-  for (let left = ROUNDS_PER_STEP; left > 0; left--) if (await round()) return true;
-  return false;
+/** Runs a round for each step, until the victim stores a snapshot and is done before the kill. */
+async function killAtEachStep(name: string, round: (step: number) => Promise<string[]>): Promise<void> {
+  let step = 1;
+  let roundsWithoutSnapshot = 0;
+  for (;;) {
+    const calls = await round(step);
+    const fatalCall = calls[step - 1];
+    if (fatalCall) console.log(`${name}, step ${step++}: ${fatalCall.replaceAll(victim.dataDir, '')}`);
+    else if (calls.some((call) => STORES_SNAPSHOT.test(call))) break;
+    // The victim may have caught up from the leader's log.
+    else ok(++roundsWithoutSnapshot <= MAX_ROUNDS_WITHOUT_SNAPSHOT, 'the victim stores no snapshot');
+  }
+  ok(step > 10, `strace has seen only ${step - 1} steps`);
+  console.log(`killed at each of ${step - 1} steps of a ${name}: all entities were right`);
 }
 
 async function damage(spoil: (path: string) => Promise<void>): Promise<void> {
@@ -116,15 +127,8 @@ async function damage(spoil: (path: string) => Promise<void>): Promise<void> {
 }
 
 try {
-  for (const [name, run] of Object.entries({
-    snapshot: (step: number) => write().then(() => killAt(step, () => takeSnapshot(victim))),
-    transfer,
-  })) {
-    let step = 1;
-    while (await reachesStep(() => run(step))) step++;
-    ok(step > 10, `strace has seen only ${step - 1} steps`);
-    console.log(`killed at each of ${step - 1} steps of a ${name}: all entities were right`);
-  }
+  await killAtEachStep('snapshot', (step) => write().then(() => killAt(step, () => takeSnapshot(victim))));
+  await killAtEachStep('transfer', transfer);
   await damage((path) => rm(path));
   await damage((path) => writeFile(path, randomBytes(200), { flag: 'r+' }));
   console.log('missing and damaged files: the node was filled from a peer');
