@@ -104,7 +104,7 @@ describe('a faulty dashboard', () => {
     expect((await page('orders')).table?.rows).toEqual([]);
   });
 
-  it('that yields forever is stopped', async () => {
+  it('that yields forever is stopped', { tags: 'long' }, async () => {
     let hasStopped = false;
     const { problems, world } = await startCustom({
       async *survey() {

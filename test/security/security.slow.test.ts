@@ -595,7 +595,7 @@ describe('principals', () => {
     expect(() => cmd({ roles: 'editor' as never })).toThrow('must be a list');
   });
 
-  it('are the same on all replicas of a simulation with faults', async () => {
+  it('are the same on all replicas of a simulation with faults', { tags: 'long' }, async () => {
     const seen = new Set<string>();
     await simulate({
       machines: { vault: () => new Vault() },

@@ -302,23 +302,27 @@ describe('messages arrive once and in order', () => {
   it.each([
     ['in another group', MOVES],
     ['that moves with it', findKeys(2, 1, 4)[1]!],
-  ])('if their sender moves while many of them are pending, for a receiver %s', async (_title, receiver) => {
-    const { rooms } = await cluster.connectToRooms();
-    const sender = findKeys(1, 1, 4)[0]!;
-    const tell = (text: string) => rooms.get(sender).tell('rooms', receiver, text);
-    await cluster.split();
-    await cluster.splitUntil('copy');
-    const texts = count(1_500);
-    // The clock does not advance, so the parent only passes on a few messages with each entry.
-    await Promise.all(texts.slice(0, -1).map(tell));
-    cluster.unblock();
-    while (!cluster.getReplica('chat--3').split.isReady) await setImmediate();
-    await tell(texts.at(-1)!);
-    await rooms.get(sender).post('passes the message on');
-    await cluster.pass(1, 0.1);
-    await cluster.pass(1_000, 50);
-    const received = await cluster.during(rooms.get(receiver).list());
-    expect(received.findIndex((text, at) => text !== `${sender}: ${at}`)).toBe(-1);
-    expect(received).toHaveLength(texts.length);
-  });
+  ])(
+    'if their sender moves while many of them are pending, for a receiver %s',
+    { tags: 'long' },
+    async (_title, receiver) => {
+      const { rooms } = await cluster.connectToRooms();
+      const sender = findKeys(1, 1, 4)[0]!;
+      const tell = (text: string) => rooms.get(sender).tell('rooms', receiver, text);
+      await cluster.split();
+      await cluster.splitUntil('copy');
+      const texts = count(1_500);
+      // The clock does not advance, so the parent only passes on a few messages with each entry.
+      await Promise.all(texts.slice(0, -1).map(tell));
+      cluster.unblock();
+      while (!cluster.getReplica('chat--3').split.isReady) await setImmediate();
+      await tell(texts.at(-1)!);
+      await rooms.get(sender).post('passes the message on');
+      await cluster.pass(1, 0.1);
+      await cluster.pass(1_000, 50);
+      const received = await cluster.during(rooms.get(receiver).list());
+      expect(received.findIndex((text, at) => text !== `${sender}: ${at}`)).toBe(-1);
+      expect(received).toHaveLength(texts.length);
+    },
+  );
 });

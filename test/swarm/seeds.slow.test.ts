@@ -54,8 +54,10 @@ test.each(seeds(1))(
   (seed) => expectNoViolation(seed, 'members versions newField=0', NODE_FAULTS),
 );
 
-test.each(seeds(1))('a hostile user stops neither the others nor a deployment of a field: seed %i', (seed) =>
-  expectNoViolation(seed, 'single-machine hostile versions newField', NETWORK_FAULTS),
+test.each(seeds(1))(
+  'a hostile user stops neither the others nor a deployment of a field: seed %i',
+  { tags: 'long' },
+  (seed) => expectNoViolation(seed, 'single-machine hostile versions newField', NETWORK_FAULTS),
 );
 
 test.each(seeds(1))('a call with faults on some nodes has one outcome: seed %i', (seed) =>

@@ -52,24 +52,28 @@ table<string, number, 'size' | 'missing'>({ indexes: { size: (size) => size } })
 table<string, number>({ indexes: { size: (size) => size } });
 `;
 
-it('recursive rows compile with each TypeScript, and wrong names of indexes do not', async () => {
-  const compilerOptions = {
-    target: 'es2022',
-    module: 'nodenext',
-    strict: true,
-    experimentalDecorators: true,
-    skipLibCheck: true,
-    noEmit: true,
-    types: [],
-  };
-  const project = new Project({ 'calls.machine.ts': MACHINE });
-  onTestFinished(() => project.remove());
-  await project.decoraft('generate');
-  project.write({ 'mistakes.ts': MISTAKES, 'tsconfig.json': JSON.stringify({ compilerOptions }) });
-  for (const compiler of ['typescript-5.9', 'typescript', 'typescript-7']) {
-    const command = [project.path(`node_modules/${compiler}/bin/tsc`), '--pretty', 'false'];
-    const { stdout } = spawnSync(process.execPath, command, { cwd: project.root, encoding: 'utf8' });
-    expect(stdout.match(/^\S+/gm), stdout).toEqual([expect.stringMatching(/^mistakes\.ts\(15,/)]);
-    expect(stdout).toContain('the names of the indexes, as in');
-  }
-});
+it(
+  'recursive rows compile with each TypeScript, and wrong names of indexes do not',
+  { tags: 'long' },
+  async () => {
+    const compilerOptions = {
+      target: 'es2022',
+      module: 'nodenext',
+      strict: true,
+      experimentalDecorators: true,
+      skipLibCheck: true,
+      noEmit: true,
+      types: [],
+    };
+    const project = new Project({ 'calls.machine.ts': MACHINE });
+    onTestFinished(() => project.remove());
+    await project.decoraft('generate');
+    project.write({ 'mistakes.ts': MISTAKES, 'tsconfig.json': JSON.stringify({ compilerOptions }) });
+    for (const compiler of ['typescript-5.9', 'typescript', 'typescript-7']) {
+      const command = [project.path(`node_modules/${compiler}/bin/tsc`), '--pretty', 'false'];
+      const { stdout } = spawnSync(process.execPath, command, { cwd: project.root, encoding: 'utf8' });
+      expect(stdout.match(/^\S+/gm), stdout).toEqual([expect.stringMatching(/^mistakes\.ts\(15,/)]);
+      expect(stdout).toContain('the names of the indexes, as in');
+    }
+  },
+);

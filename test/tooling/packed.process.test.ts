@@ -358,7 +358,7 @@ describe('a new project', () => {
     expect(await runIn(project, process.execPath, '--print', program)).toBe('RocksDatabase\n');
   });
 
-  it('npm run check finds no problems', async () => {
+  it('npm run check finds no problems', { tags: 'long' }, async () => {
     expect(await runIn(project, 'npm', 'run', 'check')).toContain('5 files up to date.');
   });
 

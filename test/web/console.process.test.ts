@@ -253,33 +253,37 @@ describe('the console in Chromium', () => {
     expect(page.console).toEqual([]);
   });
 
-  it('leads from a paused child to its parent, sends a signal, and aborts all paused runs', async (context) => {
-    const chromium = chromiumFor(context);
-    const { address } = await start({ machines: { scripts: entities(Family), halls: entities(Hall) } });
-    const scripts = ScriptClient.entities(later(await connect([address])), 'scripts', PATIENT);
-    await scripts.get('order').start(['loop', 2], ['crash']);
-    const page = later(await Page.open(chromium, `http://${address}/console`));
-    const { click, fill, follow, see } = operate(page);
-    await follow('order.1');
-    await see(/State paused .* Source TypeError/);
-    await follow('scripts order');
-    await follow('Children');
-    await see(/order.0 .* paused .* order.1 .* paused/);
-    await click('.heading button:last-child');
-    await fill('dialog input', 'hello');
-    await click('dialog footer button:last-child');
-    await see(/^(?!.*in your name)/);
-    await follow('Script');
-    await see('Change runs');
-    await click('.heading button');
-    await fill('dialog select', 'abort');
-    await fill('dialog label:last-of-type input', 'TypeError');
-    await click('dialog .toolbar button');
-    await see('abort: possible for 2 runs');
-    await click('dialog .toolbar .primary');
-    await expect(scripts.get('order').result()).rejects.toThrow('abort');
-    expect(page.console).toEqual([]);
-  });
+  it(
+    'leads from a paused child to its parent, sends a signal, and aborts all paused runs',
+    { tags: 'long' },
+    async (context) => {
+      const chromium = chromiumFor(context);
+      const { address } = await start({ machines: { scripts: entities(Family), halls: entities(Hall) } });
+      const scripts = ScriptClient.entities(later(await connect([address])), 'scripts', PATIENT);
+      await scripts.get('order').start(['loop', 2], ['crash']);
+      const page = later(await Page.open(chromium, `http://${address}/console`));
+      const { click, fill, follow, see } = operate(page);
+      await follow('order.1');
+      await see(/State paused .* Source TypeError/);
+      await follow('scripts order');
+      await follow('Children');
+      await see(/order.0 .* paused .* order.1 .* paused/);
+      await click('.heading button:last-child');
+      await fill('dialog input', 'hello');
+      await click('dialog footer button:last-child');
+      await see(/^(?!.*in your name)/);
+      await follow('Script');
+      await see('Change runs');
+      await click('.heading button');
+      await fill('dialog select', 'abort');
+      await fill('dialog label:last-of-type input', 'TypeError');
+      await click('dialog .toolbar button');
+      await see('abort: possible for 2 runs');
+      await click('dialog .toolbar .primary');
+      await expect(scripts.get('order').result()).rejects.toThrow('abort');
+      expect(page.console).toEqual([]);
+    },
+  );
 
   it('draws the parallel steps of a run, and cancels it', async (context) => {
     const chromium = chromiumFor(context);
@@ -519,46 +523,50 @@ describe('the console in Chromium', () => {
     },
   );
 
-  it('runs a failing schedule, shows the waiters of a lock, and hides housekeeping', async (context) => {
-    const chromium = chromiumFor(context);
-    const machines = { cron: new CronJobs(), locks: new Locks() };
-    const { address } = await start({ machines, secret, console: 'open' });
-    const signIn = async (id: string) =>
-      later(
-        await connect([address], { token: await createToken({ secret, id, roles: ['decoraft:admin'] }) }),
-      );
-    const [ada, bob] = [await signIn('ada'), await signIn('bob')];
-    let runs = 0;
-    const cron = new Cron(ada, 'cron');
-    await cron.schedule('report', '0 0 29 2 *', () => {
-      if (++runs === 1) throw new Error('no paper');
-    }).ready;
-    await new Lock(ada, 'locks', 'printer').acquire();
-    new Lock(bob, 'locks', 'printer').acquire().catch(() => undefined);
-    const page = later(await Page.open(chromium, `http://${address}/console`));
-    const { click, follow, press, read, see } = operate(page);
+  it(
+    'runs a failing schedule, shows the waiters of a lock, and hides housekeeping',
+    { tags: 'long' },
+    async (context) => {
+      const chromium = chromiumFor(context);
+      const machines = { cron: new CronJobs(), locks: new Locks() };
+      const { address } = await start({ machines, secret, console: 'open' });
+      const signIn = async (id: string) =>
+        later(
+          await connect([address], { token: await createToken({ secret, id, roles: ['decoraft:admin'] }) }),
+        );
+      const [ada, bob] = [await signIn('ada'), await signIn('bob')];
+      let runs = 0;
+      const cron = new Cron(ada, 'cron');
+      await cron.schedule('report', '0 0 29 2 *', () => {
+        if (++runs === 1) throw new Error('no paper');
+      }).ready;
+      await new Lock(ada, 'locks', 'printer').acquire();
+      new Lock(bob, 'locks', 'printer').acquire().catch(() => undefined);
+      const page = later(await Page.open(chromium, `http://${address}/console`));
+      const { click, follow, press, read, see } = operate(page);
 
-    await follow('Schedules');
-    await click('[aria-label="Run now: report"]');
-    await see(/1 problem.*The last run failed: Error: no paper/);
-    await follow('no paper');
-    await see(/Error of the last run Error: no paper/);
-    await click('.heading button');
-    await see(/Healthy.*succeeded.*failed .* no paper/);
-    await follow('Locks');
-    await follow('printer');
-    await see(/Holder ada \(session \d+\).* bob \(session \d+\)/);
+      await follow('Schedules');
+      await click('[aria-label="Run now: report"]');
+      await see(/1 problem.*The last run failed: Error: no paper/);
+      await follow('no paper');
+      await see(/Error of the last run Error: no paper/);
+      await click('.heading button');
+      await see(/Healthy.*succeeded.*failed .* no paper/);
+      await follow('Locks');
+      await follow('printer');
+      await see(/Holder ada \(session \d+\).* bob \(session \d+\)/);
 
-    await press('3');
-    await see(/cron.finish.*cron.define\("report", .*, \d{4}-02-2\d \d\d:\d\d:00\)/);
-    expect(await read()).not.toContain('cron.advance');
-    await press('h');
-    await see('cron.advance');
-    await cron.stop();
-    expect(page.console).toEqual([]);
-  });
+      await press('3');
+      await see(/cron.finish.*cron.define\("report", .*, \d{4}-02-2\d \d\d:\d\d:00\)/);
+      expect(await read()).not.toContain('cron.advance');
+      await press('h');
+      await see('cron.advance');
+      await cron.stop();
+      expect(page.console).toEqual([]);
+    },
+  );
 
-  it('rolls a release back, and undoes that', async (context) => {
+  it('rolls a release back, and undoes that', { tags: 'long' }, async (context) => {
     const chromium = chromiumFor(context);
     const old = await start({ machines: { till: new Till() } });
     await expect.poll(() => old.raft.releases).toEqual({ till: 1 });
@@ -585,32 +593,36 @@ describe('the console in Chromium', () => {
     await expect.poll(() => raft.releases).toEqual({ till: 2 });
   });
 
-  it('reports a named subscription that fills up, shows its lag, and deletes it', async (context) => {
-    const chromium = chromiumFor(context);
-    const { address } = await start({ groupLimits: { pendingEvents: 3 } });
-    const cluster = later(await connect([address]));
-    const users = new KeyValueClient(cluster, 'users', PATIENT);
-    await new NamedSubscription(users, {
-      name: 'search',
-      events: ['onInserted'],
-      whenFull: 'refuse',
-    }).create();
-    await Promise.all([users.set('ada', '1'), users.set('bob', '2')]);
-    const page = later(await Page.open(chromium, `http://${address}/console`));
-    const { click, press, see } = operate(page);
+  it(
+    'reports a named subscription that fills up, shows its lag, and deletes it',
+    { tags: 'long' },
+    async (context) => {
+      const chromium = chromiumFor(context);
+      const { address } = await start({ groupLimits: { pendingEvents: 3 } });
+      const cluster = later(await connect([address]));
+      const users = new KeyValueClient(cluster, 'users', PATIENT);
+      await new NamedSubscription(users, {
+        name: 'search',
+        events: ['onInserted'],
+        whenFull: 'refuse',
+      }).create();
+      await Promise.all([users.set('ada', '1'), users.set('bob', '2')]);
+      const page = later(await Page.open(chromium, `http://${address}/console`));
+      const { click, press, see } = operate(page);
 
-    await see('subscription search lags by 2 events');
-    await press('5');
-    await see(/search users.onInserted no consumer, 67 % full 2 \d+ \d/);
-    await click('td button');
-    await see(/Skip the oldest event.*onInserted.*ada/);
-    await click('dialog .primary');
-    await see(/^(?!.*Skip the oldest).*no consumer 1 /);
-    await click('td:last-child button');
-    await click('dialog .primary');
-    await expect.poll(() => listNamedSubscriptions(cluster)).toEqual([]);
-    expect(page.console).toEqual([]);
-  });
+      await see('subscription search lags by 2 events');
+      await press('5');
+      await see(/search users.onInserted no consumer, 67 % full 2 \d+ \d/);
+      await click('td button');
+      await see(/Skip the oldest event.*onInserted.*ada/);
+      await click('dialog .primary');
+      await see(/^(?!.*Skip the oldest).*no consumer 1 /);
+      await click('td:last-child button');
+      await click('dialog .primary');
+      await expect.poll(() => listNamedSubscriptions(cluster)).toEqual([]);
+      expect(page.console).toEqual([]);
+    },
+  );
 
   it('needs the role decoraft:admin, and hides the data when the token ends', async (context) => {
     const chromium = chromiumFor(context);

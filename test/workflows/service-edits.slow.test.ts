@@ -130,38 +130,46 @@ interface Program {
   open(cluster: Cluster): Record<'approve' | 'result' | 'start', (user?: string) => Promise<void>>;
 }
 
-it('a waiting run keeps its method and the name of its service, until its release is pruned', async () => {
-  vi.stubEnv('NODE_ENV', 'production');
-  const file = 'expense.machine.ts';
-  const project = new Project({ [file]: SOURCE, 'program.ts': PROGRAM });
-  const cluster = new VirtualCluster();
-  onTestFinished(async () => {
-    vi.unstubAllEnvs();
-    await cluster.close();
-    project.remove();
-  });
-  const build = async (name: string): Promise<Program> => {
-    await project.decoraft('release');
-    return (await import(await project.bundle('program.ts', name))) as Program;
-  };
-  const deploy = async (program: Program, ...names: readonly string[]) => {
-    const services = Object.fromEntries(names.map((name) => [name, program.bank]));
-    await cluster.closeNode('a');
-    await cluster.startNode('a', { peers: { a: 'host-a:1' }, machines: program.createMachines(), services });
-    return program.open(await cluster.connect({}, ['host-a:1']));
-  };
-  const started = await deploy(await build('first'), 'bank');
-  await cluster.during(started.start('ada'));
+it(
+  'a waiting run keeps its method and the name of its service, until its release is pruned',
+  { tags: 'long' },
+  async () => {
+    vi.stubEnv('NODE_ENV', 'production');
+    const file = 'expense.machine.ts';
+    const project = new Project({ [file]: SOURCE, 'program.ts': PROGRAM });
+    const cluster = new VirtualCluster();
+    onTestFinished(async () => {
+      vi.unstubAllEnvs();
+      await cluster.close();
+      project.remove();
+    });
+    const build = async (name: string): Promise<Program> => {
+      await project.decoraft('release');
+      return (await import(await project.bundle('program.ts', name))) as Program;
+    };
+    const deploy = async (program: Program, ...names: readonly string[]) => {
+      const services = Object.fromEntries(names.map((name) => [name, program.bank]));
+      await cluster.closeNode('a');
+      await cluster.startNode('a', {
+        peers: { a: 'host-a:1' },
+        machines: program.createMachines(),
+        services,
+      });
+      return program.open(await cluster.connect({}, ['host-a:1']));
+    };
+    const started = await deploy(await build('first'), 'bank');
+    await cluster.during(started.start('ada'));
 
-  project.replace(file, "('bank').pay('company', user)", "('treasury').unused()");
-  const second = await build('second');
-  await expect(deploy(second, 'treasury')).rejects.toThrow('release 1 of expenses may call bank.pay');
-  const run = await deploy(second, 'bank', 'treasury');
-  await cluster.during(run.approve().then(() => run.result()));
-  expect(second.bank.paid).toEqual(['company pays ada']);
+    project.replace(file, "('bank').pay('company', user)", "('treasury').unused()");
+    const second = await build('second');
+    await expect(deploy(second, 'treasury')).rejects.toThrow('release 1 of expenses may call bank.pay');
+    const run = await deploy(second, 'bank', 'treasury');
+    await cluster.during(run.approve().then(() => run.result()));
+    expect(second.bank.paid).toEqual(['company pays ada']);
 
-  copyFileSync(project.path('decoraft.lock.json'), project.path('deployed.json'));
-  await project.decoraft('release --prune deployed.json');
-  project.replace(file, '@rpc pay', 'pay');
-  await deploy(await build('third'), 'treasury');
-});
+    copyFileSync(project.path('decoraft.lock.json'), project.path('deployed.json'));
+    await project.decoraft('release --prune deployed.json');
+    project.replace(file, '@rpc pay', 'pay');
+    await deploy(await build('third'), 'treasury');
+  },
+);
