@@ -19,6 +19,8 @@ export function loyaltyFacts(nowMs: () => number, loyalForMs: number): Check {
   const lastHeartbeats = new Map<string, LastHeartbeat>();
   /** Nodes that campaign at their leader's request, with the term. */
   const chosen = new Set<string>();
+  /** Nodes whose request was refused, with the term of the refusal. They enter it, and so lose their leader (§5.1). */
+  const refused = new Set<string>();
   /** Nodes that lost their disk. Others ignore their messages. */
   const unseen = new Set<string>();
   const seen = new Map<string, { readonly life: number; readonly status: RaftStatus }>();
@@ -26,6 +28,7 @@ export function loyaltyFacts(nowMs: () => number, loyalForMs: number): Check {
     steppedUnseen: (id) => void unseen.add(id),
     sent: (message) => {
       if (message.kind === 'timeout-now') chosen.add(`${message.to}/${message.term + 1}`);
+      if ('granted' in message && !message.granted) refused.add(`${message.to}/${message.term}`);
       if (message.kind !== 'heartbeat-response') return;
       lastHeartbeats.set(message.from, { leader: message.to, term: message.term, atMs: nowMs() });
     },
@@ -35,7 +38,7 @@ export function loyaltyFacts(nowMs: () => number, loyalForMs: number): Check {
       seen.set(id, { life, status });
       const { term, vote } = status;
       if (before?.life !== life || term === before.status.term || vote === '' || vote === id) return;
-      if (unseen.has(vote)) return;
+      if (unseen.has(vote) || refused.has(`${id}/${term}`)) return;
       const last = lastHeartbeats.get(id);
       const { leader, term: termBefore } = before.status;
       if (last?.leader !== leader || last.term !== termBefore || chosen.has(`${vote}/${term}`)) return;
