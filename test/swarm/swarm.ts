@@ -159,10 +159,10 @@ export class Swarm {
 
   readonly #fail = (thrown: unknown): void => this.#stage.world.fail(thrown);
 
-  readonly #audit = (context: WorkloadContext, stage: Stage): Promise<void> =>
-    eventually(context, async () => {
-      for (const part of this.#parts) await part.audit?.(context.client, stage);
-    });
+  /** Each audit has its own time to settle, because one that waits for an expiry would use up that of the others. */
+  readonly #audit = async (context: WorkloadContext, stage: Stage): Promise<void> => {
+    for (const part of this.#parts) await eventually(context, () => part.audit?.(context.client, stage));
+  };
 
   readonly #auditRestored = async (context: WorkloadContext, stage: Stage): Promise<void> => {
     for (const part of this.#parts) await eventually(context, () => part.restored?.(context.client));
