@@ -71,7 +71,8 @@ async function killAt(step: number, work: () => Promise<unknown>): Promise<strin
   await once(lines, 'line');
   const calls: string[] = [];
   lines.on('line', (line) => {
-    if (line.includes('DELAYED') && calls.push(line) === step) void victim.kill();
+    // A failed call changes no file. RocksDB tries to delete more missing files in each round, so they would never end.
+    if (line.endsWith('= 0 (DELAYED)') && calls.push(line) === step) void victim.kill();
   });
   await work();
   await victim.kill();
