@@ -22,6 +22,7 @@ export class NodeProcess {
   readonly #arguments: readonly string[];
   #process: ChildProcess | undefined;
   #output = '';
+  #readiness = 'none';
 
   constructor(
     id: string,
@@ -77,12 +78,14 @@ export class NodeProcess {
     await until(`${this.id} is ready`, () => {
       this.assertRunning();
       return this.isReady();
+    }).catch((cause: unknown) => {
+      throw new Error(`${String(cause)}\nthe last response of /readyz: ${this.#readiness}`, { cause });
     });
   }
 
   async isReady(): Promise<boolean> {
     const response = await fetch(`http://${this.address}/readyz`).catch(() => undefined);
-    await response?.body?.cancel();
+    this.#readiness = (await response?.text().catch(() => undefined)) ?? 'none';
     return response?.ok === true;
   }
 
