@@ -159,9 +159,16 @@ export class Swarm {
 
   readonly #fail = (thrown: unknown): void => this.#stage.world.fail(thrown);
 
-  /** Each audit has its own time to settle, because one that waits for an expiry would use up that of the others. */
+  /**
+   * Each audit has its own time to settle, because one that waits for an expiry would use up that of the others.
+   * Then all must pass in one round.
+   */
   readonly #audit = async (context: WorkloadContext, stage: Stage): Promise<void> => {
-    for (const part of this.#parts) await eventually(context, () => part.audit?.(context.client, stage));
+    const audits = this.#parts.map((part) => () => part.audit?.(context.client, stage));
+    for (const audit of audits) await eventually(context, audit);
+    await eventually(context, async () => {
+      for (const audit of audits) await audit();
+    });
   };
 
   readonly #auditRestored = async (context: WorkloadContext, stage: Stage): Promise<void> => {
