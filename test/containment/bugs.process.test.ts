@@ -73,10 +73,13 @@ it('a bug fails one call in each place, without a restart', async () => {
     for (const [at, place] of ALL_PLACES.entries())
       await expectContained(place, withRegexp.includes(place) ? 'regexp' : bugs[at % bugs.length]!);
     const cart = app.entities(backend, 'Cart').get('getters');
+    await noteTerm();
     await getError(cart.getLazily('loop'));
+    await noteTerm();
     await getError(cart.throwLazily('loop'));
     // The query is stopped after it has put one of two prices into a cache.
     const menu = app.single(backend, 'Menu').with({ consistency: 'linearizable' });
+    await noteTerm();
     await getError(menu.read('loop'));
     expect(await menu.count()).toBe(2);
     expect(cluster.restartCount).toBe(0);
@@ -133,7 +136,7 @@ async function withCluster(story: () => Promise<void>): Promise<void> {
   admin = new ClusterAdmin({ addresses: cluster.addresses, secret: cluster.secret });
   try {
     backend = await cluster.connect();
-    ({ term } = await backend.info());
+    await noteTerm();
     await story();
     await cluster.assertEqualStates();
     await cluster.assertBackupReplays();
@@ -148,7 +151,7 @@ async function expectContained(place: Place, bug: Bug): Promise<void> {
   await using user = await cluster.connect(key);
   const cart = app.entities(user, 'Cart').get(key);
   await cart.add('');
-  ({ term } = await backend.info());
+  await noteTerm();
   const error = await PLACES[place](bug, { key, user, cart });
   expect(error, `${bug} in ${place}`).toMatch(new RegExp(`(${BUGS[bug].source}) limit`));
   // One item and one row, from the call before the bug.
@@ -161,6 +164,10 @@ async function expectContained(place: Place, bug: Bug): Promise<void> {
 const getHooked = (client: Cluster, key: string): AppClient =>
   app.entities(client, 'Hooked', 'hooked').get(key);
 const getFirst = (items: AsyncIterable<unknown>): Promise<unknown> => items[Symbol.asyncIterator]().next();
+
+async function noteTerm(): Promise<void> {
+  ({ term } = await backend.info());
+}
 
 async function getError(call: Promise<unknown>): Promise<string> {
   const thrown = await call.catch((reason: unknown) => reason);
