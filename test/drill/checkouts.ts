@@ -41,7 +41,11 @@ const { values } = parseArgs({
 /** The checkouts in flight. A slow computer needs fewer. */
 const BUYERS = Number(values.buyers);
 const secret = randomBytes(32).toString('base64url');
-Object.assign(process.env, { NODE_ENV: 'production', DECORAFT_SECRET: secret });
+Object.assign(process.env, {
+  NODE_ENV: 'production',
+  DECORAFT_SECRET: secret,
+  DECORAFT_MONITOR_TOKEN: 'drill',
+});
 const read = (file: string): string => readFileSync(new URL(file, import.meta.url), 'utf8');
 const project = new Project({
   'tsconfig.json':

@@ -7,6 +7,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Counter } from '../../examples/counter/src/counter.machine.js';
 import { CounterClient } from '../../examples/counter/src/generated/counter.client.js';
 import { freePeers } from '../support/node-process.js';
+import { startRig } from '../links/rig.js';
 import { MembershipChanger } from '../../packages/decoraft/src/host/members/membership-changer.js';
 import { PAGES } from '../support/documentation.js';
 import { IDS, startMonitored } from './monitored-cluster.js';
@@ -105,6 +106,24 @@ describe('probes', () => {
       expect(await check()).toEqual([]);
     },
   );
+
+  it('of a busy node succeed while its reads complete late, and fail when they no longer do', async () => {
+    const { addresses, cluster, from } = await startRig();
+    const check = () => cluster.during(cluster.assembled('b').monitor.checkReadiness());
+    for (let latencyMs = 100; latencyMs <= 1_000; latencyMs += 100) {
+      from('b').latencyMs = latencyMs;
+      await cluster.pass(500);
+    }
+    expect(await check()).toEqual([expect.stringContaining('not confirmed as up to date within 750 ms')]);
+    await cluster.pass(10_000);
+    expect(await check()).toEqual([]);
+
+    // The node still hears from its leader.
+    from('b').silence(addresses.a);
+    await check();
+    await cluster.pass(5_000);
+    expect(await check()).toHaveLength(1);
+  });
 
   it('report a stalled disk: not ready at once, and not live after a minute', async () => {
     const { cluster, counter, disk, follower, monitor } = await startMonitored();

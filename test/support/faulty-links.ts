@@ -5,6 +5,8 @@ import type { Connection, Dialer } from 'decoraft/internal/rpc';
 export class FaultyLinks implements Dialer {
   /** The speed of each direction of each connection. */
   bytesPerSecond = Infinity;
+  /** The delay of each direction. It must not shrink, or messages overtake each other. */
+  latencyMs = 0;
   sentBytes = 0;
   /** Sees each message that this process sends. */
   onSend: ((message: Uint8Array) => void) | undefined;
@@ -72,10 +74,10 @@ export class FaultyLinks implements Dialer {
         else deliver();
       };
       this.sentBytes += bytes;
-      if (this.bytesPerSecond === Infinity) return arrive();
+      if (this.bytesPerSecond === Infinity && this.latencyMs === 0) return arrive();
       const nowMs = this.#clock.monotonicMs();
       freeMs = Math.max(freeMs, nowMs) + 0.001 + (1_000 * bytes) / this.bytesPerSecond;
-      this.#clock.after(freeMs - nowMs, arrive);
+      this.#clock.after(freeMs - nowMs + this.latencyMs, arrive);
     };
   }
 }

@@ -84,7 +84,8 @@ export class NodeProcess {
   }
 
   async isReady(): Promise<boolean> {
-    const response = await fetch(`http://${this.address}/readyz`).catch(() => undefined);
+    const headers = { authorization: `Bearer ${process.env['DECORAFT_MONITOR_TOKEN']}` };
+    const response = await fetch(`http://${this.address}/readyz`, { headers }).catch(() => undefined);
     this.#readiness = (await response?.text().catch(() => undefined)) ?? 'none';
     return response?.ok === true;
   }

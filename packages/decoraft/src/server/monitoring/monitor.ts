@@ -1,6 +1,6 @@
 import { createHash, timingSafeEqual } from 'node:crypto';
 import type { DecoraftError } from '../../base/index.js';
-import { describeWait, getErrorMessage, hasCode, sleep, withTimeout } from '../../base/index.js';
+import { describeWait, sleep } from '../../base/index.js';
 import { DEFAULT_GROUP, describeUndecided, groupServiceName } from '../../protocol/index.js';
 import type { HttpRequest, HttpResponse, RpcServer } from '../../rpc/server/index.js';
 import type { Health } from '../../service/standard/index.js';
@@ -9,11 +9,10 @@ import { isClosed } from '../group/group-lifecycle.js';
 import type { GroupStatus } from '../group/group-status.js';
 import { findLeaderProblems } from '../group/leader-problems.js';
 import type { RaftService } from '../group/raft-service.js';
+import { findLag, READY_TIMEOUT_MS } from './lag.js';
 import { maskGroup, writeGroupMetrics, writeProcessMetrics, writeServerMetrics } from './metrics.js';
 import { MetricsWriter, PROMETHEUS_CONTENT_TYPE } from './prometheus.js';
 
-/** Below the second after which a probe of Kubernetes times out by default. */
-const READY_TIMEOUT_MS = 750;
 /** The pauses between the checks of a node with placed groups. Together they outlast a transfer. */
 const READY_PAUSES_MS = [50, 100, 200];
 /** A write that takes this long hangs. A restart does not help a disk that is only slow. */
@@ -28,8 +27,6 @@ const PRIVATE_HOST = /^(?:[\d.]+|\[.*\]|[^.]*)$|\.(?:internal|local|localhost|sv
 const hash = (text: string): Buffer => createHash('sha256').update(text).digest();
 
 const toLines = (lines: readonly string[]): string => `${lines.join('\n')}\n`;
-
-const timedOut = (): Error => new Error(`not confirmed as up to date within ${READY_TIMEOUT_MS} ms`);
 
 export interface MonitorOptions {
   readonly server: RpcServer;
@@ -171,32 +168,6 @@ function findLocalProblem(group: GroupStatus): string | undefined {
   const isStalled = group.isDiskFull || (health?.isSick && health.isLagging);
   if (group.node?.state.leader && !isStalled) return undefined;
   return group.ports.waits.list().map(describeWait).join('; ') || 'starting';
-}
-
-/**
- * Runs an empty linearizable read, like etcd: it proves that a majority works and that this node has caught
- * up.
- */
-async function findLag(
-  { awaitedCall, node, ports }: GroupStatus,
-  timeoutMs: number,
-): Promise<string | undefined> {
-  // A quiescent group has applied everything, and wakes by itself if a member fails.
-  if (!node || node.isQuiescent) return undefined;
-  // All members wait for the same call, and no read completes. If that made them unready, a load balancer would cut
-  // off the operator and the other groups, and a rolling restart would never end.
-  if (awaitedCall && node.status().commit >= awaitedCall.position.index) return undefined;
-  const caller = { isAwaited: true };
-  try {
-    await withTimeout(ports.clock, timeoutMs, node.reads.linearize('round', caller), timedOut);
-    return undefined;
-  } catch (thrown) {
-    // Taking busy nodes out of service would overload the others.
-    if (hasCode(thrown, 'Overloaded')) return undefined;
-    return `${getErrorMessage(thrown)}; ${node.replica.appliedIndex} entries are applied`;
-  } finally {
-    caller.isAwaited = false;
-  }
 }
 
 /** A rolling restart stops the next voter when this node is ready. Permanent learners are not affected. */
