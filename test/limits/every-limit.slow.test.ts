@@ -226,7 +226,9 @@ const ROWS: Record<LimitName, Row> = {
     },
     routes: everyRoute(async (scene) => {
       await scene.arena.pause();
-      await fill(/\d messages/, { kind: 'send', key: 'shared' }, 15)(scene);
+      // Timers may take a user to 16 messages, however low `messageBytes` is.
+      const maxCount = scene.route === 'timer' ? 16 : 15;
+      await fill(/\d messages/, { kind: 'send', key: 'shared' }, maxCount)(scene);
     }),
   },
   timers: {
@@ -320,7 +322,7 @@ function fill(refusal: RegExp, action: Action, maxCount: number): Attack {
   return async (scene) => {
     await press(
       scene,
-      range(ROUNDS).map(() => action),
+      range(Math.max(ROUNDS, maxCount + 1)).map(() => action),
     );
     await expectAdaWorks(scene, { ...action, length: 1, padding: '' });
     await expectRefusal(scene, refusal);
