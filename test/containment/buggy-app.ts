@@ -206,5 +206,5 @@ export interface AppClient {
 
 export interface AppEntities {
   get(key: string): AppClient;
-  byName(range: object, options?: object): Promise<unknown>;
+  byName(range: object): Promise<unknown>;
 }

@@ -13,7 +13,7 @@ const PATIENT = { timeoutMs: 120_000 };
 
 interface ClientClass {
   new (cluster: Cluster, name: string): AppClient;
-  entities(cluster: Cluster, name: string): AppEntities;
+  entities(cluster: Cluster, name: string, options: object): AppEntities;
 }
 
 /** The released and bundled application of `buggy-app.ts`. */
@@ -44,8 +44,7 @@ export class BuggyApp {
   }
 
   entities(cluster: Cluster, type: string, name = `${type.toLowerCase()}s`): AppEntities {
-    const all = this.#clients[`${type}Client`]!.entities(cluster, name);
-    return { get: (key) => all.get(key).with(PATIENT), byName: (range) => all.byName(range, PATIENT) };
+    return this.#clients[`${type}Client`]!.entities(cluster, name, PATIENT);
   }
 }
 
