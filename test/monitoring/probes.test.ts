@@ -1,4 +1,4 @@
-import { noopLogger, VirtualClock } from 'decoraft/internal/base';
+import { noopLogger, sleep, VirtualClock } from 'decoraft/internal/base';
 import { GroupMeters } from 'decoraft/internal/host';
 import { connect } from 'decoraft/client';
 import { createSecret, type NodeOptions, startNode } from 'decoraft/server';
@@ -125,6 +125,25 @@ describe('probes', () => {
     expect(await check()).toHaveLength(1);
   });
 
+  it('of a busy node also accept a late read in a group that has just woken', async () => {
+    const groups = ['first', 'second'];
+    const { cluster, connect: connectClient } = await startRig({ quiesceIdleGroups: true }, { groups });
+    const { client } = await connectClient();
+    const { groups: replicas, monitor } = cluster.assembled('b');
+    for (const group of groups)
+      await cluster.until(`${group} is idle`, () => replicas.get(group)?.isQuiescent);
+    // Slow links would cause elections.
+    for (const { groupStatus } of replicas.values())
+      vi.spyOn(groupStatus.node!.reads, 'linearize').mockImplementation(() => sleep(cluster.clock, 1_000));
+    const problemCounts: number[] = [];
+    for (const group of groups) {
+      await cluster.during(new CounterClient(client.group(group), 'counter').add(1));
+      problemCounts.push((await cluster.during(monitor.checkReadiness())).length);
+      await cluster.pass(10_000, 50);
+    }
+    expect(problemCounts).toEqual([1, 0]);
+  });
+
   it('report a stalled disk: not ready at once, and not live after a minute', async () => {
     const { cluster, counter, disk, follower, monitor } = await startMonitored();
     disk(follower).stall();
@@ -137,6 +156,17 @@ describe('probes', () => {
     await cluster.pass(1_000);
     expect(await cluster.during(monitor(follower).checkReadiness())).toEqual([]);
     expect(monitor(follower).checkLiveness()).toEqual([]);
+  });
+
+  it('report the stalled disks of a majority, although reads succeed', async () => {
+    const { cluster, counter, disk, follower, monitor, other } = await startMonitored();
+    for (const id of [follower, other]) disk(id).stall();
+    counter.add(1).catch(() => undefined);
+    await cluster.pass(6_000);
+    for (const id of [follower, other])
+      expect(await cluster.during(monitor(id).checkReadiness())).toEqual([
+        expect.stringContaining('a write to the disk is pending'),
+      ]);
   });
 
   it('of a joining node succeed only when it votes, unless it is to stay a learner', async () => {

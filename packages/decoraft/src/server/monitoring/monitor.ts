@@ -9,7 +9,7 @@ import { isClosed } from '../group/group-lifecycle.js';
 import type { GroupStatus } from '../group/group-status.js';
 import { findLeaderProblems } from '../group/leader-problems.js';
 import type { RaftService } from '../group/raft-service.js';
-import { findLag, READY_TIMEOUT_MS } from './lag.js';
+import { LagCheck, MAX_DELAY_MS, READY_TIMEOUT_MS } from './lag.js';
 import { maskGroup, writeGroupMetrics, writeProcessMetrics, writeServerMetrics } from './metrics.js';
 import { MetricsWriter, PROMETHEUS_CONTENT_TYPE } from './prometheus.js';
 
@@ -53,9 +53,10 @@ export interface Monitor {
 /** Serves `/livez`, `/readyz` and `/metrics` on the port of a server. `startNode` does this by itself. */
 export function addMonitor(options: MonitorOptions): Monitor {
   const { server } = options;
+  const lag = new LagCheck();
   const monitor: Monitor = {
     checkLiveness: () => checkLiveness(options),
-    checkReadiness: shareWhilePending(() => checkReadiness(options)),
+    checkReadiness: shareWhilePending(() => checkReadiness(options, lag)),
     collectMetrics: shareWhilePending(() => collectMetrics(options, (name) => name)),
   };
   // Without authentication, any caller can list the names anyway.
@@ -104,6 +105,10 @@ function describeStop({ code }: DecoraftError): string {
   return `stopped with ${code}; see the log of this node`;
 }
 
+function describePendingWrite(pendingMs: number): string {
+  return `a write to the disk is pending for ${Math.round(pendingMs / 1_000)} s`;
+}
+
 function describeAwaitedCalls({ groups }: MonitorOptions): readonly string[] {
   return [...groups()].flatMap(({ group, groupStatus: { awaitedCall } }) =>
     awaitedCall
@@ -126,33 +131,34 @@ function checkLiveness({ groups }: MonitorOptions): readonly string[] {
     // The log may also hang between two flushes, while it starts a segment. A restart frees no space.
     const stalledMs = isDiskFull ? 0 : (servingNode?.health.stalledMs ?? 0);
     const flushingMs = Math.max(stalledMs, (log && getStatistics(log)?.flushingMs) ?? 0);
-    if (flushingMs < MAX_FLUSH_MS) return [];
-    return `group ${raft.group}: a write to the disk is pending for ${Math.round(flushingMs / 1_000)} s`;
+    return flushingMs < MAX_FLUSH_MS ? [] : `group ${raft.group}: ${describePendingWrite(flushingMs)}`;
   });
 }
 
 /** Placed groups change their leaders by themselves, which must not take a node out of service. */
-async function checkReadiness(options: MonitorOptions): Promise<readonly string[]> {
+async function checkReadiness(options: MonitorOptions, lag: LagCheck): Promise<readonly string[]> {
   const clock = [...options.groups()].find((raft) => raft.groupStatus.isPlaced)?.groupStatus.ports.clock;
-  if (!clock) return checkOnce(options, READY_TIMEOUT_MS);
+  if (!clock) return checkOnce(options, lag, READY_TIMEOUT_MS);
   const deadlineMs = clock.monotonicMs() + READY_TIMEOUT_MS;
   const getRemainingMs = (): number => Math.max(0, deadlineMs - clock.monotonicMs());
-  let problems = await checkOnce(options, READY_TIMEOUT_MS);
+  let problems = await checkOnce(options, lag, READY_TIMEOUT_MS);
   for (const pauseMs of READY_PAUSES_MS) {
     if (problems.length === 0 || getRemainingMs() < 2 * pauseMs) break;
     await sleep(clock, pauseMs);
-    problems = await checkOnce(options, getRemainingMs());
+    problems = await checkOnce(options, lag, getRemainingMs());
   }
   return problems;
 }
 
 async function checkOnce(
   { findProblems, groups, health }: MonitorOptions,
+  lag: LagCheck,
   timeoutMs: number,
 ): Promise<readonly string[]> {
   const checks = [...groups()].map(async (raft) => {
     const group = raft.groupStatus;
-    const problem = findLocalProblem(group) ?? (await findLag(group, timeoutMs)) ?? findMissingVote(group);
+    const problem =
+      findLocalProblem(group) ?? (await lag.findLag(group, timeoutMs)) ?? findMissingVote(group);
     return problem === undefined ? [] : `group ${raft.group}: ${problem}`;
   });
   const problems = [...(await Promise.all(checks)).flat(), ...(findProblems?.() ?? [])];
@@ -166,8 +172,11 @@ function findLocalProblem(group: GroupStatus): string | undefined {
   if (isClosed(group.phase)) return 'shutting down';
   const health = group.node?.health;
   const isStalled = group.isDiskFull || (health?.isSick && health.isLagging);
-  if (group.node?.state.leader && !isStalled) return undefined;
-  return group.ports.waits.list().map(describeWait).join('; ') || 'starting';
+  if (!group.node?.state.leader || isStalled)
+    return group.ports.waits.list().map(describeWait).join('; ') || 'starting';
+  // If the disks of a majority hang, no node is sicker than the others, and reads still succeed.
+  const { stalledMs } = group.node.health;
+  return stalledMs < MAX_DELAY_MS ? undefined : describePendingWrite(stalledMs);
 }
 
 /** A rolling restart stops the next voter when this node is ready. Permanent learners are not affected. */
