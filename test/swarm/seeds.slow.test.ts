@@ -18,13 +18,20 @@ function findCheapSeeds(count: number): readonly number[] {
   return found;
 }
 
-/** Runs a small world with these features and faults. Each feature must have an effect. */
+/**
+ * Runs a small world with these features and faults. Each feature must have an effect. The faults of a few seeds
+ * leave no time for that, so up to two further worlds follow.
+ */
 async function expectNoViolation(seed: number, features: string, faults: string): Promise<void> {
   const focus = `nodes=3 ${features} ${faults} clients=3 thinkMs=40 faultEveryMs=500`;
-  const { pairs, violation } = await new Swarm(seed, focus).run();
-  expect(violation).toBeUndefined();
-  const names = NAMES.filter((name) => features.split(' ').includes(name));
-  expect(names.filter((name) => !pairs.includes(`${name} + ${name}`))).toEqual([]);
+  let withoutEffect = NAMES.filter((name) => features.split(' ').includes(name));
+  for (const worldSeed of [seed, seed + 1_000, seed + 2_000]) {
+    const { pairs, violation } = await new Swarm(worldSeed, focus).run();
+    expect(violation).toBeUndefined();
+    withoutEffect = withoutEffect.filter((name) => !pairs.includes(`${name} + ${name}`));
+    if (withoutEffect.length === 0) break;
+  }
+  expect(withoutEffect).toEqual([]);
 }
 
 // These seeds guard no particular fix, and no mutation needs them: a few show that the swarm works, and
