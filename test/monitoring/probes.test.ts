@@ -118,7 +118,7 @@ describe('probes', () => {
     await cluster.pass(10_000);
     expect(await check()).toEqual([]);
 
-    // The node still hears from its leader.
+    // The node still receives heartbeats.
     from('b').silence(addresses.a);
     await check();
     await cluster.pass(5_000);

@@ -18,7 +18,7 @@ const timedOut = (limitMs: number) => (): Error =>
  * up.
  *
  * A busy node cannot finish that read within a probe. Taking it out of service would overload the others, and a
- * rolling restart under load would never end. So the read goes on, and its outcome counts for the next probes.
+ * rolling restart under load would never end. So the read continues, and its outcome counts for the next probes.
  */
 export class LagCheck {
   /** The replicas whose last read has succeeded, or that have been quiescent since. */
