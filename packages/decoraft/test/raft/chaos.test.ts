@@ -4,8 +4,8 @@ import { Chaos, type Reached } from './support/chaos.js';
 
 const STEPS = 3000;
 const SEEDS = 400;
-/** About ten election timeouts: enough for several split votes in a row. */
-const TICKS_TO_HEAL = 120;
+/** About ten election timeouts, each four times as long after split votes: see `drawElectionTimeout`. */
+const TICKS_TO_HEAL = 4 * 120;
 
 /** To run one seed: `DECORAFT_SEED=7`; more seeds: `DECORAFT_TEST_SCALE=20`. */
 const only = process.env['DECORAFT_SEED'];
