@@ -227,7 +227,8 @@ const ROWS: Record<LimitName, Row> = {
     routes: everyRoute(async (scene) => {
       await scene.arena.pause();
       // Timers may take a user to 16 messages, however low `messageBytes` is.
-      const maxCount = scene.route === 'timer' ? 16 : 15;
+      const isLowered = scene.arena.leader.replica.limits.current.messageBytes === 40_000;
+      const maxCount = isLowered && scene.route === 'timer' ? 16 : 15;
       await fill(/\d messages/, { kind: 'send', key: 'shared' }, maxCount)(scene);
     }),
   },

@@ -19,16 +19,18 @@ function findCheapSeeds(count: number): readonly number[] {
 }
 
 /**
- * Runs a small world with these features and faults. Each feature must have an effect. The faults of a few seeds
- * leave no time for that, so up to two further worlds follow.
+ * Runs a small world with these features and faults. Each feature must have an effect in that world. The faults of
+ * a few seeds leave no time for that, so up to two further worlds follow, except for the seed of CI.
  */
 async function expectNoViolation(seed: number, features: string, faults: string): Promise<void> {
   const focus = `nodes=3 ${features} ${faults} clients=3 thinkMs=40 faultEveryMs=500`;
-  let withoutEffect = NAMES.filter((name) => features.split(' ').includes(name));
-  for (const worldSeed of [seed, seed + 1_000, seed + 2_000]) {
+  const names = NAMES.filter((name) => features.split(' ').includes(name));
+  const worldSeeds = seed === 1 ? [seed] : [seed, seed + 1_000, seed + 2_000];
+  let withoutEffect = names;
+  for (const worldSeed of worldSeeds) {
     const { pairs, violation } = await new Swarm(worldSeed, focus).run();
     expect(violation).toBeUndefined();
-    withoutEffect = withoutEffect.filter((name) => !pairs.includes(`${name} + ${name}`));
+    withoutEffect = names.filter((name) => !pairs.includes(`${name} + ${name}`));
     if (withoutEffect.length === 0) break;
   }
   expect(withoutEffect).toEqual([]);
