@@ -23,6 +23,7 @@
  */
 import { assertInvariant } from '../../base/index.js';
 import { VERSION_6 } from './version-6.js';
+import { VERSION_7 } from './version-7.js';
 
 /** The rules and constants by which a log becomes a state. */
 export type Semantics = Readonly<typeof VERSION_6>;
@@ -37,7 +38,7 @@ export interface SemanticsSource {
 export const FIRST_SEMANTICS: Semantics = VERSION_6;
 
 /** All versions that this release can run, the oldest first. Their numbers have no gaps. */
-export const SEMANTICS_VERSIONS: readonly Semantics[] = [VERSION_6];
+export const SEMANTICS_VERSIONS: readonly Semantics[] = [VERSION_6, VERSION_7];
 
 export function getNewestSemantics(): Semantics {
   return SEMANTICS_VERSIONS.at(-1)!;
