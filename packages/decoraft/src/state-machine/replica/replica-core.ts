@@ -49,6 +49,7 @@ import { assertNoIndexes, EntityIndexes } from './indexes/entity-indexes.js';
 import type { Instances } from './machines/instances.js';
 import { MachineRegistry } from './machines/machine-registry.js';
 import { PinnedCode } from './machines/pinned-code.js';
+import { Reloader } from './machines/reloader.js';
 import { createSemanticsMachine } from './machines/semantics-machine.js';
 import { Upgrades } from './machines/upgrades.js';
 import type { Project, VersionedMachine } from './machines/versioned-machine.js';
@@ -111,7 +112,8 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
   readonly codec: ValueCodec;
   readonly options: Options;
   readonly features = new Features();
-  readonly calls = new UserCalls();
+  readonly #reloader: Reloader = new Reloader(this);
+  readonly calls = new UserCalls(this.#reloader);
 
   // The replicated state.
   readonly tickets: SessionTickets = new SessionTickets(this);
@@ -178,6 +180,7 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       tables,
       project: options.project,
       connect: (version) => this.commands.connect({ ...version, onBug: options.onBug }),
+      bindEvents: (version) => this.commands.bindEvents(version),
       host: (machine) => this.#host(machine),
     });
     const subscriptions = new Subscriptions(limits, machines.activations, features.sinks);
@@ -509,6 +512,14 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
     machines.announce();
     for (const feature of this.features.all) feature.restored?.();
     this.rows.assertHealthy();
+  }
+
+  /**
+   * Makes all later calls run freshly evaluated releases, also in the other groups of this process. The state stays as
+   * it is. To replace the state too, call this before the restore, whose hooks then run with the fresh code.
+   */
+  reloadCode(): void {
+    this.#reloader.discardAll();
   }
 
   /** Frees the rows and their files. The replica cannot be used afterwards. */

@@ -123,7 +123,8 @@ export function openMachineState(
 ): MachineStateSource {
   const { name, instance } = machine;
   if (!instance.snapshot) return new StateSource(getFields(machine), name, findShallow);
-  const given = limit(() => runHook(machine, 'snapshot', () => instance.snapshot?.()));
+  // `limit` may give the machine another instance.
+  const given = limit(() => runHook(machine, 'snapshot', () => machine.instance.snapshot?.()));
   assertNotPromise(name, 'snapshot', given);
   return isChunkIterator(given)
     ? new StreamSource(given, name, limit, (thrown) => reportBug(machine, 'snapshot', thrown))

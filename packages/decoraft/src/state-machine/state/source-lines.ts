@@ -9,6 +9,7 @@
  */
 import { stableHash } from '../../base/index.js';
 import type { StateMachine } from '../api/machine.js';
+import { addScript } from './evaluations.js';
 
 /** The body of a function that returns a class. Old release files must keep working, so this is a format. */
 export interface ReleasedScript extends MappedCode {
@@ -67,7 +68,28 @@ export function runScript(script: ReleasedScript): ReleasedClass {
   const text = `(function (${Object.keys(variables).join()}) { 'use strict';\n${code}\n})\n//# sourceURL=${name}`;
   // oxlint-disable-next-line no-eval -- The text is part of the build. `new Function` would add lines of its own.
   const run = globalThis.eval(text) as (...values: unknown[]) => ReleasedClass;
-  return run(...Object.values(variables));
+  const hasLibraries = [script, ...modules].some(({ sources }) => sources.some(isLibrary));
+  return addScript(() => run(...Object.values(variables)), hasLibraries);
+}
+
+/** A linked package is outside of `node_modules`, but its files are JavaScript. */
+const isLibrary = (path: string): boolean => /node_modules\/|\.[cm]?js(?::\d+)?$/.test(path);
+
+/** Whether the stack has a function of a library in a release. */
+export function isLibraryRunning(): boolean {
+  // oxlint-disable-next-line unbound-method -- It is only put back.
+  const { prepareStackTrace, stackTraceLimit } = Error;
+  // The program may have installed a formatter that changes the frames.
+  Object.assign(Error, {
+    prepareStackTrace: (_: Error, frames: unknown[]) => frames.join('\n'),
+    stackTraceLimit: Infinity,
+  });
+  try {
+    const frames = [...String(new Error('the current stack').stack).matchAll(FRAME)];
+    return frames.some(([, name, line, column]) => isLibrary(findPlace(name!, line!, column!) ?? ''));
+  } finally {
+    Object.assign(Error, { prepareStackTrace, stackTraceLimit });
+  }
 }
 
 /**
@@ -76,13 +98,18 @@ export function runScript(script: ReleasedScript): ReleasedClass {
  */
 export function toSourceStack(stack: string): string {
   return stack.replaceAll(FRAME, (frame, name: string, line: string, column: string, end: string) => {
-    const known = loaded.get(name);
-    if (!known) return frame;
-    known.parts ??= assembleLines(known.script, parseLines);
-    // Stacks count from 1, and the head of the function takes the first line.
-    const part = known.parts[Number(line) - 2]?.findLast(({ start }) => start < Number(column));
-    return part ? `${part.place}${end} [release ${known.script.release}]` : frame;
+    const place = findPlace(name, line, column);
+    return place ? `${place}${end} [release ${loaded.get(name)!.script.release}]` : frame;
   });
+}
+
+/** Returns the {@link LinePart.place} of a frame in the script with this name. */
+function findPlace(name: string, line: string, column: string): string | undefined {
+  const known = loaded.get(name);
+  if (!known) return undefined;
+  known.parts ??= assembleLines(known.script, parseLines);
+  // Stacks count from 1, and the head of the function takes the first line.
+  return known.parts[Number(line) - 2]?.findLast(({ start }) => start < Number(column))?.place;
 }
 
 /** Returns an item for each line of the whole script, including the shared lines. */

@@ -14,6 +14,8 @@
  */
 import { MAX_VALUE_ITEMS } from '../../base/index.js';
 import { isEvent } from '../api/event.js';
+import { hasLibraries } from './evaluations.js';
+import { hasRestarted, noteAbort, noteInterruption } from './interruptions.js';
 import { Intake, outsideOfState, type Owner, SPARSE_ARRAY } from './intake.js';
 import { isInherited, type NamedMachine } from './machine-state.js';
 import {
@@ -87,6 +89,7 @@ export class UndoLog implements Owner {
   run<Result>(command: () => Result): Result {
     interceptClones(this);
     try {
+      if (hasRestarted()) this.abort();
       this.#wrapFields();
       const result = command();
       // The command may have caught the error.
@@ -94,7 +97,11 @@ export class UndoLog implements Owner {
       this.#commit();
       return result;
     } catch (thrown) {
-      if (thrown instanceof Error && PROXY_REJECTED.test(thrown.message)) this.isAborted = true;
+      if (thrown instanceof Error && PROXY_REJECTED.test(thrown.message)) {
+        this.isAborted = true;
+        // The functions that this error has ended are not on the stack any more.
+        if (hasLibraries(this.#fields.constructor)) noteInterruption();
+      }
       this.#rollBack();
       throw thrown;
     } finally {
@@ -118,6 +125,7 @@ export class UndoLog implements Owner {
   /** Ends the run before something happens that could not be undone. */
   abort(): never {
     this.isAborted = true;
+    noteAbort(this.#fields);
     throw ABORTED;
   }
 

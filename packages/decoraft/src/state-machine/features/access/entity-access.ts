@@ -26,6 +26,7 @@ import type { ReplicaCore } from '../../replica/replica-core.js';
 import type { Feature, Guard } from '../../replica/seams.js';
 import { ADVICE, assertAccessDeclared, getAccess } from './declaration.js';
 import { reportBug } from '../../state/bugs.js';
+import { isDiscarded } from '../../state/evaluations.js';
 
 /** An entity. Its instance may be the template of its class, unless that has a rule. */
 type Target = Pick<RegisteredMachine, 'instance' | 'key' | 'name' | 'onBug'>;
@@ -59,9 +60,10 @@ export class EntityAccess implements Feature, Guard {
     const instances = machines.getInstances(call.machine);
     // Subscribers still receive the last events of an entity that is gone.
     if (method.kind === 'sub' && !(features.ownership.holds(key) && instances.keys!.exists(key))) return;
-    const entity = instances.read(key);
-    const check = (): void => this.#check(entity, method, caller);
-    calls.runLocal(describeRule(entity, key, caller), () => {
+    calls.runLocal(describeRule(instances.read(key), key, caller), () => {
+      // After an interrupted try, the entity has another instance.
+      const entity = instances.read(key);
+      const check = (): void => this.#check(entity, method, caller);
       if (features.queryVerifier) features.queryVerifier.run(entity, { name: 'access' }, check);
       else check();
     });
@@ -105,11 +107,14 @@ export class EntityAccess implements Feature, Guard {
 
   /** Returns the subscriptions that must end. After a fault of the rule, those are all that depend on it. */
   #checkSubscribers(entity: RegisteredMachine): readonly Subscription[] {
-    const { calls, tables } = this.#core;
+    const { calls, machines, tables } = this.#core;
     try {
-      return calls.runLogged(describeRule(entity, entity.key), () =>
-        tables.read(entity, () => [...this.#findRefused(entity)]),
-      );
+      return calls.runLogged(describeRule(entity, entity.key), () => {
+        const instances = machines.getInstances(entity.id);
+        const isReplaced = isDiscarded(entity.instance.constructor) && instances.keys!.exists(entity.key);
+        const current = isReplaced ? instances.read(entity.key) : entity;
+        return tables.read(current, () => [...this.#findRefused(current)]);
+      });
     } catch (thrown) {
       if (thrown instanceof CallFailed) return [...this.#listSubscriptionsOfUsers(entity)];
       throw thrown;

@@ -26,6 +26,7 @@ import { adoptState, isState, resetMachineState } from '../../state/machine-stat
 import { getClassSources, hasPrivateMethods } from '../../state/private-fields.js';
 import { getTable, hideTables } from '../../state/table-fields.js';
 import { encodeForComparison, StateComparisonSampler } from './comparison-sampler.js';
+import { noteInterruption } from '../../state/interruptions.js';
 
 /** A request of a command to its timers, as data. */
 type TimerRequest =
@@ -380,7 +381,7 @@ export class DoubleExecutionVerifier implements CommandVerifier {
           );
         if (differed) this.#report({ machine: machine.name, command, index: position.index, ...differed });
       }
-    });
+    }, noteInterruption);
     return first.outcome();
   }
 

@@ -85,6 +85,11 @@ export class EntityCache {
     return false;
   }
 
+  /** Returns the next entities of the clock, so that repeated calls reach all of them. */
+  takeTurns(limit: number): readonly Entity[] {
+    return Array.from({ length: Math.min(limit, this.size) }, () => this.#advance()!);
+  }
+
   #remove(entity: Entity): boolean {
     const wasCached = this.#entities.delete(entity.key);
     this.#count(entity, 0);

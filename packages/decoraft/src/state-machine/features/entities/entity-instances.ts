@@ -130,6 +130,7 @@ export function createEntityInstances(
     },
     decode: (version, _table, stored) => store.decode(stored, version),
     restored: () => store.restored(),
+    reloaded: () => store.reloaded(),
     beforeSwitch: () => store.noteSwitch(),
     behaviourChanged: (before) => store.beginMigration(before),
   };

@@ -25,6 +25,7 @@ import { weighEntries } from '../../replica/indexes/stored-entries.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer } from './record.js';
 import { type Indexed, NOT_INDEXED } from './rows.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
+import { getCurrentClass, isDiscarded } from '../../state/evaluations.js';
 
 /** One entity in the heap: its record, and its instance once a call has needed it. */
 export class Entity implements TimerStore {
@@ -101,6 +102,13 @@ export class Entity implements TimerStore {
     this.state ??= decodeRecord(this.encode()).state;
   }
 
+  /** Drops the instance if its code is discarded. Runs no code of the class, and the record stays the same. */
+  dropDiscarded(): void {
+    if (!this.machine || !isDiscarded(this.machine.instance.constructor)) return;
+    if (this.exists) this.keepState();
+    this.machine = undefined;
+  }
+
   /** Returns the size of the key, the state and the index entries of the awake entity. */
   measure(): number {
     const machine = this.machine!;
@@ -167,7 +175,8 @@ export class Entity implements TimerStore {
     steps: readonly MigrationStep[] = [],
   ): RegisteredMachine {
     const { key } = this;
-    const instance = runUserCode(() => new (active.instance.constructor as new () => StateMachine)());
+    const type = getCurrentClass(active.instance.constructor as new () => StateMachine);
+    const instance = runUserCode(() => new type());
     // A record must not depend on whether it is encoded before or after a switch.
     const pending = active.pending.copy();
     const machine = copyMachine(active, { instance, key, pending, onGrowth: this.#grow });

@@ -29,6 +29,7 @@ import { encodeMachineState } from '../../state/machine-state.js';
 import { UndoLog } from '../../state/undo-log.js';
 import type { KeyedCommands } from '../keys/keyed-commands.js';
 import { GrowthObserver } from './growth.js';
+import { restartIfInterrupted } from '../../state/interruptions.js';
 
 /** Thrown after the command of a trial has returned, because an undo log only rolls back a function that throws. */
 const TRIAL_ENDED = new Error('the trial run has ended');
@@ -161,6 +162,7 @@ function tryWithUndoLog(candidate: Candidate, machine: RunnableVersion, createsE
 function tryOnCopy({ args, bound, core, position }: Candidate): Finding {
   const { keys } = bound.instances;
   if (!keys) return UNKNOWN;
+  restartIfInterrupted();
   const key = String(bound.read(args)[0]);
   const machine = keys.copy(key);
   const { timers } = machine;

@@ -19,6 +19,7 @@ import type { Runnable, StepRequest } from './steps.js';
 import type { Wait } from './waits.js';
 import { createWorkflowInstance, WorkflowContext } from './workflow-instance.js';
 import { getSemantics } from '../../semantics/versions.js';
+import { getCurrentClass, isDiscarded } from '../../state/evaluations.js';
 
 export interface PlaybackOptions {
   readonly type: MachineClass;
@@ -52,7 +53,7 @@ export class Playback {
     this.#options = options;
     this.steps = new StepFactory(codec, getSemantics(journal.semanticsVersion), isTracing);
     this.#context = new WorkflowContext(this.steps, journal);
-    this.instance = createWorkflowInstance(type, id, journal, this.#context);
+    this.instance = createWorkflowInstance(getCurrentClass(type), id, journal, this.#context);
     const args = codec.decode(codec.encode(unwrap(journal.args))) as never[];
     this.replay = new Replay(() => this.instance.run(...args), this.steps.ledger);
 
@@ -163,5 +164,6 @@ export function keepPlayback(entity: StateMachine, playback: Playback, revision:
 export function takePlayback(entity: StateMachine, journal: Journal): Playback | undefined {
   const entry = kept.get(entity);
   kept.delete(entity);
-  return entry && entry.revision === journal.revision ? entry.playback.deref() : undefined;
+  const playback = entry && entry.revision === journal.revision ? entry.playback.deref() : undefined;
+  return playback && !isDiscarded(playback.instance.constructor) ? playback : undefined;
 }

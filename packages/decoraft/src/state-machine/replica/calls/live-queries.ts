@@ -15,6 +15,7 @@ import { type AccessObserver, ALL_KEYS, type Properties } from '../../state/obje
 import { hasPrivateMethods } from '../../state/private-fields.js';
 import { UndoLog } from '../../state/undo-log.js';
 import type { RegisteredMachine } from '../machines/registration.js';
+import { restartIfInterrupted } from '../../state/interruptions.js';
 
 /** A query with more reads depends on its whole machine. Limits the memory of one query. */
 const MAX_READS = 10_000;
@@ -110,6 +111,7 @@ export class ReadSet implements AccessObserver {
     } finally {
       this.#log = undefined;
     }
+    restartIfInterrupted();
     this.keys.clear();
     this.read(WHOLE_MACHINE, ALL_KEYS);
     return query(machine);
@@ -215,6 +217,8 @@ class MachineResults {
   readonly #rowReaders = new Intervals<Entry>();
   /** The machine's fields at the last comparison. Assignments to `this` pass no proxy. */
   #fields: Properties | undefined;
+  /** The instance that the first result has read. */
+  #instance: object | undefined;
 
   add(id: string, outcome: Outcome, { keys: reads, ranges }: ReadSet): Entry {
     const listeners = new Set<() => void>();
@@ -237,6 +241,7 @@ class MachineResults {
   /** Remembers the fields that the first result has seen. */
   noteFields(instance: object): void {
     this.#fields ??= { ...instance };
+    this.#instance ??= instance;
   }
 
   runCommand<Result>(machine: RegisteredMachine, command: (writes?: WriteSet) => Result): Result {
@@ -246,6 +251,8 @@ class MachineResults {
       return command();
     }
     const writes = new WriteSet();
+    // After a reload, the results are still right, but they watch objects that no command writes any more.
+    if (this.#instance && this.#instance !== instance) this.invalidateAll();
     // Queries may have assigned fields since the last command.
     this.#compareFields(instance);
     try {
@@ -283,7 +290,10 @@ class MachineResults {
 
   #invalidate(entry: Entry): void {
     this.entries.delete(entry.id);
-    if (this.entries.size === 0) this.#fields = undefined;
+    if (this.entries.size === 0) {
+      this.#fields = undefined;
+      this.#instance = undefined;
+    }
     for (const [target, keys] of entry.reads) {
       const byKey = this.#readers.get(target)!;
       for (const key of keys) {

@@ -14,7 +14,6 @@ import {
   type CallTarget,
   checkArguments,
   createArgumentsEncoder,
-  type InputParameter,
   type Operation,
   parseInput,
   prependContractHash,
@@ -86,7 +85,6 @@ export interface BoundOperationOptions {
 interface Input {
   /** Names the schemas in the report of a fault. */
   readonly where: string;
-  readonly parameters: readonly InputParameter[];
   readonly encode: ArgumentsEncoder | undefined;
   /** The output or the error, by the arguments of each pending request. */
   readonly results: WeakMap<Uint8Array, Uint8Array | DecoraftError>;
@@ -137,13 +135,8 @@ export class BoundOperation implements CommandMethod, CallTarget {
     this.#readOptions = { decode: this.#decode, keepsUndeclared: operation.kind !== 'qry' };
     this.#codec = codec;
     this.#calls = calls;
-    // The group may not have activated the latest parameters of this build yet.
-    const parameters = machine.inputs
-      .get(operation.id)
-      ?.filter(({ at, isRest }) => (isRest ? operation.rest : at < operation.parameters.length));
-    this.#input = parameters && {
+    this.#input = machine.inputs.get(operation.id) && {
       where: `the input schema of ${this.where}`,
-      parameters,
       encode: createArgumentsEncoder(operation, this.types),
       results: new WeakMap(),
     };
@@ -163,7 +156,7 @@ export class BoundOperation implements CommandMethod, CallTarget {
     if (!result) {
       try {
         const call = { machine: this.machine, method: input.where, principal, args, reader: this };
-        const output = this.#calls.runLocal(call, () => this.#runSchemas(input, this.readNew(args)));
+        const output = this.#calls.runLocal(call, () => this.#runSchemas(this.readNew(args)));
         result = this.#encodeOutput(input, output, args);
       } catch (thrown) {
         result = DecoraftError.from(thrown);
@@ -175,7 +168,12 @@ export class BoundOperation implements CommandMethod, CallTarget {
     throw result;
   }
 
-  #runSchemas({ parameters }: Input, args: readonly unknown[]): readonly unknown[] {
+  #runSchemas(args: readonly unknown[]): readonly unknown[] {
+    const { machine, operation } = this;
+    // The group may not have activated the latest parameters of this build yet.
+    const parameters = machine.inputs
+      .get(operation.id)!
+      .filter(({ at, isRest }) => (isRest ? operation.rest : at < operation.parameters.length));
     try {
       return parseInput(parameters, args, this.where);
     } catch (thrown) {

@@ -139,7 +139,9 @@ export class CommandRunner {
    */
   connect(version: RegisteredMachine, timers?: TimerStore): RunnableVersion {
     this.bindEvents(version);
-    return copyMachine(version, { timers: new MachineTimerScheduler(version, this.#scheduling, timers) });
+    // The scheduler must not keep `version`, and with it an instance that a reload has replaced.
+    const machine = copyMachine(version, {});
+    return Object.assign(machine, { timers: new MachineTimerScheduler(machine, this.#scheduling, timers) });
   }
 
   /** Connects the events of a machine to this runner. */

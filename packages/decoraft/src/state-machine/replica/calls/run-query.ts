@@ -23,6 +23,7 @@ import type { LiveResults, WatchedResult } from './live-queries.js';
 import { type BoundOperation, describeCommand } from './operation.js';
 import type { UserCalls } from './user-calls.js';
 import { reportBug } from '../../state/bugs.js';
+import { isFromScript } from '../../state/evaluations.js';
 
 export interface QueryRunnerOptions {
   readonly codec: ValueCodec;
@@ -139,7 +140,9 @@ export class QueryRunner {
     return live.watch(machine, { ...call, args, caller }, onChange, (reads) =>
       calls.runLocal(describeCommand(bound, machine.key, args, { principal }), () => {
         try {
-          return toKeptOutcome(this.#verify(machine, operation, () => reads.run(machine, query)));
+          // After an interrupted try, an entity has another instance.
+          const current = instances.read(machine.key);
+          return toKeptOutcome(this.#verify(current, operation, () => reads.run(current, query)));
         } catch (thrown) {
           return toErrorOutcome(codec, thrown);
         }
@@ -165,6 +168,8 @@ export class QueryRunner {
 
   /** A stopped query may have filled half of a cache in a derived field, which the next command would read. */
   #discardCaches(machine: RegisteredMachine): void {
+    // The reload of a release builds these fields again anyway.
+    if (isFromScript(machine.instance.constructor)) return;
     const { live, views } = this.#options;
     withoutLimits(() => {
       // `restore()` replaces objects that an open snapshot may still read.

@@ -18,6 +18,7 @@ import { type TransactionCheck, UndoLog } from '../../state/undo-log.js';
 import type { RegisteredMachine } from '../machines/registration.js';
 import type { CopyOnWrite } from '../snapshot/replica-view.js';
 import type { WriteSet } from './live-queries.js';
+import { restartIfInterrupted } from '../../state/interruptions.js';
 
 /** The parts of a node that follow the changes of a command. */
 export interface ChangeObservers {
@@ -61,6 +62,7 @@ export function runTransaction<Result>(
   } finally {
     if (writes) writes.isComplete = !log.isAborted || log.fault !== undefined;
   }
+  restartIfInterrupted();
   views?.settle();
   check?.beforeCheckpoint();
   return runWithCheckpoint(machine, method, attempt, check);

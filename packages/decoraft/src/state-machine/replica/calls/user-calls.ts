@@ -24,6 +24,7 @@ import { describeFault, type MachineId, readMany, type VerdictProposal } from '.
 import type { PausableWork } from '../pausable.js';
 import type { Section } from '../snapshot/sections.js';
 import { SUSPENDED } from '../entry-result.js';
+import { runInterruptible } from '../../state/interruptions.js';
 
 export interface UserCall {
   readonly machine: { readonly id: MachineId; readonly name: string; readonly isTransactional: boolean };
@@ -78,6 +79,17 @@ export function runAlone<Value>({ method }: UserCall, body: () => Value): Finish
   return result.kind === 'fault' ? { kind: 'threw', thrown: new CallFailed(method, result.fault) } : result;
 }
 
+/** Replaces the code that an interrupted call may have damaged: see `state/evaluations.ts`. */
+export interface CodeReloader {
+  discard(machine: MachineId): void;
+  /**
+   * Replaces the instances of a machine, if its code is discarded. Only throws a fault of the running call.
+   *
+   * @param limit Runs the work as a call of its own.
+   */
+  maybeReload(machine: MachineId, limit?: (call: UserCall, work: () => void) => void): void;
+}
+
 export class UserCalls {
   /** The default suits a replica without a group, such as that of `testMachine`. */
   supervisor: CallSupervisor = {
@@ -106,8 +118,15 @@ export class UserCalls {
   #failed: readonly CallPosition[] = [];
   #index = 0;
   #step = 0;
-  #isInCall = false;
+  /** The machines that the running call has entered; `undefined` outside of a call. */
+  #entered: MachineId[] | undefined;
   #nextStep: (() => void) | undefined;
+
+  readonly #code: CodeReloader;
+
+  constructor(code: CodeReloader) {
+    this.#code = code;
+  }
 
   beginEntry(index: number): void {
     this.#index = index;
@@ -152,15 +171,11 @@ export class UserCalls {
    * @throws What `body` throws; {@link CallFailed}; `SUSPENDED`, which must reach {@link step}.
    */
   runLogged<Value>(call: UserCall, body: () => Value): Value {
-    if (this.#isInCall || isOwnMachine(call)) return body();
+    if (isOwnMachine(call)) return body();
+    if (this.#entered) return this.#runNested(this.#entered, call, body);
+    this.#code.maybeReload(call.machine.id, this.#limitReload);
     const position = { index: this.#index, step: this.#step };
-    let result: LoggedResult<Value>;
-    this.#isInCall = true;
-    try {
-      result = this.supervisor.runLogged(call, position, body);
-    } finally {
-      this.#isInCall = false;
-    }
+    const result = this.supervisor.runLogged(call, position, () => this.#run(call, body));
     if (result.kind === 'returned') return result.value;
     if (result.kind === 'threw') throw result.thrown;
     if (result.kind === 'suspended') throw SUSPENDED;
@@ -173,15 +188,38 @@ export class UserCalls {
 
   /** Like {@link runLogged}, for a call that only this node runs, such as a query. It is never suspended. */
   runLocal<Value>(call: UserCall, body: () => Value): Value {
-    if (this.#isInCall || isOwnMachine(call)) return body();
-    this.#isInCall = true;
+    if (isOwnMachine(call)) return body();
+    if (this.#entered) return this.#runNested(this.#entered, call, body);
+    this.#code.maybeReload(call.machine.id, this.#limitReload);
+    return getValue(this.supervisor.runLocal(call, () => this.#run(call, body)));
+  }
+
+  /** The time of a reload must not count against the innocent call that happens to follow a stopped one. */
+  readonly #limitReload = (call: UserCall, work: () => void): void => {
+    const discard = (): void => this.#code.discard(call.machine.id);
+    getValue(this.supervisor.runLocal(call, () => runInterruptible(work, discard)));
+  };
+
+  /** Runs one try of a call. The try before it may have been interrupted. */
+  #run<Value>(call: UserCall, body: () => Value): Value {
+    const entered: MachineId[] = [];
+    this.#entered = entered;
     try {
-      const result = this.supervisor.runLocal(call, body);
-      if (result.kind === 'threw') throw result.thrown;
-      return result.value;
+      return runInterruptible(
+        () => this.#runNested(entered, call, body),
+        () => entered.splice(0).forEach((machine) => this.#code.discard(machine)),
+      );
     } finally {
-      this.#isInCall = false;
+      this.#entered = undefined;
     }
+  }
+
+  #runNested<Value>(entered: MachineId[], { machine }: UserCall, body: () => Value): Value {
+    if (!entered.includes(machine.id)) {
+      entered.push(machine.id);
+      this.#code.maybeReload(machine.id);
+    }
+    return body();
   }
 
   /**
@@ -201,8 +239,13 @@ export class UserCalls {
   }
 }
 
+function getValue<Value>(result: Finished<Value>): Value {
+  if (result.kind === 'threw') throw result.thrown;
+  return result.value;
+}
+
 /** The machines of Decoraft have no limits. Machines without rollback could not even be stopped. */
-function isOwnMachine({ machine }: UserCall): boolean {
+export function isOwnMachine({ machine }: Pick<UserCall, 'machine'>): boolean {
   return !machine.isTransactional || machine.name.startsWith('decoraft.');
 }
 

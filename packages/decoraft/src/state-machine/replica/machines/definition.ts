@@ -13,6 +13,7 @@ import type { StateMachine } from '../../api/machine.js';
 import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
 import { isData } from '../../state/machine-state.js';
+import { getCurrentClass, getFirstPrototype } from '../../state/evaluations.js';
 
 export type MachineClass = abstract new (...args: never[]) => StateMachine;
 
@@ -86,13 +87,13 @@ export function defineOperations<Class extends MachineClass>(
 /** Returns the last class that each generated file of this process has defined. */
 export const listGeneratedClasses = (): readonly ClassDefinition[] => [...byOrigin.values()];
 
-export function findDefinition({ prototype }: Pick<Function, 'prototype'>): ClassDefinition | undefined {
-  return definitions.get(prototype as object);
+export function findDefinition(type: Pick<Function, 'prototype'>): ClassDefinition | undefined {
+  return definitions.get(getFirstPrototype(type));
 }
 
 /** @throws DecoraftError `InvalidArgument` that names the missing import. */
 export function getDefinition({ name, prototype }: Pick<Function, 'name' | 'prototype'>): ClassDefinition {
-  const definition = definitions.get(prototype as object);
+  const definition = findDefinition({ prototype });
   if (definition) return definition;
   throw createImportError(name, 'has no operation table; run `decoraft generate` and');
 }
@@ -120,9 +121,14 @@ export function constructAsRecorded(
 ): StateMachine {
   const { values } = getArguments(current);
   return construct(
-    type,
+    getCurrentClass(type),
     recorded.map((text, at) => (text === null ? values[at] : decodeState(keyToBytes(text)))),
   );
+}
+
+/** Creates an instance with the release and the arguments of another, and with the initial state. */
+export function constructLike(instance: StateMachine): StateMachine {
+  return constructAsRecorded(instance.constructor as MachineClass, getArguments(instance).encoded, instance);
 }
 
 function construct(type: MachineClass, values: readonly unknown[], subclass: Function = type): StateMachine {

@@ -9,7 +9,7 @@ import { decodeState } from '../../state/decoder.js';
 import { copyState } from '../../state/intake.js';
 import { type DecodedState, decodeWhole } from '../../state/machine-decoder.js';
 import { assertNotPromise, encodeMachineState, getFields } from '../../state/machine-state.js';
-import { constructAsRecorded, getArguments, type MachineClass } from './definition.js';
+import { constructLike } from './definition.js';
 import { listFields } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
 import { checkRows, convertRows, type MigrationStep, type NewRows, setInitialRows } from './row-migration.js';
@@ -134,11 +134,7 @@ function callMigrate(
   let result: unknown;
   try {
     // An instance of its own, because the registered one may hold a state on some replicas.
-    const self = constructAsRecorded(
-      instance.constructor as MachineClass,
-      getArguments(instance).encoded,
-      instance,
-    );
+    const self = constructLike(instance);
     if (key !== undefined) setKey(self, key);
     result = forbidContext(where, () => self.migrate!(old));
   } catch (cause) {

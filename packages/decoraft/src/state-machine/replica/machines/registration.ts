@@ -49,6 +49,7 @@ export interface CallTable {
 export interface RegisteredMachine extends Pick<NamedMachine, 'onBug' | 'onGrowth'> {
   readonly id: MachineId;
   readonly name: string;
+  /** Do not keep it, or {@link inputs}, between two runs of a call: `reloadInstance` replaces both. */
   readonly instance: StateMachine;
   /** Set for entities. {@link instance} is then only a template, unless {@link key} is set too. */
   readonly entityOptions: Required<EntityOptions> | undefined;

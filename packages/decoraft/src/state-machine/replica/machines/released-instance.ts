@@ -9,6 +9,7 @@ import type { StateMachine } from '../../api/machine.js';
 import { copyFormerNames } from '../../api/renamed.js';
 import { type ClassDefinition, constructAsRecorded, getArguments, getDefinition } from './definition.js';
 import { assertGeneratedMembers } from './registration.js';
+import { getCurrentClass } from '../../state/evaluations.js';
 
 const originals = new WeakMap<StateMachine, StateMachine>();
 
@@ -23,7 +24,7 @@ export function createReleasedInstance(original: StateMachine): StateMachine {
   const definition = getDefinition(original.constructor);
   const release = definition.releases?.at(-1);
   if (!release || !definition.isReleased) throw createUnreleasedError(definition);
-  const type = release.load();
+  const type = getCurrentClass(release.load());
   const options = getEntityOptions(original);
   const released = options
     ? entities(type, options)
@@ -31,6 +32,13 @@ export function createReleasedInstance(original: StateMachine): StateMachine {
   originals.set(released, original);
   if (!options) forwardFields(original, released, definition);
   return copyFormerNames(original, released);
+}
+
+/** Makes `fresh` the running instance of the original for which `old` has run. */
+export function replaceInstance(old: StateMachine, fresh: StateMachine): void {
+  const original = getOriginal(old);
+  originals.set(fresh, original);
+  if (!getEntityOptions(original)) forwardFields(original, fresh, getDefinition(original.constructor));
 }
 
 /** Returns the instance that the program has registered for a running one. */

@@ -36,6 +36,13 @@ import {
 import { type RegisteredMachine, validateMachine } from './registration.js';
 import { getOriginal } from './released-instance.js';
 import type { MigrationStep } from './row-migration.js';
+import {
+  discardEvaluation,
+  getCurrentClass,
+  getFirstPrototype,
+  isDiscarded,
+} from '../../state/evaluations.js';
+import { reloadInstance, type ReloadOptions } from './reload.js';
 
 /** The port to the project in which a node may run. */
 export interface Project {
@@ -50,6 +57,8 @@ export interface Project {
 export interface VersionedMachineOptions {
   /** See `CommandRunner.connect`. */
   readonly connect: (machine: RegisteredMachine) => RunnableVersion;
+  /** See `CommandRunner.bindEvents`. */
+  readonly bindEvents: (machine: RegisteredMachine) => void;
   readonly project: Project | undefined;
 }
 
@@ -70,6 +79,8 @@ export class VersionedMachine {
   readonly #loaded: RunnableVersion[];
   /** The steps that lead to each class, by their start. */
   readonly #steps = new Map<RegisteredMachine, Map<string, readonly MigrationStep[]>>();
+  /** The first prototypes of the classes that {@link findCode} has returned. */
+  readonly #pinned = new Set<object>();
   #active: RunnableVersion;
 
   constructor(newest: RegisteredMachine, options: VersionedMachineOptions) {
@@ -164,9 +175,35 @@ export class VersionedMachine {
 
   /** Returns a class whose fingerprint has this part, if this build has kept any. @param id A class that had it. */
   findCode(part: string, hash: string, id: string): MachineClass | undefined {
-    for (const type of this.#listClasses(id))
-      if (getDefinition(type).table.code?.fingerprint[part] === hash) return type;
+    for (const type of this.#listClasses(id)) {
+      if (getDefinition(type).table.code?.fingerprint[part] !== hash) continue;
+      this.#pinned.add(getFirstPrototype(type));
+      return getCurrentClass(type);
+    }
     return undefined;
+  }
+
+  /** Discards the evaluations of all releases that a call of this machine may have run. */
+  discardCode(): void {
+    for (const { instance } of this.#loaded) discardEvaluation(instance.constructor);
+    for (const prototype of this.#pinned) discardEvaluation({ prototype });
+  }
+
+  /** Whether a call would run discarded code. A call of another machine or group may have discarded it. */
+  get needsReload(): boolean {
+    for (const { instance } of this.#loaded) if (isDiscarded(instance.constructor)) return true;
+    return false;
+  }
+
+  /** Replaces the instances whose code is discarded. Throws like {@link reloadInstance}. */
+  reload({ keepsState }: Pick<ReloadOptions, 'keepsState'>): void {
+    const { bindEvents } = this.#options;
+    const discarded = this.#loaded.filter(({ instance }) => isDiscarded(instance.constructor));
+    const holder = keepsState && !this.#active.entityOptions ? this.#active : undefined;
+    for (const version of discarded)
+      if (version !== holder) reloadInstance(version, { bindEvents, keepsState: false });
+    // Last, because its hooks may fail.
+    if (holder && discarded.includes(holder)) reloadInstance(holder, { bindEvents, keepsState });
   }
 
   /** The newest first, because classes with equal behaviour may differ in their queries. */
@@ -189,7 +226,7 @@ export class VersionedMachine {
   ): RunnableVersion {
     const known = this.#loaded.find(
       ({ instance, table }) =>
-        Object.getPrototypeOf(instance) === type.prototype &&
+        getFirstPrototype(instance.constructor) === getFirstPrototype(type) &&
         JSON.stringify(table.names) === JSON.stringify(names) &&
         JSON.stringify(table.arguments ?? []) === JSON.stringify(recorded),
     );

@@ -60,7 +60,9 @@ export function decodeMachines(
   return {
     install() {
       for (const { install, table, version } of decoded) {
-        machines.find(version.id)!.become(version, table);
+        const machine = machines.find(version.id)!;
+        machine.reload({ keepsState: false });
+        machine.become(version, table);
         install();
       }
       machines.activations.restore([...tables.values()]);

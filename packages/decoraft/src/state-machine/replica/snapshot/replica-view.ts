@@ -19,6 +19,7 @@ import {
   snapshotEnd,
   SnapshotReader,
 } from './snapshot-stream.js';
+import { hasLibraries, isDiscarded } from '../../state/evaluations.js';
 
 /** Encoding a larger machine takes seconds. */
 const LARGE_BYTES = 32_000_000;
@@ -277,7 +278,18 @@ export class MachineViews {
     const isObserved = machine.isTransactional;
     const findShallow = isObserved ? undefined : findShallowCollections(machine.instance);
     const call = { machine, method: `${machine.name}.snapshot`, isLarge: true };
-    const source = openMachineState(machine, findShallow, (hook) => this.#calls.runLocal(call, hook));
+    let streamingClass: Function | undefined;
+    const source = openMachineState(machine, findShallow, (hook) => {
+      // A generator cannot move to fresh code, and its libraries may now calculate wrong values.
+      if (streamingClass && isDiscarded(streamingClass) && hasLibraries(streamingClass))
+        throw new DecoraftError(
+          'Cancelled',
+          `a call of ${machine.name} was stopped during its snapshot; retry`,
+        );
+      const result = this.#calls.runLocal(call, hook);
+      if (!isDiscarded(machine.instance.constructor)) streamingClass ??= machine.instance.constructor;
+      return result;
+    });
     const view: OpenView = {
       machine: machine.id,
       source,

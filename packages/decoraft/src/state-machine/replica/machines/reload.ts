@@ -1,0 +1,46 @@
+/**
+ * Moves a machine from a discarded evaluation of its release to the current one: see `state/evaluations.ts`.
+ *
+ * The fields of the state are data, which refers to no module, so they move without a copy. All other fields may
+ * hold objects of the old classes. The hooks of the new instance build them again, as after a snapshot.
+ */
+import type { StateMachine } from '../../api/machine.js';
+import { callRestoredHook, restoreMachineState } from '../../state/machine-state.js';
+import { initialRows } from '../../state/table-fields.js';
+import { constructLike } from './definition.js';
+import { takeState } from './migration.js';
+import { type RegisteredMachine, validateMachine } from './registration.js';
+import { replaceInstance } from './released-instance.js';
+
+export interface ReloadOptions {
+  /** Whether the new instance takes the state of the old one. Otherwise it has the initial state. */
+  readonly keepsState: boolean;
+  /** See `CommandRunner.bindEvents`. */
+  readonly bindEvents: (machine: RegisteredMachine) => void;
+}
+
+/**
+ * Replaces the instance of a machine. The machine stays the same object, because a call that is tried again still
+ * refers to it.
+ *
+ * @throws What the constructor or a hook throws. The machine is unchanged then.
+ */
+export function reloadInstance(machine: RegisteredMachine, { bindEvents, keepsState }: ReloadOptions): void {
+  const old = machine.instance;
+  const instance = constructLike(old);
+  const { inputs } = validateMachine(machine.name, instance, machine.entityOptions);
+  const fresh = { ...machine, instance, inputs };
+  bindEvents(fresh);
+  if (keepsState) {
+    restoreMachineState(fresh, takeState(machine, [], fresh));
+    callRestoredHook(fresh);
+    moveInitialRows(old, instance);
+  }
+  replaceInstance(old, instance);
+  Object.assign(machine, { instance, inputs });
+}
+
+function moveInitialRows(from: StateMachine, to: StateMachine): void {
+  const rows = initialRows.get(from);
+  if (rows) initialRows.set(to, rows);
+}
