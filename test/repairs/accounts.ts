@@ -40,6 +40,16 @@ export class Account extends StateMachine {
     else this.schedule(1_000 * this.round(seconds), 'deposit', 2);
   }
 
+  /** Pays 50 cents after the time. The bad release is too early for an odd number of seconds. */
+  @cmd invest(seconds: number): void {
+    this.schedule(1_000 * this.round(seconds), 'payInterest', this.context.time + 1_000 * seconds);
+  }
+
+  @cmd({ internal: true }) payInterest(dueMs: number): void {
+    if (this.context.time < dueMs) throw new Error('not due');
+    this.cents += 50;
+  }
+
   @cmd hold(): void {
     this.holder = this.context.session!;
   }
@@ -63,6 +73,8 @@ cmd deposit(cents: number): void
 cmd quote(): number
 cmd pay(to: string, cents: number): void
 cmd later(seconds: number, to: string): void
+cmd invest(seconds: number): void
+internal cmd payInterest(dueMs: number): void
 cmd hold(): void
 qry read(): unknown
 `,

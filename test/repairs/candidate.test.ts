@@ -2,9 +2,12 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import {
+  CALL_INTERNAL,
   encodeProposal,
   encodeTimestampedProposal,
   machineId,
+  operationId,
+  OPERATOR_MACHINE,
   type RepairProposal,
 } from 'decoraft/internal/protocol';
 import type { Entry } from 'decoraft/internal/raft';
@@ -248,7 +251,82 @@ describe('a candidate', () => {
   });
 });
 
+describe('an intervention', () => {
+  function createDeadLetter(): Bank {
+    const bank = new Bank();
+    bank.run('invest', 'ada', 3);
+    for (const seconds of [2, 2]) bank.wait(seconds);
+    return bank;
+  }
+
+  const resolve = (bank: Bank, action: 'discard' | 'retry') =>
+    bank.log.append({ kind: 'resolve-messages', action, selection: { state: 'failed' } });
+
+  it('that retries a timer does not make the candidate run it twice', async () => {
+    const bank = createDeadLetter();
+    resolve(bank, 'retry');
+    bank.wait(1);
+    expect(bank.read('ada')).toMatchObject({ cents: 50 });
+    expect(await bank.find(1)).toEqual([]);
+  });
+
+  const interventions: Record<string, (bank: Bank) => unknown> = {
+    'the timer accounts.payInterest has failed': () => undefined,
+    'retried the timer accounts.payInterest': (bank) => resolve(bank, 'retry'),
+    'discarded the timer accounts.payInterest': (bank) => resolve(bank, 'discard'),
+    'called accounts.payInterest': ({ log, session }) =>
+      log.command(
+        session,
+        createCall(
+          CALL_INTERNAL.name,
+          ['accounts', operationId('payInterest'), ['ada', 0]],
+          OPERATOR_MACHINE,
+        ),
+      ),
+    'repaired it': async (bank) => bank.repair(await bank.find(1)),
+    'erased it': ({ log }) =>
+      log.append({
+        kind: 'erase',
+        timeMs: 0,
+        fingerprints: [],
+        entities: [{ machine: ACCOUNTS, key: 'ada' }],
+        shared: [],
+        principals: [],
+        keepsParents: false,
+        replyGraceMs: 0,
+      }),
+  };
+
+  it.each(Object.keys(interventions))('is a doubt on its key alone: %s', async (description) => {
+    const bank = createDeadLetter();
+    await interventions[description]!(bank);
+    for (const key of ['ada', 'bob']) bank.run('deposit', key, 1);
+    const found = await bank.find(1);
+    expect(found.map(({ doubts }) => doubts.at(-1)?.description)).toEqual([
+      expect.stringContaining(description),
+      undefined,
+    ]);
+  });
+});
+
 describe('a repair', () => {
+  it.each(['field', 'row'])(
+    'notices that the replay has computed another %s than the cluster',
+    async (part) => {
+      const bank = new Bank();
+      // `deposit` rounds three times: for its check, for the field, and for the row.
+      const round = vi.spyOn(BadAccount.prototype, 'round');
+      for (const cents of part === 'field' ? [4, 2, 4] : [4, 4, 2]) round.mockReturnValueOnce(cents);
+      for (const key of ['ada', 'bob']) bank.run('deposit', key, 5);
+      round.mockRestore();
+      const repairs = (await bank.find(1)).flatMap(({ remedy }) =>
+        remedy.kind === 'repair' ? remedy.repair : [],
+      );
+      const results = repairs.map((repair) => bank.replica.repairs.compare(repair, async () => {}));
+      expect(await Promise.all(results)).toEqual(['differs', 'equal']);
+    },
+  );
+
   it('skips a key that has changed, even if it has the damaged state again', async () => {
     const bank = new Bank();
     bank.run('deposit', 'ada', 5);

@@ -1,7 +1,8 @@
+import { readFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { connect } from 'decoraft/client';
 import { noopLogger } from 'decoraft/internal/base';
-import { machineId } from 'decoraft/internal/protocol';
+import { decodeProposal, machineId, type RepairProposal } from 'decoraft/internal/protocol';
 import { openSource } from 'decoraft/internal/replay';
 import { RepairClient } from 'decoraft/internal/server';
 import { createSecret, createToken, entities, startNode } from 'decoraft/server';
@@ -101,11 +102,28 @@ it('an operator lists the victims of a release, and repairs them after a split a
   expect(await decoraft('repair undo.json --force')).toMatch(/^0: /);
   expect(await account(STAYS).read('read')).toMatchObject({ cents: 5 });
 
+  await account('manual').run('deposit', 5);
+  await replay(`${search} --keys accounts/manual --save manual.json`);
+  expect(await decoraft('call accounts.payInterest manual 0 --internal')).toMatch(/^0: /);
+  expect(await decoraft('repair manual.json --force --catch-up --with-results')).toMatch(
+    /^1: .*which the plan lacks/,
+  );
+  expect(await replay(`${search} --keys accounts/manual --save manual.json`)).toContain(
+    'an operator has called accounts.payInterest',
+  );
+  expect(await decoraft('repair manual.json --force')).toMatch(/^1: .*it has an intervention/);
+
   // A hold delays commands without failing them, and ends even if its operator never returns.
   const connection = { addresses: [peers['a']!], secret, timeoutMs: 30_000 };
   await expect(RepairClient.connect(connection, 'other')).rejects.toThrow('the plan is for cluster other');
   const operator = await RepairClient.connect(connection, node.raft.groupStatus.node!.members.clusterId);
   onTestFinished(() => operator.close());
+  const [victim] = JSON.parse(readFileSync(workspace.path('manual.json'), 'utf8')).groups[0].victims;
+  const repair = decodeProposal(Buffer.from(victim.repair, 'base64')) as RepairProposal;
+  expect(await operator.repair(victim.part, { ...repair, seenHash: 'other' })).toMatchObject({
+    reason: expect.stringContaining('another state than the plan shows'),
+  });
+  expect(await decoraft('repair manual.json --force --with-results')).toMatch(/^0: Repaired/);
   const [part] = [...node.groups].find(([, { replica }]) => replica.split.holds(STAYS)) ?? ['main'];
   const startMs = performance.now();
   await operator.whileHeld(part, () => account(STAYS).run('deposit', 2));

@@ -26,4 +26,28 @@ export const ROLLBACKS: readonly Mutation[] = [
     find: 'mayBeOlder && !isWithdrawn &&',
     replace: 'mayBeOlder &&',
   },
+  {
+    name: 'a candidate runs its own timer and the retry',
+    file: 'packages/decoraft/src/state-machine/features/repair/candidate.ts',
+    find: 'args && !isStrayRetry',
+    replace: 'args',
+    test: 'test/repairs/candidate.test.ts',
+    title: 'does not make the candidate run it twice',
+  },
+  {
+    name: 'a repair replaces a state that its plan has not shown',
+    file: 'packages/decoraft/src/host/services/repair-service.ts',
+    find: 'if (refusal) return refusal;',
+    replace: '',
+    test: 'test/repairs/command-line.slow.test.ts',
+    title: 'lists the victims',
+  },
+  {
+    name: 'a repair ignores an intervention',
+    file: 'packages/cli/src/history/repair/group-repair.ts',
+    find: 'if (doubtIndex !== undefined) {',
+    replace: 'if (doubtIndex === -1) {',
+    test: 'test/repairs/command-line.slow.test.ts',
+    title: 'lists the victims',
+  },
 ];

@@ -22,6 +22,8 @@ export interface RepairProposal {
   readonly key: string;
   /** The entry that had last changed the entity in the state that the operator saw; 0 if it did not exist. */
   readonly changedAt: number;
+  /** A hash of that state. Only a request has it: the leader checks it, and logs the repair without it. */
+  readonly seenHash?: string | undefined;
   /** The new fields and timers, as the record of an entity. Empty to destroy the entity. */
   readonly record: Uint8Array;
   /** Whether {@link rows} replace all rows, instead of changing some. */
@@ -43,7 +45,7 @@ export function writeRepair(writer: ByteWriter, repair: RepairProposal): ByteWri
   writer.text(repair.operator).f64(repair.sinceMs).u32(repair.machine).text(repair.key);
   writer.u53(repair.changedAt).bytes(repair.record).u8(Number(repair.clearsTables)).u32(repair.rows.length);
   for (const { key, table, value } of repair.rows) writer.text(table).bytes(key).bytes(value);
-  return writer;
+  return repair.seenHash === undefined ? writer : writer.text(repair.seenHash);
 }
 
 export function readRepair(reader: ByteReader): RepairProposal {
@@ -57,5 +59,6 @@ export function readRepair(reader: ByteReader): RepairProposal {
     record: reader.bytes(),
     clearsTables: reader.u8() === 1,
     rows: readMany(reader, () => ({ table: reader.text(), key: reader.bytes(), value: reader.bytes() })),
+    ...(reader.remaining > 0 && { seenHash: reader.text() }),
   };
 }

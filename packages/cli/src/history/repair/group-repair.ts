@@ -150,12 +150,21 @@ export class GroupRepair {
     }
   }
 
-  async #repair({ hasOtherResults, isDone, obstacle, part, repair }: Victim): Promise<KeyResult['result']> {
+  async #repair(victim: Victim): Promise<KeyResult['result']> {
+    const { doubtIndex, hasOtherResults, isDone, name, obstacle, part, repair } = victim;
     const { client, withResults } = this.#options;
     if (obstacle !== undefined) return { kind: 'refused', reason: obstacle };
     if (isDone || repair === undefined) return { kind: 'right' };
     if (hasOtherResults && !withResults)
       return { kind: 'refused', reason: 'its results or messages differ; decide, and add --with-results' };
+    if (doubtIndex !== undefined) {
+      const problem = `it has an intervention or a dead letter at entry ${doubtIndex}`;
+      // The operator has only decided on the history that the plan shows.
+      if (doubtIndex !== this.#planned.get(name)!.doubtIndex)
+        return { kind: 'refused', reason: `${problem}, which the plan lacks; make a new plan` };
+      if (!withResults)
+        return { kind: 'refused', reason: `${problem}; check the candidate's state, and add --with-results` };
+    }
     const proposal = decodeProposal(Buffer.from(repair, 'base64')) as RepairProposal;
     return client.repair(part, { ...proposal, operator: this.#operator });
   }

@@ -18,11 +18,18 @@ export interface Victim {
   readonly difference: readonly string[];
   /** Whether a caller has received another result, or another message was sent. */
   readonly hasOtherResults: boolean;
+  /** The last entry that makes the candidate's state doubtful, such as an edit by an operator. */
+  readonly doubtIndex?: number | undefined;
   /** A `repair` proposal in base64. Absent if the state is right, or if there is an {@link obstacle}. */
   readonly repair?: string | undefined;
   readonly obstacle?: string | undefined;
   /** Set by `decoraft repair`. */
   isDone?: true;
+}
+
+/** Whether only `--with-results` repairs a key. */
+export function needsDecision({ doubtIndex, hasOtherResults }: Victim): boolean {
+  return hasOtherResults || doubtIndex !== undefined;
 }
 
 export interface PlannedGroup {

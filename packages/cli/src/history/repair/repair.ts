@@ -7,7 +7,7 @@ import { readCredentials } from '../../credentials.js';
 import { formatCount } from '../../output.js';
 import { withHistory } from '../history-command.js';
 import { GroupRepair, type KeyResult } from './group-repair.js';
-import { type Plan, readPlan, writePlan } from './plan.js';
+import { needsDecision, type Plan, readPlan, writePlan } from './plan.js';
 import { formatName, formatVictim, formatVictims, toRecord } from './victims.js';
 
 /** `decoraft repair`: applies the plan of a replay to the running cluster. */
@@ -20,7 +20,10 @@ export const repairCommand = defineClusterCommand({
     command
       .argument('<plan>', 'The file of `decoraft replay --save`.')
       .option('--force', 'Change the entities.')
-      .option('--with-results', 'Include the keys whose results or messages differ.')
+      .option(
+        '--with-results',
+        'Include the keys whose results or messages differ, or on which an operator has intervened.',
+      )
       .option(
         '--catch-up',
         'Run the newer commands of a changed key through the candidate too, and repair it.',
@@ -51,7 +54,7 @@ export const repairCommand = defineClusterCommand({
 function preview({ options, report }: Invocation, { groups }: Plan): void {
   const victims = groups.flatMap((group) => group.victims).filter(({ isDone }) => !isDone);
   const possible = victims.filter(({ repair }) => repair !== undefined);
-  const chosen = possible.filter(({ hasOtherResults }) => !hasOtherResults || options['withResults']);
+  const chosen = possible.filter((victim) => !needsDecision(victim) || options['withResults']);
   const others = possible.length - chosen.length;
   const more = others > 0 ? `, and --with-results for ${others} more` : '';
   report(victims.map(toRecord), [

@@ -11,7 +11,7 @@ import { decodeValue } from 'decoraft/internal/rpc';
 import { qualify } from '../../cluster/groups.js';
 import { formatCount } from '../../output.js';
 import { formatInline, listDifferences, shorten } from '../state-changes.js';
-import type { Victim } from './plan.js';
+import { needsDecision, type Victim } from './plan.js';
 
 /** The plan and `--json` have all lines of a key. */
 const MAX_PRINTED_LINES = 30;
@@ -23,6 +23,7 @@ export function toVictim(found: KeyDifference & { readonly part: string }): Vict
     name: key === undefined ? machine : `${machine}/${key}`,
     difference: [...describeState(found), ...describeHistory(found)],
     hasOtherResults: outputCount > 0,
+    doubtIndex: found.doubts.at(-1)?.index,
     repair:
       remedy.kind === 'repair' ? Buffer.from(encodeProposal(remedy.repair)).toString('base64') : undefined,
     obstacle: remedy.kind === 'impossible' ? remedy.reason : undefined,
@@ -49,9 +50,10 @@ function* describeState({ keepsTimers, state, timers }: KeyDifference): Iterable
     yield 'a repair does not change these timers, because that could repeat work';
 }
 
-function* describeHistory({ outputCount, outputs, undoneCount }: KeyDifference): Iterable<string> {
+function* describeHistory({ doubts, outputCount, outputs, undoneCount }: KeyDifference): Iterable<string> {
   for (const output of outputs) yield* describeOutput(output);
   if (outputCount > outputs.length) yield `and ${outputCount - outputs.length} more results or messages`;
+  for (const { description, index } of doubts) yield `entry ${index}: ${description}`;
   if (undoneCount > 0) yield `a repair undoes ${formatCount(undoneCount, 'change')} since that moment`;
 }
 
@@ -90,15 +92,22 @@ export function formatVictim(victim: Victim): readonly string[] {
 }
 
 export function formatVictims(victims: readonly Victim[]): readonly string[] {
-  const format = (hasOtherResults: boolean, title: string): readonly string[] => {
-    const own = victims.filter((victim) => victim.hasOtherResults === hasOtherResults);
+  const format = (isListed: (victim: Victim) => boolean, title: string): readonly string[] => {
+    const own = victims.filter(isListed);
     return own.length === 0
       ? []
       : [`${formatCount(own.length, 'key')} ${title}:`, ...own.flatMap(formatVictim), ''];
   };
   return [
-    ...format(false, 'with another state (- is, + should be)'),
-    ...format(true, 'with other results or messages, which cannot be taken back (- is, + should be)'),
+    ...format((victim) => !needsDecision(victim), 'with another state (- is, + should be)'),
+    ...format(
+      (victim) => needsDecision(victim) && !victim.hasOtherResults,
+      'with an intervention or a dead letter, which you must check (- is, + the candidate)',
+    ),
+    ...format(
+      (victim) => victim.hasOtherResults,
+      'with other results or messages, which cannot be taken back (- is, + should be)',
+    ),
   ];
 }
 

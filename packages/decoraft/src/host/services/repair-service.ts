@@ -1,16 +1,22 @@
 import { ByteReader, createRefusal, DecoraftError, NO_BYTES } from '../../base/index.js';
 import {
   decodeProposal,
+  encodeProposal,
   GROUP_METHOD,
+  type RepairProposal,
   type RepairResponse,
   type RepairStatus,
 } from '../../protocol/index.js';
 import { type CallContext, decodeValue, encodeValue, type Method } from '../../rpc/index.js';
 import { findErasedInRepair } from '../common/erased.js';
 import { getLeaderNode, type GroupHost } from '../node/group-host.js';
+import type { RaftNode } from '../node/raft-node.js';
 
 /** A hold ends by itself, because the operator's computer may fail. */
 const MAX_HOLD_MS = 1_000;
+const DIFFERS =
+  'the cluster has another state than the plan shows, although no command has changed it; ' +
+  'make a new plan, and if this remains, check your build with `decoraft replay --check`';
 
 /**
  * Logs the repairs of an operator.
@@ -64,8 +70,11 @@ export class RepairService {
     const { machines, split } = node.replica;
     const { key, machine, operator } = repair;
     split.assertReady();
+    const refusal = await this.#compare(node, repair);
+    // After the comparison, during which an erasure may be applied.
     const reason = findErasedInRepair(node.replica, repair);
     if (reason) return { kind: 'refused', reason };
+    if (refusal) return refusal;
     // Before the entry, whose outcome this node may never see.
     this.#host.ports.logger.log('warn', 'an operator requests to repair an entity', {
       operator,
@@ -73,9 +82,37 @@ export class RepairService {
       machine: machines.findName(machine),
       key,
     });
-    const { index, outcome } = await node.proposer.proposeStamped(payload, caller);
+    const { index, outcome } = await node.proposer.proposeStamped(
+      encodeProposal({ ...repair, seenHash: undefined }),
+      caller,
+    );
     if (outcome.kind === 'value') return { kind: decodeValue(outcome.value) as RepairStatus, index };
     if (outcome.code === 'Moved') return { kind: 'moved', group: split.findRoute(key)! };
     return { kind: 'refused', reason: outcome.message };
+  }
+
+  /** Returns the response for a repair that would replace another state than its plan has shown. */
+  async #compare(
+    { replica, snapshots }: RaftNode,
+    repair: RepairProposal,
+  ): Promise<RepairResponse | undefined> {
+    if (repair.seenHash === undefined)
+      return {
+        kind: 'refused',
+        reason: 'its plan has no hash of the state; update the command line, and make a new plan',
+      };
+    const pause = async (): Promise<void> => {
+      await new Promise<void>((resolve) => this.#host.ports.soon(resolve));
+      await snapshots.whenRestored();
+    };
+    try {
+      const result = await replica.repairs.compare(repair, pause);
+      if (result === 'changed') return { kind: 'changed', index: replica.appliedIndex };
+      return result === 'differs' ? { kind: 'refused', reason: DIFFERS } : undefined;
+    } catch (thrown) {
+      const { code, message } = DecoraftError.from(thrown);
+      if (code === 'Moved') return { kind: 'moved', group: replica.split.findRoute(repair.key)! };
+      return { kind: 'refused', reason: message };
+    }
   }
 }

@@ -14,7 +14,7 @@ import type {
   SubscribeProposal,
 } from '../../protocol/index.js';
 import type { CommandExecution, CommandRun } from './calls/running-command.js';
-import type { Backlog, Message } from './messages/delivery.js';
+import type { Address, Backlog, Message } from './messages/delivery.js';
 import type { EventSink } from './events/event-sink.js';
 import type { Instances } from './machines/instances.js';
 import type { ActivatedOperations } from './machines/machine-versions.js';
@@ -224,6 +224,12 @@ export class Features {
   openMeter:
     | ((method: string, argumentBytes: number, run: CommandRun) => CommandMeter | undefined)
     | undefined;
+  /**
+   * Set by a replay. Called when an operator has changed an instance or its pending work. Must not throw.
+   *
+   * @param action Completes the sentence "an operator has …".
+   */
+  onIntervention: ((address: Address, action: string) => void) | undefined;
   guard: Guard | undefined;
   commandVerifier: CommandVerifier | undefined;
   queryVerifier: QueryVerifier | undefined;

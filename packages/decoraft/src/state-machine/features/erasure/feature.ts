@@ -151,6 +151,7 @@ export class Erasures implements Feature {
     const error = new DecoraftError('NotFound', 'the entity was erased, with its unread events');
     effects.addNotices(subscriptions.end(subscribers, error));
     this.onErased?.(address);
+    features.onIntervention?.(address, 'erased it');
   }
 
   #failParentStep(machine: EntityAddress['machine'], journal: Journal): void {
@@ -173,6 +174,7 @@ export class Erasures implements Feature {
     const store = findStore(this.#replica, machine);
     const record = features.ownership.holds(key) ? store?.readRecord(key) : undefined;
     if (!store || !record) return;
+    features.onIntervention?.({ machine, key }, 'erased one of its writers');
     const { header, state } = decodeRecord(record);
     if (!header.meter) return;
     const meter = removeWriters(header.meter, hasPrincipal);

@@ -37,6 +37,7 @@ import type { CheckContext, Feature, FirstUse, SystemCalls } from '../../replica
 import { resetDerived } from '../../state/machine-state.js';
 import { ABORTED } from '../../state/undo-log.js';
 import { ValueSlot } from './value-slot.js';
+import type { Address } from '../../replica/messages/delivery.js';
 
 const TABLE: CallTable = {
   name: OPERATOR_NAME,
@@ -120,7 +121,8 @@ export class OperatorCalls implements Feature {
     try {
       const { command, key, where } = this.#resolveInternal(call);
       const outcome = commands.run(command, session, principal);
-      if (outcome.kind === 'value') this.#report(`called ${where}`, key, principal);
+      if (outcome.kind === 'value')
+        this.#report(`called ${where}`, { machine: command.machine, key }, principal);
       return outcome;
     } catch (thrown) {
       return toErrorOutcome(codec, thrown);
@@ -165,7 +167,7 @@ export class OperatorCalls implements Feature {
       };
       const { result } = instances.change(key, commands.execute, method, call.args, position);
       outcome = { kind: 'value', value: result };
-      this.#report(`edited ${where}`, key, principal);
+      this.#report(`edited ${where}`, { machine: machine.id, key }, principal);
     } catch (thrown) {
       outcome = toErrorOutcome(codec, thrown);
     }
@@ -211,8 +213,9 @@ export class OperatorCalls implements Feature {
   }
 
   /** Leaves out values and arguments, which may be secret. `decoraft replay` has them. */
-  #report(action: string, key: string | undefined, principal: Principal | undefined): void {
-    const { effects, visibleIndex: index } = this.#core;
+  #report(action: string, { key, machine }: Address, principal: Principal | undefined): void {
+    const { effects, features, visibleIndex: index } = this.#core;
+    features.onIntervention?.({ machine, key }, action);
     effects.addEffects([{ kind: 'operator-acted', index, action, key, operator: principal?.id }]);
   }
 }

@@ -9,6 +9,9 @@
  * Keys are therefore independent. A split does not matter, and each key can be repaired alone. A message that
  * the candidate would have sent differently is reported like another result: both have left the key, and stay
  * as they were.
+ *
+ * An operator may already have corrected a key by hand. The candidate repeats that correction although it has
+ * not caused the damage, so its state may be wrong too. Only a person can tell, so such a key needs a decision.
  */
 import { areEqualBytes, bytesToKey, DecoraftError } from '../../../base/index.js';
 import {
@@ -71,6 +74,11 @@ export type OutputDifference = { readonly index: number; readonly command: Descr
   | ({ readonly kind: 'messages' } & Sides<readonly DescribedCall[]>)
 );
 
+interface Doubt {
+  readonly index: number;
+  readonly description: string;
+}
+
 export interface KeyDifference {
   readonly machine: string;
   /** `undefined` for a single machine. */
@@ -84,6 +92,8 @@ export interface KeyDifference {
   /** The first of {@link outputCount}. */
   readonly outputs: readonly OutputDifference[];
   readonly outputCount: number;
+  /** The latest events that make the candidate's state doubtful, such as an edit by an operator. */
+  readonly doubts: readonly Doubt[];
   /** The changes since the beginning that the candidate has not run, so that a repair undoes them. */
   readonly undoneCount: number;
   readonly remedy: Remedy;
@@ -104,6 +114,9 @@ interface Tracked extends Address {
   keepsTimers: boolean;
   readonly outputs: OutputDifference[];
   outputCount: number;
+  doubts: readonly Doubt[];
+  /** The failed timers that the candidate has not scheduled for the same time: see {@link identifyLetter}. */
+  strayTimers?: Set<string>;
   undoneCount: number;
 }
 
@@ -175,8 +188,11 @@ export class Candidate {
     // The logged arguments may have an encoding that only the release of that time can read.
     const args =
       position.cause === 'timer' ? this.#takeTimer(actual, tracked) : actual.codec.encode(command.args);
+    if (outcome.kind === 'error' && !args) addStrayTimer(tracked, command);
     if (outcome.kind === 'error' && !mayDependOnCode(position, outcome.code)) return;
-    const own = args && this.#shadow.run({ ...call, args }, position);
+    // The candidate does that work with its own timer, or not at all.
+    const isStrayRetry = position.cause === 'message' && tracked.strayTimers?.has(identifyLetter(actual));
+    const own = args && !isStrayRetry ? this.#shadow.run({ ...call, args }, position) : undefined;
     const { index } = position;
     this.#compareMessages(tracked, { index, command }, sent, own?.messages ?? []);
     if (!own || isSameOutcome(outcome, own.outcome)) return;
@@ -199,9 +215,15 @@ export class Candidate {
       return;
     }
     const isCovered = repair.sinceMs >= this.#sinceMs && !this.#needsMigration(actual, repair.machine);
-    if (isCovered && this.#compareKey(actual, tracked)?.remedy.kind === 'repair') return;
-    this.#tracked.delete(this.#getName(tracked));
-    this.#track(actual, tracked);
+    const keepsCopy = isCovered && this.#compareKey(actual, tracked)?.remedy.kind === 'repair';
+    if (!keepsCopy) this.#tracked.delete(this.#getName(tracked));
+    this.afterIntervention(actual, tracked, 'repaired it');
+  }
+
+  /** See `Features.onIntervention`. A return to an earlier moment undoes interventions on purpose. */
+  afterIntervention(actual: EntityReplica, address: Address, action: string): void {
+    const tracked = this.#options.releases && this.#track(actual, address);
+    if (tracked) addDoubt(tracked, `an operator has ${action}`);
   }
 
   /** Drops the copy of an erased entity, so that no report or plan has its data. */
@@ -297,6 +319,7 @@ export class Candidate {
       keepsTimers: false,
       outputs: [],
       outputCount: 0,
+      doubts: [],
       undoneCount: 0,
     };
     this.#tracked.set(name, tracked);
@@ -429,6 +452,7 @@ export class Candidate {
       keepsTimers,
       outputs,
       outputCount,
+      doubts: tracked.doubts,
       undoneCount,
       remedy,
     };
@@ -491,6 +515,26 @@ function mayDependOnCode({ cause, shortage, transientError }: CommandPosition, c
 function isSameOutcome(one: Outcome, other: Outcome): boolean {
   if (one.kind === 'value') return other.kind === 'value' && areEqualBytes(one.value, other.value);
   return other.kind === 'error' && one.code === other.code;
+}
+
+function addDoubt(tracked: Tracked, description: string): void {
+  tracked.doubts = [...tracked.doubts, { index: tracked.part.visibleIndex, description }].slice(-MAX_OUTPUTS);
+}
+
+/** Records that the running timer has failed, and has no counterpart in the copy. */
+function addStrayTimer(tracked: Tracked, { name }: DescribedCall): void {
+  tracked.strayTimers ??= new Set();
+  tracked.strayTimers.add(identifyLetter(tracked.part));
+  addDoubt(
+    tracked,
+    `the timer ${name} has failed, and the candidate has none at that time; a retry after a repair may repeat its work`,
+  );
+}
+
+/** Identifies the running timer or message. The retry of a failed timer has the same result. */
+function identifyLetter({ messages }: EntityReplica): string {
+  const letter = messages.running!;
+  return `${letter.sender} ${letter.timeMs} ${identifyMessage(letter)}`;
 }
 
 function addOutput(tracked: Tracked, output: OutputDifference): void {

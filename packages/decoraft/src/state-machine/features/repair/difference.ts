@@ -7,7 +7,14 @@ import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
 import { decodeWhole } from '../../state/machine-decoder.js';
 import { encodeRecord, type EntityHeader } from '../entities/record.js';
-import { type EntityReplica, type Image, listStoredFields, type PresentImage, type Rows } from './image.js';
+import {
+  type EntityReplica,
+  hashEntity,
+  type Image,
+  listStoredFields,
+  type PresentImage,
+  type Rows,
+} from './image.js';
 
 /** Half of the default `maxMessageBytes`. */
 const MAX_REPAIR_BYTES = 8 * 2 ** 20;
@@ -96,6 +103,7 @@ export function findRemedy(options: RemedyOptions): Remedy {
     machine: candidate.id,
     key,
     changedAt: actual.entities.stores.get(candidate.id)!.load(key).header.changedAt,
+    seenHash: hashAtOnce(options),
     record: after.kind === 'present' ? createRecord(options, after) : NO_BYTES,
     clearsTables,
     rows: after.kind === 'present' ? listRowRepairs(clearsTables ? { kind: 'absent' } : before, after) : [],
@@ -106,6 +114,13 @@ export function findRemedy(options: RemedyOptions): Remedy {
   if (bytes <= MAX_REPAIR_BYTES && writes <= maxWrites) return { kind: 'repair', repair };
   const problem = `it needs ${writes} rows and ${bytes} bytes, but a repair may have ${maxWrites} and ${MAX_REPAIR_BYTES}`;
   return { kind: 'impossible', reason: `${problem}; correct it with commands of your own` };
+}
+
+function hashAtOnce({ actual, candidate, key }: RemedyOptions): string {
+  const hashing = hashEntity(actual, { machine: candidate.id, key });
+  let step = hashing.next();
+  while (!step.done) step = hashing.next();
+  return step.value;
 }
 
 function findObstacle({ actual, after, before, candidate, changed }: RemedyOptions): string | undefined {

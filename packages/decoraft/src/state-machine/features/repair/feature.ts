@@ -13,6 +13,9 @@
  * "Has not changed" compares the index of the entity's last change, and not its state. A balance that was
  * repaired from 99 to 100 may be 99 again after a withdrawal, and a repeated repair must not undo that.
  *
+ * The index does not prove that the operator's replay has computed the state that the cluster has. So the leader
+ * also compares a hash of the entity, before it logs the repair: see {@link Repairs.compare}.
+ *
  * A repair runs no command, so it sends no message and notifies no event.
  *
  * Not implemented: repairs of single machines, whose whole state would have to fit into one entry, and of the
@@ -32,7 +35,7 @@ import type { OpenTables } from '../../replica/tables/open-tables.js';
 import { decodeState } from '../../state/decoder.js';
 import type { EntityStore } from '../entities/entity-store.js';
 import { decodeRecord, encodeRecord, type EntityHeader, type EntityRecord } from '../entities/record.js';
-import { type EntityReplica, listStoredFields } from './image.js';
+import { type EntityReplica, hashEntity, listStoredFields } from './image.js';
 
 export class Repairs implements Feature {
   readonly entries: EntryHandlers = { repair: (repair) => this.#replica.codec.encode(this.#apply(repair)) };
@@ -42,6 +45,26 @@ export class Repairs implements Feature {
 
   constructor(replica: EntityReplica) {
     this.#replica = replica;
+  }
+
+  /**
+   * Compares an entity with the state that the plan of a repair has shown, outside of the log. After `equal`, the
+   * entry of the repair finds the same state, or another `changedAt`.
+   *
+   * @returns `differs` if the state is another one although the entity has not changed since the plan.
+   * @throws DecoraftError `NotFound` for an unknown machine; `InvalidArgument` for an invalid key; `Moved`.
+   */
+  async compare(
+    repair: RepairProposal,
+    yieldToEventLoop: () => Promise<void>,
+  ): Promise<'changed' | 'differs' | 'equal'> {
+    const hashing = hashEntity(this.#replica, repair);
+    while (this.#getStore(repair).load(repair.key).header.changedAt === repair.changedAt) {
+      const { done, value } = hashing.next();
+      if (done) return value === repair.seenHash ? 'equal' : 'differs';
+      await yieldToEventLoop();
+    }
+    return 'changed';
   }
 
   /**

@@ -1,7 +1,16 @@
 /**
  * Reads all state of one key: its fields, rows and timers. A single machine counts as the key `undefined`.
  */
-import { areEqualBytes, bytesToKey, getErrorMessageWithoutCode } from '../../../base/index.js';
+import {
+  areEqualBytes,
+  bytesToKey,
+  ByteWriter,
+  getErrorMessageWithoutCode,
+  Hasher128,
+  keyToBytes,
+  NO_BYTES,
+  type Row,
+} from '../../../base/index.js';
 import type { AnyTable } from '../../api/table.js';
 import { type ActivatedOperations, listFields } from '../../replica/machines/machine-versions.js';
 import type { Address } from '../../replica/messages/delivery.js';
@@ -10,9 +19,14 @@ import { encodeState } from '../../state/encoder.js';
 import { encodeMachineState } from '../../state/machine-state.js';
 import { initialRows } from '../../state/table-fields.js';
 import type { EntityStores } from '../entities/feature.js';
-import type { EntityHeader, EntityTimer } from '../entities/record.js';
+import { decodeRecord, type EntityHeader, type EntityTimer } from '../entities/record.js';
+import type { EntityAddress } from '../../../protocol/index.js';
+import { toPrefixRange } from '../../../rows/index.js';
+import { toOwner } from '../../replica/tables/layout.js';
+import type { TableStore } from '../../replica/tables/table-store.js';
 
 const ROWS_PER_PAGE = 1_000;
+const ROWS_PER_READ = 256;
 
 export interface EntityReplica extends ReplicaCore {
   readonly entities: EntityStores;
@@ -113,4 +127,40 @@ export function subtract<Item>(
     counts.set(id, count - 1);
     return count <= 0;
   });
+}
+
+/** Returns a hash of the stored fields, timers and rows of an entity. Runs none of its code, and yields between pages of rows. */
+export function* hashEntity(
+  { entities, tables }: EntityReplica,
+  { key, machine }: EntityAddress,
+): Generator<void, string> {
+  const store = entities.stores.get(machine)!;
+  const record = store.readRecord(key);
+  const stored = record && decodeRecord(record);
+  const head = new ByteWriter().bytes(stored?.state ?? NO_BYTES);
+  for (const { args, dueMs, operation } of stored?.header.timers ?? [])
+    head.f64(dueMs).u32(operation).bytes(args);
+  const hasher = new Hasher128().update(head.finish());
+  let count = 0;
+  for (const [row, value] of store.machine.tables.length > 0
+    ? scanOwner(tables.getStore(machine), key)
+    : []) {
+    hasher.update(keyToBytes(row)).update(value);
+    count += 1;
+    if (count % ROWS_PER_READ === 0) yield;
+  }
+  return hasher.digest();
+}
+
+/** Returns all stored rows of the tables of one instance. */
+export function* scanOwner({ rows }: TableStore, key: string | undefined): Iterable<Row> {
+  let range = toPrefixRange(toOwner(key));
+  // An instance without a directory has no rows, and this read is much cheaper than a scan.
+  if (!rows.get(range.from)) return;
+  for (;;) {
+    const page = rows.list(range, ROWS_PER_READ);
+    yield* page;
+    if (page.length < ROWS_PER_READ) return;
+    range = { ...range, from: `${page.at(-1)![0]}\0` };
+  }
 }

@@ -1,4 +1,4 @@
-import { DecoraftError, getErrorMessageWithoutCode, type Row, withoutQuotas } from '../../../base/index.js';
+import { DecoraftError, getErrorMessageWithoutCode, withoutQuotas } from '../../../base/index.js';
 import {
   type Call,
   encodeOperationTable,
@@ -9,7 +9,6 @@ import {
   type SessionId,
   type TimerId,
 } from '../../../protocol/index.js';
-import { toPrefixRange } from '../../../rows/index.js';
 import { entities, getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { copyFormerNames, getFormerNames } from '../../api/renamed.js';
@@ -23,15 +22,19 @@ import { validateMachine } from '../../replica/machines/registration.js';
 import { getOriginal } from '../../replica/machines/released-instance.js';
 import type { Address, NewMessage } from '../../replica/messages/delivery.js';
 import { Draft } from '../../replica/tables/draft.js';
-import { toOwner } from '../../replica/tables/layout.js';
 import { rewriteRows } from '../../replica/tables/rewrite.js';
 import { TableRows } from '../../replica/tables/table-rows.js';
-import type { TableStore } from '../../replica/tables/table-store.js';
 import { callRestoredHook, encodeMachineState, restoreMachineState } from '../../state/machine-state.js';
 import { decodeRecord, encodeRecord, type EntityTimer } from '../entities/record.js';
-import { type EntityReplica, findHeader, type Image, isSameTimer, listTimers, readImage } from './image.js';
-
-const ROWS_PER_READ = 256;
+import {
+  type EntityReplica,
+  findHeader,
+  type Image,
+  isSameTimer,
+  listTimers,
+  readImage,
+  scanOwner,
+} from './image.js';
 
 /** The effects of a command outside of its key, apart from events. */
 export interface Output {
@@ -251,17 +254,5 @@ export class Shadow {
       for (const name of machine.tables) rewriteRows(new TableRows(draft, name), Infinity, () => undefined);
     });
     draft.save();
-  }
-}
-
-function* scanOwner({ rows }: TableStore, key: string | undefined): Iterable<Row> {
-  let range = toPrefixRange(toOwner(key));
-  // An instance without a directory has no rows, and this read is much cheaper than a scan.
-  if (!rows.get(range.from)) return;
-  for (;;) {
-    const page = rows.list(range, ROWS_PER_READ);
-    yield* page;
-    if (page.length < ROWS_PER_READ) return;
-    range = { ...range, from: `${page.at(-1)![0]}\0` };
   }
 }

@@ -490,6 +490,7 @@ export class Messages implements Delivery {
     if (action === 'retry' && selection.state === 'waiting') return this.#wakeSelected(selection);
     const letters = this.#removeSelected(selection);
     for (const { message } of letters) {
+      this.#reportIntervention(message, action === 'retry' ? 'retried' : 'discarded');
       // A failed timer is retried as a message. It has fired, so its owner can no longer cancel it, and may have
       // reused its ID.
       if (action === 'retry') this.post({ ...message, timer: undefined });
@@ -504,7 +505,16 @@ export class Messages implements Delivery {
     const dead = [...deadLetters.values()].filter(isSelected);
     for (const letter of dead) this.state.removeDeadLetter(letter);
     const pending = mailboxes.extract([...mailboxes.ready.toArray(), ...mailboxes.listStopped()], isSelected);
-    return [...dead, ...pending];
+    const removed = [...dead, ...pending];
+    for (const { message } of removed) this.#reportIntervention(message, 'removed');
+    return removed;
+  }
+
+  #reportIntervention(message: Message, verb: string): void {
+    this.#core.features.onIntervention?.(
+      message,
+      `${verb} the ${getKind(message)} ${formatCommand(this.#core, message)}`,
+    );
   }
 
   /** Sends an error to the sender of a removed message, if that awaits a reply. */
