@@ -11,9 +11,11 @@ ${head}
 export class ${name} extends StateMachine {
   private at = 0;
 
-  @cmd touch(): void {
+  override restored(): void {
     ${body}
   }
+
+  @cmd touch(): void {}
 }
 `;
 

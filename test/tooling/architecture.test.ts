@@ -125,6 +125,7 @@ const FURTHER_ENTRIES = new Set([
 const FOLDERS: Readonly<Record<string, readonly string[]>> = {
   // The core, up to `replica`, imports no feature.
   'state-machine': [
+    'realm',
     'api',
     'state semantics',
     'replica',

@@ -82,21 +82,23 @@ function forAllRoles(remedy: string): ImpurityMessages['remedy'] {
 
 const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
   clock: {
-    describe: 'reads the clock of the node',
+    describe: 'reads the clock outside of a command',
     remedy: {
-      command: 'Use `this.context.time`: milliseconds since 1970, equal on every replica.',
+      command:
+        'A module computes its variables when it loads. Read the clock in the command, or in a function.',
       query: 'Pass the time as an argument, or store `this.context.time` in a field when a command runs.',
-      hook: 'In `sessionEnded`, use `this.context.time`. Other hooks may only use the state.',
+      hook: 'This hook may only use the state. Store the time in a command.',
       constructor:
         'Each node creates its own instance when it starts. Set the field in a command, from `this.context.time`.',
     },
   },
   random: {
-    describe: 'returns a different value on every replica',
+    describe: 'draws a random value outside of a command',
     remedy: {
-      command: 'Use `this.context.random()` or `randomUUID()`: unpredictable, and equal on every replica.',
+      command:
+        'A module computes its variables when it loads. Draw the value in the command, or in a function.',
       query: 'Pass it as an argument, or store a value of `this.context.random()` in a command.',
-      hook: 'In `sessionEnded`, use `this.context.random()`. Other hooks may only use the state.',
+      hook: 'This hook may only use the state. Store the value in a command.',
       constructor:
         'Each node creates its own instance. Set the field in a command, from `this.context.random()`.',
     },
@@ -144,10 +146,8 @@ const IMPURITY_MESSAGES: Readonly<Record<ImpurityKind, ImpurityMessages>> = {
     ),
   },
   locale: {
-    describe: 'depends on the language or time zone of the node',
-    remedy: forAllRoles(
-      'Compare strings with < and >, use the UTC methods of Date, and format values in the client.',
-    ),
+    describe: 'depends on data about languages, which changes between versions of Node.js',
+    remedy: forAllRoles('Compare strings with < and >, and format values in the client.'),
   },
   proxy: {
     describe: 'sees the proxies that stand for the state during a command',

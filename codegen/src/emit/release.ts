@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { isBuiltin } from 'node:module';
 import { isAbsolute } from 'node:path';
 import { relative } from 'node:path/posix';
-import type { ts } from 'ts-morph';
+import { ts } from 'ts-morph';
 import { type Bundle, IMPORT_META, isDecoraft, LAYER } from '../bundler.js';
 import { digest } from '../digest.js';
 import type { Build } from '../releases/plan.js';
@@ -108,9 +108,26 @@ function emitScript(
     'const $$script = {',
     `  release: ${build.code.release},`,
     `  variables: { ${variables.join(', ')} },`,
+    `  realm: ${emitRealm(imports)},`,
     ...emitMappedCode({ code, lines, sources: paths }),
     '};',
   ];
+}
+
+/** Emits `RealmOptions`, with which a release has its own clock, random numbers, time zone and locale. */
+function emitRealm(statements: readonly ts.ImportDeclaration[]): string {
+  const imports = statements.flatMap((statement) => {
+    const module = (statement.moduleSpecifier as ts.StringLiteral).text;
+    if (!isBuiltin(module)) return [];
+    const bindings = statement.importClause?.namedBindings;
+    const named = bindings && ts.isNamedImports(bindings) ? bindings.elements : [];
+    const members = new Map(named.map(({ name, propertyName = name }) => [name.text, propertyName.text]));
+    return listImportedNames(statement).map((name) => {
+      const member = members.get(name) ?? 'default';
+      return `${name}: ${quote(member === 'default' ? module : `${module}.${member}`)}`;
+    });
+  });
+  return imports.length > 0 ? `{ version: 1, imports: { ${imports.join(', ')} } }` : '{ version: 1 }';
 }
 
 /** Emits the properties of some code in an object literal. */

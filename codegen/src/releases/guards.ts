@@ -13,6 +13,7 @@
  * Async functions do not count their depth: replicated code cannot use them.
  */
 import { ts } from 'ts-morph';
+import { emitPoolSave, findRandomPool } from './random-pools.js';
 
 export interface Insertion {
   /** An offset in the text of the file. */
@@ -50,7 +51,14 @@ const HELPERS = {
 }`,
 };
 
-const RESERVED_NAMES = new Set([...Object.keys(HELPERS), '$$guard', '$$error', '$$frame']);
+const RESERVED_NAMES = new Set([
+  ...Object.keys(HELPERS),
+  '$$guard',
+  '$$error',
+  '$$frame',
+  '$$pools',
+  '$$values',
+]);
 
 /** The insertions for one node. At the same position, `after` follows the insertions of its children. */
 interface Guard {
@@ -65,10 +73,12 @@ interface Guard {
  */
 export function planGuards(statements: readonly ts.Statement[]): readonly Insertion[] {
   const insertions: Insertion[] = [];
+  let poolCount = 0;
   const visit = (node: ts.Node): void => {
     if (ts.isIdentifier(node) && RESERVED_NAMES.has(node.text))
       throw new Error(`the name ${node.text} is reserved for releases`);
-    const guard = findGuard(node);
+    const pool = isFunction(node) && findRandomPool(node);
+    const guard = pool ? guardFunction(node, emitPoolSave(pool, poolCount++)) : findGuard(node);
     if (guard) insertions.push(...guard.before);
     ts.forEachChild(node, visit);
     if (guard) insertions.push(...guard.after);
@@ -100,12 +110,13 @@ function findGuard(node: ts.Node): Guard | undefined {
   return isInParameter ? guardInitializer(node.initializer) : undefined;
 }
 
-function guardFunction(node: ts.FunctionLikeDeclaration): Guard {
+function guardFunction(node: ts.FunctionLikeDeclaration, prologue = ''): Guard {
   const body = node.body!;
-  if (!countsDepth(node)) return wrapBody(body, POLL, '');
-  if (!node.asteriskToken) return wrapBody(body, '$$enter(); try {', '} finally { $$guard.depth--; } ');
+  if (!countsDepth(node)) return wrapBody(body, prologue + POLL, '');
+  if (!node.asteriskToken)
+    return wrapBody(body, `${prologue}$$enter(); try {`, '} finally { $$guard.depth--; } ');
   const start = '$$enter(); const $$frame = { depth: 1 }; try {';
-  return wrapBody(body, start, '} finally { $$guard.depth -= $$frame.depth; } ');
+  return wrapBody(body, prologue + start, '} finally { $$guard.depth -= $$frame.depth; } ');
 }
 
 function wrapBody(body: ts.ConciseBody, start: string, end: string): Guard {

@@ -37,4 +37,25 @@ export const DETERMINISM: readonly Mutation[] = [
     find: '    this.#applied = index;\n    this.#started = undefined;\n',
     replace: '    this.#applied = Math.max(0, index - 1);\n    this.#started = undefined;\n',
   },
+  {
+    name: 'a release uses the time zone of its process',
+    test: 'test/releases/realm.slow.test.ts',
+    file: 'packages/decoraft/src/state-machine/realm/prototypes.ts',
+    find: '  write(replacements);',
+    replace: '',
+  },
+  {
+    name: 'the program keeps the methods of a release',
+    test: 'test/releases/realm.slow.test.ts',
+    file: 'packages/decoraft/src/state-machine/realm/realm.ts',
+    find: '    switchTo(outerRealm);',
+    replace: '',
+  },
+  {
+    name: 'a pool of random bytes survives its call',
+    test: 'test/releases/realm.slow.test.ts',
+    file: 'packages/decoraft/src/state-machine/realm/pools.ts',
+    find: 'if (this.#undos.size === 0) return;',
+    replace: 'if (this.#undos.size >= 0) return;',
+  },
 ];

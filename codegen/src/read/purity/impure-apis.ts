@@ -165,7 +165,7 @@ const GLOBAL_OBJECTS: ReadonlyMap<string, Verdict> = new Map([
   ['document', read('environment')],
   ['screen', read('environment')],
   ['history', read('environment')],
-  ['performance', called('clock')],
+  ['performance', called('environment')],
   ['Intl', called('locale')],
   ['Atomics', called('code')],
   ['Promise', called('await')],
@@ -231,8 +231,8 @@ const APPROXIMATE_FUNCTIONS = [
 
 const GLOBAL_MEMBERS: ReadonlyMap<string, Verdict> = new Map([
   ['Date.now', called('clock')],
-  ['Date.parse', called('locale')],
-  ['Temporal.Now', called('clock')],
+  ['Temporal.Now', called('environment')],
+  ['performance.now', called('clock')],
   ['performance.timeOrigin', read('clock')],
   ['process.hrtime', called('clock')],
   ['process.uptime', called('clock')],
@@ -284,18 +284,8 @@ const MEMBER_OWNERS: ReadonlySet<string> = new Set(
 /** All names of the global object. */
 const GLOBAL_OBJECT_NAMES: ReadonlySet<string> = new Set(['globalThis', 'window', 'self', 'global']);
 
-const LOCAL_TIME_METHODS = [
-  ...['Hours', 'Minutes', 'Seconds', 'Milliseconds', 'Date', 'Month', 'FullYear'].flatMap((part) => [
-    `get${part}`,
-    `set${part}`,
-  ]),
-  ...'getDay getYear setYear getTimezoneOffset'.split(' '),
-  ...'toString toDateString toTimeString'.split(' '),
-];
-
 /** Impure members of library types, by declaring type. */
 const IMPURE_METHODS: ReadonlyMap<string, Verdict> = new Map([
-  ...LOCAL_TIME_METHODS.map((name) => [`Date.${name}`, called('locale')] as const),
   ['String.localeCompare', called('locale')],
   ['String.toLocaleUpperCase', called('locale')],
   ['String.toLocaleLowerCase', called('locale')],
@@ -308,7 +298,7 @@ const IMPURE_METHODS: ReadonlyMap<string, Verdict> = new Map([
   ['PromiseLike.then', called('await')],
 ]);
 
-/** Returns the verdict for a method of a library type: `('Date', 'getHours')`. */
+/** Returns the verdict for a method of a library type: `('String', 'localeCompare')`. */
 export function getMethodVerdict(owner: string, name: string): Verdict | undefined {
   const formats = name === 'toLocaleString' || name === 'toLocaleDateString' || name === 'toLocaleTimeString';
   return formats ? called('locale') : IMPURE_METHODS.get(`${owner}.${name}`);
@@ -336,8 +326,8 @@ const NODE_MODULES: ReadonlyMap<string, ImpurityKind | undefined> = new Map<stri
     ...['async_hooks', 'constants', 'os', 'process', 'v8', 'zlib'].map(
       (name) => [name, 'environment'] as const,
     ),
-    ['crypto', 'random'],
-    ['perf_hooks', 'clock'],
+    ['crypto', 'environment'],
+    ['perf_hooks', 'environment'],
     ['timers', 'timer'],
     ['vm', 'code'],
   ],
@@ -349,6 +339,11 @@ const PURE_CRYPTO_MEMBERS: ReadonlySet<string> = new Set([
   ...'pbkdf2Sync scryptSync hkdfSync createPublicKey createSecretKey verify createVerify'.split(' '),
   ...'createCipheriv createDecipheriv Hash Hmac KeyObject'.split(' '),
 ]);
+
+/** Members of `node:crypto` that a release takes from the seed of its command. */
+const SEEDED_CRYPTO_MEMBERS: ReadonlySet<string | undefined> = new Set(
+  'getRandomValues randomBytes randomFillSync randomInt randomUUID'.split(' '),
+);
 
 /** Functions that bypass the traps of the undo log's proxies, so that it cannot notice them. */
 const PROXY_DETECTORS: ReadonlySet<string> = new Set([
@@ -375,6 +370,7 @@ function getModuleVerdict(module: string, names: readonly string[]): Verdict | u
   const [member] = names;
   const name = module.split('/', 1)[0] ?? '';
   if (name === 'crypto' && member !== undefined && PURE_CRYPTO_MEMBERS.has(member)) return undefined;
+  if (name === 'crypto' && SEEDED_CRYPTO_MEMBERS.has(member)) return called('random');
   if (name === 'crypto' && member === 'subtle') return { kind: 'await', isValue: false };
   if (name === 'util' && member === 'promisify') return { kind: 'await', isValue: false };
   if (name === 'path' && (member === 'resolve' || member === 'relative')) {

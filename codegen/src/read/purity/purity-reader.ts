@@ -90,7 +90,11 @@ export class PurityReader {
     traversal.traverse(entries);
     const shared = this.#findSharedConstants(traversal, getUncheckedCode(declaration, entries));
     return {
-      impurities: [...traversal.found, ...shared].map((found) => this.#createImpurity(found)),
+      impurities: [
+        ...traversal.found.filter((found) => !needsCommand(found)),
+        ...findOutsideOfCommands(machine, traversal, options),
+        ...shared,
+      ].map((found) => this.#createImpurity(found)),
       effects: [
         ...this.#readEffects(machine, entries, publicMembers, options),
         ...this.#readRuleEffects(machine, entries, options),
@@ -218,6 +222,26 @@ export class PurityReader {
     }
     return files;
   }
+}
+
+/** In a command, the clock and the random numbers of a release come from the log. */
+const needsCommand = ({ impurity: { kind } }: Found): boolean => kind === 'clock' || kind === 'random';
+
+/** Returns the uses of the clock and of random numbers in code that runs without a command. */
+function findOutsideOfCommands(
+  machine: Classes,
+  whole: CallGraphTraversal,
+  options: TraversalOptions,
+): readonly Found[] {
+  if (!whole.found.some(needsCommand)) return [];
+  const roots = whole.visitedCode.filter(({ entry, path }) => {
+    const last = path.at(-1);
+    // The initial value of a module's variable is computed while the release loads.
+    return last ? ts.isVariableDeclaration(last.declaration) : isSetUp(entry) || entry.model.role === 'query';
+  });
+  const traversal = new CallGraphTraversal(machine, options);
+  traversal.traverseFrom(roots);
+  return traversal.found.filter(needsCommand);
 }
 
 /** Yields the code that Decoraft runs: operations, construction, then hooks. */

@@ -214,15 +214,8 @@ class CodeWalker {
     if (callee.kind === ts.SyntaxKind.ImportKeyword) this.#report('io', node);
     if (callee.kind === ts.SyntaxKind.SuperKeyword) return node.arguments.forEach(this.#visit);
     const path = this.#paths.find(callee);
-    if (path) {
-      const kind = isExactPower(path, node, this.#symbols)
-        ? 'none'
-        : getDateCallImpurity(path, node, this.#symbols);
-      if (kind) {
-        if (kind !== 'none') this.#report(kind, node);
-        return node.arguments.forEach(this.#visit);
-      }
-    }
+    if (path && isExactPower(path, node, this.#symbols)) return node.arguments.forEach(this.#visit);
+    if (path && isClockCall(path, node)) this.#report('clock', node);
     const [target] = node.arguments;
     if (target && changesFirstArgument(node) && this.#paths.find(target)) this.#report('global', node);
     const text = getStringConversionImpurity(node, this.#symbols);
@@ -263,11 +256,8 @@ class CodeWalker {
 
   #visitConstruction(node: ts.NewExpression): void {
     const path = this.#paths.find(node.expression);
-    if (path) {
-      const kind = getDateConstructionImpurity(path, node, this.#symbols);
-      if (kind) this.#report(kind, node);
-      if (kind || getVerdict(path) === undefined) return node.arguments?.forEach(this.#visit);
-    }
+    if (path && isCurrentDate(path, node)) this.#report('clock', node);
+    if (path && getVerdict(path) === undefined) return node.arguments?.forEach(this.#visit);
     this.#visitChildren(node);
   }
 
@@ -372,48 +362,16 @@ class CodeWalker {
   }
 }
 
-/** Date strings with a time zone, and plain dates, which are parsed as UTC. */
-const UTC_OR_ZONED = /^[+-]?\d{4,6}(?:-\d\d(?:-\d\d)?)?$|(?:Z|GMT|UTC|[+-]\d\d:?\d\d)$/;
-
-/** Checks `Date()` and `Date.parse(…)`. Returns `none` if the call is pure. */
-function getDateCallImpurity(
-  { module, names }: GlobalPath,
-  call: ts.CallExpression,
-  symbols: Symbols,
-): ImpurityKind | 'none' | undefined {
-  const [text] = call.arguments;
-  const isReflected = names.join('.') === 'Reflect.construct' && text?.getText() === 'Date';
-  if (isReflected) return 'clock';
-  if (module !== undefined || names[0] !== 'Date') return undefined;
-  if (names.length === 1) return 'clock';
-  if (names[1] !== 'parse' || !text) return undefined;
-  return isZoned(text, symbols) ? 'none' : 'locale';
+/** Whether a call is `Date()`, or constructs a date by reflection. */
+function isClockCall({ module, names }: GlobalPath, call: ts.CallExpression): boolean {
+  const name = module === undefined && names.join('.');
+  return name === 'Date' || (name === 'Reflect.construct' && call.arguments[0]?.getText() === 'Date');
 }
 
-/** Checks `new Date()`, and `new Date(…)` with arguments that are interpreted in the node's time zone. */
-function getDateConstructionImpurity(
-  { module, names }: GlobalPath,
-  { arguments: given = [] }: { readonly arguments?: readonly ts.Expression[] },
-  symbols: Symbols,
-): ImpurityKind | undefined {
-  if (module !== undefined || names.length !== 1 || names[0] !== 'Date') return undefined;
-  const [first] = given;
-  if (!first) return 'clock';
-  if (given.length > 1) return 'locale';
-  if (ts.isSpreadElement(first)) return 'clock';
-  const isText = (symbols.getType(first).flags & ts.TypeFlags.StringLike) !== 0;
-  return isText && !isZoned(first, symbols) ? 'locale' : undefined;
-}
-
-function isZoned(text: ts.Expression, symbols: Symbols): boolean {
-  const type = symbols.checker.getTypeAtLocation(text);
-  if (type.isStringLiteral()) return UTC_OR_ZONED.test(type.value);
-  // For example `${day}T00:00:00Z`.
-  if (ts.isTemplateExpression(text)) return UTC_OR_ZONED.test(text.templateSpans.at(-1)?.literal.text ?? '');
-  const isJoined = ts.isBinaryExpression(text) && ts.isStringLiteralLike(text.right);
-  if (isJoined) return UTC_OR_ZONED.test((text.right as ts.StringLiteral).text);
-  // `toISOString` and `toJSON` include the time zone.
-  return ts.isCallExpression(text) && /\.to(?:ISOString|JSON)$/.test(text.expression.getText());
+/** Whether an expression may be `new Date()` without arguments. */
+function isCurrentDate({ module, names }: GlobalPath, node: ts.NewExpression): boolean {
+  const isDate = module === undefined && names.join('.') === 'Date';
+  return isDate && (node.arguments ?? []).every(ts.isSpreadElement);
 }
 
 /** Checks `**`, whose last bits depend on the engine, and `+` that converts an object to a string. */
@@ -435,7 +393,7 @@ function getOperatorImpurity(node: ts.Node, symbols: Symbols): ImpurityKind | un
   }
 }
 
-/** Checks `${date}` and `String(date)`, which use the node's time zone. */
+/** Checks `${callback}` and `String(callback)`, whose text depends on the build. */
 function getStringConversionImpurity(node: ts.Node, symbols: Symbols): ImpurityKind | undefined {
   if (ts.isTemplateSpan(node)) return findTextConversion(node.expression, symbols);
   if (!ts.isCallExpression(node) || !ts.isIdentifier(node.expression)) return undefined;
@@ -453,12 +411,10 @@ function findTextConversion(node: ts.Expression, symbols: Symbols): ImpurityKind
   if (ts.isLiteralExpression(node) || ts.isTemplateExpression(node)) return undefined;
   const type = symbols.getType(node);
   if ((type.flags & ts.TypeFlags.Object) === 0) return undefined;
-  if (type.getCallSignatures().length > 0) return 'code';
-  const symbol = type.getSymbol();
-  return symbol?.name === 'Date' && symbols.isLibrarySymbol(symbol) ? 'locale' : undefined;
+  return type.getCallSignatures().length > 0 ? 'code' : undefined;
 }
 
-/** Whether the syntax shows that an expression is a string: `'on ' + date`. */
+/** Whether the syntax shows that an expression is a string: `'on ' + value`. */
 function isStringExpression(node: ts.Expression): boolean {
   if (ts.isStringLiteralLike(node) || ts.isTemplateExpression(node)) return true;
   return ts.isBinaryExpression(node) && (isStringExpression(node.left) || isStringExpression(node.right));

@@ -87,9 +87,15 @@ export class CallGraphTraversal {
 
   /** Visits all entries first, so that code that is an entry itself is reported as one. */
   traverse(entries: readonly Entry[]): void {
+    this.traverseFrom(
+      entries.map((entry) => ({ entry, code: entry.code, thisClasses: this.#machine, path: [] })),
+    );
+  }
+
+  /** Continues from code that another traversal has reached. */
+  traverseFrom(roots: readonly VisitedCode[]): void {
     const first = this.visitedCode.length;
-    for (const entry of entries)
-      this.#enqueue({ entry, code: entry.code, thisClasses: this.#machine, path: [] });
+    for (const root of roots) this.#enqueue(root);
     // The list grows during the loop.
     for (let at = first; at < this.visitedCode.length; at++) {
       const visited = this.visitedCode[at];

@@ -7,4 +7,8 @@ export class Random5 extends StateMachine {
   @cmd shuffle(): void {
     this.cards.sort(() => Math.random() - 0.5);
   }
+
+  override restored(): void {
+    this.shuffle();
+  }
 }

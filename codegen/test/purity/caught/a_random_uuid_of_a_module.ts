@@ -8,4 +8,8 @@ export class Random8 extends StateMachine {
   @cmd name(): void {
     this.id = identity();
   }
+
+  override restored(): void {
+    this.name();
+  }
 }

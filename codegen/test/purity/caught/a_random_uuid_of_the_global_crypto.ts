@@ -8,4 +8,8 @@ export class Random7 extends StateMachine {
     this.id = crypto.randomUUID();
     return this.id;
   }
+
+  override restored(): void {
+    this.name();
+  }
 }

@@ -8,4 +8,8 @@ export class Allow3 extends StateMachine {
     // decoraft-allow impure-random: the clock is not random
     this.at = Date.now();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

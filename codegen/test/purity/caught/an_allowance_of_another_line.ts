@@ -9,4 +9,8 @@ export class Allow4 extends StateMachine {
     const at = Date.now();
     this.at = at + Date.now();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -7,4 +7,8 @@ export class Allow2 extends StateMachine {
   @cmd touch(): void {
     this.at = Date.now(); // decoraft-allow impure-clock:
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

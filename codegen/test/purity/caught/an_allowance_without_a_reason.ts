@@ -8,4 +8,8 @@ export class Allow1 extends StateMachine {
     // decoraft-allow impure-clock
     this.at = Date.now();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -8,4 +8,8 @@ export class Random9 extends StateMachine {
   @cmd name(): void {
     this.salt = crypto.randomBytes(8).toString('hex');
   }
+
+  override restored(): void {
+    this.name();
+  }
 }

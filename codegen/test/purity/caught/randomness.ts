@@ -7,4 +7,8 @@ export class Random1 extends StateMachine {
   @cmd roll(): void {
     this.dice = Math.floor(Math.random() * 6);
   }
+
+  override restored(): void {
+    this.roll();
+  }
 }

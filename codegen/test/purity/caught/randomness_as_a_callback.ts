@@ -7,4 +7,8 @@ export class Random6 extends StateMachine {
   @cmd roll(count: number): void {
     this.dice = Array.from({ length: count }, Math.random);
   }
+
+  override restored(): void {
+    this.roll(1);
+  }
 }

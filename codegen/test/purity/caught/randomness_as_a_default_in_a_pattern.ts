@@ -8,4 +8,8 @@ export class Random22 extends StateMachine {
     const { seed = Math.random() } = options ?? {};
     this.dice = seed;
   }
+
+  override restored(): void {
+    this.roll();
+  }
 }

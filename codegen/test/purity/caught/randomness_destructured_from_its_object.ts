@@ -9,4 +9,8 @@ export class Random2 extends StateMachine {
   @cmd roll(): void {
     this.dice = random();
   }
+
+  override restored(): void {
+    this.roll();
+  }
 }

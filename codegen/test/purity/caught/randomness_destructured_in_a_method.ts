@@ -8,4 +8,8 @@ export class Random3 extends StateMachine {
     const { floor, random: next } = Math;
     this.dice = floor(next() * 6);
   }
+
+  override restored(): void {
+    this.roll();
+  }
 }

@@ -9,4 +9,8 @@ export class Random20 extends StateMachine {
   @cmd roll(): void {
     this.dice = M.floor(M.random() * 6);
   }
+
+  override restored(): void {
+    this.roll();
+  }
 }

@@ -7,4 +7,8 @@ export class Random10 extends StateMachine {
   @cmd roll(): void {
     this.dice = Reflect.apply(Math.random, undefined, []);
   }
+
+  override restored(): void {
+    this.roll();
+  }
 }

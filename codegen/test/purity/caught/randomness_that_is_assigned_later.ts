@@ -5,8 +5,12 @@ export class Random21 extends StateMachine {
   private dice = 0;
 
   @cmd roll(isFair: boolean): void {
-    let next: () => number = this.context.random;
+    let next = (): number => 0;
     if (!isFair) next = Math.random;
     this.dice = next();
+  }
+
+  override restored(): void {
+    this.roll([]);
   }
 }

@@ -7,4 +7,8 @@ export class Random4 extends StateMachine {
   @cmd roll(): void {
     this.dice = Math?.['random']?.() ?? 0;
   }
+
+  override restored(): void {
+    this.roll();
+  }
 }

@@ -1,4 +1,4 @@
-// expect: impure-clock at line 12
+// expect: impure-clock at line 16
 import { cmd, StateMachine } from 'decoraft';
 
 export class Clock13 extends StateMachine {
@@ -6,6 +6,10 @@ export class Clock13 extends StateMachine {
 
   @cmd touch(): void {
     this.at = later(5);
+  }
+
+  override restored(): void {
+    this.touch();
   }
 }
 

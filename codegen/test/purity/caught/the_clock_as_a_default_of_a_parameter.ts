@@ -7,4 +7,8 @@ export class Clock12 extends StateMachine {
   @cmd touch(at: number = Date.now()): void {
     this.at = at;
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

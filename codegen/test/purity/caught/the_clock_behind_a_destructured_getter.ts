@@ -12,4 +12,8 @@ export class Clock42 extends StateMachine {
     const { now } = this;
     this.at = now;
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

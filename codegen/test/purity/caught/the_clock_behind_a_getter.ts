@@ -11,4 +11,8 @@ export class Clock14 extends StateMachine {
   @cmd touch(): void {
     this.at = this.now;
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

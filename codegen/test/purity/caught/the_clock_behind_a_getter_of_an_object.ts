@@ -13,4 +13,8 @@ export class Clock51 extends StateMachine {
   @cmd touch(): void {
     this.at = times.now;
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -11,4 +11,8 @@ export class Clock15 extends StateMachine {
   @cmd touch(): void {
     this.touched = 3;
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -18,4 +18,8 @@ export class Clock20 extends Timed {
   @cmd touch(): void {
     this.mark();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -11,4 +11,8 @@ export class Clock44 extends StateMachine {
   @cmd touch(): void {
     this.at = stamp.call(undefined, 3);
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

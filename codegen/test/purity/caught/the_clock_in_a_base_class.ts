@@ -13,4 +13,8 @@ export class Clock18 extends Stamped {
   @cmd touch(): void {
     this.stamp();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

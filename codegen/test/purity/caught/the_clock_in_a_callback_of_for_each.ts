@@ -9,4 +9,8 @@ export class Clock21 extends StateMachine {
       this.seen.set(key, Date.now());
     });
   }
+
+  override restored(): void {
+    this.touch([]);
+  }
 }

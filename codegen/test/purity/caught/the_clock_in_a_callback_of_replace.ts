@@ -7,4 +7,8 @@ export class Clock50 extends StateMachine {
   @cmd write(text: string): void {
     this.line = text.replace(/now/g, () => String(Date.now()));
   }
+
+  override restored(): void {
+    this.write('');
+  }
 }

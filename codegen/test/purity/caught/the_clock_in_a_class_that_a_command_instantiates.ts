@@ -15,4 +15,8 @@ export class Clock27 extends StateMachine {
     this.last = receipt.at;
     return receipt.name;
   }
+
+  override restored(): void {
+    this.touch('');
+  }
 }

@@ -1,4 +1,4 @@
-// expect: impure-clock at line 13
+// expect: impure-clock at line 17
 import { cmd, StateMachine } from 'decoraft';
 
 export class Clock26 extends StateMachine {
@@ -6,6 +6,10 @@ export class Clock26 extends StateMachine {
 
   @cmd touch(): void {
     this.times.push(...ticks(2));
+  }
+
+  override restored(): void {
+    this.touch();
   }
 }
 

@@ -18,4 +18,8 @@ export class Clock56 extends Stamped(StateMachine) {
   @cmd touch(): void {
     this.stamp();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

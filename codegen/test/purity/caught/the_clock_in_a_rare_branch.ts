@@ -8,7 +8,7 @@ export class Clock23 extends StateMachine {
     outer: for (const known of [at]) {
       for (;;) {
         try {
-          this.at = known === undefined ? this.context.time : known;
+          this.at = known === undefined ? this.at : known;
           continue outer;
         } catch {
           this.at = known ?? Date.now();
@@ -16,5 +16,9 @@ export class Clock23 extends StateMachine {
         }
       }
     }
+  }
+
+  override restored(): void {
+    this.touch();
   }
 }

@@ -9,4 +9,8 @@ export class Clock46 extends StateMachine {
   @cmd touch(): void {
     this.at = clockOf(3)();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -13,4 +13,8 @@ export class Clock28 extends StateMachine {
   @cmd touch(): void {
     this.at = Times.now();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -1,4 +1,4 @@
-// expect: impure-clock at line 13
+// expect: impure-clock at line 17
 import { cmd, StateMachine } from 'decoraft';
 
 export class Clock25 extends StateMachine {
@@ -6,6 +6,10 @@ export class Clock25 extends StateMachine {
 
   @cmd write(text: string): void {
     this.line = stamped`${text}!`;
+  }
+
+  override restored(): void {
+    this.write('');
   }
 }
 

@@ -14,4 +14,8 @@ export class Clock52 extends StateMachine {
       }
     })();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -13,4 +13,8 @@ export class Clock41 extends StateMachine {
   @cmd touch(): void {
     for (const time of new Ticks()) this.times.push(time);
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -1,4 +1,4 @@
-// expect: impure-clock at line 16
+// expect: impure-clock at line 20
 import { cmd, StateMachine } from 'decoraft';
 
 abstract class Template extends StateMachine {
@@ -9,6 +9,10 @@ abstract class Template extends StateMachine {
   }
 
   protected abstract now(): number;
+
+  override restored(): void {
+    this.touch();
+  }
 }
 
 export class Clock19 extends Template {

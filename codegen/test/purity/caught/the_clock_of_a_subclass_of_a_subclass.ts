@@ -6,4 +6,8 @@ export class Clock55 extends Base {
   @cmd touch(): void {
     this.mark('a');
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -7,6 +7,10 @@ export class Clock22 extends StateMachine {
   @cmd touch(): void {
     this.at = apply(Date.now);
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }
 
 function apply(read: () => number): number {

@@ -9,4 +9,8 @@ export class Clock49 extends StateMachine {
   @cmd touch(): void {
     this.at = doors.clock.now() + doors.default(1);
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -7,4 +7,8 @@ export class Clock5 extends StateMachine {
   @cmd touch(): void {
     this.at = new Date();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -8,4 +8,8 @@ export class Clock6 extends StateMachine {
     // oxfmt-ignore
     this.at = new (Date);
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -9,4 +9,8 @@ export class Clock9 extends StateMachine {
   @cmd touch(): void {
     this.at = new Calendar().getTime();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

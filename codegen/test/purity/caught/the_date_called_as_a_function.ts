@@ -7,4 +7,8 @@ export class Clock7 extends StateMachine {
   @cmd touch(): void {
     this.at = Date();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -7,4 +7,8 @@ export class Clock8 extends StateMachine {
   @cmd touch(): void {
     this.at = globalThis['Date']['now']();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -7,4 +7,8 @@ export class Clock54 extends StateMachine {
   @cmd touch(): void {
     this.at = process.hrtime.bigint();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -8,4 +8,8 @@ export class Clock11 extends StateMachine {
   @cmd touch(): void {
     this.took += performance.now();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -9,4 +9,8 @@ export class Clock10 extends StateMachine {
   @cmd touch(): void {
     this.took = stopwatch.now();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -8,4 +8,8 @@ export class Clock1 extends StateMachine {
     this.at = Date.now();
     return this.at;
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

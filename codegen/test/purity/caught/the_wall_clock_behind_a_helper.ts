@@ -1,4 +1,4 @@
-// expect: impure-clock at line 13
+// expect: impure-clock at line 17
 import { cmd, StateMachine } from 'decoraft';
 
 export class Clock2 extends StateMachine {
@@ -6,6 +6,10 @@ export class Clock2 extends StateMachine {
 
   @cmd touch(): void {
     this.at = stamp(3);
+  }
+
+  override restored(): void {
+    this.touch();
   }
 }
 

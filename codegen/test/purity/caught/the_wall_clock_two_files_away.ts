@@ -8,4 +8,8 @@ export class Clock3 extends StateMachine {
   @cmd touch(): void {
     this.at = near();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -9,4 +9,8 @@ export class Clock4 extends StateMachine {
   @cmd touch(): void {
     this.at = now();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

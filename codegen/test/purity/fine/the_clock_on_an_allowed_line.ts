@@ -9,4 +9,8 @@ export class FineClock15 extends StateMachine {
     const before = Date.now();
     void (Date.now() - before); // decoraft-allow impure-clock: only measured, never kept
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

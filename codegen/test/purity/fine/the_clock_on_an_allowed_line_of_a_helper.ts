@@ -7,4 +7,8 @@ export class FineClock16 extends StateMachine {
   @cmd touch(): void {
     measure(() => (this.calls += 1));
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -19,4 +19,8 @@ export class Clock47 extends StateMachine {
   @cmd touch(): void {
     this.at = clock.now();
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

@@ -13,4 +13,8 @@ export class Clock40 extends StateMachine {
   @cmd touch(): void {
     this.line = `at ${new Stamp()}`;
   }
+
+  override restored(): void {
+    this.touch();
+  }
 }

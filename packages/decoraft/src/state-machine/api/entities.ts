@@ -1,6 +1,7 @@
 import { DecoraftError, is, parseOptions } from '../../base/index.js';
 import type { StateMachine } from './machine.js';
 import { copyFormerNames } from './renamed.js';
+import { instantiate } from '../realm/realm.js';
 
 /** Options of {@link entities}. They may differ between nodes. */
 export interface EntityOptions {
@@ -43,7 +44,7 @@ export function entities<Machine extends StateMachine>(
     );
   }
   // Registration validates this instance like any machine. It never runs a call.
-  const template: StateMachine = new type();
+  const template: StateMachine = instantiate(type);
   optionsByTemplate.set(template, parseOptions('entities', OPTIONS, options) as Required<EntityOptions>);
   return template as Entities<Machine>;
 }

@@ -5,6 +5,7 @@ import {
   type PageRequest,
   type Secret,
 } from '../../base/index.js';
+import { findCurrentRealm, type Realm } from '../realm/realm.js';
 
 /** A value of a table. It is a copy, so only `set` changes the table. */
 export type DeepReadonly<Value> = unknown extends Value
@@ -168,9 +169,15 @@ export function withTables<Result>(find: FindRows | undefined, work: () => Resul
 /** The value of a field. It holds no rows: the running call has them. */
 export class TableField implements AnyTable {
   readonly indexes: AnyIndexes;
+  readonly #realm = findCurrentRealm();
 
   constructor(indexes: AnyIndexes = {}) {
     this.indexes = indexes;
+  }
+
+  /** The realm of the functions in {@link indexes}. */
+  get realm(): Realm | undefined {
+    return this.#realm;
   }
 
   get size(): number {

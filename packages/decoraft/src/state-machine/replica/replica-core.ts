@@ -202,7 +202,14 @@ export class ReplicaCore<Options extends CoreOptions = CoreOptions> {
       views,
       listeners: options,
     });
-    this.queries = new QueryRunner({ ...common, checker: this.checker, indexes, views, rows: this.rows });
+    this.queries = new QueryRunner({
+      ...common,
+      checker: this.checker,
+      indexes,
+      views,
+      rows: this.rows,
+      getTime: () => this.#time,
+    });
     this.upgrades = new Upgrades({ ...common, rows: this.rows });
     this.sections.push(this.upgrades.history.section);
     machines.register(SEMANTICS_NAME, createSemanticsMachine());

@@ -1,7 +1,7 @@
 import { chacha20orig } from '@noble/ciphers/chacha.js';
-import { bytesToHex } from '@noble/ciphers/utils.js';
 import { ByteWriter } from '../../base/index.js';
 import type { CommandContext } from '../api/machine.js';
+import { toUuid } from '../realm/crypto.js';
 
 const ZERO_BLOCK = new Uint8Array(64);
 
@@ -33,12 +33,6 @@ export function createRandom(
       for (let count = 0; count < 6; count++) bits = bits * 256 + nextByte();
       return bits / 2 ** 53;
     },
-    randomUUID() {
-      const bytes = Uint8Array.from({ length: 16 }, nextByte);
-      // The version and the variant (RFC 9562, §5.4).
-      bytes[6] = (bytes[6]! & 0x0f) | 0x40;
-      bytes[8] = (bytes[8]! & 0x3f) | 0x80;
-      return bytesToHex(bytes).replace(/^(.{8})(.{4})(.{4})(.{4})/, '$1-$2-$3-$4-');
-    },
+    randomUUID: () => toUuid(Uint8Array.from({ length: 16 }, nextByte)),
   };
 }

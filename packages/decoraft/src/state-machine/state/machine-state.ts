@@ -22,6 +22,7 @@ import {
   StateSource,
   StreamSource,
 } from './state-source.js';
+import { findRealm, runPure } from '../realm/realm.js';
 
 /** The `@derived` fields of a machine. */
 export interface DerivedFields {
@@ -126,8 +127,9 @@ export function openMachineState(
   // `limit` may give the machine another instance.
   const given = limit(() => runHook(machine, 'snapshot', () => machine.instance.snapshot?.()));
   assertNotPromise(name, 'snapshot', given);
+  const limitInRealm: typeof limit = (pull) => limit(() => runPure(findRealm(machine.instance), pull));
   return isChunkIterator(given)
-    ? new StreamSource(given, name, limit, (thrown) => reportBug(machine, 'snapshot', thrown))
+    ? new StreamSource(given, name, limitInRealm, (thrown) => reportBug(machine, 'snapshot', thrown))
     : new StateSource(given, `${name}.snapshot()`, findShallow);
 }
 
@@ -221,7 +223,9 @@ export function adoptState(machine: AdoptingMachine, where: string): void {
   if (tryCopyFields(machine)) return;
   const given = fields ?? runHook(machine, 'snapshot', () => instance.snapshot?.());
   const state = isChunkIterator(given)
-    ? runUserCode(() => Array.from(given as Generator, (chunk) => copyState(chunk, where)))
+    ? runPure(findRealm(instance), () =>
+        runUserCode(() => Array.from(given as Generator, (chunk) => copyState(chunk, where))),
+      )
     : copyState(given, where);
   restoreMachineState(machine, { kind: 'state', state });
   callRestoredHook(machine);
@@ -264,7 +268,7 @@ function markDerived(machine: NamedMachine): void {
 
 function runHook(machine: NamedMachine, hook: string, run: () => unknown): unknown {
   try {
-    return runUserCode(run);
+    return runPure(findRealm(machine.instance), () => runUserCode(run));
   } catch (cause) {
     reportBug(machine, hook, cause);
     throw new DecoraftError(

@@ -10,6 +10,7 @@
 import { stableHash } from '../../base/index.js';
 import type { StateMachine } from '../api/machine.js';
 import { addScript } from './evaluations.js';
+import { loadInRealm, type RealmOptions } from '../realm/realm.js';
 
 /** The body of a function that returns a class. Old release files must keep working, so this is a format. */
 export interface ReleasedScript extends MappedCode {
@@ -17,6 +18,8 @@ export interface ReleasedScript extends MappedCode {
   readonly release: number;
   /** The values that the code imports, by their names in it. */
   readonly variables: Readonly<Record<string, unknown>>;
+  /** Missing in releases of 1.0.0-rc.2, which use the globals of the process. */
+  readonly realm?: RealmOptions;
   /** The lines to insert into the code, in order. */
   readonly shared?: readonly SharedLines[];
 }
@@ -58,18 +61,23 @@ const loaded = new Map<string, { readonly script: ReleasedScript; parts?: readon
 
 /** Runs the modules of a release, and returns its class. Called by release files, not by users. */
 export function runScript(script: ReleasedScript): ReleasedClass {
-  const { release, shared = [], variables } = script;
+  const { realm, release, shared = [], variables } = script;
   const code = assembleLines(script, (part) => part.code.split('\n')).join('\n');
   const modules = new Set(shared.map(([, module]) => module));
   const maps = [script, ...modules].flatMap(({ lines, sources }) => [sources.join(), lines]);
   // The ID would not do: two releases with the same ID may differ in their lines.
   const name = `decoraft-release-${release}-${stableHash([code, ...maps].join()).toString(16)}`;
   loaded.set(name, { script });
-  const text = `(function (${Object.keys(variables).join()}) { 'use strict';\n${code}\n})\n//# sourceURL=${name}`;
-  // oxlint-disable-next-line no-eval -- The text is part of the build. `new Function` would add lines of its own.
-  const run = globalThis.eval(text) as (...values: unknown[]) => ReleasedClass;
+  let run: ((...globals: unknown[]) => (...values: unknown[]) => ReleasedClass) | undefined;
+  const load = (globals: object, values: object): ReleasedClass => {
+    // The globals have a function of their own, because the code may declare the same names.
+    const head = `((${Object.keys(globals).join()}) => function (${Object.keys(values).join()}) { 'use strict';`;
+    // oxlint-disable-next-line no-eval -- The text is part of the build. `new Function` would add lines of its own.
+    run ??= globalThis.eval(`${head}\n${code}\n})\n//# sourceURL=${name}`);
+    return run!(...Object.values(globals))(...Object.values(values));
+  };
   const hasLibraries = [script, ...modules].some(({ sources }) => sources.some(isLibrary));
-  return addScript(() => run(...Object.values(variables)), hasLibraries);
+  return addScript(() => loadInRealm(realm, variables, load), hasLibraries);
 }
 
 /** A linked package is outside of `node_modules`, but its files are JavaScript. */

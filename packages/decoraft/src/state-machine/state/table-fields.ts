@@ -5,6 +5,7 @@ import { TableField, withTables } from '../api/table.js';
 import { encodeState } from './encoder.js';
 import { copyState } from './intake.js';
 import { findReachable, getKind } from './object-graph.js';
+import { type Realm, runPure } from '../realm/realm.js';
 
 const MAX_VALUE_BYTES = 2 ** 20;
 const MAX_INDEX_NAME_LENGTH = 100;
@@ -66,12 +67,17 @@ export function copyFrozen(value: unknown, where: string): unknown {
 }
 
 /** Runs a function of the user that may only depend on its arguments. */
-export function callPure<Result>(where: string, call: () => Result): Result {
-  return withTables(undefined, () => forbidContext(where, call));
+export function callPure<Result>(realm: Realm | undefined, where: string, call: () => Result): Result {
+  return withTables(undefined, () => runPure(realm, () => forbidContext(where, call)));
 }
 
 /** @throws DecoraftError `InvalidArgument`; what an index throws. */
-export function encodeRow({ indexes }: TableField, key: RowKey, given: unknown, where: string): EncodedRow {
+export function encodeRow(
+  { indexes, realm }: TableField,
+  key: RowKey,
+  given: unknown,
+  where: string,
+): EncodedRow {
   const copy = copyFrozen(given, where);
   const value = encodeState(copy, where);
   if (value.length > MAX_VALUE_BYTES) {
@@ -80,7 +86,7 @@ export function encodeRow({ indexes }: TableField, key: RowKey, given: unknown, 
   }
   const entries = Object.entries(indexes).flatMap(([name, getKey]) => {
     const place = `${where}.index('${name}')`;
-    const indexKey = callPure(place, () => getKey(copy, decodeKey(key, 0)[0]));
+    const indexKey = callPure(realm, place, () => getKey(copy, decodeKey(key, 0)[0]));
     return indexKey === undefined ? [] : encodeKey(name, place) + encodeKey(indexKey, place, 'index');
   });
   return { key, entries, value };

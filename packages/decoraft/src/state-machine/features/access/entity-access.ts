@@ -27,6 +27,8 @@ import type { Feature, Guard } from '../../replica/seams.js';
 import { ADVICE, assertAccessDeclared, getAccess } from './declaration.js';
 import { reportBug } from '../../state/bugs.js';
 import { isDiscarded } from '../../state/evaluations.js';
+import { findRealm, runInRealm } from '../../realm/realm.js';
+import { createFixedSources } from '../../realm/sources.js';
 
 /** An entity. Its instance may be the template of its class, unless that has a rule. */
 type Target = Pick<RegisteredMachine, 'instance' | 'key' | 'name' | 'onBug'>;
@@ -113,7 +115,7 @@ export class EntityAccess implements Feature, Guard {
         const instances = machines.getInstances(entity.id);
         const isReplaced = isDiscarded(entity.instance.constructor) && instances.keys!.exists(entity.key);
         const current = isReplaced ? instances.read(entity.key) : entity;
-        return tables.read(current, () => [...this.#findRefused(current)]);
+        return tables.read(current, () => this.#runRule(current, () => [...this.#findRefused(current)]));
       });
     } catch (thrown) {
       if (thrown instanceof CallFailed) return [...this.#listSubscriptionsOfUsers(entity)];
@@ -130,7 +132,11 @@ export class EntityAccess implements Feature, Guard {
   }
 
   #check(entity: RegisteredMachine, method: Method, caller: Principal): void {
-    this.#core.tables.read(entity, () => assertAllowed(entity, method, caller));
+    this.#core.tables.read(entity, () => this.#runRule(entity, () => assertAllowed(entity, method, caller)));
+  }
+
+  #runRule<Result>({ instance }: Target, decide: () => Result): Result {
+    return runInRealm(findRealm(instance), createFixedSources(this.#core.time), decide);
   }
 
   /** Decides once per session and event: the caller pays for this, and another user may have 2,000 subscriptions. */

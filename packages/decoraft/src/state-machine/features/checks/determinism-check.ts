@@ -27,6 +27,7 @@ import { getClassSources, hasPrivateMethods } from '../../state/private-fields.j
 import { getTable, hideTables } from '../../state/table-fields.js';
 import { encodeForComparison, StateComparisonSampler } from './comparison-sampler.js';
 import { noteInterruption } from '../../state/interruptions.js';
+import { findRealm, instantiate, runPure } from '../../realm/realm.js';
 
 /** A request of a command to its timers, as data. */
 type TimerRequest =
@@ -239,7 +240,7 @@ export class ShadowMachine {
     const type = instance.constructor as new () => StateMachine;
     if (type.prototype !== Object.getPrototypeOf(instance)) return undefined;
     if ([...getClassSources(instance)].every(hasNoParameters)) {
-      const second = new type();
+      const second = instantiate(type);
       const isAlike = Object.getPrototypeOf(second) === type.prototype && second !== instance;
       return isAlike ? new ShadowMachine(first, second, true) : undefined;
     }
@@ -465,7 +466,7 @@ function stateDifference(first: RegisteredMachine, second: RegisteredMachine): D
 /** Returns the state for comparing values. */
 function getState(machine: RegisteredMachine): unknown {
   const { instance } = machine;
-  if (instance.snapshot) return instance.snapshot();
+  if (instance.snapshot) return runPure(findRealm(instance), () => instance.snapshot!());
   const fields = Object.entries(instance).filter(
     ([name, value]) => isState(machine, name) && !isEvent(value),
   );

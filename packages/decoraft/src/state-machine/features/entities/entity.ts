@@ -26,6 +26,7 @@ import { decodeRecord, encodeRecord, type EntityHeader, type EntityTimer } from 
 import { type Indexed, NOT_INDEXED } from './rows.js';
 import type { SemanticsSource } from '../../semantics/versions.js';
 import { getCurrentClass, isDiscarded } from '../../state/evaluations.js';
+import { findRealm, runPure } from '../../realm/realm.js';
 
 /** One entity in the heap: its record, and its instance once a call has needed it. */
 export class Entity implements TimerStore {
@@ -176,7 +177,7 @@ export class Entity implements TimerStore {
   ): RegisteredMachine {
     const { key } = this;
     const type = getCurrentClass(active.instance.constructor as new () => StateMachine);
-    const instance = runUserCode(() => new type());
+    const instance = runPure(findRealm(type), () => runUserCode(() => new type()));
     // A record must not depend on whether it is encoded before or after a switch.
     const pending = active.pending.copy();
     const machine = copyMachine(active, { instance, key, pending, onGrowth: this.#grow });

@@ -38,6 +38,7 @@ import { resetDerived } from '../../state/machine-state.js';
 import { ABORTED } from '../../state/undo-log.js';
 import { ValueSlot } from './value-slot.js';
 import type { Address } from '../../replica/messages/delivery.js';
+import { findRealm, runPure } from '../../realm/realm.js';
 
 const TABLE: CallTable = {
   name: OPERATOR_NAME,
@@ -232,7 +233,7 @@ function rebuildDerivedFields({ derived, instance, name }: RegisteredMachine): v
   const where = `${name}.restored`;
   resetDerived(instance, derived);
   try {
-    forbidContext(where, () => instance.restored?.());
+    runPure(findRealm(instance), () => forbidContext(where, () => instance.restored?.()));
   } catch (thrown) {
     throw thrown === ABORTED ? thrown : toRejection(thrown, where);
   }

@@ -58,6 +58,7 @@ import { runStepQuery, type StepQuery } from './step-query.js';
 import type { StepReply } from './step-replies.js';
 import { listUserFields } from './workflow-instance.js';
 import { getJournal, getWorkflowClass, Workflow } from './workflow.js';
+import { findRealm, runPure } from '../../realm/realm.js';
 
 /** The names of the indexes that `Workflow` declares. */
 type RunIndex = 'byState' | '$calls' | '$running';
@@ -142,7 +143,9 @@ export class Workflows implements Feature {
     const type = pins.load(machine, RUN_PART, journal);
     const call = { machine: active, method: `a replay of ${active.name}`, key: id };
     return calls.runLocal(call, () =>
-      forbidContext(call.method, () => diagnose(journal, { type, id, codec })),
+      runPure(findRealm(type), () =>
+        forbidContext(call.method, () => diagnose(journal, { type, id, codec })),
+      ),
     );
   }
 

@@ -20,6 +20,7 @@ import type { Wait } from './waits.js';
 import { createWorkflowInstance, WorkflowContext } from './workflow-instance.js';
 import { getSemantics } from '../../semantics/versions.js';
 import { getCurrentClass, isDiscarded } from '../../state/evaluations.js';
+import { findRealm, runInRealm } from '../../realm/realm.js';
 
 export interface PlaybackOptions {
   readonly type: MachineClass;
@@ -55,7 +56,7 @@ export class Playback {
     this.#context = new WorkflowContext(this.steps, journal);
     this.instance = createWorkflowInstance(getCurrentClass(type), id, journal, this.#context);
     const args = codec.decode(codec.encode(unwrap(journal.args))) as never[];
-    this.replay = new Replay(() => this.instance.run(...args), this.steps.ledger);
+    this.replay = this.#runCode(() => new Replay(() => this.instance.run(...args), this.steps.ledger));
 
     const open = new Map<number, Step>();
     const played = new Set(journal.order);
@@ -78,7 +79,7 @@ export class Playback {
       const event = order[this.#playedCount];
       if (event === undefined) return;
       this.#playedCount += 1;
-      this.#play(journal, event);
+      this.#runCode(() => this.#play(journal, event));
     }
   }
 
@@ -92,6 +93,11 @@ export class Playback {
     while (repeats.has(repeat)) repeat += 1;
     repeats.add(repeat);
     return `${hash}-${repeat}`;
+  }
+
+  /** Each event is a call of its own, so that kept and new playbacks empty their random pools alike. */
+  #runCode<Result>(code: () => Result): Result {
+    return runInRealm(findRealm(this.instance), this.#context.sources, code);
   }
 
   #getRepeats(hash: string): Set<number> {

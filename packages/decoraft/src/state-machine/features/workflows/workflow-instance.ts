@@ -17,6 +17,8 @@ import type { Journal } from './journal.js';
 import type { StepFactory } from './step-factory.js';
 import type { Runnable, Steps } from './steps.js';
 import { getSemantics } from '../../semantics/versions.js';
+import { instantiate } from '../../realm/realm.js';
+import { SeededSources, type Sources } from '../../realm/sources.js';
 
 type Helper = (this: StateMachine, ...args: unknown[]) => Steps<unknown>;
 
@@ -25,12 +27,14 @@ export class WorkflowContext implements Running {
   readonly steps: StepFactory;
   /** The end of the last step that the workflow has received, or else the start of its journal. */
   timeMs: number;
+  readonly sources: Sources;
   readonly #constants: Pick<CommandContext, 'principal' | 'random' | 'randomUUID'>;
 
   constructor(steps: StepFactory, { createdMs, principal = ANONYMOUS, seed, semanticsVersion }: Journal) {
     const { createRandom } = getSemantics(semanticsVersion).commands;
     this.steps = steps;
     this.timeMs = createdMs;
+    this.sources = new SeededSources({ seed: keyToBytes(seed), index: 0, ordinal: 0 }, () => this.timeMs);
     this.#constants = { principal: copyPrincipal(principal), ...createRandom(keyToBytes(seed), 0, 0) };
   }
 
@@ -60,7 +64,7 @@ export function createWorkflowInstance(
   journal: Journal,
   context: WorkflowContext,
 ): Runnable {
-  const instance = new (type as new () => Runnable)();
+  const instance = instantiate(type as new () => Runnable);
   setKey(instance, id);
   setRunning(instance, context);
   // The getter `Workflow.startedBy` reads the journal, which this instance does not have.

@@ -28,6 +28,8 @@ import type { CallTable, RegisteredMachine } from '../machines/registration.js';
 import type { OpenTables } from '../tables/open-tables.js';
 import type { UserCall, UserCalls } from './user-calls.js';
 import { reportBug } from '../../state/bugs.js';
+import { findRealm, runInRealm } from '../../realm/realm.js';
+import { PROCESS_SOURCES } from '../../realm/sources.js';
 
 /** Arguments take space on the stack, whose free size differs between replicas. */
 const MAX_ARGUMENTS = 10_000;
@@ -175,7 +177,9 @@ export class BoundOperation implements CommandMethod, CallTarget {
       .get(operation.id)!
       .filter(({ at, isRest }) => (isRest ? operation.rest : at < operation.parameters.length));
     try {
-      return parseInput(parameters, args, this.where);
+      return runInRealm(findRealm(this.machine.instance), PROCESS_SOURCES, () =>
+        parseInput(parameters, args, this.where),
+      );
     } catch (thrown) {
       reportBug(this.machine, this.name, thrown);
       throw thrown;

@@ -51,6 +51,8 @@ import {
 import { type ChangeObservers, runTransaction } from './transaction.js';
 import { demand, findObstacle } from './transient-errors.js';
 import { CallFailed, type UserCalls } from './user-calls.js';
+import { findRealm, runInRealm } from '../../realm/realm.js';
+import { SeededSources } from '../../realm/sources.js';
 
 /** Receives each command of a client, timer or message after its run. Must not throw or touch the state. */
 export type CommandListener = (call: Call, position: CommandPosition, outcome: Outcome) => void;
@@ -452,7 +454,11 @@ export class CommandRunner {
 
   /** Calls the method with its context. Neither rolls back nor publishes. */
   attempt(method: CommandMethod, args: Uint8Array, run: CommandRun): CommandExecution {
-    const execution = this.#callInContext(method, args, run);
+    const { machine, position } = run;
+    const sources = new SeededSources(position, () => position.time);
+    const execution = runInRealm(findRealm(machine.instance), sources, () =>
+      this.#callInContext(method, args, run),
+    );
     if (!execution.isDestroyed) method.inspect?.(run.machine);
     return execution;
   }

@@ -24,6 +24,8 @@ import { type BoundOperation, describeCommand } from './operation.js';
 import type { UserCalls } from './user-calls.js';
 import { reportBug } from '../../state/bugs.js';
 import { isFromScript } from '../../state/evaluations.js';
+import { findRealm, runInRealm } from '../../realm/realm.js';
+import { createQuerySources } from '../../realm/sources.js';
 
 export interface QueryRunnerOptions {
   readonly codec: ValueCodec;
@@ -36,6 +38,8 @@ export interface QueryRunnerOptions {
   readonly tables: TableStores;
   readonly rows: GroupRows;
   readonly views: MachineViews;
+  /** Returns the log time. */
+  readonly getTime: () => number;
 }
 
 /** Runs queries on the current state, once or until their result may have changed. */
@@ -151,10 +155,13 @@ export class QueryRunner {
   }
 
   #verify(machine: RegisteredMachine, operation: Operation, query: () => Uint8Array): Uint8Array {
-    const { features, tables } = this.#options;
+    const { features, getTime, tables } = this.#options;
     const { queryVerifier } = features;
     try {
-      const read = (): Uint8Array => tables.read(machine, query);
+      const read = (): Uint8Array =>
+        runInRealm(findRealm(machine.instance), createQuerySources(getTime()), () =>
+          tables.read(machine, query),
+        );
       return queryVerifier ? queryVerifier.run(machine, operation, read) : read();
     } catch (thrown) {
       reportBug(machine, operation.name, thrown);

@@ -17,6 +17,8 @@ import type { RegisteredMachine } from '../machines/registration.js';
 import type { ReplicaContext } from '../replica-context.js';
 import { assertMayList } from './access.js';
 import { type IndexStatus, MachineIndexes } from './machine-indexes.js';
+import { findRealm, runInRealm } from '../../realm/realm.js';
+import { createFixedSources } from '../../realm/sources.js';
 
 const MAX_NAMED_KEYS = 20;
 
@@ -57,7 +59,11 @@ export class EntityIndexes {
     const rule = { machine, method: `the access rule of ${where}`, principal: caller };
     // A narrower rule applies before the group has upgraded. A wider one may rely on other keys.
     for (const each of caller ? new Set([machine, this.#core.machines.find(machine.id)!.newest]) : [])
-      this.#core.calls.runLocal(rule, () => assertMayList(each, name, range, caller!));
+      this.#core.calls.runLocal(rule, () =>
+        runInRealm(findRealm(each.instance), createFixedSources(this.#core.time), () =>
+          assertMayList(each, name, range, caller!),
+        ),
+      );
     return this.machines.get(machine.id)!.open(name, range, where);
   }
 

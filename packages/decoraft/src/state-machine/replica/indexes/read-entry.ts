@@ -7,6 +7,7 @@ import { copyGraph } from '../../state/object-graph.js';
 import { UndoLog } from '../../state/undo-log.js';
 import type { StoredEntry } from './stored-entries.js';
 import { reportBug } from '../../state/bugs.js';
+import { findRealm, runPure } from '../../realm/realm.js';
 
 type Entry = Omit<StoredEntry, 'index'>;
 type IndexMethod = () => { readonly key: unknown; readonly value: unknown } | undefined;
@@ -20,7 +21,7 @@ export function readEntry(entity: RegisteredMachine, name: string, core: Replica
   try {
     // An entity with hooks is a copy, and may fill its derived fields.
     const isCopy = entity.instance.restored !== undefined || entity.instance.snapshot !== undefined;
-    return isCopy ? read() : log.inspect(read);
+    return runPure(findRealm(entity.instance), () => (isCopy ? read() : log.inspect(read)));
   } catch (cause) {
     reportBug(entity, name, cause);
     const problem = log.isAborted

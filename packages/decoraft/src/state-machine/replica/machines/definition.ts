@@ -14,6 +14,7 @@ import { decodeState } from '../../state/decoder.js';
 import { encodeState } from '../../state/encoder.js';
 import { isData } from '../../state/machine-state.js';
 import { getCurrentClass, getFirstPrototype } from '../../state/evaluations.js';
+import { findRealm, runPure } from '../../realm/realm.js';
 
 export type MachineClass = abstract new (...args: never[]) => StateMachine;
 
@@ -134,7 +135,7 @@ export function constructLike(instance: StateMachine): StateMachine {
 function construct(type: MachineClass, values: readonly unknown[], subclass: Function = type): StateMachine {
   // First, because the constructor may change them.
   const encoded = values.map((value, at) => encodeArgument(value, `argument ${at + 1} of ${type.name}`));
-  const instance = Reflect.construct(type, values, subclass) as StateMachine;
+  const instance = runPure(findRealm(type), () => Reflect.construct(type, values, subclass) as StateMachine);
   argumentsByInstance.set(instance, { values, encoded });
   return instance;
 }

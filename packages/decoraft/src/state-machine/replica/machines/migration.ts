@@ -14,6 +14,7 @@ import { listFields } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
 import { checkRows, convertRows, type MigrationStep, type NewRows, setInitialRows } from './row-migration.js';
 import { reportBug } from '../../state/bugs.js';
+import { findRealm, runPure } from '../../realm/realm.js';
 
 type Fields = Record<string, unknown>;
 
@@ -136,7 +137,7 @@ function callMigrate(
     // An instance of its own, because the registered one may hold a state on some replicas.
     const self = constructLike(instance);
     if (key !== undefined) setKey(self, key);
-    result = forbidContext(where, () => self.migrate!(old));
+    result = runPure(findRealm(self), () => forbidContext(where, () => self.migrate!(old)));
   } catch (cause) {
     reportBug({ name, key, onBug }, 'migrate', cause);
     throw new DecoraftError('Internal', `${where} threw: ${getErrorMessageWithoutCode(cause)}`, { cause });

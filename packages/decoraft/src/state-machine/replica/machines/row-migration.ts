@@ -6,6 +6,7 @@ import type { StateMachine } from '../../api/machine.js';
 import { callPure, copyFrozen, encodeRow, getTable, initialRows } from '../../state/table-fields.js';
 import type { RegisteredMachine } from './registration.js';
 import { reportBug } from '../../state/bugs.js';
+import { findRealm } from '../../realm/realm.js';
 
 /** A migration with its classes. */
 export interface MigrationStep extends Migration {
@@ -40,9 +41,10 @@ function findConversion(
   const convert = type?.migrateRows?.[name] as ConvertRow | undefined;
   if (!convert && !retyped.has(name)) return undefined;
   const where = `migrateRows from version ${before.version}`;
+  const realm = type && findRealm(type);
   return (old, key) => {
     try {
-      const value = copyFrozen(convert ? callPure(where, () => convert(old, key)) : old, where);
+      const value = copyFrozen(convert ? callPure(realm, where, () => convert(old, key)) : old, where);
       checkRows(after, name, new Map([[key, value]]), where);
       return value;
     } catch (cause) {

@@ -98,7 +98,7 @@ export class IndexOrder implements RowOrder<IndexedRow, IndexPosition> {
         const { key, value } = this.#rows.decode(encodedKey, row);
         if (!mayBeShortened(position)) return { indexKey: storedIndexKey, key, value };
         // An entry has only the start of a long string. The user needs all of it, for example to pass it as `after`.
-        const indexKey = callPure(this.place, () => this.#getIndexKey(value, key));
+        const indexKey = callPure(this.#rows.field.realm, this.place, () => this.#getIndexKey(value, key));
         return { indexKey: indexKey ?? storedIndexKey, key, value };
       };
       yield { position, valueBytes: row.value.length, decode };

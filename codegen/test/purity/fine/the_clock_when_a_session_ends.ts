@@ -1,4 +1,3 @@
-// expect: impure-clock at line 12
 import { cmd, type SessionId, StateMachine } from 'decoraft';
 
 export class Clock30 extends StateMachine {

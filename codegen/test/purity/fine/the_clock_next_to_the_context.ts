@@ -1,4 +1,3 @@
-// expect: impure-clock at line 9
 import { cmd, StateMachine } from 'decoraft';
 
 export class Clock32 extends StateMachine {

@@ -1,4 +1,3 @@
-// expect: impure-locale at line 8
 import { cmd, StateMachine } from 'decoraft';
 
 export class Locale22 extends StateMachine {

@@ -1,4 +1,3 @@
-// expect: impure-locale at line 9
 import { cmd, qry, StateMachine } from 'decoraft';
 
 export class Locale5 extends StateMachine {

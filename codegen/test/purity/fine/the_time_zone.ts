@@ -1,4 +1,3 @@
-// expect: impure-locale at line 9
 import { cmd, StateMachine } from 'decoraft';
 
 export class Locale24 extends StateMachine {

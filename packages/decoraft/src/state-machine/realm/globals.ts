@@ -1,0 +1,128 @@
+/** The globals of one release, and its view of the modules of Node.js that have the same members. */
+import { NODE_CRYPTO, WEB_CRYPTO } from './crypto.js';
+import { createDateConstructor, now } from './dates.js';
+import { createIntlServices } from './locale.js';
+import { getSources } from './sources.js';
+
+type Members = Record<string, unknown>;
+
+export interface Globals {
+  /** These hide the globals of the same names. */
+  readonly variables: Members & { readonly Date: unknown; readonly Function: unknown };
+  /** Returns the realm's version of a module such as `node:crypto`, or of a member such as `process.env`. */
+  adaptImport(path: string, original: unknown): unknown;
+}
+
+/** The enumerable globals of the platform. The program or one of its libraries has assigned any other. */
+const ENUMERABLE_GLOBALS =
+  /^(?:(?:set|clear)(?:Timeout|Interval|Immediate)|queueMicrotask|structuredClone|atob|btoa|fetch)$/;
+
+export function createGlobals(): Globals {
+  const crypto = overlay(globalThis.crypto, WEB_CRYPTO);
+  const performance = overlay(globalThis.performance, { now, timeOrigin: 0 });
+  const processMembers = {
+    env: { NODE_ENV: 'production', TZ: 'UTC' },
+    hrtime: Object.assign((since?: [number, number]) => readHrtime(since), { bigint: readNanoseconds }),
+    uptime: () => now() / 1_000,
+    getBuiltinModule: (name: string) => adaptImport(name, process.getBuiltinModule(name)),
+  };
+  const modules = new Map<string, Members>([
+    ['crypto', { ...NODE_CRYPTO, webcrypto: crypto }],
+    ['perf_hooks', { performance }],
+    ['process', processMembers],
+  ]);
+
+  function adaptImport(path: string, original: unknown): unknown {
+    const [name = '', member] = path.replace(/^node:/, '').split('.');
+    const members = modules.get(name);
+    if (!members) return original;
+    if (member !== undefined) return members[member] ?? original;
+    const module = overlay(original as object, members);
+    if ('default' in module) module['default'] = module;
+    return module;
+  }
+
+  const global = overlay(globalThis, {}, listStandardGlobals());
+  const variables: Globals['variables'] = {
+    Date: createDateConstructor(),
+    Function: createFunctionConstructor(() => variables),
+    Intl: copy(Intl, createIntlServices()),
+    Math: copy(Math, { random: () => getSources().random() }),
+    crypto,
+    performance,
+    process: overlay(globalThis.process ?? {}, processMembers),
+    globalThis: global,
+    global,
+    self: global,
+    // Only some engines have these two, which would show the locale and the clock of the process.
+    navigator: undefined,
+    Temporal: undefined,
+  };
+  Object.assign(global, variables);
+  return { variables, adaptImport };
+}
+
+/** Leaves out settings such as those of zod, which all copies of that library share through `globalThis`. */
+function listStandardGlobals(): readonly string[] {
+  const assigned = new Set(Object.keys(globalThis).filter((name) => !ENUMERABLE_GLOBALS.test(name)));
+  return Object.getOwnPropertyNames(globalThis).filter((name) => !assigned.has(name));
+}
+
+const readNanoseconds = (): bigint => BigInt(now()) * 1_000_000n;
+
+function readHrtime([seconds, nanoseconds] = [0, 0]): [number, number] {
+  const elapsed = readNanoseconds() - BigInt(seconds) * 1_000_000_000n - BigInt(nanoseconds);
+  return [Number(elapsed / 1_000_000_000n), Number(elapsed % 1_000_000_000n)];
+}
+
+function copy(original: object, members: Members): Members {
+  return Object.assign(Object.create(Object.prototype, Object.getOwnPropertyDescriptors(original)), members);
+}
+
+/**
+ * Returns an object with these members, which reads the other names from `original`, and never writes to it. It
+ * reads them on demand, because many getters of Node.js load a module or print a warning.
+ */
+function overlay(original: object, members: Members, names = listNames(original)): Members {
+  const result: Members = {};
+  const flags = { configurable: true, enumerable: true };
+  for (const name of names) {
+    const get = (): unknown => {
+      const value: unknown = Reflect.get(original, name);
+      // The methods of native classes refuse any other receiver.
+      return typeof value === 'function' && !Object.hasOwn(original, name) ? value.bind(original) : value;
+    };
+    const set = (value: unknown): void =>
+      void Object.defineProperty(result, name, { ...flags, value, writable: true });
+    Object.defineProperty(result, name, { ...flags, get, set });
+  }
+  const tag: unknown = Reflect.get(original, Symbol.toStringTag);
+  return Object.assign(result, members, { [Symbol.toStringTag]: tag });
+}
+
+/** Includes inherited names. */
+function listNames(object: object): readonly string[] {
+  const names = [];
+  for (const name in object) names.push(name);
+  return names;
+}
+
+/** Returns a `Function` whose functions see the realm's globals, also as `Function('return this')()`. */
+function createFunctionConstructor(getVariables: () => Members): FunctionConstructor {
+  const compile = (native: FunctionConstructor, args: string[]): Function => {
+    const variables = getVariables();
+    const text = native(...args).toString();
+    const compiled: Function = native(
+      ...Object.keys(variables),
+      `return ${text}`,
+    )(...Object.values(variables));
+    if (!/\bthis\b/.test(text) || text.includes('use strict')) return compiled;
+    return new Proxy(compiled, {
+      apply: (target, receiver, values) => Reflect.apply(target, receiver ?? variables['globalThis'], values),
+    });
+  };
+  return new Proxy(Function, {
+    apply: (native, _this, args) => compile(native, args),
+    construct: (native, args, subclass) => Object.setPrototypeOf(compile(native, args), subclass.prototype),
+  });
+}

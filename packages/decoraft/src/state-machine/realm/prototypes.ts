@@ -1,0 +1,70 @@
+/** Exchanges the methods of built-in prototypes that depend on the time zone or the locale of the process. */
+import { createUtcMethods } from './dates.js';
+import { createLocaleCompare, createLocaleMethods } from './locale.js';
+
+/** Libraries reach these through instances too, as in `new date.constructor(text)`. */
+interface Constructors {
+  readonly Date: unknown;
+  readonly Function: unknown;
+}
+
+/** Reads or writes all exchanged properties. The first two values are the {@link Constructors}. */
+interface Exchange {
+  readonly read: (values: unknown[]) => void;
+  readonly write: (values: readonly unknown[]) => void;
+  readonly replacements: unknown[];
+}
+
+let exchange: Exchange | undefined;
+/** Read anew for each call, because the program may install a polyfill at any time. */
+const originals: unknown[] = [];
+/** True from before the first write until after the last, because a timeout may end a nested call anywhere. */
+let isExchanged = false;
+
+export function installMethods(constructors: Constructors): void {
+  exchange ??= createExchange();
+  const { read, replacements, write } = exchange;
+  if (!isExchanged) read(originals);
+  isExchanged = true;
+  replacements[0] = constructors.Date;
+  replacements[1] = constructors.Function;
+  write(replacements);
+}
+
+export function restoreMethods(): void {
+  if (isExchanged) exchange!.write(originals);
+  isExchanged = false;
+}
+
+function localize(prototype: object, ...names: string[]) {
+  return [prototype, createLocaleMethods(prototype, names)] as const;
+}
+
+function createExchange(): Exchange {
+  const groups: (readonly [prototype: object, methods: object])[] = [
+    [Date.prototype, { constructor: undefined }],
+    [Function.prototype, { constructor: undefined }],
+    [Date.prototype, createUtcMethods()],
+    [String.prototype, { localeCompare: createLocaleCompare() }],
+    localize(Date.prototype, 'toLocaleString', 'toLocaleDateString', 'toLocaleTimeString'),
+    localize(String.prototype, 'toLocaleLowerCase', 'toLocaleUpperCase'),
+    localize(Number.prototype, 'toLocaleString'),
+    localize(BigInt.prototype, 'toLocaleString'),
+  ];
+  const prototypes = groups.map(([prototype]) => prototype);
+  const parameters = groups.map((_, at) => `prototype${at}`);
+  const places = groups.flatMap(([, methods], at) =>
+    Object.keys(methods).map((name) => `${parameters[at]}.${name}`),
+  );
+  // One statement for each property is ten times as fast as a loop, which would take 2 µs of each call.
+  const compile = (statements: readonly string[]) =>
+    // oxlint-disable-next-line no-implied-eval -- The text has only the names above.
+    new Function(...parameters, `'use strict'; return (values) => { ${statements.join(';')} };`)(
+      ...prototypes,
+    );
+  return {
+    read: compile(places.map((place, at) => `values[${at}] = ${place}`)),
+    write: compile(places.map((place, at) => `${place} = values[${at}]`)),
+    replacements: groups.flatMap(([, methods]) => Object.values(methods)),
+  };
+}

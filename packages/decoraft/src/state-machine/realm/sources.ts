@@ -1,0 +1,123 @@
+/** The time and the random numbers of each kind of call. */
+import { chacha20orig } from '@noble/ciphers/chacha.js';
+import { ByteWriter } from '../../base/index.js';
+
+export interface Sources {
+  /** Returns milliseconds since 1970. */
+  now(): number;
+  /** Returns the next value of `Math.random`. */
+  random(): number;
+  /** Fills an array with bytes that no client can predict. Missing if the call has no secret seed. */
+  fillSecret?(bytes: Uint8Array): void;
+}
+
+/** The limit of `crypto.getRandomValues`. */
+const MAX_RANDOM_BYTES = 65_536;
+const KEY_BYTES = 32;
+const BLOCK_BYTES = 64;
+/** The block of a seed's key stream that has the two keys. `context.random()` starts at block 0. */
+const KEYS_BLOCK = 2 ** 31;
+const ZERO_KEY = new Uint8Array(KEY_BYTES);
+
+/** For code whose output enters the log, and which no replica repeats: input schemas. */
+export const PROCESS_SOURCES: Required<Sources> = {
+  now: () => Date.now(),
+  random: () => Math.random(),
+  fillSecret(bytes) {
+    for (let start = 0; start < bytes.length; start += MAX_RANDOM_BYTES)
+      crypto.getRandomValues(bytes.subarray(start, start + MAX_RANDOM_BYTES));
+  },
+};
+
+let current: Sources = PROCESS_SOURCES;
+
+export const getSources = (): Sources => current;
+
+/** Returns the previous sources. */
+export function exchangeSources(sources: Sources): Sources {
+  const previous = current;
+  current = sources;
+  return previous;
+}
+
+/** For code that must give the same result on all replicas, and has no seed. `Math.random` starts anew. */
+export function createFixedSources(timeMs: number): Sources {
+  let numbers: KeyStream | undefined;
+  return { now: () => timeMs, random: () => (numbers ??= new KeyStream(ZERO_KEY)).nextNumber() };
+}
+
+/** For a query, which only one node runs. */
+export function createQuerySources(timeMs: number): Sources {
+  return { ...PROCESS_SOURCES, now: () => timeMs };
+}
+
+interface SeededCall {
+  readonly seed: Uint8Array;
+  readonly index: number;
+  readonly ordinal: number;
+}
+
+/**
+ * For a command or a workflow. `Math.random`, `crypto` and `this.context` have separate streams. Otherwise a
+ * library that draws a number only at its first use in a process would shift all IDs of that call.
+ */
+export class SeededSources implements Sources {
+  readonly now: () => number;
+  readonly #call: SeededCall;
+  #streams: { readonly numbers: KeyStream; readonly secrets: KeyStream } | undefined;
+
+  constructor(call: SeededCall, now: () => number) {
+    this.now = now;
+    this.#call = call;
+  }
+
+  random(): number {
+    return this.#getStreams().numbers.nextNumber();
+  }
+
+  fillSecret(bytes: Uint8Array): void {
+    bytes.set(this.#getStreams().secrets.nextBytes(bytes.length));
+  }
+
+  #getStreams() {
+    if (this.#streams) return this.#streams;
+    const { index, ordinal, seed } = this.#call;
+    const zeros = new Uint8Array(2 * KEY_BYTES);
+    const keys = chacha20orig(seed, toNonce(index, ordinal), zeros, undefined, KEYS_BLOCK);
+    const numbers = new KeyStream(keys.subarray(0, KEY_BYTES));
+    this.#streams = { numbers, secrets: new KeyStream(keys.subarray(KEY_BYTES)) };
+    return this.#streams;
+  }
+}
+
+/** The output of ChaCha20, with a new nonce for each request. */
+class KeyStream {
+  readonly #key: Uint8Array;
+  #requestCount = 0;
+  #numbers: number[] = [];
+
+  constructor(key: Uint8Array) {
+    this.#key = key;
+  }
+
+  nextBytes(length: number): Uint8Array {
+    return chacha20orig(this.#key, toNonce(0, this.#requestCount++), new Uint8Array(length));
+  }
+
+  /** Returns 53 bits, as a number in [0, 1). */
+  nextNumber(): number {
+    if (this.#numbers.length === 0) {
+      const view = new DataView(this.nextBytes(4 * BLOCK_BYTES).buffer);
+      for (let at = 0; at < view.byteLength; at += 8)
+        this.#numbers.push(((view.getUint32(at) >>> 11) * 2 ** 32 + view.getUint32(at + 4)) / 2 ** 53);
+    }
+    return this.#numbers.pop()!;
+  }
+}
+
+function toNonce(high: number, low: number): Uint8Array {
+  return new ByteWriter(8)
+    .u32(high >>> 0)
+    .u32(low)
+    .finish();
+}
