@@ -1,33 +1,11 @@
 /** The statements that `decoraft release` adds, in a bundle that runs without a node. */
 import { callGuard, MAX_CALL_DEPTH, UNLIMITED_DEPTH } from 'decoraft/internal/base';
-import { runScript, toSourceStack } from 'decoraft/internal/state-machine';
+import { toSourceStack } from 'decoraft/internal/state-machine';
 import { once } from 'node:events';
+import { compileFunction } from 'node:vm';
 import { Worker } from 'node:worker_threads';
 import { afterEach, expect, it } from 'vitest';
-import { bundleClass } from '../../codegen/dist/bundler.js';
-import { toScript } from '../../codegen/dist/releases/script.js';
-import { type Files, Project } from './project.js';
-
-/** Returns a guarded function with this body. */
-function release(body: string, files: Files = {}): (...args: unknown[]) => unknown {
-  const project = new Project({ ...files, 'main.js': `export function main(input) { ${body} }` });
-  try {
-    const options = {
-      exportedName: 'main',
-      isBuiltIn: false,
-      packages: new Set<string>(),
-      tsconfig: undefined,
-    };
-    const { code, lines, sources } = toScript(
-      bundleClass({ ...options, sourcePath: project.path('main.js') }),
-    );
-    const paths = sources.map((path) => path.slice(project.root.length + 1));
-    const variables = { $$guard: callGuard };
-    return runScript({ release: 1, variables, code, sources: paths, lines: lines.join(' ') }) as never;
-  } finally {
-    project.remove();
-  }
-}
+import { release } from './released-function.js';
 
 afterEach(() => {
   const { depth } = callGuard;
@@ -52,8 +30,12 @@ it.each([
   'try { new Array(-1) } catch (error) { throw error } finally { return 2 }',
   'function* g() { try { yield (yield) + 1 } catch (e) { yield e } finally { yield 9 } } function* h() { return yield* g() } const i = h(); return [i.next(), i.next(1), i.throw(5), i.return(6), i.next()]',
   'function* g() { yield* [1, 2] } const [first] = g(); return [first, g.constructor.name, g().next()]',
+  'const sum = (n) => { let s = 0; for (let i = -1; i <= n; i++) s += i; return s }; return [-2, 63, 64, 200.5, "70", 70n, NaN].map(sum)',
+  'let s = 0; if (s < 1) for (var i = 0; i < 500; i++) { if (i % 2) continue; if (i > 99) break; s += i } else s = 1; return [s, i]',
+  'const a = [1]; for (let i = 0; i < a.length; i++) if (i < 99) a[i + 1] = i; return a',
+  'const a = [1, 2, 3], b = a; let n = 9, s = 0; for (let i = 0; i < a.length; i++) b.length--; for (let i = 0; i < n; i++) n--; for (let i = 0; i < 3; i++) s += a; return [a, n, s]',
 ])('keeps the meaning of %s', (body) => {
-  const plain = runScript({ release: 1, variables: {}, code: body, sources: [], lines: '' });
+  const plain = compileFunction(`'use strict'; ${body}`)();
   expect(release(body)()).toEqual(plain);
   expect(callGuard.fault).toBeUndefined();
 });
@@ -68,6 +50,7 @@ it.each([
   'class A { a = input-- && new A() } new A()',
   'function* g() { yield; if (input--) yield* g() } Array.from(g())',
   'function* g() { yield; if (input--) for (const a of g()) yield a } Array.from(g())',
+  'function f() { return input-- && +this } return +{ valueOf: f }',
 ])('limits the depth of %s', (body) => {
   const run = release(body);
   callGuard.maxDepth = MAX_CALL_DEPTH;
@@ -118,6 +101,22 @@ it('another thread stops a loop that the engine has optimised', async () => {
   await once(new Worker(program, { eval: true, workerData: shared }), 'online');
   const run = release('for (let i = 0; ; i = (i + 1) | 0) try { input[1] = i } catch {}');
   expect(() => run(shared)).toThrow('the call was stopped');
+});
+
+it.each([
+  ['a = a * b', 1, 64],
+  ['a = a * b', 1n, 1],
+  ['a += b', 'text', 1],
+  ['if (input.a < input.b) break', 'text', 1],
+  ['if (input.a * input.b < 0) break', 1n, 1],
+  ['a = [a]', 1, 1],
+  ['a = String(b)', 1, 1],
+])('a loop with %s on %o stops within %i rounds', (statement, value, rounds) => {
+  const run = release(
+    `let { a, b } = input; for (let i = 0; i < 1e3; i++) { input.signal[0]++; ${statement} }`,
+  );
+  expect(() => run({ a: value, b: value, signal: callGuard.signal })).toThrow('the call was stopped');
+  expect(callGuard.signal[0]).toBe(rounds);
 });
 
 it('maps each frame to its source, also where the bundler has joined lines', () => {

@@ -5,7 +5,7 @@
  * Decoraft's `base/call-guard.ts`. They are only inserted, and contain no line break, so the code keeps its
  * layout.
  *
- * - Each function and each round of a loop polls the signal.
+ * - Each function and each round of a loop polls the signal, except as `tight-loops.ts` describes.
  * - Functions count their depth. A generator counts only while it runs, because a workflow waits between calls.
  * - Spread arguments lie on the stack too, twice for a constructor. So 100 of them count as one more function.
  * - A fault skips all `catch` and `finally` blocks, which could otherwise hide it or start the recursion again.
@@ -14,6 +14,7 @@
  */
 import { ts } from 'ts-morph';
 import { emitPoolSave, findRandomPool } from './random-pools.js';
+import { findLeafFunctions, findTightLoop } from './tight-loops.js';
 
 export interface Insertion {
   /** An offset in the text of the file. */
@@ -58,6 +59,8 @@ const RESERVED_NAMES = new Set([
   '$$frame',
   '$$pools',
   '$$values',
+  '$$end',
+  '$$loop',
 ]);
 
 /** The insertions for one node. At the same position, `after` follows the insertions of its children. */
@@ -73,10 +76,12 @@ interface Guard {
  */
 export function planGuards(statements: readonly ts.Statement[]): readonly Insertion[] {
   const insertions: Insertion[] = [];
+  const leaves = findLeafFunctions(statements);
   let poolCount = 0;
   const visit = (node: ts.Node): void => {
     if (ts.isIdentifier(node) && RESERVED_NAMES.has(node.text))
       throw new Error(`the name ${node.text} is reserved for releases`);
+    if (leaves.has(node)) return void ts.forEachChild(node, visit);
     const pool = isFunction(node) && findRandomPool(node);
     const guard = pool ? guardFunction(node, emitPoolSave(pool, poolCount++)) : findGuard(node);
     if (guard) insertions.push(...guard.before);
@@ -130,7 +135,15 @@ function wrapBody(body: ts.ConciseBody, start: string, end: string): Guard {
   return { before: [insert(position, ` ${start}`)], after: [insert(body.end - 1, end)] };
 }
 
-function guardLoop({ statement }: ts.IterationStatement): Guard {
+function guardLoop(loop: ts.IterationStatement): Guard {
+  const { statement } = loop;
+  const tight = findTightLoop(loop);
+  if (tight) {
+    const { breaks, condition, strip } = tight;
+    const labels = breaks.map((node) => insert(node.getStart() + 'break'.length, ' $$loop'));
+    const head = [insert(loop.getStart(), '$$loop: '), insert(condition.end, `; ) { ${POLL} ${strip}`)];
+    return { before: [...head, ...labels], after: [insert(loop.end, ' }')] };
+  }
   return ts.isBlock(statement) ? wrapBody(statement, POLL, '') : wrap(statement, `{ ${POLL} `, ' }');
 }
 

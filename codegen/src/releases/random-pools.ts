@@ -3,6 +3,7 @@
  * A node resets these variables after each call: see Decoraft's `realm/pools.ts`.
  */
 import { ts } from 'ts-morph';
+import { isAssigned, isPropertyName, listOwnNodes } from './syntax.js';
 
 /** The bundler may append a number to a name. uuid's `v7` counts on from the bytes of `options.rng`. */
 const DRAWS_BYTES = /\b(?:getRandomValues|randomFillSync|randomBytes)\d*\b|\.rng\b/;
@@ -59,29 +60,4 @@ function isModule(node: ts.Node): boolean {
   if (!ts.isMethodDeclaration(node)) return ts.isSourceFile(node);
   const call = node.parent.parent;
   return ts.isCallExpression(call) && /^__(?:commonJS|esm)$/.test(call.expression.getText());
-}
-
-/** Does not enter nested functions. */
-function listOwnNodes(scope: ts.Node): readonly ts.Node[] {
-  const nodes: ts.Node[] = [];
-  const visit = (node: ts.Node): void => {
-    nodes.push(node);
-    if (!ts.isFunctionLike(node)) ts.forEachChild(node, visit);
-  };
-  ts.forEachChild(scope, visit);
-  return nodes;
-}
-
-function isPropertyName(node: ts.Identifier): boolean {
-  const { parent } = node;
-  return (ts.isPropertyAccessExpression(parent) || ts.isPropertyAssignment(parent)) && parent.name === node;
-}
-
-function isAssigned(node: ts.Identifier): boolean {
-  const { parent } = node;
-  if (ts.isPrefixUnaryExpression(parent) || ts.isPostfixUnaryExpression(parent))
-    return [ts.SyntaxKind.PlusPlusToken, ts.SyntaxKind.MinusMinusToken].includes(parent.operator);
-  if (!ts.isBinaryExpression(parent) || parent.left !== node) return false;
-  const { kind } = parent.operatorToken;
-  return kind >= ts.SyntaxKind.FirstAssignment && kind <= ts.SyntaxKind.LastAssignment;
 }
