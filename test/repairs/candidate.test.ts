@@ -302,9 +302,9 @@ describe('an intervention', () => {
     await interventions[description]!(bank);
     for (const key of ['ada', 'bob']) bank.run('deposit', key, 1);
     const found = await bank.find(1);
-    expect(found.map(({ doubts }) => doubts.at(-1)?.description)).toEqual([
+    expect(found.map(({ doubts }) => JSON.stringify(doubts))).toEqual([
       expect.stringContaining(description),
-      undefined,
+      '[]',
     ]);
   });
 });
