@@ -17,7 +17,9 @@ const sourcesByDirectory = {
 
 for (const [directory, sources] of Object.entries(sourcesByDirectory)) {
   const globs = sources.map((source) => `${source}/**/*.{machine,service}.ts`);
-  const args = [cli, 'generate', '--no-drafts', ...globs, ...process.argv.slice(2)];
+  // Tests subclass their fixtures, spy on them, and must run in a fresh clone, which has no drafts.
+  const flags = directory === 'test' ? ['--fixtures'] : [];
+  const args = [cli, 'generate', ...flags, ...globs, ...process.argv.slice(2)];
   const { status } = spawnSync(process.execPath, args, { cwd: new URL(directory, root), stdio: 'inherit' });
   if (status !== 0) process.exitCode = status ?? 1;
 }

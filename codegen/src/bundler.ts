@@ -3,6 +3,7 @@ import { compareText } from 'decoraft/internal/base';
 import type { BuildFailure, BuildOptions, buildSync, Metafile, transformSync } from 'esbuild';
 import { createRequire, SourceMap, type SourceMapPayload } from 'node:module';
 import { basename, dirname, resolve } from 'node:path/posix';
+import { digest } from './digest.js';
 
 /** On demand: most runs of the generator bundle nothing. */
 const loadEsbuild = () =>
@@ -18,6 +19,8 @@ export const RELEASE = /\.release(?:\.[cm]?[jt]s)?$/;
 const RELEASES = ['', '.js', '.mjs', '.cjs', '.ts', '.mts', '.cts'].map(
   (extension) => `*.release${extension}`,
 );
+
+const COLLECTIONS = '@decoraft/collections';
 
 /** Replaces `import.meta`, which is a syntax error in the script of a release. */
 export const IMPORT_META = '$$meta';
@@ -52,7 +55,7 @@ export interface BundleOptions {
   readonly sourcePath: string;
   readonly exportedName: string;
   readonly tsconfig: string | undefined;
-  /** The packages to include. */
+  /** See `CodeModel.packages`. */
   readonly packages: ReadonlySet<string>;
   readonly isBuiltIn: boolean;
 }
@@ -67,13 +70,15 @@ export interface SourceLine {
 /** An ES module whose only export is a class. */
 export interface Bundle {
   readonly text: string;
+  /** Covers the text and its source map. */
+  readonly hash: string;
   /** The modules that CommonJS code in it requires. */
   readonly required: readonly string[];
   /** Takes a position in the text that counts from 0. Returns `undefined` for code that the bundler has added. */
   readonly findSource: (line: number, column: number) => SourceLine | undefined;
 }
 
-/** @throws Error With the first problem of the bundler. */
+/** Bundles a class with all that it imports, except Decoraft and Node.js. @throws Error With the first problem. */
 export function bundleClass({
   exportedName,
   isBuiltIn,
@@ -82,33 +87,34 @@ export function bundleClass({
   tsconfig,
 }: BundleOptions): Bundle {
   const entry = `export { ${exportedName} as default } from ${JSON.stringify(sourcePath)};`;
-  const run = (options: BuildOptions, start = '') =>
+  const external = [
+    ...(isBuiltIn ? ['../*/index.js'] : []),
+    // A message to a collection runs none of its code, which depends on the internals of Decoraft.
+    ...(packages.has(COLLECTIONS) ? [] : [COLLECTIONS]),
+  ];
+  const run = (start = '') =>
     build(start + entry, dirname(sourcePath), {
-      ...options,
+      external,
       ...(tsconfig && { tsconfig }),
-      define: { 'import.meta': IMPORT_META },
+      // Many libraries have other code for development.
+      define: { 'import.meta': IMPORT_META, 'process.env.NODE_ENV': '"production"' },
       sourcemap: 'inline',
       sourcesContent: false,
     });
-  const layers = isBuiltIn ? ['../*/index.js'] : [];
-  const own = run({ packages: 'external', external: layers });
-  const names = listImports(own.metafile)
-    .map(({ path }) => getPackageName(path))
-    .filter((name) => !name.startsWith('.'));
-  const external = names.filter((name) => !packages.has(name));
+  const first = run();
   // In a cycle through the generated export of the class, that file must load first, as it does in a node.
-  const start = Object.entries(own.metafile.inputs)
+  const start = Object.entries(first.metafile.inputs)
     .filter(
       ([file, { imports }]) =>
         /\.operations\.[cm]?ts$/.test(file) && imports.some(({ path }) => path === basename(sourcePath)),
     )
     .map(([file]) => `import ${JSON.stringify(`./${file}`)};`)
     .join('');
-  const { metafile, text } =
-    external.length === names.length && !start ? own : run({ external: [...layers, ...external] }, start);
+  const { metafile, text } = start ? run(start) : first;
   const required = listImports(metafile).filter(({ kind }) => kind === 'require-call');
   return {
     ...splitSourceMap(text, dirname(sourcePath)),
+    hash: digest(text),
     required: [...new Set(required.map(({ path }) => path))],
   };
 }

@@ -34,6 +34,7 @@ export interface Evolution {
 
 export function planEvolution(models: readonly NamedClass[], options: EvolutionOptions): Evolution {
   const { cwd, getTsconfig, lockPath, repairsMigration = false, resetsLock = false, sources } = options;
+  const { omitsBundlePart = false } = options;
   const root = lockPath === undefined ? cwd : dirname(lockPath);
   const matched = matchWithLock(
     lockPath,
@@ -53,7 +54,16 @@ export function planEvolution(models: readonly NamedClass[], options: EvolutionO
       return [
         planBuild(
           { ...now, model },
-          { root, previous, repairsMigration, resetsLock, services, tsconfig, importExtension },
+          {
+            root,
+            previous,
+            omitsBundlePart,
+            repairsMigration,
+            resetsLock,
+            services,
+            tsconfig,
+            importExtension,
+          },
         ),
       ];
     } catch (thrown) {

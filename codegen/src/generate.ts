@@ -100,7 +100,7 @@ function generateFrom(opened: readonly OpenProject[], options: GenerateOptions):
       const directory = getDirectory(model);
       const importExtension = getImportExtension(directory);
       const build = builds.find((each) => each.model === model);
-      const releases = build?.releases.map(({ code, path }) => [path, code.queries]);
+      const releases = build?.releases.map(({ path }) => path);
       const key = JSON.stringify([importExtension, build?.code, releases]);
       return read.cache.getFiles(model, key, () => {
         const hasSameAliases = sharesAliases(model.sourcePath, directory);

@@ -121,7 +121,7 @@ export interface CodeModel {
   readonly takesArguments: boolean;
   /** Like `Sources`, with absolute paths. */
   readonly sources: Sources;
-  /** The packages that the fingerprint covers. A release contains these, and imports all others. */
+  /** The packages that can affect the state. */
   readonly packages: ReadonlySet<string>;
   /** Imports that the fingerprint should cover, but cannot. */
   readonly faults: readonly string[];

@@ -43,7 +43,7 @@ it('refuses unreleased code, and never runs an edit that the generator has not s
     return program;
   };
 
-  await project.decoraft('generate --no-drafts');
+  await project.decoraft('generate');
   await expect(deploy('first', 'b')).rejects.toThrow(/Account has no release.*`npx decoraft release`/);
 
   await project.decoraft('release');
@@ -61,6 +61,6 @@ it('refuses unreleased code, and never runs an edit that the generator has not s
   expect(toSourceStack(running.trace().stack!)).toContain('Account.trace (account.machine.ts:7) [release 1]');
 
   project.replace(FILE, '-= 50', '-= 10');
-  await project.decoraft('generate --no-drafts');
+  await project.decoraft('generate');
   await expect(deploy('query', 'c')).rejects.toThrow('Account has changed since its last release');
 });

@@ -1,17 +1,13 @@
 import { compareText } from 'decoraft/internal/base';
-import { readFileSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { createStateTypes } from '../lock/state-types.js';
 import type { NamedClass } from '../model.js';
-import { findNearest } from '../project.js';
 import { readSource } from '../read/fingerprint/modules.js';
-import { type Build, isReleased } from '../releases/plan.js';
+import { type Build, isBuiltIn, isReleased } from '../releases/plan.js';
 import { listEarlierServiceCalls } from '../releases/services.js';
 import { getImportSpecifier, Imports, type OutputFile, relativePath, tableFileName } from './imports.js';
 import { emitErrorCodes, TABLE_NAME } from './operations.js';
 import { emitLiteral, header, indent, propertyName, quote, wrapLines } from './source-text.js';
-
-const OWN_PACKAGE = /^ {2}"name": "(?:decoraft|@decoraft\/collections)"/m;
 
 /**
  * Emits the file that assigns a table to its class and exports the class. Code that imports the class from
@@ -80,11 +76,6 @@ function emitProjectFacts(build: Build, { path }: OutputFile, imports: Imports):
       sources: Object.fromEntries(sources),
     }),
   ];
-}
-
-function isBuiltIn({ sourcePath }: NamedClass): boolean {
-  const manifest = findNearest(sourcePath, 'package.json');
-  return manifest !== undefined && OWN_PACKAGE.test(readFileSync(manifest, 'utf8'));
 }
 
 function emitProperties(object: object): readonly string[] {

@@ -52,7 +52,7 @@ export function emitRelease(build: Build, bundle: Bundle): string {
     'export default $$release;',
   ];
   return [
-    emitSourcesComment(build),
+    emitInputsComment(build, bundle),
     ...statements.map(keepFormat),
     '',
     keepFormat('function $$load() {'),
@@ -67,12 +67,10 @@ export function emitRelease(build: Build, bundle: Bundle): string {
   ].join('\n');
 }
 
-/** Identifies the text of the sources, to which the line map of a release refers. */
-export function emitSourcesComment({ model, source }: Build): string {
-  // The hashes in the model ignore line breaks.
-  const paths = Object.keys(model.code.sources).filter((path) => isAbsolute(path));
-  const texts = paths.map((path) => readFileSync(path, 'utf8').replaceAll('\r\n', '\n'));
-  return `// Sources: ${digest(source, texts.toSorted())}`;
+/** Identifies all that a draft is made from. Adding the guards to a large package takes seconds. */
+export function emitInputsComment({ code, source }: Build, bundle: Bundle): string {
+  const generator = readFileSync(new URL('../../package.json', import.meta.url), 'utf8');
+  return `// Inputs: ${digest(generator, source, code, bundle.hash)}`;
 }
 
 function emitImport(statement: ts.ImportDeclaration, locate: (specifier: string) => string): string {

@@ -11,7 +11,7 @@ import { dirname, resolve } from 'node:path/posix';
 import { type CurrentClasses, readCurrentClasses } from '../generate.js';
 import { DEFAULT_PATTERNS, type GenerateOptions, type GenerateResult } from '../project.js';
 import { findLosses } from '../releases/checks.js';
-import { listChanges } from '../releases/losses.js';
+import { canRunEntries, listChanges } from '../releases/losses.js';
 import { type Build, listSteps } from '../releases/plan.js';
 import { readLock, signatureText, typeText } from './lock-text.js';
 import {
@@ -119,14 +119,17 @@ function compareMachine(
   if (version < before.version) return [changeBy('version-lowered', name, versions)];
   const changed = listChanges(before, build);
   const isKept =
-    releases.some((release) => listChanges(before, release).length === 0) &&
+    releases.some((release) => canRunEntries(before, release)) &&
     listSteps(before.version, build) !== undefined;
+  const isLost = !isKept && !canRunEntries(before, build);
   const code = changeBy(isKept ? 'code-changed' : 'code-not-kept', name, { details: changed });
   const losses = findLosses(before, build, senders).map((loss) =>
     changeBy(loss.code, `${name}.${loss.name}`, { details: [loss.detail] }),
   );
   return [
-    ...(changed.length > 0 ? [{ ...code, remedy: code.remedy?.replace('REF', before.code.id) }] : []),
+    ...(changed.length > 0 || isLost
+      ? [{ ...code, remedy: code.remedy?.replace('REF', before.code.id) }]
+      : []),
     ...compareOperations(before, build),
     ...losses,
     ...(version > before.version

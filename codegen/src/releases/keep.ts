@@ -1,15 +1,15 @@
 /** Writes and deletes releases and drafts. The generator must run again after a change of the releases. */
 import { getErrorMessage } from 'decoraft/internal/base';
-import { DRAFTS_DIRECTORY, isWorkflow } from 'decoraft/internal/protocol';
+import { BUNDLE_PART, DRAFTS_DIRECTORY, isWorkflow } from 'decoraft/internal/protocol';
 import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { isAbsolute } from 'node:path';
 import { dirname } from 'node:path/posix';
 import { bundleClass, RELEASE, toCommonJs } from '../bundler.js';
-import { emitRelease, emitSourcesComment } from '../emit/release.js';
+import { emitInputsComment, emitRelease } from '../emit/release.js';
 import type { LockedMachine } from '../lock/lock.js';
 import { writeFiles } from '../write-files.js';
-import { listChanges } from './losses.js';
-import { type Build, findRelease, isReleased } from './plan.js';
+import { canRunEntries, listChanges } from './losses.js';
+import { type Build, findRelease, isBuiltIn, isReleased } from './plan.js';
 import {
   createKeptCode,
   getDraftPath,
@@ -26,7 +26,11 @@ import { listUnusedModules, planReleaseFiles } from './shared-modules.js';
 /** A node needs only the drafts since its last snapshot, and takes one at each switch. */
 const MAX_DRAFTS = 1_000;
 
-/** Bundles a class. Its generated files must be on disk. @throws Error If the bundler fails. */
+/**
+ * Bundles a class, or returns its draft if that has the same bundle. Its generated files must be on disk.
+ *
+ * @throws Error If the bundler fails.
+ */
 export function freeze(build: Build): KeptCode {
   const { code, exportedName = build.name, runtime, sourcePath } = build.model;
   try {
@@ -37,6 +41,8 @@ export function freeze(build: Build): KeptCode {
       packages: code.packages,
       isBuiltIn: isAbsolute(runtime.machine),
     });
+    const draft = readDraft(build.root, build.code.id);
+    if (draft?.text.includes(emitInputsComment(build, bundle))) return draft;
     return createKeptCode(build, emitRelease(build, bundle));
   } catch (cause) {
     throw new Error(
@@ -47,30 +53,24 @@ export function freeze(build: Build): KeptCode {
 }
 
 /**
- * Keeps the code of each machine on this computer, so that a node can follow the next edit without a release.
+ * Keeps the bundle of each machine on this computer. Nodes and tests run it until it is released, and need it
+ * for their logs after the next edit.
  *
- * @returns A warning for each machine that the bundler refuses.
+ * @returns An error message for each machine that the bundler refuses.
  */
 export function keepDrafts(builds: readonly Build[]): readonly string[] {
-  const warnings = builds.flatMap((build) => {
-    const path = getDraftPath(build.root, build.code.id);
-    const now = new Date();
+  const bundled = builds.filter(({ code, model }) => BUNDLE_PART in code.fingerprint && !isBuiltIn(model));
+  const errors = bundled.flatMap((build) => {
     try {
-      if (hasCurrentDraft(build)) utimesSync(`${path}.txt`, now, now);
-      else writeDraft(path, freeze(build));
+      writeDraft(getDraftPath(build.root, build.code.id), freeze(build));
       return [];
     } catch (thrown) {
       return [getErrorMessage(thrown)];
     }
   });
-  if (warnings.length < builds.length)
+  if (errors.length < bundled.length)
     removeOldDrafts(`${builds[0]!.root}/${DRAFTS_DIRECTORY}`, MAX_DRAFTS + builds.length);
-  return warnings;
-}
-
-function hasCurrentDraft({ code, root }: Build): boolean {
-  const draft = readDraft(root, code.id)?.code;
-  return draft?.queries === code.queries && JSON.stringify(draft.services) === JSON.stringify(code.services);
+  return errors;
 }
 
 function writeDraft(path: string, { text }: KeptCode): void {
@@ -81,6 +81,8 @@ function writeDraft(path: string, { text }: KeptCode): void {
     { path: `${path}.txt`, text },
   ];
   writeFiles({ files, orphans: [] });
+  // An unchanged file is not written again, but must count as used.
+  utimesSync(`${path}.txt`, new Date(), new Date());
 }
 
 function removeOldDrafts(directory: string, limit: number): void {
@@ -99,12 +101,9 @@ export function listUnreleased(build: Build): readonly string[] | undefined {
   return last && listChanges(last, build);
 }
 
-/**
- * Returns the next release of a machine, or its last one with the current queries and line numbers. Returns
- * `undefined` if the last one is up to date.
- */
+/** Returns the next release of a machine; `undefined` if the last one has its code. A release never changes. */
 export function planRelease(build: Build): ReleaseFile | undefined {
-  if (isReleased(build) && build.releases.at(-1)!.text.includes(emitSourcesComment(build))) return undefined;
+  if (isReleased(build)) return undefined;
   return toReleaseFile(freeze(build), build.directory, build.code.release);
 }
 
@@ -135,7 +134,7 @@ export function addRelease(kept: KeptCode, build: Build): ReleaseFile | undefine
 /** Deletes the releases that no data needs if it has reached `oldest`, and returns their paths. */
 export function prune(build: Build, oldest: LockedMachine): readonly string[] {
   const first = build.releases.findLastIndex(
-    (release) => release.number <= oldest.code.release && listChanges(oldest, release).length === 0,
+    (release) => release.number <= oldest.code.release && canRunEntries(oldest, release),
   );
   const old = build.releases.slice(0, Math.max(0, first));
   const kept = build.releases.slice(Math.max(0, first));

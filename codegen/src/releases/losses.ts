@@ -1,5 +1,6 @@
 /** Finds all that older code may have left behind, and that a class would lose: fields, calls and events. */
 import {
+  BUNDLE_PART,
   carryFields,
   describeDifference,
   findArgumentDifferences,
@@ -243,9 +244,17 @@ export function listChanges(older: LockedMachine, now: LockedMachine): readonly 
   const migration = older.version === now.version ? [] : ['migration'];
   return [
     ...new Set([
-      ...findChangedParts(older.code.fingerprint, now.code.fingerprint),
+      ...findChangedParts(older.code.fingerprint, now.code.fingerprint).filter(
+        (part) => part !== BUNDLE_PART,
+      ),
       ...signatures,
       ...migration,
     ]),
   ];
+}
+
+/** Whether a node can run the entries of `older` with the code of `other`. */
+export function canRunEntries(older: LockedMachine, other: LockedMachine): boolean {
+  const changed = findChangedParts(older.code.fingerprint, other.code.fingerprint);
+  return changed.length === 0 && listChanges(older, other).length === 0;
 }

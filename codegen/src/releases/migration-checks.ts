@@ -1,5 +1,5 @@
 /** Reports migrations that contradict the releases of their class. */
-import { findChangedParts, INDEX_PART } from 'decoraft/internal/protocol';
+import { BUNDLE_PART, findChangedParts, INDEX_PART } from 'decoraft/internal/protocol';
 import { relative } from 'node:path/posix';
 import { ts } from 'ts-morph';
 import { hasOwnSnapshot, type LockedMachine } from '../lock/lock.js';
@@ -135,7 +135,7 @@ function* checkUndo(build: Build, types: string): Iterable<Finding> {
   const earlier = releases.findLast((release) => release.version === version - 1);
   const hasItsCode = ({ code }: LockedMachine): boolean =>
     findChangedParts(earlier?.code.fingerprint, code.fingerprint).every(
-      (part) => part === 'migration' || part.startsWith(INDEX_PART),
+      (part) => part === 'migration' || part === BUNDLE_PART || part.startsWith(INDEX_PART),
     );
   const isUndone = earlier && hasItsCode(build) && !current.some(hasItsCode);
   const { by, dropped, renamed } = last.code.migrations?.at(-1) ?? {};

@@ -12,12 +12,14 @@
  * - `shared-modules.ts` stores the packages of all releases once. `sealed-file.ts` protects both from edits.
  * - `retired.ts` lists the releases that were deleted on purpose.
  */
-import { type Migration, operationText } from 'decoraft/internal/protocol';
-import { existsSync } from 'node:fs';
+import { BUNDLE_PART, type Migration, operationText } from 'decoraft/internal/protocol';
+import { existsSync, readFileSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path/posix';
 import { digest } from '../digest.js';
 import { type ImportExtension, kebabCase } from '../emit/imports.js';
 import { type LockedClass, type LockedMachine, type LockedMigration } from '../lock/lock.js';
+import type { NamedClass } from '../model.js';
+import { findNearest } from '../project.js';
 import { listStoredEnums } from './enums.js';
 import { type CurrentMachine, describeState, findStep, hashIndexes, planMigrations } from './migrations.js';
 import {
@@ -30,6 +32,8 @@ import {
 } from './release-file.js';
 import { readRetired } from './retired.js';
 import { listCalledServices } from './services.js';
+
+const OWN_PACKAGE = /^ {2}"name": "(?:decoraft|@decoraft\/collections)"/m;
 
 export interface BuildOptions {
   /** The directory of the lock. */
@@ -44,6 +48,7 @@ export interface BuildOptions {
   /** See `GenerateOptions`. */
   readonly resetsLock: boolean;
   readonly repairsMigration: boolean;
+  readonly omitsBundlePart: boolean;
 }
 
 /** A machine as its sources define it now, with its releases. */
@@ -65,7 +70,16 @@ export interface Build
 /** @throws Error If a release was edited. */
 export function planBuild(
   now: CurrentMachine,
-  { importExtension, previous, repairsMigration, resetsLock, root, services, tsconfig }: BuildOptions,
+  {
+    importExtension,
+    omitsBundlePart,
+    previous,
+    repairsMigration,
+    resetsLock,
+    root,
+    services,
+    tsconfig,
+  }: BuildOptions,
 ): Build {
   const usual = `${dirname(now.model.sourcePath)}/releases/${kebabCase(now.name)}`;
   const directory = [usual, resolve(root, previous?.code.releases ?? usual)].find(existsSync) ?? usual;
@@ -87,10 +101,16 @@ export function planBuild(
       toReleaseFile(kept, directory, getNextNumber(releases, directory)),
     ]);
   const last = releases.at(-1);
-  const hasLastId = last !== undefined && identify(now, last.code.migrations ?? []).id === last.code.id;
-  const migrations = planMigrations(now, releases, { isReleased: hasLastId, repairsMigration });
-  const { fingerprint, id, version } = identify(now, migrations);
-  const { defers, queries } = now.model.code;
+  const signatures = now.operations.map((operation) => operationText(operation, now.types));
+  const queries = digest(now.model.code.queries, signatures.toSorted());
+  const hasLastId = (part: string | undefined): boolean =>
+    last !== undefined && identify(now, last.code.migrations ?? [], part).id === last.code.id;
+  // Decoraft's own machines run from their package, so they keep their release of 1.0.0-rc.2 until they change.
+  const keepsOldId = isBuiltIn(now.model) && last?.code.queries === queries && hasLastId(undefined);
+  const bundle =
+    omitsBundlePart || keepsOldId ? undefined : digest(queries, describeOperations(now), describeState(now));
+  const migrations = planMigrations(now, releases, { isReleased: hasLastId(bundle), repairsMigration });
+  const { fingerprint, id, version } = identify(now, migrations, bundle);
   const enums = listStoredEnums(now.model);
   const called = listCalledServices(now.model.code.serviceUses, services, root);
   const code = {
@@ -98,11 +118,8 @@ export function planBuild(
     release: last?.code.id === id ? last.number : getNextNumber(releases, directory),
     fingerprint,
     ...(version > 1 && { migrations }),
-    queries: digest(
-      queries,
-      now.operations.map((operation) => operationText(operation, now.types)).toSorted(),
-    ),
-    defers,
+    queries,
+    defers: now.model.code.defers,
     ...(called.length > 0 && { services: called }),
     ...(enums && { enums }),
     ...(last && { releases: relative(root, directory) }),
@@ -121,7 +138,7 @@ export function planBuild(
   };
 }
 
-function identify(now: CurrentMachine, migrations: readonly LockedMigration[]) {
+function identify(now: CurrentMachine, migrations: readonly LockedMigration[], bundle: string | undefined) {
   const version = migrations.length + 1;
   const migration = digest(
     migrations.map(({ dropped, from, method, renamed, types }) => [from, renamed, dropped, method, types]),
@@ -130,6 +147,7 @@ function identify(now: CurrentMachine, migrations: readonly LockedMigration[]) {
     ...now.model.code.fingerprint,
     ...hashIndexes(now.model.code, migrations),
     ...(version > 1 && { migration }),
+    ...(bundle !== undefined && { [BUNDLE_PART]: bundle }),
   };
   const owners = migrations.map(({ by }) => by);
   return {
@@ -150,10 +168,15 @@ function describeOperations({ operations, types }: LockedClass): readonly string
     .toSorted();
 }
 
+/** Whether a class is part of Decoraft. */
+export function isBuiltIn({ sourcePath }: NamedClass): boolean {
+  const manifest = findNearest(sourcePath, 'package.json');
+  return manifest !== undefined && OWN_PACKAGE.test(readFileSync(manifest, 'utf8'));
+}
+
 /** Whether the last release has all code of a machine. In production, a node refuses any other build. */
 export function isReleased({ code, releases }: Build): boolean {
-  const last = releases.at(-1)?.code;
-  return last?.id === code.id && last.queries === code.queries;
+  return releases.at(-1)?.code.id === code.id;
 }
 
 /** Returns the migrations from a version to that of a build; `undefined` if a release on the way is missing. */

@@ -33,7 +33,6 @@ async function run([file = '']: readonly string[], _: object, terminal: Terminal
   if (!existsSync(resolve(cwd, file))) throw new UsageError(`${file} does not exist`);
   const program = new Program(file, terminal);
   await generateOnChange(createGenerator({ cwd, lockPath: findLockPath(cwd) }), terminal, {
-    keepsDrafts: true,
     isRelevant: isSource,
     onGenerated: () => program.restart(),
   });

@@ -46,7 +46,7 @@ interface GenerateFlags extends SourceFlags {
   readonly check?: true;
   readonly watch?: true;
   readonly lock: boolean;
-  readonly drafts: boolean;
+  readonly fixtures?: true;
   readonly resetLock?: true;
   readonly openapi?: string | true;
   readonly serve?: readonly string[];
@@ -79,10 +79,7 @@ export const generateCommand: CliCommand<GenerateFlags> = {
         '--no-lock',
         'Do not update decoraft.lock.json, which records the ids and types of all classes.',
       )
-      .option(
-        '--no-drafts',
-        'Keep no copy of the code in .decoraft/drafts. Local nodes then need a release for each edit.',
-      )
+      .addOption(new Option('--fixtures', 'See `GenerateOptions.omitsBundlePart`.').hideHelp())
       .addOption(
         new Option(
           '--reset-lock',
@@ -111,14 +108,14 @@ async function run(patterns: readonly string[], flags: GenerateFlags, terminal: 
   const options = {
     ...toGenerateOptions(patterns, flags, terminal),
     resetsLock,
+    omitsBundlePart: flags.fixtures ?? false,
     ...(lock && { lockPath: findLockPath(cwd) }),
   };
   if (flags.openapi) return writeOpenApi(options, flags, terminal);
   if (flags.serve) throw new UsageError('--serve only applies to --openapi');
   if (flags.check) return check(options, terminal);
-  const keepsDrafts = lock && flags.drafts;
-  if (!flags.watch) return write(generate(options), terminal, keepsDrafts);
-  await generateOnChange(createGenerator(options), terminal, { keepsDrafts });
+  if (!flags.watch) return write(generate(options), terminal);
+  await generateOnChange(createGenerator(options), terminal);
   return EXIT.done;
 }
 
@@ -136,11 +133,12 @@ export function toGenerateOptions(
   };
 }
 
-export function write(result: GenerateResult, terminal: Terminal, keepsDrafts: boolean): ExitCode {
+export function write(result: GenerateResult, terminal: Terminal): ExitCode {
   if (reportProblems(result, terminal)) return EXIT.failed;
   const written = writeFiles(result);
-  for (const warning of keepsDrafts ? keepDrafts(result.builds) : [])
-    terminal.printError(`warning: ${warning}`);
+  const errors = keepDrafts(result.builds);
+  for (const error of errors) terminal.printError(`error: ${error}`);
+  if (errors.length > 0) return EXIT.failed;
   reportWritten(result, written, terminal);
   return EXIT.done;
 }
@@ -280,7 +278,6 @@ function listDirectories(directory: string): readonly string[] {
 const DEBOUNCE_MS = 40;
 
 interface WatchOptions {
-  readonly keepsDrafts: boolean;
   /** Filters the changed paths. `inputs` are the files that the generator has last read. */
   readonly isRelevant?: (path: string, inputs: readonly string[]) => boolean;
   /** Called after each run without problems, when all files are written. */
@@ -291,7 +288,7 @@ interface WatchOptions {
 export async function generateOnChange(
   generator: Generator,
   terminal: Terminal,
-  { isRelevant = () => true, keepsDrafts, onGenerated }: WatchOptions,
+  { isRelevant = () => true, onGenerated }: WatchOptions = {},
 ): Promise<void> {
   let timer: Timer | undefined;
   let inputs: readonly string[] = [];
@@ -309,7 +306,7 @@ export async function generateOnChange(
       inputs = result.inputs;
       watcher.ignore([...result.files.map(({ path }) => path), ...result.orphans]);
       watcher.watchFiles(inputs);
-      if (write(result, terminal, keepsDrafts) === EXIT.done) onGenerated?.();
+      if (write(result, terminal) === EXIT.done) onGenerated?.();
     } catch (error) {
       // Keep watching: the next change may fix the error.
       terminal.printError(`generate: ${getErrorMessage(error)}`);

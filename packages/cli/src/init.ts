@@ -74,7 +74,7 @@ async function run(
   }
   writeMissing(deployment, directory, terminal);
   const result = generate({ cwd: directory, lockPath: findLockPath(directory) });
-  if (write(result, terminal, true) !== EXIT.done) return EXIT.failed;
+  if (write(result, terminal) !== EXIT.done) return EXIT.failed;
   for (const line of nextSteps(directory, isReact, terminal)) terminal.print(line);
   if (deployment.size > 0)
     terminal.print('  npm run release     keeps the code; run it before each deployment');

@@ -12,7 +12,6 @@
 import { hashSource, INDEX_PART, toTableIndexPart } from 'decoraft/internal/protocol';
 import { isAbsolute } from 'node:path';
 import { type Project, ts } from 'ts-morph';
-import { getPackageName } from '../../bundler.js';
 import { digest } from '../../digest.js';
 import { GENERATED_MARK } from '../../emit/source-text.js';
 import {
@@ -27,7 +26,7 @@ import { readIndexes } from '../table-reader.js';
 import { Bindings } from './bindings.js';
 import { isMutable, listLoadSteps } from './loading.js';
 import { getName, isStatic, Members } from './members.js';
-import { OpaqueModules, readSource } from './modules.js';
+import { OpaqueModules } from './modules.js';
 import { hasEffects } from './syntax.js';
 import { Unit, type UnitContext } from './unit.js';
 
@@ -86,8 +85,7 @@ export class FingerprintReader {
       ...[...units, ...modules].flatMap((each) => [...each.packages]),
       ...graph.bases.packages,
     ]);
-    const bundled = selectBundled(this.#modules, packages);
-    const whole = closeClass(members, new Graph({ ...context, modules: bundled }, writers));
+    const whole = closeClass(members, graph);
     const allUnits = [...units, ...whole.units];
     const files = new Set([
       ...members.classes.map((node) => node.getSourceFile()),
@@ -194,11 +192,11 @@ function usesThis(node: ts.Node): boolean {
   return node.kind === ts.SyntaxKind.ThisKeyword || ts.forEachChild(node, usesThis) === true;
 }
 
-/** Production runs the whole class from its release, so every member and every option of a decorator counts. */
+/** A node runs the whole class from its release, so every member and every option of a decorator counts. */
 function closeClass(members: Members, graph: Graph): Closure {
   const names = [...new Set(members.all.map(getName))].toSorted();
   const roots = names.map((name) => members.find(name).flatMap((node) => [node, ...listOptions(node)]));
-  const closure = graph.close(...roots);
+  const closure = graph.close(...roots, ...graph.listLibrarySetup().map((node) => [node]));
   return { ...closure, hash: digest(members.className, names, closure.hash) };
 }
 
@@ -207,17 +205,6 @@ function listOptions(member: ts.Node): readonly ts.Node[] {
   return decorators.flatMap(({ expression }) =>
     ts.isCallExpression(expression) ? expression.arguments : [],
   );
-}
-
-/** A release imports the installed packages that its fingerprint does not cover, so they need no hash. */
-function selectBundled(modules: OpaqueModules, packages: ReadonlySet<string>): UnitContext['modules'] {
-  return {
-    read(specifier, importer) {
-      const name = getPackageName(specifier);
-      const isInstalled = !name.startsWith('.') && readSource(name, importer) !== '';
-      return isInstalled && !packages.has(name) ? NO_MODULES.read() : modules.read(specifier, importer);
-    },
-  };
 }
 
 /** Code that runs at load time, with the variables that it reaches. */
@@ -245,10 +232,18 @@ class Graph {
     return steps
       .filter((node) => !members.isClass(node))
       .map((node) => {
+        // The statements of an imported file are steps of their own.
+        if (ts.isImportDeclaration(node)) return { node, variables: [] };
         const reached = new Set([node]);
         for (const each of reached) for (const next of this.#getUnit(each).references) reached.add(next);
         return { node, variables: [...reached].slice(1).filter((each) => isMutable(each, bindings.checker)) };
       });
+  }
+
+  /** Returns the code that uses a package at load time. It may change a setting of any package. */
+  listLibrarySetup(): readonly ts.Node[] {
+    const steps = this.#writers.map(({ node }) => node);
+    return steps.filter((node) => this.close([node]).units.some(({ modules }) => modules.length > 0));
   }
 
   /** Returns the `extends` expressions that do more than name a class with sources. */

@@ -22,6 +22,7 @@ export function listLoadSteps(
     return listLoadSteps(bindings.findModule(specifier), bindings, seen);
   });
   const own = file.statements.flatMap((node): readonly ts.Node[] => {
+    if (ts.isImportDeclaration(node)) return hasEffects(node) ? [node] : [];
     if (ts.isVariableStatement(node)) return node.declarationList.declarations.filter(mayWrite);
     if (!ts.isClassDeclaration(node)) return mayWrite(node) ? [node] : [];
     return ts.getDecorators(node) ? [node] : node.members.filter(isStatic).filter(mayWrite);

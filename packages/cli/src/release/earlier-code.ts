@@ -10,6 +10,7 @@ import {
   readDraft,
   readLock,
 } from '@decoraft/codegen';
+import { BUNDLE_PART } from 'decoraft/internal/protocol';
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, realpathSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -84,12 +85,13 @@ export class EarlierCode {
 
   #readProject(root: string, name = root): readonly KeptCode[] {
     const lockPath = join(root, LOCK_FILE_NAME);
+    const locked = parseMachines(readIfExists(lockPath));
     const { builds, problems } = generate({
       ...this.#options,
       cwd: join(root, relative(this.#root, this.#options.cwd)),
       lockPath,
+      omitsBundlePart: locked.length > 0 && !locked.some(({ code }) => BUNDLE_PART in code.fingerprint),
     });
-    const locked = parseMachines(readIfExists(lockPath));
     const other = builds.find(
       (build) => locked.length > 0 && !locked.some(({ code }) => code.id === build.code.id),
     );

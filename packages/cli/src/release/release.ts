@@ -105,7 +105,7 @@ async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: T
       option: '--prune',
     });
     pruneAll(result.builds, readLock(lock).classes.filter(isLockedMachine), terminal);
-    return write(generator.generate(), terminal, true);
+    return write(generator.generate(), terminal);
   }
   if (flags.discard) deleted.discard(flags.discard);
   deleted.restore();
@@ -119,13 +119,13 @@ async function run(patterns: readonly string[], flags: ReleaseFlags, terminal: T
 
 function release(generator: Generator, terminal: Terminal): ExitCode {
   const result = generator.generate();
-  if (result.problems.length > 0) return write(result, terminal, false);
+  if (result.problems.length > 0) return write(result, terminal);
   // Machines may import generated files.
   writeFiles(result);
   const planned = result.builds.map((build) => ({ build, file: planRelease(build) }));
   for (const { build, file } of planned) if (file) writeRelease(file, build);
   removeUnusedModules(result.builds);
-  const exitCode = write(generator.generate(), { ...terminal, print: () => undefined }, true);
+  const exitCode = write(generator.generate(), { ...terminal, print: () => undefined });
   for (const { build, file } of planned) {
     const subject = `${build.name}: release ${build.code.release}`;
     terminal.print(
@@ -149,9 +149,9 @@ function listChangedParts(build: Build): readonly string[] | undefined {
 function describeRelease(build: Build): string {
   const changed = listChangedParts(build);
   if (!changed) return 'is the first';
-  if (isReleased(build)) return 'now has the current line numbers';
-  if (build.releases.at(-1)!.code.id === build.code.id) return 'now has the current queries';
-  return changed.length > 0 ? `changes ${changed.join(', ')}` : 'changes no behaviour';
+  return changed.length > 0
+    ? `changes ${changed.join(', ')}`
+    : 'has additions, or other types, queries or options';
 }
 
 function check(result: GenerateResult, terminal: Terminal): ExitCode {

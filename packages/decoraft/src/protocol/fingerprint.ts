@@ -2,6 +2,13 @@
 import { stableHash } from '../base/index.js';
 import type { Fingerprint, Migration, OperationTable } from './schema.js';
 
+/**
+ * The part of a fingerprint that covers the whole class with its imports, so that only one release can run an
+ * entry. Even the helper of a new query may configure a library that commands use. The releases of 1.0.0-rc.2
+ * lack this part, and so do classes without a bundle: the fixtures of Decoraft's own tests.
+ */
+export const BUNDLE_PART = 'bundle';
+
 /** Returns the parts that `newer` has changed or removed. Without any, it can run the entries of `older`. */
 export function findChangedParts(older: Fingerprint = {}, newer: Fingerprint = {}): readonly string[] {
   return Object.keys(older).filter((part) => older[part] !== newer[part]);

@@ -18,6 +18,7 @@ export * from './ids.js';
 export type * from './schema.js';
 export { getUnionOptions, isPlainObject, type Code, type Fingerprint, type Migration } from './schema.js';
 export {
+  BUNDLE_PART,
   carryFields,
   findChangedParts,
   hashBehaviour,
@@ -193,7 +194,6 @@ export {
   findStaleField,
   findTableSchema,
   hasTables,
-  isSameState,
   TABLE_ROWS,
 } from './state-types.js';
 export { applyDelta, DELTA_COPY, DELTA_INSERT } from './delta.js';

@@ -137,7 +137,7 @@ export interface Code {
 
 /**
  * A hash for each part of a class that can affect its state, with all code that the part reaches. The keys
- * name the parts for people: `command buy`, `field seats`, `hooks`.
+ * name the parts for people: `command buy`, `field seats`, `hooks`. The part `bundle` covers the whole class.
  */
 export type Fingerprint = Readonly<Record<string, string>>;
 

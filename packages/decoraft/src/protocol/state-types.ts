@@ -14,7 +14,6 @@ import {
   type StateTypes,
 } from './schema.js';
 import { findReferencedNames } from './schema-parts.js';
-import { schemaText } from './schema-text.js';
 import { parseSchema } from './table-text.js';
 
 /** A field whose stored values may not have its new type. */
@@ -84,26 +83,6 @@ function getKinds(value: unknown): readonly string[] {
   if (value instanceof Set) return ['set', ...objects];
   if (isPlainObject(value)) return objects;
   return typeof value === 'object' || value === undefined ? [] : [typeof value];
-}
-
-/** Whether both sides have the same fields with the same types, whatever their names and order. */
-export function isSameState(left: StateTypes, right: StateTypes): boolean {
-  return getStateText(left) === getStateText(right);
-}
-
-const stateTexts = new WeakMap<StateTypes, string>();
-
-function getStateText(state: StateTypes): string {
-  let text = stateTexts.get(state);
-  if (text === undefined) {
-    const properties = Object.entries(state.fields).map(([name, type]) => ({
-      name,
-      schema: parseSchema(type),
-      optional: false,
-    }));
-    stateTexts.set(state, (text = schemaText({ kind: 'object', properties }, parseTypes(state, UNKNOWN))));
-  }
-  return text;
 }
 
 /** Returns the type of a field, in which no value matches a type without a schema. */

@@ -6,7 +6,7 @@ import {
   type MachineId,
   type OperationTable,
 } from '../../protocol/index.js';
-import { isWithdrawn, mustRecordTypes, type Replica } from '../../state-machine/index.js';
+import { isWithdrawn, type Replica } from '../../state-machine/index.js';
 import type { NodeView } from '../common/node-view.js';
 import type { HostPorts } from '../common/ports.js';
 import { getElectionTimeoutMs, type HostSettings } from '../common/settings.js';
@@ -73,9 +73,7 @@ export function getDueVersions(
     if (activated.version !== own.version) return own.version > activated.version;
     return activated.table !== getTableText(own.table).text;
   });
-  const isDue =
-    others.some((own) => used.has(own.id) || !replica.upgrades.canWaitForUse(own)) ||
-    mustRecordTypes(machines.activations, others);
+  const isDue = others.some((own) => used.has(own.id) || !replica.upgrades.canWaitForUse(own));
   return getLocalSupportedVersions(replica, isDue ? others : []);
 }
 

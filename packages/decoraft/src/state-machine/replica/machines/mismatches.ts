@@ -2,6 +2,7 @@
 import { DecoraftError } from '../../../base/index.js';
 import {
   argumentsText,
+  BUNDLE_PART,
   carryFields,
   describeDifference,
   describeOperation,
@@ -88,7 +89,9 @@ export function createMissingCodeError(table: ActivatedOperations, newest: Regis
       `${message}; start this node with the release of Decoraft that the group last ran`,
     );
   }
-  const changed = findChangedParts(table.code?.fingerprint, newest.table.code?.fingerprint);
+  const parts = findChangedParts(table.code?.fingerprint, newest.table.code?.fingerprint);
+  // The bundle changes with every other part, so it only explains a mismatch that has no other reason.
+  const changed = parts.length > 1 ? parts.filter((part) => part !== BUNDLE_PART) : parts;
   const { machine } = newest.table;
   const problems = [
     version === newest.version

@@ -1,5 +1,5 @@
 import { DecoraftError, rethrowFault } from '../../../base/index.js';
-import type { MachineId } from '../../../protocol/index.js';
+import { BUNDLE_PART, type MachineId } from '../../../protocol/index.js';
 import type { CodePin, CodePins } from '../calls/running-command.js';
 import type { MachineClass } from './definition.js';
 import type { MachineRegistry } from './machine-registry.js';
@@ -17,14 +17,15 @@ export class PinnedCode implements CodePins {
 
   pin(machine: MachineId, part: string): CodePin {
     const { fingerprint, id, release } = this.#machines.activations.of(machine)!.code!;
-    return { code: fingerprint[part]!, releaseId: id, release };
+    return { code: fingerprint[BUNDLE_PART] ?? fingerprint[part]!, releaseId: id, release };
   }
 
-  load(id: MachineId, part: string, { code, release, releaseId }: CodePin): MachineClass {
+  load(id: MachineId, part: string, pin: CodePin): MachineClass {
+    const { release, releaseId } = pin;
     const machine = this.#machines.find(id)!;
     let cause: unknown;
     try {
-      const type = machine.findCode(part, code, releaseId);
+      const type = machine.findCode(part, pin);
       if (type) return type;
     } catch (thrown) {
       rethrowFault(thrown);

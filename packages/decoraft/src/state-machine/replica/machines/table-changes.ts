@@ -1,7 +1,4 @@
-/**
- * Compares the table that a group has activated with another one. An activation ends the time in which the
- * previous build can start, so a group activates as late as it can: additions only when a call uses one.
- */
+/** Compares the table that a group has activated with another one. */
 import { DecoraftError } from '../../../base/index.js';
 import {
   type Call,
@@ -10,18 +7,15 @@ import {
   createContract,
   describeDifference,
   findArgumentDifferences,
-  findChangedParts,
   findResultDifferences,
   getContractHash,
-  INDEX_PART,
-  isSameState,
   type Operation,
 } from '../../../protocol/index.js';
 import type { ValueCodec } from '../../api/machine.js';
 import { decodeCall } from '../calls/decode-call.js';
 import type { MachineUpgraded } from '../entry-result.js';
-import type { ActivatedOperations, ActivatedVersions } from './machine-versions.js';
-import type { CallTable, RegisteredMachine } from './registration.js';
+import type { ActivatedOperations } from './machine-versions.js';
+import type { CallTable } from './registration.js';
 
 export function describeUpgrade(
   before: ActivatedOperations | undefined,
@@ -38,49 +32,6 @@ export function describeUpgrade(
     hasNewBehaviour:
       before !== undefined && (before.behaviour !== after.behaviour || before.release > after.release),
   };
-}
-
-/**
- * Whether the activation of a class can wait for a call that needs it. A new field cannot: any command may
- * write to it, and that write would be lost. Another type of result cannot either: clients must compare their
- * contracts with it. Nor can a new index, whose build begins then.
- */
-export function canWaitForUse(activated: ActivatedOperations, own: RegisteredMachine): boolean {
-  // A correction must end a rollback, even if it has the code that already runs.
-  if (activated.rolledBackFrom) return false;
-  if (activated.fields?.join() !== own.table.fields?.join()) return false;
-  const added = findChangedParts(own.table.code?.fingerprint, activated.code?.fingerprint);
-  if (added.some((part) => part.startsWith(INDEX_PART))) return false;
-  return [...activated.operations.values()].every((before) => {
-    const operation = own.operations.get(before.id);
-    if (!operation || before.kind === 'qry') return true;
-    const older = { operation: before, types: activated.types };
-    return findResultDifferences({ operation, types: own.types }, older).length === 0;
-  });
-}
-
-/**
- * Whether a build has types of fields that the group must record now. If the build has any addition, they
- * wait for its first use like everything else: only additions may store the new values.
- */
-export function mustRecordTypes(
-  activations: ActivatedVersions,
-  build: readonly RegisteredMachine[],
-): boolean {
-  const isNew = ({ id, table: { state } }: RegisteredMachine): boolean => {
-    const recorded = activations.of(id)?.state;
-    return state !== undefined && !(recorded && isSameState(recorded, state));
-  };
-  return build.some(isNew) && !build.some((own) => hasAdditions(activations.of(own.id), own));
-}
-
-function hasAdditions(activated: CallTable | undefined, own: CallTable): boolean {
-  if (!activated) return true;
-  return [...own.operations.values()].some((operation) => {
-    const before = activated.operations.get(operation.id);
-    if (operation.kind === 'qry') return false;
-    return !before || getContractHash(before, activated.types) !== getContractHash(operation, own.types);
-  });
 }
 
 /** Returns the name of a call if `own` accepts it, and its client cannot adapt it to the activated table. */

@@ -17,7 +17,7 @@ import type { MachineRegistry } from './machine-registry.js';
 import { markRollback, toActivatedOperations } from './machine-versions.js';
 import type { RegisteredMachine } from './registration.js';
 import { isWithdrawn, ReleaseHistory } from './release-history.js';
-import { canWaitForUse, describeUpgrade } from './table-changes.js';
+import { describeUpgrade } from './table-changes.js';
 
 export interface UpgradesOptions {
   readonly calls: UserCalls;
@@ -55,16 +55,13 @@ export class Upgrades {
   }
 
   /**
-   * Whether the group can wait for a call that needs this class before it activates it: see
-   * {@link canWaitForUse}. A group with neighbours cannot, because they may send such a call.
+   * Whether the group can wait for a call of a new machine before it activates it. Until then, the previous
+   * build can still start. A group with neighbours cannot wait, because they may send such a call.
    */
   canWaitForUse(own: RegisteredMachine): boolean {
-    if (this.#options.features.ownership.hasNeighbours) return false;
-    const activated = this.#machines.activations.of(own.id);
+    if (this.#options.features.ownership.hasNeighbours || this.#machines.activations.of(own.id)) return false;
     // A message may wait for any name of a renamed machine, but only the first one counts as missed.
-    if (!activated && own.table.names) return false;
-    if (!activated) return !this.#machines.missedReceivers.has(own.id);
-    return this.#machines.find(own.id)?.active === own && canWaitForUse(activated, own);
+    return !own.table.names && !this.#machines.missedReceivers.has(own.id);
   }
 
   /** Whether the group must not activate a machine: an operator has removed it, or it has old rows. */

@@ -2,14 +2,21 @@
  * # Releases at run time
  *
  * A build has the newest class of a machine, and the classes of its releases. The group records the fingerprint
- * of the code that is active, and each replica runs a class that has it. Numbers play no part in that choice, so
- * releases may be skipped, repeated, or made on two branches. A class is loaded when it is first needed.
+ * of the code that is active, and each replica runs the class that has it. Numbers only decide between equal
+ * fingerprints, so releases may be skipped, repeated, or made on two branches. A class is loaded when it is first
+ * needed.
  *
  * The registered name appears in errors that a command can catch and store. So it is recorded like the
  * arguments of the constructor, and a new name is a switch to another instance.
  */
 import { DecoraftError, withoutLimits } from '../../../base/index.js';
-import { hasTables, type MachineId, type OperationTable } from '../../../protocol/index.js';
+import {
+  BUNDLE_PART,
+  type Code,
+  hasTables,
+  type MachineId,
+  type OperationTable,
+} from '../../../protocol/index.js';
 import {
   callRestoredHook,
   decodeMachineState,
@@ -17,6 +24,7 @@ import {
   restoreMachineState,
 } from '../../state/machine-state.js';
 import { initialRows } from '../../state/table-fields.js';
+import type { CodePin } from '../calls/running-command.js';
 import { type ClassDefinition, constructAsRecorded, getDefinition, type MachineClass } from './definition.js';
 import {
   type ActivatedOperations,
@@ -114,7 +122,7 @@ export class VersionedMachine {
   select(table: ActivatedOperations): RunnableVersion {
     const { ignoredFields = [] } = table.activated.rollback ?? {};
     const isNewer = table.activated.version > this.newest.version;
-    for (const type of isNewer ? [] : this.#listClasses(table.code?.id)) {
+    for (const type of isNewer ? [] : this.#listClasses(table.code)) {
       if (!hasBehaviour(getDefinition(type).table, table)) continue;
       const runnable = this.#instantiate(type, table);
       if (findMismatch(runnable, table) !== undefined) continue;
@@ -173,10 +181,11 @@ export class VersionedMachine {
     this.#active = runnable;
   }
 
-  /** Returns a class whose fingerprint has this part, if this build has kept any. @param id A class that had it. */
-  findCode(part: string, hash: string, id: string): MachineClass | undefined {
-    for (const type of this.#listClasses(id)) {
-      if (getDefinition(type).table.code?.fingerprint[part] !== hash) continue;
+  /** Returns the class of a pin, if this build has kept it. */
+  findCode(part: string, { code, release, releaseId }: CodePin): MachineClass | undefined {
+    for (const type of this.#listClasses({ id: releaseId, release })) {
+      const fingerprint = getDefinition(type).table.code?.fingerprint ?? {};
+      if (fingerprint[BUNDLE_PART] !== code && fingerprint[part] !== code) continue;
       this.#pinned.add(getFirstPrototype(type));
       return getCurrentClass(type);
     }
@@ -206,13 +215,20 @@ export class VersionedMachine {
     if (holder && discarded.includes(holder)) reloadInstance(holder, { bindEvents, keepsState });
   }
 
-  /** The newest first, because classes with equal behaviour may differ in their queries. */
-  *#listClasses(recordedId: string | undefined): Iterable<MachineClass> {
-    yield this.newest.instance.constructor as MachineClass;
-    const recorded = recordedId && this.#findClass(recordedId);
-    if (recorded) yield recorded;
-    // A release with additions can run it too.
-    for (const release of this.#definition.releases?.toReversed() ?? []) yield release.load();
+  /** Yields the classes that may have the recorded code, the best match first. */
+  *#listClasses(recorded: Pick<Code, 'id' | 'release'> | undefined): Iterable<MachineClass> {
+    const newest = this.newest.instance.constructor as MachineClass;
+    const releases = this.#definition.releases?.toReversed() ?? [];
+    const isNewest = this.newest.table.code?.id === recorded?.id;
+    if (isNewest && this.newest.table.code?.release === recorded?.release) yield newest;
+    // After a revert, two files have the same ID. Another version of the bundler may have written the second.
+    for (const release of releases.filter(({ id }) => id === recorded?.id))
+      if (getDefinition(release.load()).table.code?.release === recorded?.release) yield release.load();
+    const sameId = isNewest ? newest : recorded && this.#findClass(recorded.id);
+    if (sameId) yield sameId;
+    // Version 1.0.0-rc.2 ran a release with additions without recording it, so the recorded one may be pruned.
+    yield newest;
+    for (const release of releases) yield release.load();
   }
 
   #findClass(id: string): MachineClass | undefined {
