@@ -71,8 +71,6 @@ export class Project {
       ssr: { noExternal: true, external: ['decoraft'] },
       build: { ssr: entry, outDir: `dist/${name}`, minify: true },
     });
-    // The search for drafts ends here, as on a server.
-    this.write({ 'dist/decoraft.lock.json': '' });
     return this.path(`dist/${name}/${entry.replace(/ts$/, 'js')}`);
   }
 }

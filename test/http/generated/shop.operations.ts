@@ -27,6 +27,7 @@ export const Shop: typeof Source = defineOperations(Source, TABLE, {
   },
   sources: {
     '../shop.machine.ts': '23fe5972',
+    zod: '4.6.7',
   },
 });
 export type Shop = Source;

@@ -27,6 +27,8 @@ export const Accounts: typeof Source = defineOperations(Source, TABLE, {
   },
   sources: {
     '../accounts.machine.ts': '8709821c',
+    valibot: '1.6.0',
+    zod: '4.6.7',
   },
 });
 export type Accounts = Source;

@@ -24,6 +24,7 @@ export const WithValibot: typeof Source = defineOperations(Source, TABLE, {
   },
   sources: {
     '../valibot.machine.ts': '4d3af9ab',
+    valibot: '1.6.0',
   },
 });
 export type WithValibot = Source;

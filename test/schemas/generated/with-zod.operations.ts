@@ -32,6 +32,7 @@ export const WithZod: typeof Source = defineOperations(Source, TABLE, {
   },
   sources: {
     '../zod.machine.ts': '222296a5',
+    zod: '4.6.7',
   },
 });
 export type WithZod = Source;

@@ -26,6 +26,7 @@ export const CardSignup: typeof Source = defineOperations(Source, TABLE, {
   },
   sources: {
     '../wallet.machine.ts': '6e898415',
+    zod: '4.6.7',
   },
 });
 export type CardSignup = Source;

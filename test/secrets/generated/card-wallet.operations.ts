@@ -34,6 +34,7 @@ export const CardWallet: typeof Source = defineOperations(Source, TABLE, {
   },
   sources: {
     '../wallet.machine.ts': '6e898415',
+    zod: '4.6.7',
   },
 });
 export type CardWallet = Source;

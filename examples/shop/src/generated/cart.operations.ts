@@ -14,7 +14,7 @@ export const Cart: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '679b788280e4',
+    id: '1e57a972b699',
     release: 1,
     fingerprint: {
       access: 'ab84194aa127',
@@ -22,6 +22,7 @@ export const Cart: typeof Source = defineOperations(Source, TABLE, {
       'command remove': '56c142313a6b',
       'field items': '17b5f9153100',
       hooks: '46e81a0da131',
+      bundle: '7da295243105',
     },
   },
   sources: {

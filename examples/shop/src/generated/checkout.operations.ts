@@ -6,7 +6,7 @@ import { TABLE } from './checkout.table.js';
 
 export const Checkout: typeof Source = defineOperations(Source, TABLE, {
   code: {
-    id: '4a1ec568c14b',
+    id: '69b0de6d2a6d',
     release: 1,
     fingerprint: {
       access: '9090ece07f0e',
@@ -22,6 +22,7 @@ export const Checkout: typeof Source = defineOperations(Source, TABLE, {
       'index $calls': '33602bca03ec',
       'index $running': '33602bca03ec',
       'index byState': '33602bca03ec',
+      bundle: '630d82e1b211',
     },
   },
   sources: {

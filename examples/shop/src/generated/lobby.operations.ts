@@ -12,7 +12,7 @@ export const Lobby: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '66c8025c3782',
+    id: 'c8ab9587ab23',
     release: 1,
     fingerprint: {
       access: 'a0299de8af90',
@@ -21,6 +21,7 @@ export const Lobby: typeof Source = defineOperations(Source, TABLE, {
       'field messages': '02d9d3d3dac6',
       'field visitors': '8dd1c3c9f35b',
       hooks: 'fe278a1f2530',
+      bundle: '7d12c775656e',
     },
   },
   sources: {

@@ -15,7 +15,7 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '609e94c397cc',
+    id: '7707a6ca3a8b',
     release: 1,
     fingerprint: {
       'command mark': 'fd68e6aaad62',
@@ -24,6 +24,7 @@ export const Order: typeof Source = defineOperations(Source, TABLE, {
       hooks: 'd08928d98354',
       'index byBuyer': 'a8bf9fabca96',
       'index byStatus': '46dc2eec53b4',
+      bundle: '6104eb8c4e89',
     },
   },
   sources: {

@@ -15,7 +15,7 @@ export const Show: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   code: {
-    id: '929771c86b82',
+    id: '774f6b771ce2',
     release: 1,
     fingerprint: {
       access: 'a0299de8af90',
@@ -28,6 +28,7 @@ export const Show: typeof Source = defineOperations(Source, TABLE, {
       'field holds': '8dd1c3c9f35b',
       'field sold': '1820c4e8f66d',
       hooks: 'ae5b485aebb2',
+      bundle: '8c90489168b4',
     },
   },
   sources: {

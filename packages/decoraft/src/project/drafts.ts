@@ -1,6 +1,5 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { dirname, join } from 'node:path';
 import { compileFunction } from 'node:vm';
 import {
   CALL_METADATA,
@@ -13,9 +12,10 @@ import {
   vectorClock,
 } from '../base/index.js';
 import { createDashboard } from '../dashboard/index.js';
-import { canonicalKey, DRAFTS_DIRECTORY, LOCK_FILE_NAME, isRejected } from '../protocol/index.js';
+import { canonicalKey, DRAFTS_DIRECTORY, isRejected } from '../protocol/index.js';
 import { defineService, rpc, RpcService } from '../service/index.js';
 import {
+  type BundledClass,
   type ClassDefinition,
   cmd,
   defineOperations,
@@ -25,7 +25,6 @@ import {
   field,
   index,
   invalidateKey,
-  type MachineClass,
   qry,
   type Release,
   runScript,
@@ -36,8 +35,7 @@ import {
   Workflow,
   workflow,
 } from '../state-machine/index.js';
-import { findNearest, toPath } from './paths.js';
-import { isProduction } from './production.js';
+import { findProjectFile, toPath } from './paths.js';
 
 const MAIN_EXPORTS = {
   CALL_METADATA,
@@ -75,21 +73,22 @@ export const OWN_MODULES = new Map<string, object>([
   ],
 ]);
 
-const classesByPath = new Map<string, MachineClass>();
+/** By their ID. A dev server that loads a class again also reads its drafts again. */
+const draftsByClass = new WeakMap<ClassDefinition, Map<string, BundledClass>>();
 
-/** See `Project.findDraft`. */
-export function findDraft({ origin }: ClassDefinition, id: string): MachineClass | undefined {
-  if (isProduction()) return undefined;
+/** Returns the code with this ID, if the generator has seen it in the project of a class. */
+export function findDraft(definition: ClassDefinition, id: string): BundledClass | undefined {
+  const { origin } = definition;
   // The ID comes from a log or a backup, which must not choose any other file.
   if (origin === undefined || !/^[\da-f]+$/.test(id)) return undefined;
-  const lock = findNearest(dirname(toPath(origin)), LOCK_FILE_NAME);
-  const path = lock && join(dirname(lock), DRAFTS_DIRECTORY, `${id}.cjs`);
-  if (path === undefined) return undefined;
-  if (!classesByPath.has(path) && existsSync(path)) classesByPath.set(path, load(path, toPath(origin)));
-  return classesByPath.get(path);
+  const drafts = draftsByClass.get(definition) ?? new Map<string, BundledClass>();
+  draftsByClass.set(definition, drafts);
+  const path = drafts.has(id) ? undefined : findProjectFile(definition, `${DRAFTS_DIRECTORY}/${id}.cjs`);
+  if (path !== undefined) drafts.set(id, load(path, toPath(origin)));
+  return drafts.get(id);
 }
 
-function load(filename: string, importer: string): MachineClass {
+function load(filename: string, importer: string): BundledClass {
   const module = {} as { exports: { default: Release } };
   const require = (name: string): unknown => OWN_MODULES.get(name) ?? createRequire(importer)(name);
   compileFunction(readFileSync(filename, 'utf8'), ['module', 'require'], { filename })(module, require);

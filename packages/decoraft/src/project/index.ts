@@ -4,16 +4,12 @@
  * In development, a node runs next to its sources and to the files of the generator. A deployed build has
  * neither.
  *
+ * - `bundles.ts` selects the release or draft that runs in place of a class.
  * - `sources.ts` refuses a class that was edited after the generator has computed its fingerprint.
  * - `compiled.ts` does the same for the output of `tsc`, by the builds that have run before.
- * - `production.ts` decides which classes run only from their releases.
- * - `drafts.ts` loads code that was never released, so that an edit in development keeps the data.
+ * - `production.ts` decides which classes must be released.
+ * - `drafts.ts` loads code that was never released.
  */
-import type { Project } from '../state-machine/index.js';
-import { findDraft } from './drafts.js';
-import { requiresRelease } from './production.js';
-import { assertGenerated } from './sources.js';
-
+export { localProject, testProject } from './bundles.js';
 export { checkCompiledCode } from './compiled.js';
-
-export const localProject: Project = { assertGenerated, findDraft, requiresRelease };
+export { requiresRelease } from './production.js';

@@ -1,6 +1,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import type { ClassDefinition } from '../state-machine/index.js';
 
 /** Converts the name of a script, as a stack trace has it. */
 export function toPath(origin: string): string {
@@ -11,4 +12,18 @@ export function toPath(origin: string): string {
 export function findNearest(directory: string, name: string): string | undefined {
   if (existsSync(join(directory, name))) return join(directory, name);
   return dirname(directory) === directory ? undefined : findNearest(dirname(directory), name);
+}
+
+/** Finds a file by its path from the lock. The generated files of a class, or its build, may lie elsewhere. */
+export function findProjectFile(
+  { origin = '', sources = {} }: ClassDefinition,
+  name: string,
+): string | undefined {
+  const generated = dirname(toPath(origin));
+  const ofSources = Object.keys(sources).map((source) => dirname(join(generated, source)));
+  for (const directory of new Set([generated, ...ofSources, process.cwd()])) {
+    const path = findNearest(directory, name);
+    if (path !== undefined) return path;
+  }
+  return undefined;
 }

@@ -9,7 +9,7 @@ import { isProduction } from './production.js';
 /** Later edits do not reach a class that is loaded already. */
 const checked = new WeakSet<ClassDefinition>();
 
-/** See `Project.assertGenerated`. */
+/** @throws DecoraftError `SchemaMismatch` if a source of the class has changed since the generator read it. */
 export function assertGenerated(definition: ClassDefinition): void {
   const { origin, sources = {}, table } = definition;
   if (origin === undefined || checked.has(definition)) return;

@@ -1,4 +1,5 @@
 import { DecoraftError, getErrorMessage, is, isObject, parseOptions, toPrincipal } from '../base/index.js';
+import { testProject } from '../project/index.js';
 import { resolveSettings } from '../host/index.js';
 import { checkConnectionLimits, decodeValue, encodeValue } from '../rpc/index.js';
 import type { StateMachine } from '../state-machine/index.js';
@@ -95,7 +96,7 @@ export function checkOptions(options: SimulationOptions): void {
 function checkMachines(machines: Machines): void {
   if (Object.keys(machines).length === 0)
     throw createOptionError('machines must be an object with at least one machine');
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue }, { project: testProject });
   for (const [name, create] of Object.entries(machines)) {
     const machine = createMachine(name, create);
     if (!isObject(machine))

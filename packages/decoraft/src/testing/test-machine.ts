@@ -23,6 +23,7 @@ import {
   type Proposal,
   type SessionId,
 } from '../protocol/index.js';
+import { testProject } from '../project/index.js';
 import { decodeValue, encodeValue, type Service } from '../rpc/index.js';
 import { AuthenticatedCaller } from '../rpc/server/index.js';
 import { stderrLogger } from '../server/index.js';
@@ -171,11 +172,15 @@ const MAX_ENTRIES_AT_ONE_TIME = 1_000;
  * are compared while the state has less than 1 KiB, and the first 100 of each method while it has less than
  * 16 KiB. Larger states are compared for some calls, and states above 1 MB for none.
  *
- * Only the given class runs, from its initial state. To test a migration, call its `migrate()` with an old
+ * As on a node, the bundle of the class runs: its release, or the draft that `decoraft generate` has written.
+ * Mocks of modules and changes to the given instance do not reach it.
+ *
+ * Only the newest code runs, from its initial state. To test a migration, call its `migrate()` with an old
  * state, or see `SimulationOptions.deployments`.
  *
  * @param machine A new instance of a class imported from the generated `operations.ts`, or `entities` of it.
  * @throws DecoraftError `InvalidArgument` if a node would refuse the machine, or `timeMs` is invalid.
+ *   `SchemaMismatch` if `decoraft generate` has not run since the last edit, or its draft is missing.
  * @example
  * ```ts
  * const leases = testMachine(new Leases());
@@ -226,6 +231,7 @@ class MachineDriver implements TestMachineControls {
     this.#replica = new Replica(
       { encode: encodeValue, decode: decodeValue },
       {
+        project: testProject,
         verifyQueries: true,
         onBug: (bug) => this.#bugs.push(bug),
         beforeChange: (id, key) => this.#services.caller.noteChange(id, key),

@@ -1,5 +1,5 @@
 import { DecoraftError } from '../../base/index.js';
-import { localProject } from '../../project/index.js';
+import { requiresRelease } from '../../project/index.js';
 import type { RpcServer } from '../../rpc/server/index.js';
 import { getDefinition, getOriginal, type StateMachine } from '../../state-machine/index.js';
 
@@ -18,7 +18,7 @@ export function checkEarlierServiceCalls(
   );
   for (const [name, machine] of groups.flatMap(({ machines }) => [...machines])) {
     const definition = getDefinition(getOriginal(machine).constructor);
-    if (!localProject.requiresRelease(definition)) continue;
+    if (!requiresRelease(definition)) continue;
     for (const [step, release] of Object.entries(definition.earlierServiceCalls ?? {})) {
       if (registered.has(step)) continue;
       throw new DecoraftError(

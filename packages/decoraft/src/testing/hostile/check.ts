@@ -2,6 +2,7 @@ import { getErrorMessage, LIMITS } from '../../base/index.js';
 import { createRestoredSnapshot, GroupState, MemberDirectory, readNodeSnapshot } from '../../host/index.js';
 import { machineId, MASTER_MACHINE, memberRecord } from '../../protocol/index.js';
 import type { LogStore } from '../../raft/index.js';
+import { testProject } from '../../project/index.js';
 import { decodeValue, encodeValue } from '../../rpc/index.js';
 import { DEFAULT_QUOTAS } from '../../rpc/server/index.js';
 import { Replica } from '../../state-machine/index.js';
@@ -101,7 +102,7 @@ async function readWhole(log: LogStore): Promise<ExportedSnapshot | undefined> {
 }
 
 function createReplica(machines: Machines): Replica {
-  const replica = new Replica({ encode: encodeValue, decode: decodeValue });
+  const replica = new Replica({ encode: encodeValue, decode: decodeValue }, { project: testProject });
   for (const [name, create] of Object.entries(machines)) replica.register(name, create());
   replica.register(PROBE, new ProgressProbe());
   return replica;

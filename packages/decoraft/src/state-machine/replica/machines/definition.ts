@@ -18,6 +18,9 @@ import { findRealm, runPure } from '../../realm/realm.js';
 
 export type MachineClass = abstract new (...args: never[]) => StateMachine;
 
+/** The class of a release or draft. */
+export type BundledClass = ReturnType<Release['load']>;
+
 /** Code that `decoraft release` has kept: the default export of a file in `releases/`. */
 export interface Release {
   /** See `Code.id`. */
@@ -38,7 +41,7 @@ export interface MachineFacts {
   readonly isReleased?: boolean;
   /** The methods that only earlier releases call, such as `bank.pay`, each with the last such release. */
   readonly earlierServiceCalls?: Readonly<Record<string, number>>;
-  /** Whether the class is part of Decoraft, so that it runs from its package in production too. */
+  /** Whether the class is part of Decoraft, so that it runs from its package, and not from a bundle. */
   readonly isBuiltIn?: boolean;
   readonly sources?: Sources;
 }

@@ -209,8 +209,8 @@ export class MachineRegistry {
     const definition = findDefinition(original.constructor);
     // The validation reports a class without a definition.
     if (!project || !definition) return original;
-    project.assertGenerated(definition);
-    return project.requiresRelease(definition) ? createReleasedInstance(original) : original;
+    const bundled = project.loadBundle(definition);
+    return bundled ? createReleasedInstance(original, bundled) : original;
   }
 
   #add(newest: RegisteredMachine): void {

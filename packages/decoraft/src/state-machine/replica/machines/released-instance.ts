@@ -1,30 +1,33 @@
 /**
- * In production, an instance of the last release takes the place of each machine that a program registers. Only
- * released code has the guards that stop a faulty call. And a bundle may contain an edit that the generator has
- * never seen, which would run old entries through new code.
+ * An instance of the bundled class takes the place of each machine that a program registers: of its last release,
+ * or else of its draft. Only bundled code has the guards that stop a faulty call, and its own copy of each library.
+ * And the program may contain an edit that the generator has never seen, which would run old entries through new
+ * code.
  */
-import { DecoraftError } from '../../../base/index.js';
 import { entities, getEntityOptions } from '../../api/entities.js';
 import type { StateMachine } from '../../api/machine.js';
 import { copyFormerNames } from '../../api/renamed.js';
-import { type ClassDefinition, constructAsRecorded, getArguments, getDefinition } from './definition.js';
+import {
+  type BundledClass,
+  type ClassDefinition,
+  constructAsRecorded,
+  getArguments,
+  getDefinition,
+} from './definition.js';
 import { assertGeneratedMembers } from './registration.js';
 import { getCurrentClass } from '../../state/evaluations.js';
 
 const originals = new WeakMap<StateMachine, StateMachine>();
 
 /**
- * Returns an instance of the last release, with the arguments and options of the original.
+ * Returns an instance of a bundled class, with the arguments and options of the original.
  *
- * @throws DecoraftError `SchemaMismatch` if the class differs from that release, `InvalidArgument` if it differs
- *   from its generated table.
+ * @throws DecoraftError `InvalidArgument` if the original class differs from its generated table.
  */
-export function createReleasedInstance(original: StateMachine): StateMachine {
+export function createReleasedInstance(original: StateMachine, bundled: BundledClass): StateMachine {
   assertGeneratedMembers(original);
   const definition = getDefinition(original.constructor);
-  const release = definition.releases?.at(-1);
-  if (!release || !definition.isReleased) throw createUnreleasedError(definition);
-  const type = getCurrentClass(release.load());
+  const type = getCurrentClass(bundled);
   const options = getEntityOptions(original);
   const released = options
     ? entities(type, options)
@@ -46,17 +49,8 @@ export function getOriginal(instance: StateMachine): StateMachine {
   return originals.get(instance) ?? instance;
 }
 
-/** A program that reads the fields of its own instance must see the state, as it does in development. */
+/** A program that reads the fields of its own instance must see the state. */
 function forwardFields(original: StateMachine, released: StateMachine, { table }: ClassDefinition): void {
   for (const field of [...Object.keys(released), ...Object.keys(table.state?.fields ?? {})])
     Reflect.defineProperty(original, field, { configurable: true, get: () => Reflect.get(released, field) });
-}
-
-function createUnreleasedError({ releases, table }: ClassDefinition): DecoraftError {
-  const problem = releases ? 'has changed since its last release' : 'has no release';
-  return new DecoraftError(
-    'SchemaMismatch',
-    `${table.machine} ${problem}, but with NODE_ENV=production a node runs only released code; ` +
-      'run `npx decoraft release`, commit its files, and build again',
-  );
 }

@@ -25,7 +25,13 @@ import {
 } from '../../state/machine-state.js';
 import { initialRows } from '../../state/table-fields.js';
 import type { CodePin } from '../calls/running-command.js';
-import { type ClassDefinition, constructAsRecorded, getDefinition, type MachineClass } from './definition.js';
+import {
+  type BundledClass,
+  type ClassDefinition,
+  constructAsRecorded,
+  getDefinition,
+  type MachineClass,
+} from './definition.js';
 import {
   type ActivatedOperations,
   getPendingFields,
@@ -54,10 +60,12 @@ import { reloadInstance, type ReloadOptions } from './reload.js';
 
 /** The port to the project in which a node may run. */
 export interface Project {
-  /** @throws DecoraftError `SchemaMismatch` if a source of the class has changed since the generator read it. */
-  assertGenerated(definition: ClassDefinition): void;
-  /** Whether a class may run only from its releases. */
-  requiresRelease(definition: ClassDefinition): boolean;
+  /**
+   * Returns the class that runs in place of a registered one; `undefined` if it has no bundle.
+   *
+   * @throws DecoraftError `SchemaMismatch` if the bundle is missing, older than the sources, or must be released first.
+   */
+  loadBundle(definition: ClassDefinition): BundledClass | undefined;
   /** Returns the code with this ID in development, if the generator has seen it in the project of a class. */
   findDraft(definition: ClassDefinition, id: string): MachineClass | undefined;
 }
@@ -80,7 +88,7 @@ export class VersionedMachine {
   readonly name: string;
   /** The name whose hash is the ID. */
   readonly firstName: string;
-  /** The class that was registered, or in production its last release. */
+  /** The bundle of the class that was registered. */
   readonly newest: RunnableVersion;
   readonly #options: VersionedMachineOptions;
   readonly #definition: ClassDefinition;
