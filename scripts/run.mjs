@@ -24,7 +24,7 @@ const scripts = {
   docs: ['node site/main.mjs --serve'],
   'docs:build': ['node site/main.mjs'],
   'docs:test': ['node site/main.mjs', 'node --import tsx --test-reporter=spec site/site.test.mjs'],
-  screenshots: ['node --import tsx scripts/screenshots.mjs'],
+  screenshots: ['tsx test/support/shop-drafts.ts', 'node --import tsx scripts/screenshots.mjs'],
   swarm: ['node --import tsx scripts/swarm.mjs'],
   'soak:jobs': ['node --import tsx test/soak-jobs/main.ts'],
   parity: ['npx tsx --tsconfig test/tsconfig.json --test-reporter=spec test/parity/main.mjs'],

@@ -19,6 +19,7 @@ import { ShowClient } from '../../examples/shop/src/generated/show.client.js';
 import { Todos } from '../../packages/cli/templates-react/src/todos.machine.js';
 import { call } from '../swarm/feature.js';
 import { Arena } from './arena.js';
+import '../support/shop-drafts.js';
 
 const CLICKS_PER_HOUR = 4 * 3_600;
 

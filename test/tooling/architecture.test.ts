@@ -51,6 +51,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
   testing: [
     ...BELOW_HOST,
+    'project',
     'client',
     'http',
     'host',

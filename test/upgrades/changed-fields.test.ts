@@ -13,15 +13,7 @@ import { defineMigration } from '../support/releases.js';
 import { VirtualCluster } from '../support/virtual-cluster.js';
 import { FirstClient } from './changed-fields/generated/first.client.js';
 import { TABLE } from './changed-fields/generated/first.table.js';
-import {
-  Dated,
-  First,
-  Listed,
-  OnlyWider,
-  Wider,
-  WiderWithCommand,
-} from './changed-fields/generated/operations.js';
-import { WiderWithCommandClient } from './changed-fields/generated/wider-with-command.client.js';
+import { Dated, First, Listed, OnlyWider, Wider } from './changed-fields/generated/operations.js';
 
 const IDS = ['a', 'b', 'c'];
 const STORED = '[["home",{"count":1}]]';
@@ -111,31 +103,6 @@ describe('three nodes', () => {
     await restart(() => new OnlyWider(), ['a', 'c']);
     await cluster.during(visits.add('news'));
     await expect(restart(() => new First(), ['a'])).rejects.toThrow('may be string before');
-  });
-
-  it('can roll back a wider type until a call uses the command that came with it', async () => {
-    const visits = new WiderWithCommandClient(await start(() => new First()), 'visits');
-    await cluster.during(visits.add('home'));
-    await restart(() => new WiderWithCommand());
-    await restart(() => new First(), ['a']);
-    await restart(() => new WiderWithCommand(), ['a']);
-    await cluster.during(visits.name('home'));
-    await cluster.pass(500);
-    await expect(restart(() => new First(), ['a'])).rejects.toThrow('visits[value].count');
-  });
-
-  it('do not end the roll-back of another machine to record types', async () => {
-    let build = (): Record<string, StateMachine> => ({ own: new Untyped(), other: new First() });
-    const previous = build;
-    cluster = await VirtualCluster.start({}, { machines: () => build() });
-    const other = new FirstClient(await cluster.connect(), 'other');
-    await cluster.during(other.add('home'));
-    build = () => ({ own: new First(), other: new WiderWithCommand() });
-    await restart(create);
-    await cluster.during(other.add('home'));
-    build = previous;
-    await restart(create, ['a']);
-    expect(await cluster.during(other.show())).toBe(STORED);
   });
 
   it('open the data of a build without types, record them, and can return to that build', async () => {

@@ -91,17 +91,20 @@ describe('an addition', () => {
     },
   );
 
-  it('lets the previous build start until a call has used it', async () => {
-    const build: Changes = ['arguments-widened', 'operation-added'];
+  it('is activated once all members have it, although no call has used it', async () => {
+    await deploy(['arguments-widened', 'operation-added']);
+    await cluster.pass(ROUND_MS);
+    await expect(deploy([], ['a'])).rejects.toMatchObject({ code: 'SchemaMismatch' });
+  });
+
+  it('of a machine lets the previous build start until a call has used it', async () => {
+    const build: Changes = ['machine-added'];
     await deploy(build);
     await cluster.pass(ROUND_MS);
-    const observed: unknown[] = [];
-    cluster.node('c').observe('sum', 'onGrown', [], (event) => observed.push(event));
-    expect([await run(build, 'add', 1), await run(build, 'put', { amount: 2 })]).toEqual([2, 4]);
     await deploy([], ['a']);
-    expect(observed).toMatchObject([{ value: 1 }, { value: 2 }]);
     await deploy(build, ['a']);
-    await run(build, 'double');
+    await cluster.during(createClient(build, client, 'other').run('add', 1));
+    await cluster.pass(ROUND_MS);
     await expect(deploy([], ['a'])).rejects.toMatchObject({ code: 'SchemaMismatch' });
   });
 

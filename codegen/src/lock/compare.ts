@@ -121,15 +121,12 @@ function compareMachine(
   const isKept =
     releases.some((release) => canRunEntries(before, release)) &&
     listSteps(before.version, build) !== undefined;
-  const isLost = !isKept && !canRunEntries(before, build);
   const code = changeBy(isKept ? 'code-changed' : 'code-not-kept', name, { details: changed });
   const losses = findLosses(before, build, senders).map((loss) =>
     changeBy(loss.code, `${name}.${loss.name}`, { details: [loss.detail] }),
   );
   return [
-    ...(changed.length > 0 || isLost
-      ? [{ ...code, remedy: code.remedy?.replace('REF', before.code.id) }]
-      : []),
+    ...(changed.length > 0 ? [{ ...code, remedy: code.remedy?.replace('REF', before.code.id) }] : []),
     ...compareOperations(before, build),
     ...losses,
     ...(version > before.version

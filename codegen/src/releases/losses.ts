@@ -236,7 +236,7 @@ function findOperation(
   return operations.find((each) => each.id === id && each.kind === kind);
 }
 
-/** Returns the parts of `older` whose entries `now` cannot run. Additions are not among them. */
+/** Returns the parts of `older` that `now` has changed, for reports. Additions and queries are not among them. */
 export function listChanges(older: LockedMachine, now: LockedMachine): readonly string[] {
   const signatures = older.operations
     .filter((was) => was.kind !== 'qry' && findCallChange(was, older, now) !== undefined)

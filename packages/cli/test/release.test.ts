@@ -102,21 +102,19 @@ describe('decoraft release', () => {
     expect(await project.refuse('release', '--check')).toContain('release-edited');
   });
 
-  test('writes the last release again for edits that cannot affect the state', async () => {
+  test('never changes a file: queries and roles get a new release, and moved lines get none', async () => {
     const project = new Repository();
     project.write('unit.js', "export const UNIT = 'cent';");
     project.edit('import { cmd,', "import { UNIT } from './unit.js'; import { qry, cmd,");
     project.edit('@cmd sell', "@qry({ roles: ['clerk'] }) unit(): string { return UNIT; } @cmd sell");
     const first = await project.commit('release');
-    expect((await project.edit('clerk', 'owner').run('release')).output).toContain('current queries');
-    expect((await project.edit('cent', 'euro', 'unit.js').run('release')).output).toContain(
-      'current queries',
-    );
-    expect((await project.edit('export', '\nexport').run('release')).output).toContain(
-      'current line numbers',
-    );
-    expect((await project.run('release', '--check')).code).toBe(0);
-    expect(project.ids).toEqual([first]);
+    const path = `releases/till/0001-${first}.release.ts`;
+    const text = project.read(path);
+    expect((await project.edit('export', '\nexport').run('release')).output).toContain('1 is up to date');
+    const second = await project.edit('clerk', 'owner').commit('release');
+    const third = await project.edit('cent', 'euro', 'unit.js').commit('release');
+    expect(project.ids).toEqual([first, second, third]);
+    expect(project.read(path)).toBe(text);
   });
 
   test.each(['ID', 'revision', 'directory'] as const)(

@@ -30,7 +30,7 @@ export const WORKFLOWS: readonly Mutation[] = [
     name: 'workflows: a run continues on the newest release',
     focus: 'pins',
     file: `${SOURCES}/state-machine/replica/machines/pinned-code.ts`,
-    find: 'machine.findCode(part, code, releaseId)',
+    find: 'machine.findCode(part, pin)',
     replace: 'machine.active.instance.constructor',
   },
   {

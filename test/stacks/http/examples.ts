@@ -7,6 +7,7 @@ import { Leases } from '../../../examples/lease/src/generated/operations.js';
 import { Cart, Lobby, Show } from '../../../examples/shop/src/generated/operations.js';
 import { Results } from '../../../examples/task-queue/src/generated/operations.js';
 import { Clerk, Shop } from '../../http/generated/operations.js';
+import '../../support/shop-drafts.js';
 
 await startNode({
   http: true,

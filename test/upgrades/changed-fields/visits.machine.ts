@@ -24,9 +24,3 @@ export class Wider extends Visits<{ count: number | string; note?: string }> {
 }
 
 export class OnlyWider extends Visits<{ count: number | string }> {}
-
-export class WiderWithCommand extends OnlyWider {
-  @cmd name(page: string): void {
-    this.visits.set(page, { count: 'many' });
-  }
-}

@@ -123,7 +123,7 @@ const MAX_QUERY_WAIT_MS = 250;
  * Makes the group activate the versions and operation tables of its machines (see `UpgradeMachinesProposal`).
  * The first leader of a group proposes those of the oldest build. A later leader with another build
  * queries the members and proposes what all of them can run. A member that does not respond delays the
- * upgrade, because it might not support the new version. Additions wait for their first use, so that the
+ * upgrade, because it might not support the new version. New machines wait for their first use, so that the
  * previous build can start until then.
  */
 export class MachineUpgradeCoordinator implements Duty {

@@ -75,7 +75,7 @@ export class RaftService extends RaftEventEmitter {
    * Registers a machine. All nodes must register the same machines under the same names before they start.
    *
    * @throws DecoraftError `InvalidArgument` if the class is invalid, the name is in use, or the node has
-   *   already started. `SchemaMismatch` in production, if the class is not released.
+   *   already started. `SchemaMismatch` if the class has no current draft, or in production no release.
    */
   register(name: string, machine: StateMachine): void {
     if (this.groupStatus.phase !== 'new') {
@@ -87,7 +87,7 @@ export class RaftService extends RaftEventEmitter {
     this.replica.register(name, machine);
   }
 
-  /** The registered machines by name. In production, they are instances of the released classes. */
+  /** The registered machines by name. They are instances of the bundled classes: releases or drafts. */
   get machines(): ReadonlyMap<string, StateMachine> {
     const registered = Array.from(this.replica.machines.registered());
     return new Map(registered.map(({ instance, name }) => [name, instance]));

@@ -102,7 +102,7 @@ export class OperatorCalls implements Feature {
   }
 
   /**
-   * A release may add an internal command only for a repair. Like any addition, it waits for its first use.
+   * A release may add an internal command only for a repair. Its call must start the switch, if that is pending.
    */
   #findFirstUse(call: Call, checkAccess: CheckAccess | undefined): FirstUse | undefined {
     if (call.operation !== CALL_INTERNAL.id) return undefined;
