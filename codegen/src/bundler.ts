@@ -96,8 +96,7 @@ export function bundleClass({
     build(start + entry, dirname(sourcePath), {
       external,
       ...(tsconfig && { tsconfig }),
-      // Many libraries have other code for development.
-      define: { 'import.meta': IMPORT_META, 'process.env.NODE_ENV': '"production"' },
+      define: { 'import.meta': IMPORT_META },
       sourcemap: 'inline',
       sourcesContent: false,
     });

@@ -127,7 +127,7 @@ it('the helper of a new query changes neither earlier entries nor earlier runs',
   const old = await create('release', { 'src/nap.machine.ts': NAP });
   const before = await start(old);
   await cluster.during(call(before, 'meter').run('add', 5));
-  await cluster.during(call(before, 'naps').run('start', 'first'));
+  await cluster.during(call(before, 'naps', 'first').run('start'));
 
   project.write({
     'src/helper.ts': "import { units } from 'units'; const _set = (units.factor = 10); export const ONE = 1;",
@@ -142,7 +142,7 @@ it('the helper of a new query changes neither earlier entries nor earlier runs',
   expect(await cluster.during(call(after, 'meter').read('one'))).toBe(1);
   expect(await cluster.during(call(after, 'meter').run('add', 1))).toBe(15);
   await cluster.pass(61_000, 500);
-  expect(await cluster.during(call(after, 'naps').read('show', 'first'))).toBe(1);
+  expect(await cluster.during(call(after, 'naps', 'first').read('show'))).toBe(1);
   await expect(start(old)).rejects.toThrow('(changed: bundle)');
 
   project.replace('src/helper.ts', '10', '20');

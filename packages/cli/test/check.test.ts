@@ -154,7 +154,13 @@ describe('decoraft generate', () => {
   test('does not write the lock file with --no-lock', async () => {
     const workspace = new Workspace({ 'package.json': '{}', 'a.machine.ts': RELEASED });
     await workspace.run('generate', '--no-lock');
-    expect(workspace.list()).toEqual(['a.machine.ts', 'generated', 'package.json', 'tsconfig.json']);
+    expect(workspace.list()).toEqual([
+      '.decoraft',
+      'a.machine.ts',
+      'generated',
+      'package.json',
+      'tsconfig.json',
+    ]);
   });
 
   test('keeps one lock file at the root of the package', async () => {

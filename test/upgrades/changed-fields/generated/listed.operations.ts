@@ -20,7 +20,7 @@ export const Listed: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../visits.machine.ts': '95398dac',
+    '../visits.machine.ts': 'e20359b4',
   },
 });
 export type Listed = Source;

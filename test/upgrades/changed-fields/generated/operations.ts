@@ -4,5 +4,4 @@ export * from './dated.operations.js';
 export * from './first.operations.js';
 export * from './listed.operations.js';
 export * from './only-wider.operations.js';
-export * from './wider-with-command.operations.js';
 export * from './wider.operations.js';

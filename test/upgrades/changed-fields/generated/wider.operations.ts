@@ -22,7 +22,7 @@ export const Wider: typeof Source = defineOperations(Source, TABLE, {
     },
   },
   sources: {
-    '../visits.machine.ts': '95398dac',
+    '../visits.machine.ts': 'e20359b4',
   },
 });
 export type Wider = Source;
